@@ -155,7 +155,9 @@ fn sync_tree(files: &dyn Files, directory: &Path) -> io::Result<()> {
     for name in files.list(directory)? {
         let path = directory.join(name);
         match files.open(&path, Open::Write) {
-            Ok(file) => file.sync_data()?,
+            // After a failed sync, Linux still returns the unwritten pages from its cache, and reports the next sync as a
+            // success. No snapshot may share such a file. Without it, the next start rebuilds the state.
+            Ok(file) => file.sync_data().inspect_err(|_| drop(files.remove_file(&path)))?,
             Err(error) if error.kind() == io::ErrorKind::IsADirectory => sync_tree(files, &path)?,
             Err(error) => return Err(error),
         }
@@ -166,7 +168,8 @@ fn sync_tree(files: &dyn Files, directory: &Path) -> io::Result<()> {
 /// Reads all of the history in `directory`, and changes nothing. The directory need not have been closed cleanly.
 ///
 /// # Errors
-/// A part of the history is missing or damaged. The next start then rebuilds the state.
+/// A part of the history is missing or damaged. The member then rebuilds the state, unless its
+/// snapshot shares the damaged part.
 pub fn verify_history(files: &dyn Files, directory: &Path) -> Result<SoundPages> {
     let pages = pages_of(directory);
     if files.exists(&pages)? { super::pages::verify(files, &pages) } else { Ok(SoundPages::default()) }

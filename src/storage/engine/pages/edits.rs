@@ -114,6 +114,9 @@ pub(super) fn read(files: &dyn Files, directory: &Path, commit: u64) -> Result<T
     if last != Some(commit) {
         return Err(damaged("the last changes are missing", directory));
     }
+    if let Some((_, place)) = tree.pages().find(|(_, place)| !tree.files.contains_key(&place.file)) {
+        return Err(damaged("a page is missing", &path(directory, place.file)));
+    }
     tree.files.retain(|_, used| used.live > 0);
     Ok(tree)
 }

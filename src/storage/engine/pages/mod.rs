@@ -1,9 +1,9 @@
 //! An engine for many records that are mostly written in the order of their keys and seldom changed: the history.
 //!
 //! It is a B+ tree whose leaves are in files, and whose inner nodes are in memory. A leaf, the *page*, holds some
-//! 4 KiB of records. Pages are only appended, to files that are written in large pieces and never synced, because
-//! log and snapshot are the truth. A page that changes is written anew, and the old one is dead space. Files of
-//! which half is dead are emptied step by step, and removed.
+//! 4 KiB of records. Pages are only appended, to files that are written in large pieces. Only a snapshot or a
+//! clean stop syncs them, because the log holds everything newer. A page that changes is written anew, and the old one is
+//! dead space. Files of which half is dead are emptied step by step, and removed.
 //!
 //! So a value costs a look into the tree and one read of a page, which is often in the cache, and a record is
 //! written once, or twice if its page was half full.

@@ -62,6 +62,8 @@ impl PageStore {
             let _ = edits::forget(&*self.files, &self.directory);
             EngineError::Damaged(format!("the history could not be synced: {error}"))
         })?;
+        // A clean stop syncs the same files, and Linux may have reported a failure only to that sync.
+        self.check_open()?;
         Ok(true)
     }
 
