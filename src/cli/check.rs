@@ -43,7 +43,7 @@ Example:
   setstone check /var/lib/setstone
 
 Exits with 11 if a process uses the directory, and with 12 if the identity, the log or a snapshot is
-damaged. A damaged state is reported, but loses no data: the next start rebuilds it.")]
+damaged. A damaged state is reported, but loses no data while these are sound: the next start rebuilds it.")]
 pub(super) struct Arguments {
     /// The data directory
     #[arg(required = true)]
@@ -195,6 +195,9 @@ impl Findings {
         let state = match &self.report.state {
             None => Ok("none; the next start builds it".into()),
             Some(Ok(text)) => Ok(text.clone()),
+            Some(Err(text)) if self.report.gap.is_some() => {
+                Err(format!("damaged, and no sound snapshot can rebuild it ({text})"))
+            }
             Some(Err(text)) => Ok(format!("damaged; the next start rebuilds it ({text})")),
         };
         lines.push(("state", state));

@@ -11,7 +11,7 @@ use setstone::config::Tuning;
 use setstone::{Config, Node};
 use tokio::time::Instant;
 
-use crate::disks::{alone, edit, kept, not_ready, segment};
+use crate::disks::{DISK, alone, edit, kept, not_ready, segment};
 use crate::waiting::eventually;
 
 /// The delay of the newest level, and the ending of the snapshots' names.
@@ -86,8 +86,9 @@ async fn damaged_snapshot(kind: (Duration, &str)) {
         node.shutdown().await;
         let after = kept(directory.path());
         // The next start removes a partial snapshot, which never counted.
-        let is_kept =
-            |path: &Path| !path.starts_with("state") && path.extension().is_none_or(|kind| kind != "writing");
+        let is_partial =
+            |path: &Path| path.extension().is_some_and(|kind| kind == "writing" || kind == "linking");
+        let is_kept = |path: &Path| !path.starts_with("state") && !path.ancestors().any(is_partial);
         let truth = |tree: &BTreeMap<PathBuf, Vec<u8>>| {
             tree.iter()
                 .filter(|(path, _)| is_kept(path))
@@ -138,6 +139,24 @@ async fn damage_to_what_state_and_snapshot_share_loses_the_disk() {
     let node = Node::start(alone(directory.path())).await.unwrap();
     not_ready(&node, &["the disk is lost", ".linked"]).await;
     node.shutdown().await;
+}
+
+#[tokio::test]
+async fn check_reads_the_pages_of_a_linked_snapshot() {
+    let directory = tempfile::tempdir().unwrap();
+    cut_volume(directory.path(), KINDS[1]).await;
+    let check = || {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_setstone"));
+        let output = command.arg("check").arg(directory.path()).output().unwrap();
+        (output.status.code(), String::from_utf8(output.stdout).unwrap())
+    };
+    let (code, text) = check();
+    assert!(code == Some(0) && text.contains(" pairs, "), "{text}");
+    let pages = std::fs::read_dir(directory.path().join("state/pages")).unwrap().map(Result::unwrap);
+    pages.filter(|file| file.metadata().unwrap().nlink() > 1).for_each(|file| damage(&file.path()));
+    let (code, text) = check();
+    assert_eq!(code, Some(DISK), "{text}");
+    assert!(text.contains(".linked") && text.contains("no sound snapshot can rebuild it"), "{text}");
 }
 
 /// Returns how many bytes the files below a directory take. A file with several names counts once.
