@@ -124,7 +124,7 @@ fn led_to_its_end(world: &World, ordinal: u16, pid: u32) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_that_was_away_for_long_catches_up_from_a_snapshot() {
-    // The snapshot shares files with the state, and is written to one file for the pod.
+    // The snapshot shares files with the state, and reaches the pod as one file.
     let settings = ["--log-before-snapshot", "256KiB", "--log-entries-kept", "10", "--level-delay", "0s"];
     let world = World::start(&settings).await;
     let away = (world.leader().await + 1) % 3;

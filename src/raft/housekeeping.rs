@@ -21,7 +21,7 @@ const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Makes a snapshot when the log after the previous one has outgrown both `log_bytes_before_snapshot` and
-/// that snapshot. Also replaces a damaged snapshot, and one that keeps much more than the state has now.
+/// that snapshot. Also replaces a damaged snapshot, and one that wastes space.
 ///
 /// Cuts the log behind the snapshot. The last `log_entries_kept` entries before it stay for followers that
 /// lag, up to the same number of bytes, because entries can be large.
@@ -41,7 +41,7 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
             consensus.cut_log(upto).await;
         }
         let outgrown = consensus.log().bytes_from(newest.map_or(0, |newest| newest + 1)) > most;
-        let must_go = consensus.snapshots().is_damaged() || consensus.snapshot_keeps_much(&tuning);
+        let must_go = consensus.snapshots().is_damaged() || consensus.snapshot_wastes_space(&tuning);
         if must_go || (outgrown && consensus.has_newer_than_snapshot()) {
             if !consensus.make_snapshot().await {
                 return;
@@ -59,12 +59,12 @@ impl Consensus {
         self.machine().applied().map(|id| id.index) > self.snapshots().newest_index()
     }
 
-    /// Whether the newest snapshot keeps the space of much that the state has removed.
-    fn snapshot_keeps_much(&self, tuning: &Tuning) -> bool {
+    /// Whether the newest snapshot keeps space that a defragmentation or a large compaction has freed in the state.
+    fn snapshot_wastes_space(&self, tuning: &Tuning) -> bool {
+        let snapshots = self.snapshots();
         let size = || self.machine().engine().size_on_disk().unwrap_or(u64::MAX);
-        let least = tuning.log_bytes_before_snapshot;
-        self.snapshots().keeps_files()
-            && self.snapshots().bytes() > least.saturating_add(size().saturating_mul(2))
+        let most = || tuning.log_bytes_before_snapshot.saturating_add(size().saturating_mul(2));
+        snapshots.is_linked() && (snapshots.predates_defragmentation() || snapshots.bytes() > most())
     }
 
     /// Asks openraft for a snapshot; it makes one at a time. Returns false if openraft has ended.

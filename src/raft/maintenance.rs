@@ -70,10 +70,8 @@ impl Consensus {
         };
         let done = self.blocking(defragment).await?;
         self.inner.room.forget_size();
-        if self.inner.snapshots.keeps_files() {
-            // The next snapshot lets go of the old files, also if there was no room for all of the new ones.
-            self.make_snapshot().await;
-        }
+        // Also after an error: some of the files may have been rewritten.
+        self.inner.snapshots.note_defragmentation();
         done.map_err(|error| match error {
             EngineError::Closed => Error::Stopped,
             EngineError::Io(error) if error.kind() == std::io::ErrorKind::StorageFull => {

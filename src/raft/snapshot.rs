@@ -6,48 +6,40 @@
 //! restarted. A member receives one snapshot at a time: a new transfer ends the previous one.
 //!
 //! * `build`: makes a snapshot
+//! * `sending`: sends one
 
 mod build;
+mod sending;
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Channel;
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
 use super::machine::{Machine, MachineError};
-use super::peer_levels::TooOld;
 use super::types::{self, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 use super::{codec, wire};
 use crate::env::{Tasks, run_blocking};
-use crate::identity::{ClusterId, Level, Lineage};
-use crate::limits;
+use crate::identity::{ClusterId, Lineage};
 use crate::metrics::Metrics;
-use crate::proto::peer::raft_client::RaftClient;
-use crate::proto::peer::{
-    Envelope, InstallSnapshotResponse, SnapshotChunk, SnapshotHead, SnapshotOffsetRequest,
-    SnapshotOffsetResponse,
-};
-use crate::storage::snapshot::{Incoming, RawSnapshot, SnapshotError, SnapshotHeader};
+use crate::proto::peer::{SnapshotChunk, SnapshotHead};
+use crate::storage::snapshot::{Incoming, SnapshotError, SnapshotHeader};
 use crate::storage::{self, Snapshots};
 
 pub use build::Builder;
 pub(super) use build::is_full;
+pub(crate) use sending::send;
 
 /// A snapshot in openraft's form.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
 
 /// Maximum time between two chunks of a transfer.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for one attempt at a transfer, including the receiver's time to verify and install the snapshot.
-const INSTALL_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A complete, verified snapshot on disk; `None` if it could not be made.
 #[derive(Clone, Debug)]
@@ -76,8 +68,8 @@ pub struct Store {
     /// The newest snapshot, and the length of its file in bytes.
     newest: Mutex<Option<(Snapshot, u64)>>,
     receiving: Receiving,
-    /// Held while a linked snapshot is written to one file.
-    joining: Arc<tokio::sync::Mutex<()>>,
+    /// Whether the engine was defragmented after the newest snapshot had begun.
+    predates_defragmentation: AtomicBool,
     /// Whether the last attempt to make a snapshot found the disk full.
     lacks_room: AtomicBool,
     /// Whether the file of the newest snapshot is damaged.
@@ -103,7 +95,7 @@ impl Store {
             tasks,
             metrics,
             receiving: Receiving::default(),
-            joining: Arc::default(),
+            predates_defragmentation: AtomicBool::new(false),
             lacks_room: AtomicBool::new(false),
             is_damaged: AtomicBool::new(false),
         })
@@ -145,8 +137,18 @@ impl Store {
         self.newest.lock().as_ref().map_or(0, |(_, bytes)| *bytes)
     }
 
-    /// Whether the newest snapshot keeps files that the state has removed.
-    pub(super) fn keeps_files(&self) -> bool {
+    /// Notes that the engine has rewritten its files.
+    pub(super) fn note_defragmentation(&self) {
+        self.predates_defragmentation.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the engine was defragmented after the newest snapshot had begun.
+    pub(super) fn predates_defragmentation(&self) -> bool {
+        self.predates_defragmentation.load(Ordering::Relaxed)
+    }
+
+    /// Whether the newest snapshot is linked. It then keeps files that the state has removed.
+    pub(super) fn is_linked(&self) -> bool {
         let newest = self.newest();
         newest.and_then(|newest| newest.snapshot.0).is_some_and(|file| file.shares_files())
     }
@@ -161,52 +163,12 @@ impl Store {
         self.is_damaged.load(Ordering::Relaxed)
     }
 
-    /// Verifies a snapshot on this disk after a receiver found it damaged. `sent` is the file that it got.
-    async fn verify_reported(
-        &self,
-        file: &storage::snapshot::SnapshotFile,
-        sent: storage::snapshot::SnapshotFile,
-    ) {
-        let snapshots = self.snapshots.clone();
-        let is_copy = *file != sent;
-        let verified = run_blocking(&*self.tasks, move || {
-            let verified = snapshots.verify(&sent);
-            // The next transfer makes another copy.
-            if is_copy && verified.is_err() { snapshots.remove(&[sent]) } else { verified.map(drop) }
-        });
-        if let Ok(Err(error)) = verified.await {
-            self.note_damage(file, &error);
-        }
-    }
-
     /// Notes that a snapshot is damaged, unless a newer one has replaced it.
     fn note_damage(&self, file: &storage::snapshot::SnapshotFile, error: &SnapshotError) {
         if self.newest().is_some_and(|newest| newest.snapshot.0.as_ref() == Some(file)) {
             warn_unusable(error);
             self.is_damaged.store(true, Ordering::Relaxed);
         }
-    }
-
-    /// Returns the file with the whole snapshot. That of a linked one is made for the first peer that needs it.
-    async fn file_to_send(
-        &self,
-        file: &storage::snapshot::SnapshotFile,
-    ) -> io::Result<storage::snapshot::SnapshotFile> {
-        let (snapshots, linked) = (self.snapshots.clone(), file.clone());
-        let turn = self.joining.clone().lock_owned().await;
-        let joined = run_blocking(&*self.tasks, move || {
-            // The job goes on if nobody waits for it any more.
-            let _turn = turn;
-            snapshots.as_one_file(&linked)
-        });
-        joined.await?.map_err(|error| {
-            if matches!(error, SnapshotError::Damaged(_)) {
-                self.note_damage(file, &error);
-            } else {
-                tracing::warn!(%error, "the snapshot that another member needs cannot be written to a file");
-            }
-            io_error(error)
-        })
     }
 
     /// The newest snapshot. Its file exists until there is a newer one.
@@ -332,87 +294,6 @@ fn meta_of(header: &SnapshotHeader) -> Result<SnapshotMeta, SnapshotError> {
             .map_err(|error| SnapshotError::Invalid(error.to_string()))?
     };
     Ok(SnapshotMeta { last_log_id: Some(types::log_id(header.last)), last_membership: membership })
-}
-
-/// Sends a snapshot: asks the receiver how much it already has, and sends the rest. Returns the receiver's
-/// vote and its boot. `may_read` refuses a receiver that reads too low a level.
-pub(crate) async fn send(
-    store: &Store,
-    mut client: RaftClient<Channel>,
-    envelope: Envelope,
-    vote: Vote,
-    snapshot: Snapshot,
-    may_read: impl Fn(Level) -> Result<(), TooOld>,
-) -> Result<(Vote, (u64, u64)), Status> {
-    if store.is_damaged() {
-        return Err(Status::unavailable("the newest snapshot is damaged, and another is being made"));
-    }
-    let unreadable = |error: &dyn std::fmt::Display| Status::unavailable(error.to_string());
-    let newest = snapshot.snapshot.get().map_err(|error| unreadable(&error))?;
-    let file = store.file_to_send(newest).await.map_err(|error| unreadable(&error))?;
-    let raw = store.snapshots.raw(&file).map_err(|error| unreadable(&error))?;
-    let id = &file.id;
-    let snapshot_id = format!("{}-{}-{}-{}", envelope.from, id.term, id.index, raw.length());
-    let question = SnapshotOffsetRequest { envelope: Some(envelope), snapshot_id: snapshot_id.clone() };
-    let SnapshotOffsetResponse { offset, level } =
-        tokio::time::timeout(CHUNK_TIMEOUT, client.snapshot_offset(question))
-            .await
-            .map_err(|_| {
-                Status::deadline_exceeded("the receiver did not answer how much of the snapshot it has")
-            })??
-            .into_inner();
-    may_read(Level::from_wire(level)).map_err(|error| Status::failed_precondition(error.to_string()))?;
-    let head = SnapshotHead {
-        envelope: Some(envelope),
-        vote: Some(wire::vote_to_wire(&vote)),
-        snapshot_id,
-        last: Some(crate::proto::peer::LogId { term: id.term, index: id.index }),
-        membership_id: None,
-        membership: None,
-        length: raw.length(),
-    };
-    let sent = store.metrics.peer_traffic(envelope.to).sent;
-    let chunks = chunks(store.tasks.clone(), raw, head, offset);
-    let call = client.install_snapshot(chunks.inspect(move |chunk| {
-        sent.inc_by(chunk.data.len() as u64);
-    }));
-    let answer = tokio::time::timeout(INSTALL_TIMEOUT, call)
-        .await
-        .map_err(|_| Status::deadline_exceeded("the receiver did not install the snapshot in time"))?;
-    if answer.as_ref().is_err_and(|status| status.code() == Code::DataLoss) {
-        store.verify_reported(newest, file.clone()).await;
-    }
-    let InstallSnapshotResponse { vote, boot, boot_random } = answer?.into_inner();
-    store.metrics.snapshots_sent.inc();
-    let vote = vote.ok_or_else(|| Status::internal("the receiver's answer has no vote"))?;
-    Ok((wire::vote_from_wire(&vote), (boot, boot_random)))
-}
-
-/// The head, then the bytes from `offset` on. If the file cannot be read, the stream ends early, and the
-/// receiver notices.
-fn chunks(
-    tasks: Arc<dyn Tasks>,
-    raw: RawSnapshot,
-    head: SnapshotHead,
-    offset: u64,
-) -> impl Stream<Item = SnapshotChunk> {
-    let first = SnapshotChunk { head: Some(head), offset, data: Bytes::new(), last: false };
-    let rest = futures::stream::unfold((tasks, raw, offset), |(tasks, raw, offset)| async move {
-        let (file, length) = (raw.clone(), limits::SNAPSHOT_CHUNK_BYTES);
-        let data = match run_blocking(&*tasks, move || file.read(offset, length)).await.and_then(|read| read)
-        {
-            Ok(data) if data.is_empty() => return None,
-            Ok(data) => data,
-            Err(error) => {
-                tracing::warn!(%error, offset, "the snapshot could not be read while it was sent");
-                return None;
-            }
-        };
-        let next = offset + data.len() as u64;
-        let last = next >= raw.length();
-        Some((SnapshotChunk { head: None, offset, data, last }, (tasks, raw, next)))
-    });
-    futures::stream::iter([first]).chain(rest)
 }
 
 /// Receives a snapshot from [`send`] and verifies it. `committed` is the last entry that this member knows to

@@ -44,6 +44,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         }
         let started = tokio::time::Instant::now();
         let store = self.store.clone();
+        let was_defragmented = store.predates_defragmentation.swap(false, Ordering::Relaxed);
         // The job owns the pin, so compaction and the installation of another snapshot wait for the job.
         let made = run_blocking(&*self.store.tasks, move || {
             let (file, _) = make(&store.snapshots, store.lineage().cluster, &pin)?;
@@ -57,6 +58,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             Err(error) if is_full(&error) => {
                 // An error would stop openraft, but a full disk only means that the log cannot be cut yet.
                 self.store.lacks_room.store(true, Ordering::Relaxed);
+                self.store.predates_defragmentation.fetch_or(was_defragmented, Ordering::Relaxed);
                 tracing::error!(%error, "the disk has no room for a snapshot; the log grows until there is");
                 return Ok(no_snapshot());
             }

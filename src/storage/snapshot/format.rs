@@ -187,6 +187,19 @@ pub(super) fn push_pair_lengths(out: &mut Vec<u8>, key: usize, value: usize) {
     push_varint(out, value);
 }
 
+/// Returns the length of a pair in the stream, in bytes.
+pub(super) fn pair_length(key: &[u8], value: &[u8]) -> u64 {
+    let with_length = |part: &[u8]| (prost::length_delimiter_len(part.len()) + part.len()) as u64;
+    with_length(key) + with_length(value)
+}
+
+/// Returns the length of a file whose pairs take `stream` bytes. All data blocks but the last are full.
+pub(super) fn file_length(header: &SnapshotHeader, stream: u64) -> u64 {
+    let blocks = 2 + stream.div_ceil(limits::SNAPSHOT_BLOCK_BYTES as u64);
+    let header_and_end = encode_header(header).len() + encode_end(0, [0; 32]).len();
+    PREFIX_BYTES + blocks * BLOCK_HEADER_BYTES as u64 + header_and_end as u64 + stream
+}
+
 /// Takes the next pair from a stream; `None` if it is not complete yet.
 ///
 /// # Errors

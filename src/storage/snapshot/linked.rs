@@ -50,31 +50,23 @@ pub(super) struct LinkedRecords {
     directory: PathBuf,
     pages: SharedPages,
     page: std::vec::IntoIter<(Bytes, Bytes)>,
-    /// How many more records than pages were read, and their length in bytes.
-    read: (u64, u64),
 }
 
 impl LinkedRecords {
     pub(super) fn open(files: &dyn Files, directory: &Path) -> Result<Self> {
         let pages = SharedPages::open(files, directory).map_err(|error| unreadable(directory, error))?;
-        Ok(Self { directory: directory.to_owned(), pages, page: Vec::new().into_iter(), read: (0, 0) })
+        Ok(Self { directory: directory.to_owned(), pages, page: Vec::new().into_iter() })
     }
 
     /// Reads a page, after the records of the one before were taken.
     pub(super) fn load(&mut self, first: &[u8], place: &[u8]) -> Result<()> {
         let records = self.pages.records(first, place).map_err(|error| unreadable(&self.directory, error))?;
-        self.read.0 += records.len() as u64 - 1;
-        self.read.1 += records.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
         self.page = records.into_iter();
         Ok(())
     }
 
     pub(super) fn next(&mut self) -> Option<(Bytes, Bytes)> {
         self.page.next()
-    }
-
-    pub(super) fn read(&self) -> (u64, u64) {
-        self.read
     }
 }
 
@@ -117,28 +109,6 @@ impl Snapshots {
         let names = self.files.list(&snapshot.path).map_err(&io)?;
         let lengths = names.iter().map(|name| Ok(self.files.about(&snapshot.path.join(name))?.bytes));
         lengths.sum::<std::io::Result<u64>>().map_err(io)
-    }
-
-    /// Returns the same snapshot as one file, which can be sent. That of a linked one is written now, unless there is
-    /// one; it stays until there is a newer snapshot. Blocks.
-    ///
-    /// # Errors
-    /// Returns `StorageFull` if there is no room for it.
-    pub fn as_one_file(&self, snapshot: &SnapshotFile) -> Result<SnapshotFile> {
-        if !snapshot.shares_files() {
-            return Ok(snapshot.clone());
-        }
-        let path = super::path_of(&self.directory, snapshot.id, super::SUFFIX);
-        if self.files.exists(&path).map_err(SnapshotError::io(&path))? {
-            return Ok(SnapshotFile { id: snapshot.id, path });
-        }
-        self.check_room(self.length(snapshot)?)?;
-        let mut reader = self.read(snapshot)?;
-        let mut writer = self.write(reader.header())?;
-        while let Some((key, value)) = reader.next_pair()? {
-            writer.pair(&key, &value)?;
-        }
-        Ok(writer.finish()?.0)
     }
 
     /// Removes a linked snapshot. It does not count any more when the first of its files is gone.

@@ -10,13 +10,18 @@
 //!    ([`Snapshots::remove_before`]).
 //! 3. A reader trusts only data that a checksum covers, and holds at most a block and a pair in memory.
 //!
-//! `format` defines the bytes, `writer` and `reader` are streams of pairs, `linked` are snapshots that share files with
-//! the engine, `incoming` receives a snapshot from a peer, and `backup` reads the files that clients have saved.
+//! * `format`: the bytes; `encoder`: turns pairs into them
+//! * `writer`, `reader`: files as streams of pairs
+//! * `linked`: snapshots that share files with the engine
+//! * `outgoing`, `incoming`: a transfer to a peer, and from one
+//! * `backup`: the files that clients have saved
 
 mod backup;
+mod encoder;
 mod format;
 mod incoming;
 mod linked;
+mod outgoing;
 mod reader;
 mod writer;
 
@@ -29,6 +34,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::{Damage, LogId, parent_of};
 use crate::env::Files;
@@ -39,6 +45,7 @@ use crate::limits;
 pub use backup::{length_without_digest, open_backup, open_verified, verify_digest};
 pub use format::{VERSION, is_snapshot};
 pub use incoming::Incoming;
+pub use outgoing::Outgoing;
 pub use reader::SnapshotReader;
 pub use writer::SnapshotWriter;
 
@@ -67,7 +74,7 @@ pub struct Verified {
     pub header: SnapshotHeader,
     /// Number of pairs.
     pub pairs: u64,
-    /// Length of the file, in bytes.
+    /// Length of the file, in bytes. For a linked snapshot, that of the file that a peer receives.
     pub length: u64,
     /// SHA-256 of everything before the digest. It identifies the snapshot.
     pub digest: [u8; 32],
@@ -129,6 +136,8 @@ pub struct Snapshots {
     incoming: PathBuf,
     /// Numbers the temporary files of this process.
     writers: Arc<AtomicU64>,
+    /// The last verified snapshot and its [`Verified::length`], which every attempt at a transfer needs.
+    verified_length: Arc<Mutex<Option<(SnapshotFile, u64)>>>,
 }
 
 impl Snapshots {
@@ -149,7 +158,13 @@ impl Snapshots {
             }
         }
         let writers = Arc::default();
-        Ok(Self { files, directory: directory.to_owned(), incoming: incoming.to_owned(), writers })
+        Ok(Self {
+            files,
+            directory: directory.to_owned(),
+            incoming: incoming.to_owned(),
+            writers,
+            verified_length: Arc::default(),
+        })
     }
 
     /// Opens a directory of files in this format that no peer sends.
@@ -210,8 +225,7 @@ impl Snapshots {
         SnapshotReader::open(&*self.files, &snapshot.path)
     }
 
-    /// Opens a snapshot to send its bytes unchanged. They stay readable after the file is removed. For a linked one,
-    /// call [`as_one_file`](Self::as_one_file) before.
+    /// Opens the file of a snapshot that is not linked. Its bytes stay readable after the file is removed.
     pub fn raw(&self, snapshot: &SnapshotFile) -> Result<RawSnapshot> {
         let io = SnapshotError::io(&snapshot.path);
         let file = self.files.open(&snapshot.path, Open::Read).map_err(&io)?;
@@ -221,7 +235,9 @@ impl Snapshots {
 
     /// Reads and verifies a whole snapshot.
     pub fn verify(&self, snapshot: &SnapshotFile) -> Result<Verified> {
-        verify(&*self.files, &snapshot.path)
+        let verified = verify(&*self.files, &snapshot.path)?;
+        *self.verified_length.lock() = Some((snapshot.clone(), verified.length));
+        Ok(verified)
     }
 
     /// Removes every other snapshot up to the entry of this one, durably. This one has its final name, so it is known to
@@ -280,6 +296,7 @@ impl Snapshots {
         for changed in [&*self.directory, parent_of(temporary)] {
             self.files.sync_dir(changed).map_err(SnapshotError::io(changed))?;
         }
+        *self.verified_length.lock() = Some((snapshot.clone(), verified.length));
         Ok((snapshot, verified))
     }
 }
@@ -334,7 +351,6 @@ pub fn list(files: &dyn Files, directory: &Path) -> Result<Vec<SnapshotFile>> {
             Some(SnapshotFile { id, path: directory.join(name) })
         })
         .collect();
-    // Names are sorted, so a linked snapshot comes before the file that was made of it.
     found.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.id));
     Ok(found)
 }

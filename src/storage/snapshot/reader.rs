@@ -86,6 +86,10 @@ pub struct SnapshotReader {
     padded_to: Option<u64>,
     /// The records that a linked snapshot shares with the engine.
     linked: Option<LinkedRecords>,
+    /// Number of pairs that the caller has received. In a linked snapshot, these are not the pairs of the file.
+    returned_pairs: u64,
+    /// Their encoded length in bytes.
+    returned_bytes: u64,
 }
 
 impl SnapshotReader {
@@ -135,6 +139,8 @@ impl SnapshotReader {
             end: None,
             padded_to: None,
             linked: None,
+            returned_pairs: 0,
+            returned_bytes: 0,
         })
     }
 
@@ -154,6 +160,15 @@ impl SnapshotReader {
     /// # Errors
     /// Returns [`SnapshotError::Damaged`] with the offset of the damaged block.
     pub fn next_pair(&mut self) -> Result<Option<(Bytes, Bytes)>> {
+        let pair = self.next_in_pages_or_file()?;
+        if let Some((key, value)) = &pair {
+            self.returned_pairs += 1;
+            self.returned_bytes += format::pair_length(key, value);
+        }
+        Ok(pair)
+    }
+
+    fn next_in_pages_or_file(&mut self) -> Result<Option<(Bytes, Bytes)>> {
         loop {
             if let Some(record) = self.linked.as_mut().and_then(LinkedRecords::next) {
                 return Ok(Some(record));
@@ -226,9 +241,11 @@ impl SnapshotReader {
         let digest = self
             .end
             .ok_or_else(|| SnapshotError::Invalid("the snapshot was not read to its end".to_owned()))?;
-        let (records, bytes) = self.linked.map_or((0, 0), |linked| linked.read());
-        let (pairs, length) = (self.pairs + records, self.blocks.position + bytes);
-        Ok(Verified { header: self.header, pairs, length, digest })
+        let length = match self.linked {
+            Some(_) => format::file_length(&self.header, self.returned_bytes),
+            None => self.blocks.position,
+        };
+        Ok(Verified { header: self.header, pairs: self.returned_pairs, length, digest })
     }
 }
 

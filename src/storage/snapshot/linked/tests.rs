@@ -8,7 +8,9 @@ use super::*;
 use crate::env::files::Open;
 use crate::env::simulated_files::{Crash, SimulatedFiles};
 use crate::identity::ClusterId;
+use crate::storage::engine::state::{EngineKind, close_state};
 use crate::storage::engine::{Batch, Engine, PageStore};
+use crate::storage::snapshot::Outgoing;
 use crate::storage::testing::World;
 use crate::storage::{LogId, parent_of};
 
@@ -140,29 +142,50 @@ fn pages_that_move_while_it_is_made_are_copied() {
     assert_eq!(read(&snapshots, &file.unwrap()).unwrap(), expected());
 }
 
+/// Returns the bytes that a peer receives if it has `offset` of them.
+fn sent(mut outgoing: Outgoing, offset: u64) -> Result<Vec<u8>> {
+    while outgoing.skip_towards(offset)? {}
+    let mut all = Vec::new();
+    loop {
+        match outgoing.read(10_000)? {
+            bytes if bytes.is_empty() => return Ok(all),
+            bytes => all.extend(bytes),
+        }
+    }
+}
+
 #[test]
-fn a_peer_gets_one_file_with_the_same_content() {
+fn a_peer_gets_the_bytes_of_one_file_from_any_offset_and_the_sender_writes_nothing() {
     let world = World::new(1);
     let (snapshots, engine) = (open(&world.files), engine(&world.files));
-    let file = make(&snapshots, &engine, 10).unwrap();
-    let whole = snapshots.as_one_file(&file).unwrap();
-    assert_eq!(read(&snapshots, &whole).unwrap(), expected());
-    assert!(snapshots.raw(&whole).unwrap().length() > 100_000);
-    assert_eq!(snapshots.as_one_file(&whole).unwrap(), whole);
+    // Longer than two chunks.
+    let large = (Bytes::from("h"), Bytes::from(vec![7; 600_000]));
+    put(&engine, vec![large.clone()]);
+    let mut writer = snapshots.write(&header(10)).unwrap();
+    for (key, value) in [large].into_iter().chain(expected()) {
+        writer.pair(&key, &value).unwrap();
+    }
+    let plain = writer.finish().unwrap().0;
+    let whole = snapshots.raw(&plain).unwrap().read(0, usize::MAX).unwrap();
+    let linked = make(&snapshots, &engine, 10).unwrap();
+    let restarted = open(&world.files);
+
+    world.files.set_free(0);
     let changes = world.files.operations();
-    assert_eq!(snapshots.as_one_file(&file).unwrap(), whole);
-    assert_eq!(world.files.operations(), changes, "it is there already");
-    assert_eq!(snapshots.list().unwrap(), [file, whole], "either can be used");
+    for (snapshots, file) in [(&snapshots, &linked), (&restarted, &linked), (&snapshots, &plain)] {
+        for offset in [0, 1, 70_000, 700_000, whole.len() - 1, whole.len(), usize::MAX] {
+            let outgoing = snapshots.send(file).unwrap();
+            assert_eq!(outgoing.length(), whole.len() as u64);
+            let rest = whole.get(offset..).unwrap_or_default();
+            assert!(sent(outgoing, offset as u64).unwrap() == rest, "{file:?} from {offset}");
+        }
+    }
+    assert_eq!(world.files.operations(), changes);
 
-    let next = make(&snapshots, &engine, 20).unwrap();
-    snapshots.remove_before(&next).unwrap();
-    assert_eq!(world.files.list(Path::new("/data/snapshots")).unwrap().len(), 1);
-
-    world.files.set_free(100_000);
-    let full = snapshots.as_one_file(&next).unwrap_err();
-    assert!(
-        matches!(full, SnapshotError::Io { source, .. } if source.kind() == std::io::ErrorKind::StorageFull)
-    );
+    let outgoing = snapshots.send(&linked).unwrap();
+    snapshots.remove(&[linked]).unwrap();
+    world.files.remove_dir_all(Path::new(PAGES)).unwrap();
+    assert!(sent(outgoing, 0).unwrap() == whole, "a transfer outlives its snapshot");
 }
 
 #[test]
@@ -237,6 +260,21 @@ fn a_sync_that_failed_once_is_not_believed_later() {
 }
 
 #[test]
+fn pages_that_a_stop_could_not_sync_are_not_used_again() {
+    for fails in [false, true] {
+        let world = World::new(1);
+        let engine = engine(&world.files);
+        if fails {
+            world.files.fail_sync_after(0);
+        }
+        let kind = EngineKind::Disk { cache_bytes: 0 };
+        let closed = close_state(&world.files, parent_of(Path::new(PAGES)), kind, &engine);
+        let reopened = PageStore::open(Arc::new(world.files.clone()), Path::new(PAGES), 0, 2);
+        assert_eq!((closed.is_err(), reopened.is_err()), (fails, fails));
+    }
+}
+
+#[test]
 fn a_damaged_or_missing_page_is_found() {
     let pages = |world: &World, file: &SnapshotFile| {
         let names = world.files.list(&file.path).unwrap();
@@ -252,6 +290,8 @@ fn a_damaged_or_missing_page_is_found() {
         world.files.corrupt(&path, 500).unwrap();
         let Err(SnapshotError::Damaged(damage)) = snapshots.verify(&file) else { panic!("{path:?}") };
         assert!(damage.to_string().contains(&names[at]), "{damage}");
+        let transfer = sent(snapshots.send(&file).unwrap(), 0);
+        assert!(matches!(transfer, Err(SnapshotError::Damaged(_))), "a peer must not get {path:?}");
         world.files.remove_file(&path).unwrap();
         assert!(matches!(snapshots.verify(&file), Err(SnapshotError::Damaged(_))), "{path:?}");
     }

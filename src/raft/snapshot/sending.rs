@@ -1,0 +1,152 @@
+//! Sending a snapshot to a peer.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt};
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+
+use super::{CHUNK_TIMEOUT, Snapshot, Store, io_error};
+use crate::env::{Tasks, run_blocking};
+use crate::identity::Level;
+use crate::limits;
+use crate::proto::peer::raft_client::RaftClient;
+use crate::proto::peer::{
+    Envelope, InstallSnapshotResponse, SnapshotChunk, SnapshotHead, SnapshotOffsetRequest,
+    SnapshotOffsetResponse,
+};
+use crate::raft::peer_levels::TooOld;
+use crate::raft::types::Vote;
+use crate::raft::wire;
+use crate::storage::snapshot::{Outgoing, SnapshotError, SnapshotFile};
+
+/// Time for one attempt at a transfer, including the receiver's time to verify and install the snapshot.
+const INSTALL_TIMEOUT: Duration = Duration::from_mins(10);
+/// Slowest expected pass of a receiver over a snapshot, in bytes per second. It extends the deadlines of large
+/// snapshots, because a receiver reads its part before it resumes a transfer, and the whole before it answers.
+const SLOWEST_PASS: u64 = 16 << 20;
+
+/// Sends a snapshot: asks the receiver how much it already has, and sends the rest. Returns the receiver's
+/// vote and its boot. `may_read` refuses a receiver that reads too low a level.
+pub(crate) async fn send(
+    store: &Store,
+    mut client: RaftClient<Channel>,
+    envelope: Envelope,
+    vote: Vote,
+    snapshot: Snapshot,
+    may_read: impl Fn(Level) -> Result<(), TooOld>,
+) -> Result<(Vote, (u64, u64)), Status> {
+    if store.is_damaged() {
+        return Err(Status::unavailable("the newest snapshot is damaged, and another is being made"));
+    }
+    let file = snapshot.snapshot.get().map_err(unreadable)?;
+    let (snapshots, opened) = (store.snapshots.clone(), file.clone());
+    let outgoing = reading(store, file, move || snapshots.send(&opened)).await?;
+    let (id, length) = (file.id, outgoing.length());
+    let pass = Duration::from_secs(length / SLOWEST_PASS);
+    let snapshot_id = format!("{}-{}-{}-{length}", envelope.from, id.term, id.index);
+    let question = SnapshotOffsetRequest { envelope: Some(envelope), snapshot_id: snapshot_id.clone() };
+    let SnapshotOffsetResponse { offset, level } =
+        tokio::time::timeout(CHUNK_TIMEOUT + pass, client.snapshot_offset(question))
+            .await
+            .map_err(|_| {
+                Status::deadline_exceeded("the receiver did not answer how much of the snapshot it has")
+            })??
+            .into_inner();
+    may_read(Level::from_wire(level)).map_err(|error| Status::failed_precondition(error.to_string()))?;
+    let head = SnapshotHead {
+        envelope: Some(envelope),
+        vote: Some(wire::vote_to_wire(&vote)),
+        snapshot_id,
+        last: Some(crate::proto::peer::LogId { term: id.term, index: id.index }),
+        membership_id: None,
+        membership: None,
+        length,
+    };
+    let sent = store.metrics.peer_traffic(envelope.to).sent;
+    let chunks = chunks(store.tasks.clone(), skip(store, file, outgoing, offset).await?, head);
+    let call = client.install_snapshot(chunks.inspect(move |chunk| {
+        sent.inc_by(chunk.data.len() as u64);
+    }));
+    let answer = tokio::time::timeout(INSTALL_TIMEOUT + pass, call)
+        .await
+        .map_err(|_| Status::deadline_exceeded("the receiver did not install the snapshot in time"))?;
+    if answer.as_ref().is_err_and(|status| status.code() == Code::DataLoss) {
+        verify_reported(store, file).await;
+    }
+    let InstallSnapshotResponse { vote, boot, boot_random } = answer?.into_inner();
+    store.metrics.snapshots_sent.inc();
+    let vote = vote.ok_or_else(|| Status::internal("the receiver's answer has no vote"))?;
+    Ok((wire::vote_from_wire(&vote), (boot, boot_random)))
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Status {
+    Status::unavailable(error.to_string())
+}
+
+/// Runs a job that reads `file`, and notes the damage that it finds.
+async fn reading<T: Send + 'static>(
+    store: &Store,
+    file: &SnapshotFile,
+    job: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static,
+) -> Result<T, Status> {
+    let read = run_blocking(&*store.tasks, job).await.map_err(unreadable)?;
+    if let Err(error @ SnapshotError::Damaged(_)) = &read {
+        store.note_damage(file, error);
+    }
+    read.map_err(unreadable)
+}
+
+/// Skips the bytes that the receiver has. Dropping the future stops the work.
+async fn skip(
+    store: &Store,
+    file: &SnapshotFile,
+    mut outgoing: Outgoing,
+    offset: u64,
+) -> Result<Outgoing, Status> {
+    let mut is_behind = offset > 0;
+    while is_behind {
+        (is_behind, outgoing) =
+            reading(store, file, move || Ok((outgoing.skip_towards(offset)?, outgoing))).await?;
+    }
+    Ok(outgoing)
+}
+
+/// Verifies a snapshot on this disk after a receiver found it damaged.
+async fn verify_reported(store: &Store, file: &SnapshotFile) {
+    let (snapshots, doubted) = (store.snapshots.clone(), file.clone());
+    if let Ok(Err(error)) = run_blocking(&*store.tasks, move || snapshots.verify(&doubted)).await {
+        store.note_damage(file, &error);
+    }
+}
+
+/// The head, then the remaining bytes. If the snapshot cannot be read, the stream ends early, and the receiver
+/// notices.
+fn chunks(
+    tasks: Arc<dyn Tasks>,
+    outgoing: Outgoing,
+    head: SnapshotHead,
+) -> impl Stream<Item = SnapshotChunk> {
+    let first =
+        SnapshotChunk { head: Some(head), offset: outgoing.offset(), data: Bytes::new(), last: false };
+    let rest = futures::stream::unfold((tasks, outgoing), |(tasks, mut outgoing)| async move {
+        let offset = outgoing.offset();
+        let read = move || {
+            io::Result::Ok((outgoing.read(limits::SNAPSHOT_CHUNK_BYTES).map_err(io_error)?, outgoing))
+        };
+        let (data, outgoing) = match run_blocking(&*tasks, read).await.flatten() {
+            Ok((data, _)) if data.is_empty() => return None,
+            Ok(read) => read,
+            Err(error) => {
+                tracing::warn!(%error, offset, "the snapshot could not be read while it was sent");
+                return None;
+            }
+        };
+        let last = outgoing.offset() >= outgoing.length();
+        Some((SnapshotChunk { head: None, offset, data, last }, (tasks, outgoing)))
+    });
+    futures::stream::iter([first]).chain(rest)
+}
