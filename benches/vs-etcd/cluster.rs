@@ -14,6 +14,8 @@ use crate::cost::Cost;
 
 /// Time within which all members must know a leader.
 const START: Duration = Duration::from_mins(1);
+/// Time for a member that starts again to become healthy. It may have to receive 10 GB first.
+const HEALTHY: Duration = Duration::from_mins(15);
 /// Time for a member to end after SIGTERM.
 const STOP: Duration = Duration::from_secs(20);
 
@@ -152,7 +154,7 @@ impl Cluster {
     /// Waits until a member is healthy. Returns the time since `begun`.
     fn wait_healthy(&self, ordinal: usize, begun: Instant) -> Result<Duration, Failure> {
         while !is_healthy(self.members[ordinal].endpoint) {
-            if begun.elapsed() > START {
+            if begun.elapsed() > HEALTHY {
                 return Err(format!("{} did not start again", self.system().name()).into());
             }
             std::thread::sleep(Duration::from_millis(5));

@@ -62,7 +62,7 @@ struct Arguments {
     /// Seconds of each measurement
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=3600))]
     seconds: u32,
-    /// Only loads whose names contain one of these texts, separated by commas; also "floor" and "joining"
+    /// Only loads whose names contain one of these texts, separated by commas; also "floor", "large" and "joining"
     #[arg(long, value_delimiter = ',', value_name = "TEXT")]
     only: Vec<String>,
     /// Puts after which resident memory is read; 0: not at all
@@ -128,7 +128,7 @@ fn main() -> Result<(), Failure> {
         floor::run(&arguments, &mut results)?;
     }
     for system in arguments.systems() {
-        if arguments.large_keys > 0 {
+        if arguments.large_keys > 0 && is_wanted("large") {
             large::run(&arguments, system, &mut results)?;
         }
         if arguments.failovers > 0 {
