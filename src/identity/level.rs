@@ -17,8 +17,10 @@ impl Level {
     pub const RESTORE: Self = Self(2);
     /// The first level with snapshots that share files with the state.
     pub const LINKED_SNAPSHOTS: Self = Self(2);
+    /// The first level at which members compare digests of their content.
+    pub const DIGESTS: Self = Self(3);
     /// The highest level that this version reads.
-    pub const NEWEST: Self = Self(2);
+    pub const NEWEST: Self = Self(3);
 
     /// Returns the level that a message names. Members of Setstone 0.1 send none.
     pub const fn from_wire(number: u32) -> Self {

@@ -3,6 +3,7 @@
 
 mod auth;
 mod error;
+mod level;
 mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -142,13 +143,17 @@ pub(crate) fn decode_request(encoded: &Bytes) -> Result<Request, CodecError> {
 /// Decodes one request; also returns the level that a member needs to apply it.
 pub(crate) fn decode_with_level(encoded: &Bytes) -> Result<(Request, Level), CodecError> {
     let request = log::Request::decode(encoded.clone())?;
-    let level = Level::from_wire(request.level);
-    Ok((request_from_log(request)?, level))
+    let named = Level::from_wire(request.level);
+    let request = request_from_log(request)?;
+    let needed = named.max(level::of(&request.command));
+    Ok((request, needed))
 }
 
 fn request_to_log(request: Request) -> log::Request {
     use log::request::Command as Log;
-    let level = if matches!(request.command, Command::Restore(_)) { Level::RESTORE.0 } else { 0 };
+    // The first level is written as 0, which takes no bytes.
+    let needed = level::of(&request.command);
+    let level = if needed == Level::FIRST { 0 } else { needed.0 };
     let command = match request.command {
         Command::Put(put) => Log::Put(put_to_log(put)),
         Command::DeleteRange(delete) => Log::DeleteRange(delete_to_log(delete)),
@@ -161,7 +166,6 @@ fn request_to_log(request: Request) -> log::Request {
         Command::Auth(command) => Log::Auth(auth_to_log(command)),
         Command::Restore(command) => Log::Restore(restore_to_log(command)),
     };
-    // Setstone 0.1 can apply every command of level 0.
     log::Request { user: request.user, auth_revision: request.auth_revision, command: Some(command), level }
 }
 

@@ -105,7 +105,8 @@ fn a_restore_of_a_strange_file_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let (member, sound) = saved(directory.path());
     let begin = Instant::now();
-    while !stdout(&member.run(&["status", "--json"])).contains("\"cluster_level\":2") {
+    let newest = format!("\"cluster_level\":{}", setstone::identity::Level::NEWEST.0);
+    while !stdout(&member.run(&["status", "--json"])).contains(&newest) {
         assert!(begin.elapsed() < PATIENCE, "{}", stdout(&member.run(&["status", "--json"])));
     }
     let before = member.run(&["get", "", "--prefix", "--json"]).stdout;

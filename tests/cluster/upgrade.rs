@@ -138,7 +138,7 @@ async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
     programs.choose(&released, "0s");
     world.playground.kill(2).await.unwrap();
     until("the release refuses the disk", async || {
-        world.log_of(2).contains("format version 2; this version of setstone supports 1").then_some(())
+        world.log_of(2).contains("format version 3; this version of setstone supports 1").then_some(())
     })
     .await;
     let identity = std::fs::read(identity_of(&world, 2)).unwrap();

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use prost::Message as _;
 
 use crate::error::Error;
-use crate::identity::{NodeId, OrdinalRange};
+use crate::identity::{Level, NodeId, OrdinalRange};
 use crate::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::mvcc::auth::{Access, AuthCommand, Permission};
 use crate::mvcc::cluster::{Adding, ClusterCommand, ClusterEvent, Mark};
@@ -332,6 +332,18 @@ proptest! {
         let back = wire::proposed_from_wire(wire::proposed_to_wire(Ok(applied.clone())));
         prop_assert_eq!(back, Ok(Some(applied)));
     }
+}
+
+#[test]
+fn a_request_needs_the_level_of_its_command_whatever_it_names() {
+    let encode = |command| codec::encode_request(Request::anonymous(command));
+    let named = |encoded: &Bytes| log::Request::decode(encoded.clone()).unwrap();
+    let put = encode(Command::Put(Put::default()));
+    assert_eq!((named(&put).level, codec::decode_with_level(&put).unwrap().1), (0, Level::FIRST));
+    let restore = named(&encode(Command::Restore(RestoreCommand::Abandon { id: 1, pieces: 0 })));
+    assert_eq!(restore.level, Level::RESTORE.0);
+    let unnamed = log::Request { level: 0, ..restore }.encode_to_vec().into();
+    assert_eq!(codec::decode_with_level(&unnamed).unwrap().1, Level::RESTORE);
 }
 
 #[test]
