@@ -7,9 +7,11 @@
 //! * `gateway`: the JSON gateway and its websockets
 //! * `large`: requests above etcd's default size
 //! * `backups`, `restore`: backups, and restores of them
+//! * `digest`: verification and comparison of the content
 
 mod admin;
 mod backups;
+mod digest;
 mod gateway;
 mod large;
 mod names;
@@ -21,6 +23,7 @@ use std::time::Duration;
 
 pub use admin::*;
 pub use backups::*;
+pub(crate) use digest::*;
 pub use gateway::*;
 pub use large::*;
 pub use names::*;

@@ -19,6 +19,7 @@ use super::refusal::Refusal;
 use super::reply::{Outcome, Reply};
 use super::restore::RestoreCommand;
 use super::staged::Restored;
+use super::tally::Tally;
 use super::{Changes, Event, State, layout, small};
 use crate::identity::NodeId;
 
@@ -77,6 +78,8 @@ impl State {
         }
         record::encode(&pending, &mut applied.changes.puts, &mut applied.events);
         self.history_bytes += applied.changes.size();
+        self.history_tally += pending.iter().map(Tally::of_change).sum();
+        self.auth_tally += self.auth.tally_change(&auth);
         if self.compacted != compacted {
             applied.changes.puts.push(small::compacted(self.compacted));
         }

@@ -56,6 +56,16 @@ impl Area {
         }
     }
 
+    /// Returns the area of a stored key, and the key without its prefix.
+    pub(super) fn split(stored: &Bytes) -> (Self, Bytes) {
+        match stored.split_first_chunk::<PREFIX>() {
+            Some(([layout::AREA_HISTORY | layout::AREA_SMALL, number @ ..], _)) => {
+                (Self(u64::from_be_bytes(*number)), stored.slice(PREFIX..))
+            }
+            _ => (Self::FIRST, stored.clone()),
+        }
+    }
+
     /// Returns the key without the prefix of this area, or `None` if it is stored elsewhere.
     pub fn strip(self, stored: &Bytes) -> Option<Bytes> {
         if self == Self::FIRST {

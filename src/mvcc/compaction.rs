@@ -18,6 +18,7 @@ use super::record;
 use super::refusal::Refusal;
 use super::sealed::{self, Kind};
 use super::state::Progress;
+use super::tally::Tally;
 use super::{Changes, Revision, State, layout, read, small};
 use crate::env::simulated::{self, Bug};
 
@@ -101,6 +102,7 @@ impl State {
             }
             if !kept {
                 self.index.trim(&entry.key, target);
+                self.subtract(base, Tally::of_change(entry));
             }
             kept
         });
@@ -124,6 +126,17 @@ impl State {
             changes.deletes.extend(keys);
         }
         Ok(())
+    }
+
+    /// Takes a change that is removed from the record at `base` out of the digest.
+    fn subtract(&mut self, base: Revision, change: Tally) {
+        self.history_tally -= change;
+        // No record spans two log entries, so none has changes on both sides of `through`.
+        if let Some(round) =
+            self.round.as_mut().filter(|round| round.cursor <= base && base.main <= round.through)
+        {
+            round.expected -= change;
+        }
     }
 
     fn shrink(&mut self, bytes: usize) {

@@ -21,6 +21,7 @@ use bytes::Bytes;
 
 use super::refusal::Refusal;
 use super::reply::Outcome;
+use super::tally::Tally;
 use crate::env::simulated::{self, Bug};
 use crate::limits;
 
@@ -110,6 +111,7 @@ pub struct Leases {
     grants: BTreeMap<Granted, i64>,
     /// Lease of each attached key.
     keys: BTreeMap<Name, i64>,
+    tally: Tally,
 }
 
 impl Leases {
@@ -149,6 +151,11 @@ impl Leases {
         self.keys.len()
     }
 
+    /// Returns the tally of all leases.
+    pub(super) fn tally(&self) -> Tally {
+        self.tally
+    }
+
     /// Returns the lease to which `key` is attached, or 0.
     pub(super) fn of_key(&self, key: &[u8]) -> i64 {
         self.keys.get(key).copied().unwrap_or(0)
@@ -178,6 +185,7 @@ impl Leases {
 
     /// Restores a lease that was read from the engine.
     pub(super) fn load(&mut self, id: i64, lease: Lease) {
+        self.tally += Tally::of_lease(id, lease.ttl);
         self.grants.insert(lease.granted, id);
         self.known.insert(id, lease);
     }
@@ -185,6 +193,7 @@ impl Leases {
     fn remove(&mut self, id: i64) -> Option<Lease> {
         let lease = self.known.remove(&id)?;
         self.grants.remove(&lease.granted);
+        self.tally -= Tally::of_lease(id, lease.ttl);
         Some(lease)
     }
 }
@@ -283,6 +292,8 @@ impl Leases {
         match self.known.get_mut(&id) {
             Some(lease) if lease.ttl == ttl => {}
             Some(lease) => {
+                self.tally -= Tally::of_lease(id, lease.ttl);
+                self.tally += Tally::of_lease(id, ttl);
                 (lease.ttl, lease.remaining) = (ttl, 0);
                 touched.entry(id).or_insert(true);
             }

@@ -24,6 +24,7 @@ use super::record::{self, Entry, Raw, Walk};
 use super::sealed::{self, Damage, Kind};
 use super::small::{self, Item};
 use super::state::{NEVER, Restoring, Staged};
+use super::tally::Tally;
 use super::versions::Versions;
 use super::{Revision, State, auth, layout};
 use crate::limits;
@@ -209,6 +210,7 @@ impl Small {
         let damaged = |key: &[u8], reason| LoadError::Damaged { key: area.stored(key), reason };
         let mut state = State { area, ..self.content };
         state.auth = self.auth.finish().map_err(|(key, damage)| damaged(&key, damage.into()))?;
+        state.auth_tally = state.auth.tally();
         let mut loader = Loader { state, last: Revision::default(), key_leases: KeyLeases::default() };
         let (mut from, mut copied_bytes) = (vec![layout::HISTORY], None);
         if let Some(copy) = copy {
@@ -367,6 +369,7 @@ impl Loader {
     fn add(&mut self, entry: &Entry) -> Result<(), Reason> {
         let last = std::mem::replace(&mut self.last, entry.revision);
         self.key_leases.set(&entry.key, entry.lease);
+        self.state.history_tally += Tally::of_change(entry);
         self.state.learn(last, entry)
     }
 }

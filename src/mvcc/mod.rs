@@ -21,7 +21,7 @@
 //! | `history` | port through which the state machine reads the engine, and the changes to write |
 //! | `layout`, `area` | keys in the engine; contents side by side, while one replaces the other |
 //! | `sealed`, `record`, `read` | encoding of values in the engine, and reads of the history |
-//! | `sums` | checksums of changes |
+//! | `sums`, `tally` | checksums of changes, and sums of checksums |
 //! | `lease` | granted leases, and the keys attached to them |
 //! | `auth` | users, roles, permissions and their checks |
 //! | `event_log` | log of the members' decisions, for people |
@@ -34,6 +34,7 @@
 //! | `small`, `stored` | encoding of everything but the history, and the whole state as it is stored |
 //! | `load` | rebuilding the state from the engine, with a check of every record |
 //! | `index_copy` | the key index as items, with which loading is short |
+//! | `digest`, `verify` | the digest of the content, and its verification in bounded steps |
 //! | `saved` | the small state of a snapshot, for backups |
 //! | `range`, `events` | reads in bounded steps, and events read back from the history |
 //! | `hash`, `compaction` | comparison of stores, and the removal of dead revisions, in bounded steps |
@@ -58,6 +59,7 @@ pub mod cluster;
 pub mod command;
 mod compaction;
 mod cost;
+mod digest;
 mod entry_run;
 mod event_log;
 mod events;
@@ -88,9 +90,11 @@ mod staged;
 mod state;
 mod stored;
 mod sums;
+mod tally;
 #[cfg(test)]
 pub(crate) mod tests;
 mod txn;
+mod verify;
 mod versions;
 mod view;
 mod watching;
@@ -99,6 +103,7 @@ use bytes::Bytes;
 
 pub use apply::Applied;
 pub use area::{Area, AreaHistory};
+pub(crate) use digest::{Digest, DigestReader};
 pub use events::{EventsRead, read_events};
 pub use hash::{HashForm, HashPlan};
 pub use history::{Changes, History, HistoryError};
@@ -112,6 +117,7 @@ pub use saved::{SavedState, SavedStateReader};
 pub use sealed::Damage;
 pub use state::State;
 pub use sums::KvHash;
+pub(crate) use verify::Verified;
 pub use watching::{EmptyRange, WatchOptions, WatchedKeys};
 
 /// One key at one revision.

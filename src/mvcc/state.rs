@@ -14,6 +14,7 @@ use super::refusal::Refusal;
 use super::restore::{RestoreHead, RestoreMode, Source};
 use super::revision::Revision;
 use super::sums::CompactionHashes;
+use super::tally::Tally;
 use crate::env::simulated::{self, Bug};
 
 /// Compacted revision of a store that was never compacted. The value is etcd's; `HashKV` returns it.
@@ -32,6 +33,12 @@ pub struct State {
     pub(super) compaction_hashes: CompactionHashes,
     /// Size of all records in bytes, including their keys.
     pub(super) history_bytes: u64,
+    /// Tally of all changes in the records.
+    pub(super) history_tally: Tally,
+    /// Tally of the users and roles.
+    pub(super) auth_tally: Tally,
+    /// The running round of the verification.
+    pub(super) round: Option<Round>,
     /// Where the engine stores all of this but the cluster state.
     pub(super) area: Area,
     /// Number of the restore that brought the content; 0 if none did.
@@ -55,6 +62,18 @@ pub(super) struct Progress {
     pub target: i64,
     /// Revision at which the running pass continues.
     pub cursor: Revision,
+}
+
+/// A round of the verification ([`super::verify`]).
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Round {
+    /// Revision of the store when the round began.
+    pub through: i64,
+    /// Revision at which the round continues.
+    pub cursor: Revision,
+    /// What the round must find: the history at its start, without what compaction has removed ahead of it.
+    pub expected: Tally,
+    pub found: Tally,
 }
 
 /// A restore that has not ended, as it is stored.
@@ -101,6 +120,9 @@ impl State {
             progress: Progress::default(),
             compaction_hashes: CompactionHashes::default(),
             history_bytes: 0,
+            history_tally: Tally::default(),
+            auth_tally: Tally::default(),
+            round: None,
             area: Area::FIRST,
             restored: 0,
             staged: None,

@@ -7,17 +7,21 @@ use crate::identity::ClusterId;
 use crate::limits;
 use crate::mvcc::layout::{HISTORY, SMALL};
 use crate::mvcc::{HistoryReader, SavedState, SavedStateReader};
-use crate::storage::Snapshots;
 use crate::storage::snapshot::{RawSnapshot, SnapshotError};
+use crate::storage::{Damage, Snapshots};
+
+fn invalid(error: impl std::fmt::Display) -> SnapshotError {
+    SnapshotError::Invalid(error.to_string())
+}
 
 fn damaged(error: impl std::fmt::Display) -> SnapshotError {
-    SnapshotError::Invalid(error.to_string())
+    Damage::new("the state".as_ref(), 0, error.to_string()).into()
 }
 
 fn unwritten(error: BackupError) -> SnapshotError {
     match error {
         BackupError::Io(source) => SnapshotError::Io { path: "the file of a backup".into(), source },
-        error => damaged(error),
+        error => invalid(error),
     }
 }
 
@@ -34,7 +38,7 @@ pub(super) fn write(
     snapshots.check_room(pin.bytes)?;
     let saved = small_state(pin)?;
     let applied =
-        pin.applied.as_ref().map(types::stored_log_id).ok_or_else(|| damaged("nothing was applied yet"))?;
+        pin.applied.as_ref().map(types::stored_log_id).ok_or_else(|| invalid("nothing was applied yet"))?;
     let origin = etcd::Origin {
         cluster: cluster.0,
         term: applied.term,
@@ -48,7 +52,7 @@ pub(super) fn write(
     }
     let mut history = HistoryReader::default();
     let mut checked = 0;
-    pin.visit(&mut |key, value| {
+    pin.visit_verified(&mut |key, value| {
         if key.first() != Some(&HISTORY) {
             return Ok(());
         }

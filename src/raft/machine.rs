@@ -12,9 +12,11 @@
 //!
 //! * `reads`: ranges, transactions, events and hashes
 //! * `pin`: the whole state at one entry, while writes continue
+//! * `digest`: the digest of the content, and its verification
 //! * `index_copy`: copies of the key index, which make a start short
 //! * `maintenance`: alarms and metrics, kept beside the state
 
+mod digest;
 mod index_copy;
 mod maintenance;
 mod pin;
@@ -179,6 +181,7 @@ pub struct Machine {
     lost: CancellationToken,
 }
 
+pub(crate) use digest::content_check;
 pub use index_copy::{IndexCopies, When};
 pub use pin::Pin;
 
@@ -202,6 +205,7 @@ impl Machine {
             None => State::load(&history)?,
         };
         let applied = read_applied(&history.0, &state)?;
+        digest::check_loaded(&*history.0, &state)?;
         let membership = read_membership(&history.0)?;
         let compacted_on_disk = watch::Sender::new(state.physically_compacted());
         let summary = maintenance::Summary::of(&state);
@@ -343,7 +347,7 @@ impl Machine {
 
     /// Adds the id of the entry as the last item of a batch.
     fn seal(batch: &mut storage::Batch, id: &LogId, state: &State) {
-        batch.puts.push(applied_item(id, state.revision(), state.history_bytes()));
+        batch.puts.push(applied_item(id, state.revision(), state.history_bytes(), &state.digest()));
     }
 
     fn apply_requests(&self, id: &LogId, requests: &RequestBatch) -> Result<Replies, MachineError> {
@@ -471,6 +475,7 @@ impl Machine {
         let loaded = State::load(&self.history)?;
         let membership = read_membership(&self.history.0)?;
         let applied = read_applied(&self.history.0, &loaded)?;
+        digest::check_loaded(&*self.history.0, &loaded)?;
         let mut state = self.state.write();
         *state = loaded;
         self.summary.update(&state);
@@ -543,9 +548,9 @@ fn log_id_of(applied: &log::Applied) -> LogId {
 }
 
 /// `history_bytes` is 0 in snapshots, because the history in them may be compacted further.
-fn applied_item(id: &LogId, revision: i64, history_bytes: u64) -> (Bytes, Bytes) {
+fn applied_item(id: &LogId, revision: i64, history_bytes: u64, content: &mvcc::Digest) -> (Bytes, Bytes) {
     let applied = log::Applied { term: id.leader_id.term, index: id.index, revision, history_bytes };
-    (Bytes::from_static(APPLIED_KEY), applied.encode_to_vec().into())
+    (Bytes::from_static(APPLIED_KEY), digest::encode(&applied, content))
 }
 
 fn read_membership(engine: &Arc<dyn Engine>) -> Result<StoredMembership, MachineError> {

@@ -33,7 +33,7 @@ impl Consensus {
         let pin = self.inner.machine.pin_for_backup()?;
         let hash = move || {
             let mut crc = 0;
-            let visited = pin.visit(&mut |key, value| {
+            let visited = pin.visit_verified(&mut |key, value| {
                 if layout::is_content(key) {
                     crc = crc32c::crc32c_append(crc32c::crc32c_append(crc, key), value);
                 }

@@ -119,7 +119,8 @@ pub fn open(
         tracing::info!(bytes = found.cut, "cut the torn end of the log: a write that was never acknowledged");
     }
     let snapshots = Snapshots::open(env.files.clone(), &directory.snapshots(), &directory.incoming())
-        .map_err(|error| refused(&error))?;
+        .map_err(|error| refused(&error))?
+        .with_content_check(super::machine::content_check);
     let machine = Arc::new(open_state(env, directory, (engine, &lineage), &snapshots, &log, metrics)?);
     let store = snapshot::Store::new(snapshots, lineage, env.tasks.clone(), metrics.clone())
         .map_err(|error| refused(&error))?;

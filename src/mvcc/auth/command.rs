@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::super::refusal::Refusal;
 use super::super::reply::Outcome;
+use super::super::tally::Tally;
 use super::{Auth, Permission, ROOT, Roles, User, stored};
 use crate::env::simulated::{self, Bug};
 use crate::limits;
@@ -111,6 +112,8 @@ pub(in super::super) struct TouchedAuth {
     /// Changed users, each with the number of engine items that it took before; 0 if it did not exist.
     pub(super) users: BTreeMap<String, u16>,
     pub(super) roles: BTreeMap<String, u16>,
+    /// Tally of the changed users and roles, as they were before.
+    pub(super) before: Tally,
 }
 
 impl TouchedAuth {
@@ -126,12 +129,18 @@ impl TouchedAuth {
 
     /// Records the present size of a user before it changes. `user` is `None` if it does not exist.
     fn user(&mut self, name: &str, user: Option<&User>) {
-        self.users.entry(name.to_owned()).or_insert_with(|| user.map_or(0, stored::items_of_user));
+        self.users.entry(name.to_owned()).or_insert_with(|| {
+            self.before += stored::tally_of_user(name, user);
+            user.map_or(0, stored::items_of_user)
+        });
     }
 
     /// Records the present size of a role before it changes, like [`TouchedAuth::user`].
     fn role(&mut self, name: &str, role: Option<&[Permission]>) {
-        self.roles.entry(name.to_owned()).or_insert_with(|| role.map_or(0, stored::items_of_role));
+        self.roles.entry(name.to_owned()).or_insert_with(|| {
+            self.before += stored::tally_of_role(name, role);
+            role.map_or(0, stored::items_of_role)
+        });
     }
 }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use bytes::{BufMut, Bytes};
 
 use super::super::sealed::{self, Damage};
+use super::super::tally::Tally;
 use super::super::{Changes, layout};
 use super::{Access, Auth, FIRST_REVISION, Permission, Roles, TouchedAuth, User};
 use crate::limits;
@@ -40,12 +41,50 @@ impl Auth {
         }
     }
 
+    /// Returns the tally of all users and roles.
+    pub(in super::super) fn tally(&self) -> Tally {
+        self.tally_of(self.users.keys(), self.roles.keys())
+    }
+
+    /// Returns what an entry has added to that tally.
+    pub(in super::super) fn tally_change(&self, touched: &TouchedAuth) -> Tally {
+        let mut change = self.tally_of(touched.users.keys(), touched.roles.keys());
+        change -= touched.before;
+        change
+    }
+
+    fn tally_of<'a>(
+        &self,
+        users: impl Iterator<Item = &'a String>,
+        roles: impl Iterator<Item = &'a String>,
+    ) -> Tally {
+        let users = users.map(|name| tally_of_user(name, self.user(name)));
+        users.chain(roles.map(|name| tally_of_role(name, self.role(name)))).sum()
+    }
+
+    /// Returns the tally of the status of authentication.
+    pub(in super::super) fn status_tally(&self) -> Tally {
+        Tally::of(&[i64::from(self.enabled), self.revision as i64], &[])
+    }
+
     fn status(&self) -> (Bytes, Bytes) {
         let mut out = Vec::new();
         out.put_u64_le(u64::from(self.enabled));
         out.put_u64_le(self.revision);
         sealed::item(layout::AUTH, &[], &out)
     }
+}
+
+/// Returns the tally of a user; that of nothing if the user does not exist.
+pub(super) fn tally_of_user(name: &str, user: Option<&User>) -> Tally {
+    let tally = |user| Tally::of(&[], &[layout::USER, name.as_bytes(), &encode_user(user)]);
+    user.map_or_else(Tally::default, tally)
+}
+
+/// Returns the tally of a role; that of nothing if the role does not exist.
+pub(super) fn tally_of_role(name: &str, role: Option<&[Permission]>) -> Tally {
+    let tally = |role| Tally::of(&[], &[layout::ROLE, name.as_bytes(), &encode_role(role)]);
+    role.map_or_else(Tally::default, tally)
 }
 
 /// Returns the number of items that a user takes.

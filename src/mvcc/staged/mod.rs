@@ -20,6 +20,7 @@ use super::lease::{Granted, Lease, MAX_TTL};
 use super::refusal::Refusal;
 use super::restore::{Change, RestoreHead, RestoreItem, RestoreMode, Source, digest};
 use super::state::{NEVER, Progress, Restoring, Staged};
+use super::tally::Tally;
 use super::{Changes, Revision, State, record, small};
 use crate::env::simulated::{self, Bug};
 use crate::limits;
@@ -84,6 +85,8 @@ impl Staged {
         }
         record::encode(&entries, &mut changes.puts, &mut Vec::new());
         self.content.history_bytes += changes.size();
+        self.content.history_tally += entries.iter().map(Tally::of_change).sum();
+        self.content.auth_tally += self.content.auth.tally_change(&auth);
         changes.puts.append(&mut small);
         auth.forget_status();
         self.content.auth.write(&auth, &mut changes);

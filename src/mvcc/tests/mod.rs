@@ -3,6 +3,7 @@
 
 mod alarms;
 mod codec;
+mod digests;
 mod events;
 mod follows;
 mod hashes;
@@ -157,7 +158,9 @@ impl Store {
     }
 
     pub fn reload(&mut self) {
+        let kept_up = self.state.digest();
         self.state = State::load(&self.engine).unwrap();
+        assert_eq!(self.state.digest(), kept_up);
     }
 }
 

@@ -84,6 +84,7 @@ fn copied(store: &Store) -> Store {
         let span = store.engine.0.range(from..to);
         engine.0.extend(span.map(|(key, value)| (key.clone(), value.clone())));
     }
+    assert_eq!(super::digests::read_as_snapshot(&engine, &store.state.digest()), Ok(()));
     Store { state: State::load(&engine).unwrap(), engine, entries: store.entries }
 }
 
@@ -122,6 +123,7 @@ impl Members {
         let again = self.restarted.apply(commands.iter().cloned()).replies;
         assert_eq!(again, expected);
         self.restarted.reload();
+        self.steady.state.verify_step(&self.steady.engine, 1).unwrap();
         self.restarted.step(2);
         let changes = self.restarted.state.sweep_step(&self.restarted.engine, 2).unwrap();
         self.restarted.engine.write(&changes.unwrap_or_default());

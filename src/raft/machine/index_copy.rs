@@ -76,6 +76,9 @@ impl IndexCopies {
         let Some(applied) = applied.filter(fits) else {
             return Err(SnapshotError::Invalid("it does not belong to this state".into()).into());
         };
+        let Some(digest) = super::digest::stored(&*history.0)? else {
+            return Err(SnapshotError::Invalid("the state has no digest yet".into()).into());
+        };
         let mut failed = None;
         let mut items = std::iter::from_fn(|| {
             reader.next_pair().unwrap_or_else(|error| {
@@ -90,7 +93,11 @@ impl IndexCopies {
             return Err(error.into());
         }
         reader.into_verified()?;
-        Ok(state?)
+        let mut state = state?;
+        state.resume_digest(&digest);
+        // The copy may be what is wrong. The whole history is read then.
+        super::digest::check_loaded(&*history.0, &state)?;
+        Ok(state)
     }
 
     fn is_due(&self, state: &State, when: When) -> bool {

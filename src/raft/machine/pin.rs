@@ -137,16 +137,16 @@ impl Pin {
         machine.pins.of(kind).fetch_add(1, Ordering::AcqRel);
         let revision = state.revision();
         let mut spans = state.history_spans();
-        let (area, mut small, staged) = match kind {
-            Kind::Snapshot => (Area::default(), state.small_state(), state.staged_bytes()),
+        let (area, mut small, staged, digest) = match kind {
+            Kind::Snapshot => (Area::default(), state.small_state(), state.staged_bytes(), state.digest()),
             // A backup shows neither an open restore nor an earlier one.
             Kind::Backup => {
                 spans.truncate(1);
-                (state.area(), state.plain_small_state(), 0)
+                (state.area(), state.plain_small_state(), 0, state.digest().without_restore())
             }
         };
         small.push((Bytes::from_static(MEMBERSHIP_KEY), codec::encode_stored_membership(&membership)));
-        small.extend(applied.as_ref().map(|applied| applied_item(applied, revision, 0)));
+        small.extend(applied.as_ref().map(|applied| applied_item(applied, revision, 0, &digest)));
         // A snapshot needs its keys in order.
         small.sort();
         let bytes = small.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();

@@ -12,11 +12,13 @@
 //!
 //! * `format`: the bytes; `encoder`: turns pairs into them
 //! * `writer`, `reader`: files as streams of pairs
+//! * `content`: checks of what the pairs mean
 //! * `linked`: snapshots that share files with the engine
 //! * `outgoing`, `incoming`: a transfer to a peer, and from one
 //! * `backup`: the files that clients have saved
 
 mod backup;
+mod content;
 mod encoder;
 mod format;
 mod incoming;
@@ -43,6 +45,7 @@ use crate::identity::ClusterId;
 use crate::limits;
 
 pub use backup::{length_without_digest, open_backup, open_verified, verify_digest};
+pub(crate) use content::{ContentCheck, NewContentCheck, verify_content};
 pub use format::{VERSION, is_snapshot};
 pub use incoming::Incoming;
 pub use outgoing::Outgoing;
@@ -138,6 +141,7 @@ pub struct Snapshots {
     writers: Arc<AtomicU64>,
     /// The last verified snapshot and its [`Verified::length`], which every attempt at a transfer needs.
     verified_length: Arc<Mutex<Option<(SnapshotFile, u64)>>>,
+    content_check: Option<NewContentCheck>,
 }
 
 impl Snapshots {
@@ -164,7 +168,13 @@ impl Snapshots {
             incoming: incoming.to_owned(),
             writers,
             verified_length: Arc::default(),
+            content_check: None,
         })
+    }
+
+    /// Makes every verification check the content too. A snapshot that fails the check gets no name.
+    pub(crate) fn with_content_check(self, check: NewContentCheck) -> Self {
+        Self { content_check: Some(check), ..self }
     }
 
     /// Opens a directory of files in this format that no peer sends.
@@ -235,7 +245,7 @@ impl Snapshots {
 
     /// Reads and verifies a whole snapshot.
     pub fn verify(&self, snapshot: &SnapshotFile) -> Result<Verified> {
-        let verified = verify(&*self.files, &snapshot.path)?;
+        let verified = verify_content(&*self.files, &snapshot.path, self.content_check)?;
         *self.verified_length.lock() = Some((snapshot.clone(), verified.length));
         Ok(verified)
     }
@@ -284,7 +294,7 @@ impl Snapshots {
 
     /// Verifies a complete, synced snapshot and gives it its final name.
     fn adopt(&self, temporary: &Path) -> Result<(SnapshotFile, Verified)> {
-        let verified = verify(&*self.files, temporary)?;
+        let verified = verify_content(&*self.files, temporary, self.content_check)?;
         let id = verified.header.last;
         let path = if linked::is_linked(temporary) {
             self.unused_name(id)?
@@ -357,7 +367,5 @@ pub fn list(files: &dyn Files, directory: &Path) -> Result<Vec<SnapshotFile>> {
 
 /// Reads a whole snapshot and verifies everything that can be verified. Writes nothing.
 pub fn verify(files: &dyn Files, path: &Path) -> Result<Verified> {
-    let mut reader = SnapshotReader::open(files, path)?;
-    while reader.next_pair()?.is_some() {}
-    reader.into_verified()
+    verify_content(files, path, None)
 }

@@ -182,5 +182,7 @@ proptest! {
         prop_assert_eq!(small, at_once.engine.0.clone().into_iter().collect::<Vec<_>>());
         let loaded = State::load(&at_once.engine).unwrap();
         prop_assert_eq!(loaded.auth(), at_once.state.auth());
+        prop_assert_eq!(loaded.digest(), at_once.state.digest());
+        prop_assert_eq!(loaded.digest(), one_by_one.state.digest());
     }
 }
