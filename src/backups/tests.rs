@@ -163,6 +163,38 @@ fn changed_truncated_and_foreign_files_are_refused() {
     }
 }
 
+/// The file of a stopped member has no digest. A changed name must not make it look empty, or open to everybody.
+#[test]
+fn a_file_that_lacks_a_part_of_every_etcd_is_refused() {
+    let changed = |from: &[u8], to: &[u8]| {
+        let mut file = OF_ETCD[..OF_ETCD.len() - DIGEST].to_vec();
+        let places: Vec<_> = (0..file.len()).filter(|at| file[*at..].starts_with(from)).collect();
+        assert!(!places.is_empty(), "{}", from.escape_ascii());
+        for at in places {
+            file[at..at + to.len()].copy_from_slice(to);
+        }
+        file
+    };
+    for (from, to, reason) in [
+        ("key", "kez", "lacks the bucket `key`"),
+        ("meta", "metb", "lacks the bucket `meta`"),
+        ("lease", "leasf", "lacks the bucket `lease`"),
+        ("auth\0", "autg\0", "lacks the bucket `auth`"),
+        ("authUsers", "authUsert", "lacks the bucket `authUsers`"),
+        ("authRoles", "authRolet", "lacks the bucket `authRoles`"),
+        ("authEnabled", "authEnablee", "no etcd writes"),
+        ("authEnabled\x01", "authEnabled\x03", "no etcd writes"),
+        ("3.7.0", "3,7.0", "is no version"),
+    ] {
+        let file = changed(from.as_bytes(), to.as_bytes());
+        let summary = status(&volume(&file), Path::new("/backup"));
+        for refusal in [read(&file).map(drop), summary.map(drop)] {
+            let refusal = refusal.expect_err(to).to_string();
+            assert!(refusal.contains("is damaged") && refusal.contains(reason), "{to}: {refusal}");
+        }
+    }
+}
+
 /// `etcdutl snapshot restore --bump-revision` writes a revision without a key, and schedules a compaction.
 #[test]
 fn a_revision_that_was_raised_counts() {
@@ -182,6 +214,9 @@ fn a_revision_that_was_raised_counts() {
     writer.bucket(b"meta").unwrap();
     writer.put(b"finishedCompactRev", &revision(2)).unwrap();
     writer.put(b"scheduledCompactRev", &revision(90)).unwrap();
+    for empty in ["auth", "authRoles", "authUsers", "lease"] {
+        writer.bucket(empty.as_bytes()).unwrap();
+    }
     let (file, length) = writer.finish().unwrap();
     let mut bytes = vec![0; length as usize];
     file.read_at(&mut bytes, 0).unwrap();

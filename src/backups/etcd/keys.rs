@@ -8,6 +8,9 @@ pub(super) const ROLES: &[u8] = b"authRoles";
 pub(super) const USERS: &[u8] = b"authUsers";
 pub(super) const AUTH: &[u8] = b"auth";
 pub(super) const META: &[u8] = b"meta";
+/// Buckets that hold the content. Every etcd since 3.0 creates them at its first start (`mvcc.NewStore`,
+/// `lease.NewLessor`, `auth.NewAuthStore`), also if they stay empty.
+pub(super) const OF_CONTENT: [&[u8]; 6] = [KEY, META, LEASE, AUTH, USERS, ROLES];
 /// Buckets that describe a cluster's members. etcd creates them when it restores a snapshot.
 pub(super) const OF_MEMBERS: [&[u8]; 4] = [b"alarm", b"cluster", b"members", b"members_removed"];
 
@@ -23,9 +26,8 @@ pub(super) const STORAGE_VERSION: &[u8] = b"storageVersion";
 /// Id of the cluster. It is our own: etcd keeps the id elsewhere, and ignores this item.
 pub(super) const CLUSTER: &[u8] = b"setstoneCluster";
 
-/// Keys in the buckets `auth` and `meta` that are read.
-pub(super) const SMALL: [&[u8]; 8] =
-    [AUTH_ENABLED, AUTH_REVISION, INDEX, TERM, SCHEDULED, FINISHED, STORAGE_VERSION, CLUSTER];
+/// Keys in the bucket `meta` that are read.
+pub(super) const OF_META: [&[u8]; 6] = [INDEX, TERM, SCHEDULED, FINISHED, STORAGE_VERSION, CLUSTER];
 
 /// Length of a revision in bytes: two numbers with a separator.
 const REVISION: usize = 17;

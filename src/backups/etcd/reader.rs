@@ -73,17 +73,47 @@ pub(super) fn open_database(files: &dyn Files, path: &Path) -> Result<(Database,
     Ok((Database::open(file, length)?, lock))
 }
 
-/// Reads the known items of the bucket `auth` or `meta`.
-pub(super) fn read_small(database: &Database, bucket: &[u8]) -> Result<BTreeMap<Bytes, Bytes>> {
-    let mut found = BTreeMap::new();
-    if let Some(mut cursor) = database.read(bucket)? {
-        while let Some((key, value)) = cursor.next_pair()? {
-            if keys::SMALL.contains(&&key[..]) {
-                found.insert(key, value);
+/// Starts reading a bucket that every etcd has. Without it the file would look empty, or open to everybody.
+fn required(database: &Database, bucket: &[u8]) -> Result<Cursor> {
+    let missing =
+        || damaged(format!("it lacks the bucket `{}`, which every etcd has", bucket.escape_ascii()));
+    database.read(bucket)?.ok_or_else(missing)
+}
+
+/// What a file holds beside keys, leases, users and roles.
+pub(super) struct Settings {
+    /// The known items of the bucket `meta`.
+    pub(super) meta: BTreeMap<Bytes, Bytes>,
+    auth_enabled: bool,
+    auth_revision: u64,
+}
+
+impl Settings {
+    /// Checks that the file has all buckets of a content, and reads the small ones.
+    pub(super) fn read(database: &Database) -> Result<Self> {
+        // An etcd that was never asked about users has neither item in the bucket `auth`.
+        let mut settings = Self { meta: BTreeMap::new(), auth_enabled: false, auth_revision: 0 };
+        let mut meta = required(database, keys::META)?;
+        while let Some((key, value)) = meta.next_pair()? {
+            if keys::OF_META.contains(&&key[..]) {
+                settings.meta.insert(key, value);
             }
         }
+        // First, because a newer etcd may have other buckets.
+        check_version(&settings.meta)?;
+        keys::OF_CONTENT.iter().try_for_each(|bucket| required(database, bucket).map(drop))?;
+        let mut auth = required(database, keys::AUTH)?;
+        while let Some((key, value)) = auth.next_pair()? {
+            match (&key[..], &value[..], keys::number(&value)) {
+                (keys::AUTH_ENABLED, [flag @ (0 | 1)], _) => settings.auth_enabled = *flag == 1,
+                (keys::AUTH_REVISION, _, Some(revision)) => settings.auth_revision = revision,
+                // The file of a stopped member has no checksum, and this may have been the item that enables
+                // authentication.
+                _ => return Err(damaged("the bucket `auth` has an item that no etcd writes")),
+            }
+        }
+        Ok(settings)
     }
-    Ok(found)
 }
 
 /// Returns the compacted revision; 0 if there is none. When etcd starts, it continues a compaction that was
@@ -102,10 +132,12 @@ pub(super) fn compacted(meta: &BTreeMap<Bytes, Bytes>) -> Result<i64> {
 
 /// Refuses the data of a newer etcd, which may hold something that would be lost.
 fn check_version(meta: &BTreeMap<Bytes, Bytes>) -> Result<()> {
-    let text = meta.get(keys::STORAGE_VERSION).map(|version| String::from_utf8_lossy(version));
-    let text = text.unwrap_or_default();
+    // Before 3.6, etcd recorded no version.
+    let Some(version) = meta.get(keys::STORAGE_VERSION) else { return Ok(()) };
+    let text = version.escape_ascii().to_string();
     let mut numbers = text.split('.').map_while(|number| number.parse().ok());
-    if numbers.next().zip(numbers.next()) <= Some(NEWEST_ETCD) {
+    let found = numbers.next().zip(numbers.next());
+    if found.ok_or_else(|| damaged("the version of its format is no version"))? <= NEWEST_ETCD {
         return Ok(());
     }
     let (major, minor) = NEWEST_ETCD;
@@ -122,18 +154,15 @@ impl Reader {
     /// newer version of etcd wrote it, and an error of the kind `WouldBlock` if a running etcd uses it.
     pub fn open(files: &dyn Files, path: &Path) -> Result<Self> {
         let (database, lock) = open_database(files, path)?;
-        let meta = read_small(&database, keys::META)?;
-        check_version(&meta)?;
-        let auth = read_small(&database, keys::AUTH)?;
+        let Settings { meta, auth_enabled, auth_revision } = Settings::read(&database)?;
         let compacted = compacted(&meta)?;
-        let newest = database.read(keys::KEY)?.map(Cursor::last).transpose()?.flatten();
+        let newest = required(&database, keys::KEY)?.last()?;
         let newest = newest.map(|(key, _)| revision(&key)).transpose()?.map_or(0, |newest| newest.main);
         let head = Head {
             revision: newest.max(compacted).max(EMPTY_STORE),
             compacted,
-            auth_enabled: auth.get(keys::AUTH_ENABLED).is_some_and(|value| value[..] == [1]),
-            // An etcd that was never asked about users has none.
-            auth_revision: auth.get(keys::AUTH_REVISION).and_then(keys::number).unwrap_or_default().max(1),
+            auth_enabled,
+            auth_revision: auth_revision.max(1),
             bytes: database.bytes(),
         };
         let mut parts = VecDeque::new();
@@ -143,7 +172,7 @@ impl Reader {
             (Kind::User, keys::USERS),
             (Kind::Change, keys::KEY),
         ] {
-            parts.extend(database.read(bucket)?.map(|cursor| (kind, cursor)));
+            parts.push_back((kind, required(&database, bucket)?));
         }
         Ok(Self { head, parts, _lock: lock })
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use prost::Message;
 
 use super::keys::{self, RevisionKey};
-use super::reader::{compacted, open_database, read_small};
+use super::reader::{Settings, compacted, open_database};
 use crate::backups::BackupError;
 use crate::env::Files;
 use crate::proto::mvccpb::KeyValue;
@@ -47,7 +47,7 @@ pub struct Status {
 /// Returns [`BackupError::Damaged`] if the file is incomplete or was changed.
 pub fn status(files: &dyn Files, path: &Path) -> Result<Status, BackupError> {
     let (database, _lock) = open_database(files, path)?;
-    let meta = read_small(&database, keys::META)?;
+    let meta = Settings::read(&database)?.meta;
     let number = |name: &[u8]| meta.get(name).and_then(keys::number).unwrap_or_default();
     let version =
         meta.get(keys::STORAGE_VERSION).map(|version| String::from_utf8_lossy(version).into_owned());

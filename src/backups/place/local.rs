@@ -188,10 +188,17 @@ pub(super) fn unnamed(files: &dyn Files, directory: &Path) -> io::Result<Box<dyn
 
 /// Returns the regular files of a directory, without incomplete ones.
 pub(super) fn list(files: &dyn Files, directory: &Path) -> io::Result<Vec<Found>> {
-    let found = |name: String, path: &Path| {
-        let about = files.about(path).ok().filter(|about| about.kind == Kind::Regular)?;
-        Some(Found { name, bytes: about.bytes, modified_millis: about.modified_millis })
-    };
-    let names = files.list(directory)?.into_iter().filter(|name| !name.ends_with(PARTIAL_SUFFIX));
-    Ok(names.filter_map(|name| found(name.clone(), &directory.join(&name))).collect())
+    let mut found = Vec::new();
+    for name in files.list(directory)?.into_iter().filter(|name| !name.ends_with(PARTIAL_SUFFIX)) {
+        match files.about(&directory.join(&name)) {
+            Ok(about) if about.kind == Kind::Regular => {
+                found.push(Found { name, bytes: about.bytes, modified_millis: about.modified_millis });
+            }
+            Ok(_) => {}
+            // It was removed meanwhile, or is a link to nothing.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(io::Error::new(error.kind(), format!("{name}: {error}"))),
+        }
+    }
+    Ok(found)
 }

@@ -143,3 +143,14 @@ async fn a_pipe_carries_a_backup_in_both_directions() {
         "the pipe is still there, and nothing else"
     );
 }
+
+#[tokio::test]
+async fn a_file_that_cannot_be_examined_is_not_left_out_of_a_list() {
+    let directory = tempfile::tempdir().unwrap();
+    let folder = place(directory.path().to_str().unwrap());
+    std::os::unix::fs::symlink("nothing", directory.path().join("dangling")).unwrap();
+    assert_eq!(Places::real().list(&folder).await.unwrap().len(), 0);
+    std::os::unix::fs::symlink("circle", directory.path().join("circle")).unwrap();
+    let refusal = Places::real().list(&folder).await.map(drop).unwrap_err().to_string();
+    assert!(refusal.contains("circle"), "{refusal}");
+}
