@@ -30,6 +30,9 @@ pub trait File: Debug + Send + Sync {
     fn allocate(&self, length: u64) -> io::Result<()>;
     /// Truncates the file to `length` bytes, or extends it with zeros.
     fn set_length(&self, length: u64) -> io::Result<()>;
+    /// Gives the space of the first `length` bytes back to the volume, if the file system can. They may read as zeros
+    /// afterwards.
+    fn discard(&self, _length: u64) {}
     /// Returns the length in bytes.
     fn length(&self) -> io::Result<u64>;
 }
@@ -107,6 +110,10 @@ pub trait Files: Debug + Send + Sync {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Gives a file a second name. The file stays until both are removed. Not every file system can do that.
     fn hard_link(&self, _file: &Path, _link: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Returns whether a file has a second name.
+    fn is_linked(&self, _file: &Path) -> io::Result<bool> {
         Err(io::ErrorKind::Unsupported.into())
     }
     /// Removes a file.

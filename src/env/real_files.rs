@@ -49,6 +49,17 @@ pub fn read_stream(path: &Path) -> io::Result<Box<dyn io::Read + Send>> {
     Ok(Box::new(fs::File::open(path)?))
 }
 
+/// Takes a lock that keeps out [`Files::lock`], and neither creates nor writes the file. Returns `None` if the file does
+/// not exist, and fails with `WouldBlock` if a process holds that lock.
+pub(crate) fn lock_for_reading(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
+    let file = match fs::File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        opened => opened?,
+    };
+    uninterrupted(|| rustix::fs::flock(&file, FlockOperation::NonBlockingLockShared))?;
+    Ok(Some(Box::new(RealLock(file))))
+}
+
 impl File for RealFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut done = 0;
@@ -86,6 +97,13 @@ impl File for RealFile {
 
     fn set_length(&self, length: u64) -> io::Result<()> {
         self.0.set_len(length)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn discard(&self, length: u64) {
+        // Where this fails, the space returns with the file.
+        let _ =
+            rustix::fs::fallocate(&self.0, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, length);
     }
 
     fn length(&self) -> io::Result<u64> {
@@ -144,6 +162,10 @@ impl Files for RealFiles {
 
     fn hard_link(&self, file: &Path, link: &Path) -> io::Result<()> {
         fs::hard_link(file, link)
+    }
+
+    fn is_linked(&self, file: &Path) -> io::Result<bool> {
+        Ok(std::os::unix::fs::MetadataExt::nlink(&fs::metadata(file)?) > 1)
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {

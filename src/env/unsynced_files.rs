@@ -35,6 +35,10 @@ impl File for UnsyncedFile {
         self.0.set_length(length)
     }
 
+    fn discard(&self, length: u64) {
+        self.0.discard(length);
+    }
+
     fn length(&self) -> io::Result<u64> {
         self.0.length()
     }
@@ -67,6 +71,10 @@ impl Files for UnsyncedFiles {
 
     fn hard_link(&self, file: &Path, link: &Path) -> io::Result<()> {
         self.0.hard_link(file, link)
+    }
+
+    fn is_linked(&self, file: &Path) -> io::Result<bool> {
+        self.0.is_linked(file)
     }
 
     fn machine_start(&self) -> Option<String> {

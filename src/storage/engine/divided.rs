@@ -14,7 +14,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
-use super::{Batch, Engine, EngineError, Note, PageStore, Result};
+use super::{Batch, Engine, EngineError, Note, PageStore, Pairs, Result};
 use crate::env::Files;
 
 /// Keys from this one on are few and change often. The others are history records.
@@ -65,6 +65,11 @@ impl DividedEngine {
         cache_bytes: u64,
         small: Arc<dyn Engine>,
     ) -> Result<Self> {
+        Self::join(small, |commit| PageStore::open(files, directory, cache_bytes, commit))
+    }
+
+    /// Checks the small state, and joins it with the pages that `open` returns for its last commit.
+    pub(super) fn join(small: Arc<dyn Engine>, open: impl FnOnce(u64) -> Result<PageStore>) -> Result<Self> {
         let damaged = || EngineError::Damaged("a part of the last changes is missing".into());
         let (mut commit, mut expected, mut digest) = (0, Sum::default(), Sum::default());
         if let Some(mut last) = small.get(COMMIT)? {
@@ -78,8 +83,12 @@ impl DividedEngine {
         if digest != expected {
             return Err(damaged());
         }
-        let records = PageStore::open(files, directory, cache_bytes, commit)?;
-        Ok(Self { records, small, digest: Mutex::new(digest) })
+        Ok(Self { records: open(commit)?, small, digest: Mutex::new(digest) })
+    }
+
+    /// Joins two parts that are only read.
+    pub(super) fn of_parts(records: PageStore, small: Arc<dyn Engine>) -> Self {
+        Self { records, small, digest: Mutex::default() }
     }
 
     fn of(&self, key: &[u8]) -> &dyn Engine {
@@ -171,6 +180,24 @@ impl Engine for DividedEngine {
 
     fn share(&self, spans: &[(Bytes, Bytes)], directory: &Path, note: &mut Note<'_>) -> Result<bool> {
         self.records.share(spans, directory, note)
+    }
+
+    fn adopt(&self, directory: &Path, pages: &mut Pairs<'_>) -> Result<bool> {
+        // Waits for a commit that has only one of its parts.
+        let _digest = self.digest.lock();
+        self.records.adopt(directory, pages)
+    }
+
+    fn verify_step(&self, from: &[u8], bytes: u64) -> Result<Option<Bytes>> {
+        self.records.verify_step(from, bytes)
+    }
+
+    fn first_damaged(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>> {
+        self.records.first_damaged(from, to)
+    }
+
+    fn remove_damaged(&self, first: &[u8]) -> Result<()> {
+        self.records.remove_damaged(first)
     }
 
     fn close(&self) -> Result<()> {

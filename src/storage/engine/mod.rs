@@ -7,12 +7,13 @@
 //! * `pages`: the engine of the history; `sled`: that of everything else; `divided`: both as one
 //! * `memory`: an engine without files; `journal`: the one that replaces sled in a simulation
 //! * `write_behind`: a write buffer in front of them, which makes large batches of small ones
-//! * `state`: the engine's directory
+//! * `state`: the engine's directory; `offline`: reads it, or a snapshot, without changing a file
 
 mod divided;
 #[cfg(feature = "simulation")]
 mod journal;
 mod memory;
+pub(crate) mod offline;
 mod pages;
 mod sled;
 pub mod state;
@@ -30,6 +31,8 @@ use bytes::Bytes;
 
 pub use self::divided::{DividedEngine, SMALL_STATE};
 pub use self::memory::MemoryEngine;
+#[allow(unused_imports)]
+pub(crate) use self::pages::PagesWriter;
 pub use self::pages::{PageStore, SharedPages, SoundPages};
 pub use self::sled::SledEngine;
 pub use self::write_behind::WriteBehind;
@@ -81,6 +84,14 @@ pub type Result<T> = std::result::Result<T, EngineError>;
 /// Receives the first key of a page, and where the page is.
 pub type Note<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
+/// Keys with their values, in order.
+pub type Pairs<'a> = dyn Iterator<Item = (Bytes, Bytes)> + 'a;
+
+/// Returns whether a read failed because the medium has lost the data.
+pub(crate) fn is_bad_sector(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
+}
+
 /// A key-value store, ordered by the bytes of the keys.
 pub trait Engine: Send + Sync + Debug {
     /// Returns the value of a key.
@@ -118,6 +129,31 @@ pub trait Engine: Send + Sync + Debug {
     /// Returns false if the engine or the file system cannot do this.
     fn share(&self, _spans: &[(Bytes, Bytes)], _directory: &Path, _note: &mut Note<'_>) -> Result<bool> {
         Ok(false)
+    }
+    /// Replaces all records with those of the snapshot in `directory`, and links its files. `pages` are what
+    /// [`Engine::share`] has noted. This is no commit: after a crash the engine may have the old records or the new ones.
+    ///
+    /// Returns false, and has taken none of `pages`, if the engine or the file system cannot do this.
+    fn adopt(&self, _directory: &Path, _pages: &mut Pairs<'_>) -> Result<bool> {
+        Ok(false)
+    }
+    /// Reads about `bytes` bytes of pages from their files, beginning with the page that holds `from`. Returns the key at
+    /// which to continue; `None` after the last page, and in an engine without pages.
+    ///
+    /// # Errors
+    /// Returns [`EngineError::Damaged`] for the first damaged page.
+    fn verify_step(&self, _from: &[u8], _bytes: u64) -> Result<Option<Bytes>> {
+        Ok(None)
+    }
+    /// Returns the span of the first damaged page with keys in `from..to`: its first key, and that of the next page.
+    /// The last page ends at [`SMALL_STATE`].
+    fn first_damaged(&self, _from: &[u8], _to: &[u8]) -> Result<Option<(Bytes, Bytes)>> {
+        Ok(None)
+    }
+    /// Removes the page whose first key [`Engine::first_damaged`] has returned, with all its records. The removal
+    /// becomes part of the next commit.
+    fn remove_damaged(&self, _first: &[u8]) -> Result<()> {
+        Err(io::Error::from(io::ErrorKind::Unsupported).into())
     }
     /// Flushes and closes the engine. Its files are no longer in use when this returns. Scans in progress and
     /// later calls fail.

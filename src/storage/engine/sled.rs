@@ -5,9 +5,11 @@
 //!
 //! sled reclaims little of the space of deleted data. A defragmentation therefore copies all live data into a
 //! second directory, in key order and step by step. Commits meanwhile go into both. Then the new files
-//! replace the old ones, which are deleted after their last reader has finished. If the process ends during a
-//! defragmentation, the state has no marker of a clean close, and the next start deletes all of it.
+//! replace the old ones, which are deleted after their last reader has finished. sled finds its files by their path, so
+//! the second directory gets the name of the first only at the close, or at the next open. A marker file beside the
+//! directory that does not count tells that open which one to keep. One rename moves it from the copy to the original.
 
+use std::io;
 use std::ops::{Bound, ControlFlow};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -18,8 +20,9 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use sled::{Db, IVec};
 
-use super::{Batch, Engine, EngineError, Result};
+use super::{Batch, Engine, EngineError, MemoryEngine, Result};
 use crate::env::Files;
+use crate::env::files::{Kind, Open};
 use crate::env::real_files::RealFiles;
 use crate::limits;
 
@@ -29,6 +32,10 @@ const COPY_STEP: usize = 256;
 const LOOK_STEPS: usize = 4;
 /// Suffix of the second directory. Successive defragmentations alternate between the two.
 const BESIDE: &str = ".beside";
+/// Suffix of the marker of a directory that does not count.
+const UNUSED: &str = ".unused";
+/// Bytes of a file that are copied at a time.
+const COPY_BYTES: usize = 1 << 20;
 
 /// An engine on one sled tree.
 #[derive(Debug)]
@@ -61,8 +68,8 @@ impl Drop for Opened {
     fn drop(&mut self) {
         drop(self.database.take());
         if *self.is_retired.get_mut() {
-            // If this fails, the files are deleted with the whole state, or before the next defragmentation.
-            let _ = RealFiles.remove_dir_all(&self.directory);
+            // If this fails, the files are deleted at the next open, or before the next defragmentation.
+            let _ = remove(&self.directory);
         }
     }
 }
@@ -104,6 +111,76 @@ impl Opened {
     }
 }
 
+fn with_suffix(directory: &Path, suffix: &str) -> PathBuf {
+    let mut name = directory.to_owned().into_os_string();
+    name.push(suffix);
+    name.into()
+}
+
+/// Removes a directory, and then its marker.
+fn remove(directory: &Path) -> io::Result<()> {
+    if RealFiles.exists(directory)? {
+        RealFiles.remove_dir_all(directory)?;
+    }
+    let marker = with_suffix(directory, UNUSED);
+    if RealFiles.exists(&marker)? { RealFiles.remove_file(&marker) } else { Ok(()) }
+}
+
+/// Returns where the files of the engine in `directory` are, after any end of its process.
+fn in_use(directory: &Path) -> io::Result<PathBuf> {
+    let counts = |directory: &Path| -> io::Result<bool> {
+        Ok(RealFiles.exists(directory)? && !RealFiles.exists(&with_suffix(directory, UNUSED))?)
+    };
+    let beside = with_suffix(directory, BESIDE);
+    Ok(if !counts(directory)? && counts(&beside)? { beside } else { directory.to_owned() })
+}
+
+/// Moves the files that count to `directory`, and removes the others. The engine must be closed.
+fn tidy(directory: &Path) -> io::Result<()> {
+    let files = in_use(directory)?;
+    if files != directory {
+        remove(directory)?;
+        RealFiles.rename(&files, directory)?;
+    }
+    remove(&with_suffix(directory, BESIDE))
+}
+
+/// Returns all pairs of the engine in `directory`, and changes none of its files. Creates and removes `scratch`.
+pub(super) fn read_copy(directory: &Path, scratch: &Path) -> Result<MemoryEngine> {
+    let read = || {
+        copy_files(&in_use(directory)?, scratch)?;
+        let (copy, mut puts) = (SledEngine::open(scratch, COPY_BYTES as u64)?, Vec::new());
+        copy.scan(b"", b"", &mut |key, value| {
+            puts.push((key, value));
+            ControlFlow::Continue(())
+        })?;
+        copy.close()?;
+        let pairs = MemoryEngine::new();
+        pairs.commit(Batch { puts, deletes: Vec::new() })?;
+        Ok(pairs)
+    };
+    let pairs = read();
+    remove(scratch)?;
+    pairs
+}
+
+fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
+    if RealFiles.about(from)?.kind == Kind::Directory {
+        RealFiles.create_dir_all(to)?;
+        return RealFiles
+            .list(from)?
+            .iter()
+            .try_for_each(|name| copy_files(&from.join(name), &to.join(name)));
+    }
+    let (file, copy) = (RealFiles.open(from, Open::Read)?, RealFiles.open(to, Open::Create)?);
+    let mut buffer = vec![0; COPY_BYTES];
+    for offset in (0..file.length()?).step_by(COPY_BYTES) {
+        let count = file.read_at(&mut buffer, offset)?;
+        copy.write_at(buffer.get(..count).unwrap_or_default(), offset)?;
+    }
+    Ok(())
+}
+
 /// Runs a call to sled and converts a panic into an error.
 fn guarded<T>(call: impl FnOnce() -> sled::Result<T>) -> Result<T> {
     match catch_unwind(AssertUnwindSafe(call)) {
@@ -129,6 +206,7 @@ impl SledEngine {
     ///
     /// sled's periodic flush is off: the files only have to be complete after a clean close.
     pub fn open(directory: &Path, cache_bytes: u64) -> Result<Self> {
+        tidy(directory)?;
         let opened = Opened::open(directory.to_owned(), cache_bytes)?;
         Ok(Self {
             directory: directory.to_owned(),
@@ -153,15 +231,13 @@ impl SledEngine {
         guarded(|| call(database))
     }
 
-    /// Returns an empty directory for the next copy. Removes what an interrupted defragmentation left there.
+    /// Returns an empty directory for the next copy, marked as unused. Removes what an interrupted defragmentation left
+    /// there.
     fn free_directory(&self, current: &Opened) -> Result<PathBuf> {
-        let mut beside = self.directory.clone().into_os_string();
-        beside.push(BESIDE);
-        let beside = PathBuf::from(beside);
+        let beside = with_suffix(&self.directory, BESIDE);
         let next = if current.directory == beside { self.directory.clone() } else { beside };
-        if RealFiles.exists(&next)? {
-            RealFiles.remove_dir_all(&next)?;
-        }
+        remove(&next)?;
+        RealFiles.open(&with_suffix(&next, UNUSED), Open::Create)?;
         Ok(next)
     }
 
@@ -170,7 +246,7 @@ impl SledEngine {
         let mut from: Vec<u8> = Vec::new();
         for step in 0_usize.. {
             if step.is_multiple_of(LOOK_STEPS) && RealFiles.space(next)?.free < limits::SPARE_BYTES {
-                return Err(EngineError::Io(std::io::ErrorKind::StorageFull.into()));
+                return Err(EngineError::Io(io::ErrorKind::StorageFull.into()));
             }
             let mut copy = self.copy.lock();
             let new = copy.clone().filter(|_| self.current.read().is_some()).ok_or(EngineError::Closed)?;
@@ -182,11 +258,14 @@ impl SledEngine {
                 last = Some(key);
             }
             let Some(last) = last else {
+                let database = new.database()?;
+                guarded(|| database.flush())?;
                 let mut current = self.current.write();
                 // If the engine was closed meanwhile, it must stay closed.
                 if current.is_none() {
                     return Err(EngineError::Closed);
                 }
+                RealFiles.rename(&with_suffix(next, UNUSED), &with_suffix(&old.directory, UNUSED))?;
                 *current = copy.take();
                 return Ok(());
             };
@@ -287,19 +366,13 @@ impl Engine for SledEngine {
         // A defragmentation in progress ends at its next step, a scan at its next pair.
         let _turn = self.turn.lock();
         drop(self.scans.write());
-        let (database, files) = (current.database()?.clone(), current.directory.clone());
+        let database = current.database()?.clone();
         guarded(|| {
             database.flush()?;
             drop(database);
             Ok(())
         })?;
         drop(current);
-        if files != self.directory {
-            if RealFiles.exists(&self.directory)? {
-                RealFiles.remove_dir_all(&self.directory)?;
-            }
-            RealFiles.rename(&files, &self.directory)?;
-        }
-        Ok(())
+        Ok(tidy(&self.directory)?)
     }
 }

@@ -63,11 +63,11 @@ fn found_whole(directory: &Path) -> PathBuf {
     directory.join("found-whole")
 }
 
-fn pages_of(directory: &Path) -> PathBuf {
+pub(super) fn pages_of(directory: &Path) -> PathBuf {
     directory.join("pages")
 }
 
-fn small_files(directory: &Path) -> PathBuf {
+pub(super) fn small_files(directory: &Path) -> PathBuf {
     directory.join("sled")
 }
 
@@ -86,7 +86,7 @@ pub fn open_state(
     let EngineKind::Disk { cache_bytes } = kind else {
         return Ok(OpenedState { engine: Arc::new(MemoryEngine::new()), clean: false, complete: false });
     };
-    files.create_dir_all(&small_files(directory))?;
+    files.create_dir_all(directory)?;
     let clean = take_marker(&**files, directory)?;
     let complete = clean || is_known_whole(&**files, directory)?;
     let engine = open_engine(files, tasks, directory, cache_bytes)?;
@@ -119,6 +119,7 @@ fn open_engine(
     let small = small_files(directory);
     #[cfg(feature = "simulation")]
     if crate::env::simulated::is_running() {
+        files.create_dir_all(&small)?;
         let journal = super::journal::JournalEngine::open(&**files, &small)?;
         return Ok(Arc::new(open(Arc::new(journal))?));
     }

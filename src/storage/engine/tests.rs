@@ -373,3 +373,31 @@ fn what_is_written_and_read_during_a_defragmentation_is_there() {
     engine.close().unwrap();
     assert!(matches!(engine.defragment(), Err(EngineError::Closed)));
 }
+
+#[test]
+fn sled_is_found_again_after_a_kill_at_any_step_of_a_defragmentation() {
+    let temporary = tempfile::tempdir().unwrap();
+    let at = |name: &str| temporary.path().join(name);
+    let write = |name: &str, value: &[u8]| {
+        let engine = SledEngine::open(&at("new"), 1 << 20).unwrap();
+        commit(&engine, &[(b"k", value)], &[]);
+        engine.close().unwrap();
+        RealFiles.rename(&at("new"), &at(name)).unwrap();
+    };
+    for (directories, marker, kept) in [
+        (&["sled", "sled.beside"][..], Some("sled.beside.unused"), "sled"),
+        (&["sled", "sled.beside"], Some("sled.unused"), "sled.beside"),
+        (&["sled.beside"], Some("sled.unused"), "sled.beside"),
+        (&["sled.beside"], None, "sled.beside"),
+        // The released version writes no marker.
+        (&["sled", "sled.beside"], None, "sled"),
+    ] {
+        directories.iter().for_each(|name| write(name, name.as_bytes()));
+        marker.map(|name| RealFiles.open(&at(name), crate::env::files::Open::Create).unwrap());
+        let engine = SledEngine::open(&at("sled"), 1 << 20).unwrap();
+        assert_eq!(engine.get(b"k").unwrap().unwrap(), kept, "{directories:?} {marker:?}");
+        assert_eq!(RealFiles.list(temporary.path()).unwrap(), ["sled"]);
+        engine.close().unwrap();
+        RealFiles.remove_dir_all(&at("sled")).unwrap();
+    }
+}

@@ -27,7 +27,7 @@ use futures::future::BoxFuture;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-use super::{Batch, Engine, EngineError, Note, Result};
+use super::{Batch, Engine, EngineError, Note, Pairs, Result};
 use crate::env::{Tasks, Work};
 
 /// Estimated memory for each change besides its key and value: the map node and two allocations.
@@ -184,11 +184,16 @@ impl Shared {
         self.written.notify_all();
     }
 
+    /// Waits until the engine has the frozen table.
+    fn wait_written(&self, tables: &mut MutexGuard<'_, Tables>) -> Result<()> {
+        self.written.wait_while(tables, |tables| tables.is_writing());
+        tables.usable()
+    }
+
     /// Writes all tables and waits until the engine has them.
     fn drain(&self, tables: &mut MutexGuard<'_, Tables>) -> Result<()> {
         loop {
-            self.written.wait_while(tables, |tables| tables.is_writing());
-            tables.usable()?;
+            self.wait_written(tables)?;
             if tables.active.changes.is_empty() {
                 return Ok(());
             }
@@ -361,6 +366,26 @@ impl Engine for WriteBehind {
     fn share(&self, spans: &[(Bytes, Bytes)], directory: &Path, note: &mut Note<'_>) -> Result<bool> {
         self.shared.drain(&mut self.shared.tables.lock())?;
         self.shared.engine.share(spans, directory, note)
+    }
+
+    fn adopt(&self, directory: &Path, pages: &mut Pairs<'_>) -> Result<bool> {
+        self.shared.drain(&mut self.shared.tables.lock())?;
+        self.shared.engine.adopt(directory, pages)
+    }
+
+    fn verify_step(&self, from: &[u8], bytes: u64) -> Result<Option<Bytes>> {
+        self.shared.engine.verify_step(from, bytes)
+    }
+
+    fn first_damaged(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>> {
+        self.shared.engine.first_damaged(from, to)
+    }
+
+    fn remove_damaged(&self, first: &[u8]) -> Result<()> {
+        // The removal must reach the files together with the caller's next batch, and not with an earlier table.
+        let mut tables = self.shared.tables.lock();
+        self.shared.wait_written(&mut tables)?;
+        self.shared.engine.remove_damaged(first)
     }
 
     fn close(&self) -> Result<()> {

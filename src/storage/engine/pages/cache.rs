@@ -3,7 +3,8 @@
 use parking_lot::Mutex;
 
 use super::files::Place;
-use super::page::{PAGE_BYTES, Page};
+use super::page::Page;
+use super::sizes::page_bytes;
 
 /// Number of pages in a set.
 const WAYS: usize = 8;
@@ -20,7 +21,7 @@ pub(super) struct Cache {
 impl Cache {
     /// Creates a cache of at most `bytes` bytes.
     pub(super) fn new(bytes: u64) -> Self {
-        let sets = (bytes as usize).div_ceil(WAYS * PAGE_BYTES).max(1);
+        let sets = (bytes as usize).div_ceil(WAYS * page_bytes()).max(1);
         Self { sets: (0..sets).map(|_| Mutex::default()).collect() }
     }
 
@@ -40,7 +41,7 @@ impl Cache {
 
     /// Keeps a page. Larger ones would exceed the bound, and are cheap to read for their size.
     pub(super) fn put(&self, place: Place, page: &Page) {
-        if page.bytes().len() <= PAGE_BYTES
+        if page.bytes().len() <= page_bytes()
             && let Some(set) = self.set(place)
         {
             let mut set = set.lock();

@@ -1,8 +1,9 @@
 //! Gives back the space of dead pages: moves the live pages out of a file, and removes it.
 
+use super::files::{Appender, FRAME, Place};
 use super::tree::{Edits, First, Tree};
 use super::{PageStore, Writer};
-use crate::storage::engine::Result;
+use crate::storage::engine::{EngineError, Result};
 
 /// Bytes that are moved in one step. Commits wait meanwhile.
 const STEP_BYTES: u64 = 2 << 20;
@@ -38,8 +39,11 @@ impl PageStore {
             let Some(first) = emptied.pages.pop() else { break };
             let place = tree.get(&first).filter(|place| place.file == emptied.number);
             let Some(place) = place else { continue };
-            let page = self.read(tree.file(place), place)?;
-            edits.added.push((first, writer.appender.append(page.bytes())?));
+            let moved_to = match self.read(tree.file(place), &first, place) {
+                Err(EngineError::Damaged(_)) => move_damaged(&tree, place, &mut writer.appender),
+                page => writer.appender.append(page?.bytes()),
+            };
+            edits.added.push((first, moved_to?));
             moved += place.frame();
         }
         drop(tree);
@@ -47,4 +51,15 @@ impl PageStore {
         self.apply(writer, edits)?;
         Ok(emptied.pages.is_empty())
     }
+}
+
+/// Copies a damaged page with its wrong checksum. It stays damaged, and harms no commit until its records are needed.
+fn move_damaged(tree: &Tree, place: Place, appender: &mut Appender) -> Result<Place> {
+    let mut frame = vec![0; place.frame() as usize];
+    if let Some(file) = tree.file(place) {
+        // What cannot be read stays zero.
+        let _ = file.read_at(&mut frame, place.offset);
+    }
+    let (head, page) = frame.split_at(FRAME as usize);
+    appender.append_frame(head, page)
 }

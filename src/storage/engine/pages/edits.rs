@@ -3,6 +3,10 @@
 //! A frame is the number of a commit (8 bytes), the number of removed pages (4) and the first key of each, and the
 //! added pages: the first key, the number of the file (4), the length of the page (4) and its offset (8). A key follows
 //! its length (4 bytes). All numbers are little-endian. Changes that move pages have the number of the commit before.
+//!
+//! A bad frame looks like the end of the file, so the reader must prove that it has read enough. The whole tree ends with
+//! its first frame that is not full, which may be empty. The changes of a commit's records are one frame, and the reader
+//! knows the number of the commit that it needs.
 
 use std::collections::btree_map::Entry;
 use std::path::Path;
@@ -11,16 +15,13 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 
 use super::files::{FRAME, Place, damaged, frame_head, path, read_frame};
+use super::sizes::{changes_bytes, frame_pages};
 use super::tree::{Edits, First, Tree, Used};
 use crate::env::Files;
 use crate::env::files::{File, Open};
 use crate::env::simulated::{self, Bug};
 use crate::storage::engine::Result;
 
-/// Pages in a frame of the whole tree.
-const FRAME_PAGES: usize = 4_096;
-/// Length of the changes, in bytes, from which on the tree is written anew. Larger trees wait for as much as they have.
-const CHANGES_BYTES: u64 = 1 << 20;
 /// Beginning of the names of the files.
 const PREFIX: &str = "tree-";
 /// Suffix of a file that is not complete.
@@ -59,7 +60,7 @@ impl EditsFile {
         let mut edits = Edits::default();
         for (first, place) in tree.pages() {
             edits.added.push((first.clone(), place));
-            if edits.added.len() == FRAME_PAGES {
+            if edits.added.len() == frame_pages() {
                 written.append(commit, &std::mem::take(&mut edits))?;
             }
         }
@@ -96,7 +97,7 @@ impl EditsFile {
 
     /// Returns whether the tree should be written anew, because most of the file is changes.
     pub(super) fn is_long(&self) -> bool {
-        self.end > 2 * self.tree_bytes + CHANGES_BYTES
+        self.end > 2 * self.tree_bytes + changes_bytes()
     }
 }
 
@@ -108,17 +109,25 @@ pub(super) fn forget(files: &dyn Files, directory: &Path) -> Result<()> {
     Ok(files.sync_dir(directory)?)
 }
 
-/// Reads the tree as it was after `commit`, and opens its files. Fails if the files do not hold it.
+/// Reads the tree as it was after `commit`, and opens its files. Fails if the file of the tree does not hold it.
 pub(super) fn read(files: &dyn Files, directory: &Path, commit: u64) -> Result<Tree> {
     let (mut tree, last) = read_until(files, directory, commit)?;
     if last != Some(commit) {
         return Err(damaged("the last changes are missing", directory));
     }
-    if let Some((_, place)) = tree.pages().find(|(_, place)| !tree.files.contains_key(&place.file)) {
-        return Err(damaged("a page is missing", &path(directory, place.file)));
-    }
     tree.files.retain(|_, used| used.live > 0);
     Ok(tree)
+}
+
+/// Fails if a file of pages is missing, or ends before one of its pages.
+pub(super) fn check_files(directory: &Path, tree: &Tree) -> Result<()> {
+    let is_there = |place: Place| {
+        tree.files.get(&place.file).is_some_and(|used| place.offset + place.frame() <= used.total)
+    };
+    match tree.pages().find(|(_, place)| !is_there(*place)) {
+        Some((_, place)) => Err(damaged("a page is missing", &path(directory, place.file))),
+        None => Ok(()),
+    }
 }
 
 /// Reads the tree as it was after the last commit that is not above `commit`. Returns it with the number of that
@@ -129,13 +138,15 @@ pub(super) fn read_until(files: &dyn Files, directory: &Path, commit: u64) -> Re
     let path = directory.join(name(number));
     let file = files.open(&path, Open::Read)?;
     let (mut offset, end) = (0, file.length()?);
+    let mut is_whole = false;
     while let Some(mut content) = next_frame(&*file, offset, end)? {
         offset += FRAME + content.len() as u64;
         let (number, edits) = decode(&mut content).map_err(|_| damaged("a wrong change", &path))?;
         if number > commit {
-            break;
+            return Ok((tree, last));
         }
         last = Some(number);
+        is_whole |= edits.added.len() < frame_pages();
         if number == commit && commit > 1 && simulated::planted(Bug::ForgetLastPages) {
             continue;
         }
@@ -143,6 +154,9 @@ pub(super) fn read_until(files: &dyn Files, directory: &Path, commit: u64) -> Re
             open_file(files, directory, &mut tree, place.file)?;
         }
         tree.edit(edits);
+    }
+    if !is_whole {
+        return Err(damaged("a part of the tree is missing", &path));
     }
     Ok((tree, last))
 }
@@ -181,7 +195,7 @@ fn key(content: &mut Bytes) -> std::result::Result<First, TryGetError> {
 }
 
 /// Adds a file to the tree. One that is gone was emptied later, and no page names it in the end.
-fn open_file(files: &dyn Files, directory: &Path, tree: &mut Tree, number: u32) -> Result<()> {
+pub(super) fn open_file(files: &dyn Files, directory: &Path, tree: &mut Tree, number: u32) -> Result<()> {
     let Entry::Vacant(vacant) = tree.files.entry(number) else { return Ok(()) };
     let path = path(directory, number);
     if files.exists(&path)? {

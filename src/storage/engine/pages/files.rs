@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::{BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes};
 
 use crate::env::Files;
 use crate::env::files::{File, Open};
@@ -32,6 +32,24 @@ impl Place {
     /// Returns the length of the frame in bytes.
     pub(super) fn frame(self) -> u64 {
         FRAME + u64::from(self.length)
+    }
+
+    /// Returns the form in which a snapshot stores the place.
+    pub(super) fn encode(self) -> [u8; 16] {
+        let mut bytes = [0; 16];
+        let mut rest = &mut bytes[..];
+        rest.put_u32_le(self.file);
+        rest.put_u32_le(self.length);
+        rest.put_u64_le(self.offset);
+        bytes
+    }
+
+    /// Reads what [`Self::encode`] has returned.
+    pub(super) fn decode(mut bytes: &[u8]) -> Result<Self> {
+        let damaged = |_| EngineError::Damaged("the place of a page cannot be read".into());
+        let (file, length) =
+            (bytes.try_get_u32_le().map_err(damaged)?, bytes.try_get_u32_le().map_err(damaged)?);
+        Ok(Self { offset: bytes.try_get_u64_le().map_err(damaged)?, file, length })
     }
 }
 
@@ -92,8 +110,13 @@ impl Appender {
 
     /// Appends a page. It can be read after [`Self::write`].
     pub(super) fn append(&mut self, page: &[u8]) -> Result<Place> {
+        self.append_frame(&frame_head(page), page)
+    }
+
+    /// Appends a page after the first bytes of its frame.
+    pub(super) fn append_frame(&mut self, head: &[u8], page: &[u8]) -> Result<Place> {
         let place = Place { offset: self.end, file: self.number, length: page.len() as u32 };
-        self.waiting.put_slice(&frame_head(page));
+        self.waiting.put_slice(head);
         self.waiting.put_slice(page);
         self.end += place.frame();
         if self.waiting.len() >= WRITE_BYTES {

@@ -6,9 +6,10 @@ use std::slice;
 use bytes::Bytes;
 
 use super::files::{Appender, Place};
-use super::page::{PAGE_BYTES, Page, push, record_length};
+use super::page::{Page, push, record_length};
+use super::sizes::page_bytes;
 use super::tree::{Edits, First, Tree};
-use crate::storage::engine::Result;
+use crate::storage::engine::{EngineError, Result};
 
 /// A key with its new value; `None` deletes it.
 pub(super) type Change = (Bytes, Option<Bytes>);
@@ -18,17 +19,17 @@ type Changes<'a> = Peekable<slice::Iter<'a, Change>>;
 /// Merges `changes`, which are in the order of their keys, into the pages of a tree.
 pub(super) fn merge(
     tree: &Tree,
-    read: &dyn Fn(Place) -> Result<Page>,
+    read: &dyn Fn(&[u8], Place) -> Result<Page>,
     changes: &[Change],
     appender: &mut Appender,
 ) -> Result<Edits> {
     let mut changes = changes.iter().peekable();
-    let mut pages = Pages { appender, open: Vec::new(), first: None, edits: Edits::default() };
+    let mut pages = Pages::new(appender);
     while let Some((key, _)) = changes.peek() {
         let mut old = tree.holding(key);
+        let mut page = old.map(|(first, place)| read(first, place)).transpose()?.unwrap_or_default();
         loop {
             let next = old.and_then(|(first, _)| tree.after(first));
-            let page = old.map(|(_, place)| read(place)).transpose()?.unwrap_or_default();
             pages.edits.removed.extend(old.map(|(first, _)| first.clone()));
             merge_page(&page, next.map(|(first, _)| &**first), &mut changes, &mut pages)?;
             let Some((first, place)) = next else { break };
@@ -37,6 +38,11 @@ pub(super) fn merge(
             if !changes_too && !pages.has_room_for(place) {
                 break;
             }
+            page = match read(first, place) {
+                // Joining is optional, so a damaged neighbour does not fail the commit.
+                Err(EngineError::Damaged(_)) if !changes_too => break,
+                read => read?,
+            };
             old = next;
         }
         pages.finish()?;
@@ -75,17 +81,21 @@ fn merge_page(
 }
 
 /// Collects records in new pages.
-struct Pages<'a> {
+pub(super) struct Pages<'a> {
     appender: &'a mut Appender,
     /// The page that is being filled, and its first key.
     open: Vec<u8>,
     first: Option<First>,
-    edits: Edits,
+    pub(super) edits: Edits,
 }
 
-impl Pages<'_> {
-    fn push(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
-        if self.open.len() + record_length(key, value) > PAGE_BYTES {
+impl<'a> Pages<'a> {
+    pub(super) fn new(appender: &'a mut Appender) -> Self {
+        Self { appender, open: Vec::new(), first: None, edits: Edits::default() }
+    }
+
+    pub(super) fn push(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
+        if self.open.len() + record_length(key, value) > page_bytes() {
             self.finish()?;
         }
         self.first.get_or_insert_with(|| key.into());
@@ -96,10 +106,10 @@ impl Pages<'_> {
     /// Returns whether all of an old page fits into the one that is being filled. Joining them keeps the tree
     /// small when most records are deleted.
     fn has_room_for(&self, old: Place) -> bool {
-        self.first.is_some() && self.open.len() + old.length as usize <= PAGE_BYTES
+        self.first.is_some() && self.open.len() + old.length as usize <= page_bytes()
     }
 
-    fn finish(&mut self) -> Result<()> {
+    pub(super) fn finish(&mut self) -> Result<()> {
         if let Some(first) = self.first.take() {
             let place = self.appender.append(&self.open)?;
             self.edits.added.push((first, place));

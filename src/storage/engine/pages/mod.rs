@@ -11,29 +11,34 @@
 //! * `page`: the form of a page; `files`: the files; `tree`: the first keys of the pages; `cache`: pages in memory;
 //!   `ahead`: many pages with one read
 //! * `merge`: puts changes into pages; `clean`: gives back dead space
-//! * `share`: links the files into a snapshot, and reads them there
+//! * `share`: links the files into a snapshot, and reads them there; `adopt`: links them back
+//! * `damage`: finds and removes damaged pages; `sizes`: where pages and files end
 //! * `edits`: the tree on disk, with which a store is found again after any end of its process
 
+mod adopt;
 mod ahead;
 mod cache;
 mod clean;
+mod damage;
 mod edits;
 mod files;
 mod merge;
 mod page;
 mod share;
+mod sizes;
 mod tree;
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::ops::{Bound, ControlFlow};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard, RwLock};
 
 use self::ahead::Ahead;
 use self::cache::Cache;
@@ -42,17 +47,14 @@ use self::edits::EditsFile;
 use self::files::{Appender, Place};
 use self::merge::Change;
 use self::page::Page;
-use self::tree::{Edits, Tree, Used};
-use super::{Batch, Engine, EngineError, Note, Result};
+use self::tree::{Edits, First, Tree, Used};
+use super::{Batch, Engine, EngineError, Note, Pairs, Result, is_bad_sector};
 use crate::env::Files;
 use crate::env::files::File;
 use crate::limits;
 
+pub(crate) use self::adopt::PagesWriter;
 pub use self::share::SharedPages;
-
-/// Smallest and largest size at which a new file is begun, in bytes. Between them it is an eighth of all files:
-/// small stores have small files, and large stores do not have many.
-const FILE_BYTES: (u64, u64) = (1 << 20, 64 << 20);
 
 /// The engine. See the module.
 #[derive(Debug)]
@@ -62,13 +64,14 @@ pub struct PageStore {
     tree: RwLock<Tree>,
     cache: Cache,
     ahead: Ahead,
-    /// Held by each change.
-    writer: Mutex<Writer>,
+    /// Held by each change; `None` if the files are only read.
+    writer: Mutex<Option<Writer>>,
     /// Held by the running defragmentation, so that there is only one.
     turn: Mutex<()>,
     is_closed: AtomicBool,
-    /// Whether a page could not be read, or not be synced.
-    is_damaged: AtomicBool,
+    /// The pages that could not be read.
+    damaged: Mutex<BTreeSet<First>>,
+    has_failed_sync: AtomicBool,
 }
 
 /// Pages that were read and are sound.
@@ -87,25 +90,36 @@ pub struct SoundPages {
 pub fn verify(files: &dyn Files, directory: &Path) -> Result<SoundPages> {
     let (tree, _) = edits::read_until(files, directory, u64::MAX)?;
     let mut sound = SoundPages::default();
-    for (_, place) in tree.pages() {
-        read_page(directory, tree.file(place), place)?;
+    for (first, place) in tree.pages() {
+        read_page(directory, tree.file(place), first, place)?;
         sound.pages += 1;
         sound.bytes += u64::from(place.length);
     }
     Ok(sound)
 }
 
-/// Reads a page from its file in `directory`.
-fn read_page(directory: &Path, file: Option<Arc<dyn File>>, place: Place) -> Result<Page> {
+/// Reads the page that begins with `first` from its file in `directory`.
+fn read_page(directory: &Path, file: Option<Arc<dyn File>>, first: &[u8], place: Place) -> Result<Page> {
     let missing = || files::damaged("a page is missing", &files::path(directory, place.file));
     let file = file.ok_or_else(missing)?;
-    checked(directory, place, files::read_frame(&*file, place.offset, place.length)?)
+    checked(directory, first, place, files::read_frame(&*file, place.offset, place.length)?)
 }
 
 /// Returns the page with the content that was found at `place`.
-fn checked(directory: &Path, place: Place, content: Option<Bytes>) -> Result<Page> {
-    let damaged = || files::damaged("a page has a wrong checksum", &files::path(directory, place.file));
-    content.map(Page::new).ok_or_else(damaged)
+fn checked(directory: &Path, first: &[u8], place: Place, content: Option<Bytes>) -> Result<Page> {
+    let damaged = |what| files::damaged(what, &files::path(directory, place.file));
+    let page = content.map(Page::new).ok_or_else(|| damaged("a page has a wrong checksum"))?;
+    if page.begins_with(first) { Ok(page) } else { Err(damaged("another page is")) }
+}
+
+/// Removes the files of pages that the tree does not have.
+fn remove_other_files(files: &dyn Files, directory: &Path, tree: &Tree) -> Result<()> {
+    for number in files::numbers(files, directory)? {
+        if !tree.files.contains_key(&number) {
+            files.remove_file(&files::path(directory, number))?;
+        }
+    }
+    Ok(())
 }
 
 /// What only changes need.
@@ -120,6 +134,8 @@ struct Writer {
     settled: u64,
     /// Files without pages, each with the first commit that does not need it.
     unused: Vec<(u64, u32)>,
+    /// Damaged pages that the tree on disk loses with the next commit.
+    removed: Vec<First>,
 }
 
 impl Writer {
@@ -142,28 +158,56 @@ impl PageStore {
     pub fn open(files: Arc<dyn Files>, directory: &Path, cache_bytes: u64, commit: u64) -> Result<Self> {
         files.create_dir_all(directory)?;
         let tree = edits::read(&*files, directory, commit)?;
-        for number in files::numbers(&*files, directory)? {
-            if !tree.files.contains_key(&number) {
-                files.remove_file(&files::path(directory, number))?;
-            }
-        }
+        edits::check_files(directory, &tree)?;
+        remove_other_files(&*files, directory, &tree)?;
         let last = tree.files.last_key_value().map_or(0, |(number, _)| *number);
         let appender = Appender::create(&*files, directory, last + 1)?;
         let edits = EditsFile::begin(&*files, directory, commit, &tree)?;
-        let writer = Writer { appender, emptied: None, edits, commit, settled: commit, unused: Vec::new() };
-        let store = Self {
+        let store = Self::of_tree(files, directory, cache_bytes, tree);
+        store.register(&appender);
+        let (unused, removed) = (Vec::new(), Vec::new());
+        *store.writer.lock() =
+            Some(Writer { appender, emptied: None, edits, commit, settled: commit, unused, removed });
+        Ok(store)
+    }
+
+    /// Opens the files in `directory` as they were after `commit`, and never changes them. Commits fail.
+    pub(super) fn open_read_only(files: Arc<dyn Files>, directory: &Path, commit: u64) -> Result<Self> {
+        let tree = edits::read(&*files, directory, commit)?;
+        Ok(Self::of_tree(files, directory, limits::ENGINE_CACHE_BYTES, tree))
+    }
+
+    /// Opens the pages that a snapshot in `directory` names, and never changes them. Commits fail.
+    pub(super) fn open_shared(
+        files: Arc<dyn Files>,
+        directory: &Path,
+        pages: &mut Pairs<'_>,
+    ) -> Result<Self> {
+        let tree = adopt::tree_of(&*files, directory, pages, Some)?;
+        Ok(Self::of_tree(files, directory, limits::ENGINE_CACHE_BYTES, tree))
+    }
+
+    fn of_tree(files: Arc<dyn Files>, directory: &Path, cache_bytes: u64, tree: Tree) -> Self {
+        Self {
             files,
             directory: directory.to_owned(),
             tree: RwLock::new(tree),
             cache: Cache::new(cache_bytes),
             ahead: Ahead::default(),
-            writer: Mutex::new(writer),
+            writer: Mutex::default(),
             turn: Mutex::default(),
             is_closed: AtomicBool::new(false),
-            is_damaged: AtomicBool::new(false),
-        };
-        store.register(&store.writer.lock().appender);
-        Ok(store)
+            damaged: Mutex::default(),
+            has_failed_sync: AtomicBool::new(false),
+        }
+    }
+
+    /// Takes the right to change the files.
+    fn writer(&self) -> Result<MappedMutexGuard<'_, Writer>> {
+        let writer = self.writer.lock();
+        self.check_open()?;
+        MutexGuard::try_map(writer, Option::as_mut)
+            .map_err(|_| EngineError::Io(std::io::ErrorKind::ReadOnlyFilesystem.into()))
     }
 
     /// Adds the file of `appender` to the tree.
@@ -176,40 +220,49 @@ impl PageStore {
         if self.is_closed.load(Ordering::Acquire) { Err(EngineError::Closed) } else { Ok(()) }
     }
 
-    fn damage() -> EngineError {
-        EngineError::Damaged("a page could not be read, or not be synced".into())
+    fn check_synced(&self) -> Result<()> {
+        if self.has_failed_sync.load(Ordering::Acquire) {
+            return Err(std::io::Error::other("the history could not be synced").into());
+        }
+        Ok(())
     }
 
     /// Reads a page from its file, and notes damage.
-    fn read(&self, file: Option<Arc<dyn File>>, place: Place) -> Result<Page> {
-        self.noted(read_page(&self.directory, file, place))
+    fn read(&self, file: Option<Arc<dyn File>>, first: &[u8], place: Place) -> Result<Page> {
+        self.noted(first, place, read_page(&self.directory, file, first, place))
     }
 
-    fn noted(&self, page: Result<Page>) -> Result<Page> {
+    fn noted(&self, first: &[u8], place: Place, page: Result<Page>) -> Result<Page> {
+        let page = page.map_err(|error| match error {
+            EngineError::Io(error) if is_bad_sector(&error) => {
+                files::damaged("the disk cannot read a page", &files::path(&self.directory, place.file))
+            }
+            error => error,
+        });
         if matches!(page, Err(EngineError::Damaged(_))) {
-            self.is_damaged.store(true, Ordering::Release);
+            self.damaged.lock().insert(first.into());
         }
         page
     }
 
     /// Returns the page that `find` finds in the tree, with what it says about it.
-    fn page<T>(&self, find: impl FnOnce(&Tree) -> Option<(Place, T)>) -> Result<Option<(Page, T)>> {
+    fn page<T>(&self, find: impl FnOnce(&Tree) -> Option<((&First, Place), T)>) -> Result<Option<(Page, T)>> {
         self.check_open()?;
         let tree = self.tree.read();
-        let Some((place, about)) = find(&tree) else { return Ok(None) };
+        let Some(((first, place), about)) = find(&tree) else { return Ok(None) };
         if let Some(page) = self.cache.get(place) {
             return Ok(Some((page, about)));
         }
         // With the file in hand it does not matter if the page is moved now.
-        let used = tree.files.get(&place.file).cloned();
+        let (first, used) = (first.clone(), tree.files.get(&place.file).cloned());
         drop(tree);
-        let ahead = used.as_ref().map(|used| self.ahead.frame(used, place)).transpose()?;
-        if let Some(frame) = ahead.flatten() {
+        // If reading ahead fails, a neighbour may be the cause. The read of this page alone tells.
+        if let Some(Ok(Some(frame))) = used.as_ref().map(|used| self.ahead.frame(used, place)) {
             // It is not kept: the cache would keep its neighbours, too.
-            let page = self.noted(checked(&self.directory, place, files::content(frame)))?;
-            return Ok(Some((page, about)));
+            let page = checked(&self.directory, &first, place, files::content(frame));
+            return Ok(Some((self.noted(&first, place, page)?, about)));
         }
-        let page = self.read(used.map(|used| used.file), place)?;
+        let page = self.read(used.map(|used| used.file), &first, place)?;
         self.cache.put(place, &page);
         Ok(Some((page, about)))
     }
@@ -242,9 +295,8 @@ impl PageStore {
         let puts = batch.puts.into_iter().map(|(key, value)| (key, Some(value)));
         let mut changes: Vec<Change> = deletes.chain(puts).collect();
         changes.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        let mut writer = self.writer.lock();
-        self.check_open()?;
-        if writer.edits.is_long() && writer.settled == writer.commit {
+        let mut writer = self.writer()?;
+        if writer.edits.is_long() && writer.settled == writer.commit && writer.removed.is_empty() {
             writer.edits = EditsFile::begin(&*self.files, &self.directory, writer.commit, &self.tree.read())?;
         }
         writer.commit += 1;
@@ -254,22 +306,26 @@ impl PageStore {
 
     /// Notes that from now on an open names `commit`, or a later one.
     pub fn settle(&self, commit: u64) {
-        let mut writer = self.writer.lock();
-        writer.settled = commit;
-        writer.remove_unused(&*self.files, &self.directory);
+        if let Some(writer) = &mut *self.writer.lock() {
+            writer.settled = commit;
+            writer.remove_unused(&*self.files, &self.directory);
+        }
     }
 
     /// Makes changes, which are in the order of their keys.
     fn change(&self, writer: &mut Writer, changes: &[Change]) -> Result<()> {
-        let (smallest, largest) = FILE_BYTES;
-        if writer.appender.end >= (self.tree.read().size() / 8).clamp(smallest, largest) {
+        if writer.appender.end >= sizes::file_bytes(self.tree.read().size()) {
             self.begin_file(writer)?;
         }
-        let edits = {
+        let mut edits = {
             let tree = self.tree.read();
-            let read = |place| self.read(tree.file(place), place);
+            // The cache may have a page from before its damage. The caller has read that one.
+            let read = |first: &[u8], place| {
+                self.cache.get(place).map_or_else(|| self.read(tree.file(place), first, place), Ok)
+            };
             merge::merge(&tree, &read, changes, &mut writer.appender)?
         };
+        edits.removed.append(&mut writer.removed);
         self.apply(writer, edits)?;
         let emptied = writer.emptied.take().or_else(|| Emptied::choose(&self.tree.read()));
         if let Some(mut emptied) = emptied
@@ -288,7 +344,7 @@ impl Engine for PageStore {
     }
 
     fn floor(&self, end: Bound<&[u8]>) -> Result<Option<(Bytes, Bytes)>> {
-        let found = self.page(|tree| tree.floor(end).map(|(_, place)| (place, ())))?;
+        let found = self.page(|tree| tree.floor(end).map(|page| (page, ())))?;
         Ok(found.and_then(|(page, ())| page.floor(end)))
     }
 
@@ -302,7 +358,7 @@ impl Engine for PageStore {
         while to.is_empty() || &from[..] < to {
             let found = self.page(|tree| {
                 let (first, place) = tree.holding(&from)?;
-                Some((place, tree.after(first).map(|(next, _)| next.to_vec())))
+                Some(((first, place), tree.after(first).map(|(next, _)| next.to_vec())))
             })?;
             let Some((page, next)) = found else { break };
             for (key, value) in page.records().skip_while(|(key, _)| *key < &from[..]) {
@@ -342,10 +398,7 @@ impl Engine for PageStore {
     /// Empties every file with dead space. Commits go on between the steps.
     fn defragment(&self) -> Result<()> {
         let _turn = self.turn.lock();
-        let mut writer = self.writer.lock();
-        self.check_open()?;
-        self.begin_file(&mut writer)?;
-        drop(writer);
+        self.begin_file(&mut *self.writer()?)?;
         let numbers = self.tree.read().older_files(|file| file.live < file.total || file.is_small());
         for number in numbers {
             let needed = self.tree.read().files.get(&number).map_or(0, |file| file.live);
@@ -353,13 +406,7 @@ impl Engine for PageStore {
                 return Err(EngineError::Io(std::io::ErrorKind::StorageFull.into()));
             }
             let mut emptied = Emptied::new(&self.tree.read(), number);
-            loop {
-                let mut writer = self.writer.lock();
-                self.check_open()?;
-                if self.empty_step(&mut writer, &mut emptied)? {
-                    break;
-                }
-            }
+            while !self.empty_step(&mut *self.writer()?, &mut emptied)? {}
         }
         Ok(())
     }
@@ -368,18 +415,34 @@ impl Engine for PageStore {
         self.share_pages(spans, directory, note)
     }
 
+    fn adopt(&self, directory: &Path, pages: &mut Pairs<'_>) -> Result<bool> {
+        self.adopt_pages(directory, pages)
+    }
+
+    fn verify_step(&self, from: &[u8], bytes: u64) -> Result<Option<Bytes>> {
+        self.verify_pages(from, bytes)
+    }
+
+    fn first_damaged(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>> {
+        self.first_damaged_page(from, to)
+    }
+
+    fn remove_damaged(&self, first: &[u8]) -> Result<()> {
+        self.remove_damaged_page(first)
+    }
+
     /// Fails if a page could not be read, so that the caller does not trust the files.
     fn close(&self) -> Result<()> {
         let _writer = self.writer.lock();
         if self.is_closed.swap(true, Ordering::AcqRel) {
             return Ok(());
         }
-        *self.tree.write() = Tree::default();
+        let tree = std::mem::take(&mut *self.tree.write());
         self.cache.clear();
         self.ahead.clear();
-        if self.is_damaged.load(Ordering::Acquire) {
-            return Err(Self::damage());
+        if self.damaged.lock().iter().any(|first| tree.get(first).is_some()) {
+            return Err(EngineError::Damaged("a page could not be read".into()));
         }
-        Ok(())
+        self.check_synced()
     }
 }

@@ -6,10 +6,6 @@ use std::ops::Bound;
 
 use bytes::{BufMut, Bytes};
 
-/// Size of a full page in bytes: two history records of the usual size, with their keys. A larger record has a
-/// page of its own.
-pub(super) const PAGE_BYTES: usize = (4 << 10) + 128;
-
 /// Length of a record besides its key and value, in bytes.
 const LENGTHS: usize = 8;
 
@@ -38,6 +34,11 @@ impl Page {
     /// Returns the bytes.
     pub(super) fn bytes(&self) -> &[u8] {
         &self.0
+    }
+
+    /// Returns whether the first record has this key. A checksum alone accepts a page that belongs elsewhere.
+    pub(super) fn begins_with(&self, first: &[u8]) -> bool {
+        self.records().next().is_some_and(|(key, _)| key == first)
     }
 
     /// Returns the records in order.

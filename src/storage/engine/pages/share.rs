@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 
 use super::files::{self, Appender, Place};
 use super::tree::First;
@@ -14,7 +14,7 @@ use super::{PageStore, edits, page, read_page};
 use crate::env::Files;
 use crate::env::files::{File, Open};
 use crate::env::simulated::{self, Bug};
-use crate::storage::engine::{EngineError, Note, Result};
+use crate::storage::engine::{Note, Result};
 
 /// Pages that are noted at a time. Commits wait meanwhile.
 const STEP_PAGES: usize = 1_024;
@@ -39,9 +39,7 @@ impl PageStore {
         directory: &Path,
         note: &mut Note<'_>,
     ) -> Result<bool> {
-        if self.is_damaged.load(Ordering::Acquire) {
-            return Err(Self::damage());
-        }
+        self.check_synced()?;
         let Some(mut shared) = self.link_files(directory)? else { return Ok(false) };
         for (from, to) in spans {
             let mut next = Some(Bytes::clone(from));
@@ -49,7 +47,7 @@ impl PageStore {
                 let pages;
                 (pages, next) = self.next_pages(&from, to, &mut shared)?;
                 for (first, place) in pages {
-                    if note(&first, &encode(place)).is_break() {
+                    if note(&first, &place.encode()).is_break() {
                         return Ok(true);
                     }
                 }
@@ -58,9 +56,9 @@ impl PageStore {
         shared.copies.write()?;
         self.sync(&shared).map_err(|error| {
             // Linux may have dropped what it could not write, and reports the next sync as a success.
-            self.is_damaged.store(true, Ordering::Release);
+            self.has_failed_sync.store(true, Ordering::Release);
             let _ = edits::forget(&*self.files, &self.directory);
-            EngineError::Damaged(format!("the history could not be synced: {error}"))
+            std::io::Error::other(format!("the history could not be synced: {error}"))
         })?;
         // A clean stop syncs the same files, and Linux may have reported a failure only to that sync.
         self.check_open()?;
@@ -69,8 +67,7 @@ impl PageStore {
 
     /// Links all files that have pages. Later pages go into a new one. Returns `None` if the file system cannot do this.
     fn link_files<'a>(&self, directory: &'a Path) -> Result<Option<Shared<'a>>> {
-        let mut writer = self.writer.lock();
-        self.check_open()?;
+        let mut writer = self.writer()?;
         self.begin_file(&mut writer)?;
         let linked: BTreeSet<u32> = self.tree.read().older_files(|file| file.live > 0).into_iter().collect();
         for number in &linked {
@@ -98,7 +95,7 @@ impl PageStore {
             if is_whole && shared.linked.contains(&place.file) {
                 pages.push((first.clone(), place));
             } else {
-                let whole = self.read(tree.file(place), place)?;
+                let whole = self.read(tree.file(place), first, place)?;
                 let mut part = Vec::new();
                 let mut records = whole.records().filter(|(key, _)| *key >= from && *key < to).peekable();
                 let first = records.peek().map(|(key, _)| First::from(*key));
@@ -123,15 +120,6 @@ impl PageStore {
     }
 }
 
-fn encode(place: Place) -> [u8; 16] {
-    let mut bytes = [0; 16];
-    let mut rest = &mut bytes[..];
-    rest.put_u32_le(place.file);
-    rest.put_u32_le(place.length);
-    rest.put_u64_le(place.offset);
-    bytes
-}
-
 /// The pages in the directory of a snapshot.
 #[derive(Debug)]
 pub struct SharedPages {
@@ -154,16 +142,9 @@ impl SharedPages {
     ///
     /// # Errors
     /// Returns [`EngineError::Damaged`] if the page is missing or not as it was written.
-    pub fn records(&self, first: &[u8], mut place: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
-        let damaged = |_| EngineError::Damaged("the place of a page cannot be read".into());
-        let (file, length) =
-            (place.try_get_u32_le().map_err(damaged)?, place.try_get_u32_le().map_err(damaged)?);
-        let place = Place { offset: place.try_get_u64_le().map_err(damaged)?, file, length };
-        let read = read_page(&self.directory, self.files.get(&place.file).cloned(), place)?;
-        let records: Vec<_> = read.records().map(|(key, value)| page::copy(key, value)).collect();
-        if records.first().is_none_or(|(key, _)| *key != first) {
-            return Err(files::damaged("another page is", &files::path(&self.directory, place.file)));
-        }
-        Ok(records)
+    pub fn records(&self, first: &[u8], place: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
+        let place = Place::decode(place)?;
+        let read = read_page(&self.directory, self.files.get(&place.file).cloned(), first, place)?;
+        Ok(read.records().map(|(key, value)| page::copy(key, value)).collect())
     }
 }

@@ -25,6 +25,10 @@ fn open(files: &SimulatedFiles) -> PageStore {
     open_at(files, 0).unwrap()
 }
 
+fn last_commit(store: &PageStore) -> u64 {
+    store.writer().unwrap().commit
+}
+
 /// Writes to the store and to the model.
 fn change(store: &PageStore, model: &mut Model, changes: BTreeMap<u32, Option<usize>>) {
     let mut batch = Batch::default();
@@ -51,7 +55,7 @@ fn check(store: &PageStore) {
     let mut live = BTreeMap::new();
     for (first, place) in tree.pages() {
         *live.entry(place.file).or_insert(0) += place.frame();
-        let page = store.read(tree.file(place), place).unwrap();
+        let page = store.read(tree.file(place), first, place).unwrap();
         let keys: Vec<_> = page.records().map(|(key, _)| key.to_vec()).collect();
         assert_eq!(keys[0], first[..]);
         assert!(keys.is_sorted());
@@ -111,7 +115,7 @@ proptest! {
                 }
                 Step::Defragment => store.defragment().unwrap(),
                 Step::Reopen { closed } => {
-                    let commit = store.writer.lock().commit;
+                    let commit = last_commit(&store);
                     if closed {
                         store.close().unwrap();
                     }
@@ -138,7 +142,7 @@ proptest! {
 fn a_store_that_is_overwritten_does_not_grow() {
     let files = SimulatedFiles::new(1);
     let (store, mut model) = (open(&files), Model::new());
-    let most = 2 * FILE_BYTES.0 + 3 * 1_000_000;
+    let most = 2 * sizes::file_bytes(0) + 3 * 1_000_000;
     for round in 0..40 {
         change(&store, &mut model, (0..1_000).map(|number| (number, Some(900 + round))).collect());
         let size = store.size_on_disk().unwrap();
@@ -183,7 +187,7 @@ fn a_commit_that_was_not_settled_is_taken_back() {
     for round in 0..30 {
         change(&store, &mut model, (0..1_000).map(|number| (number, Some(900 + round))).collect());
     }
-    let commit = store.writer.lock().commit;
+    let commit = last_commit(&store);
     // Enough to empty and replace every file.
     for _ in 0..2 {
         let puts = (0..1_000).map(|number| (key(number), Bytes::from(vec![1; 2_000]))).collect();
@@ -204,7 +208,7 @@ fn a_tree_that_lacks_something_is_noticed() {
         for round in 0..5 {
             change(&store, &mut model, (0..100).map(|number| (number, Some(500 + round))).collect());
         }
-        let commit = store.writer.lock().commit;
+        let commit = last_commit(&store);
         store.close().unwrap();
         assert!(matches!(open_at(&files, commit + 1), Err(EngineError::Damaged(_))));
         let tree = Path::new("/pages/tree-0000000001");
@@ -239,4 +243,116 @@ fn readers_see_every_record_while_pages_move() {
         }
         writer.join().unwrap();
     });
+}
+
+/// Returns a store whose records have a page each.
+fn with_pages(files: &SimulatedFiles, pages: u32) -> (PageStore, Model) {
+    let (store, mut model) = (open(files), Model::new());
+    change(&store, &mut model, (0..pages).map(|number| (number, Some(2_200))).collect());
+    (store, model)
+}
+
+fn damage_page(files: &SimulatedFiles, store: &PageStore, number: u32) {
+    let place = store.tree.read().holding(&key(number)).unwrap().1;
+    files.corrupt(&files::path(&store.directory, place.file), place.offset + 99).unwrap();
+}
+
+#[test]
+fn a_whole_tree_of_several_frames_is_never_read_in_part() {
+    // The second tree ends with an empty frame.
+    for pages in [2 * 4_096 + 10, 4_096] {
+        let files = SimulatedFiles::new(1);
+        let (store, model) = with_pages(&files, pages);
+        let commit = last_commit(&store);
+        store.close().unwrap();
+        open_at(&files, commit).unwrap().close().unwrap();
+        let tree = files.open(Path::new("/pages/tree-0000000002"), Open::Write).unwrap();
+        let mut sound = vec![0; tree.length().unwrap() as usize];
+        tree.read_at(&mut sound, 0).unwrap();
+        let frame = 8 + 12 + 4_096 * 24;
+        for at in [0, 9, frame - 1, frame, frame + 9, sound.len() / 2, sound.len() - 1] {
+            for cut in [false, true] {
+                if cut { tree.set_length(at as u64) } else { tree.write_at(&[sound[at] ^ 1], at as u64) }
+                    .unwrap();
+                let opened = open_at(&files, commit).map(|store| scan(&store, b"", b"").len());
+                assert!(matches!(opened, Err(EngineError::Damaged(_))), "{pages} {at} {cut}: {opened:?}");
+                assert!(verify(&files, Path::new("/pages")).is_err(), "{pages} {at} {cut}");
+                tree.write_at(&sound, 0).unwrap();
+            }
+        }
+        assert_eq!(scan(&open_at(&files, commit).unwrap(), b"", b""), all(&model));
+    }
+}
+
+#[test]
+fn a_sound_page_in_the_place_of_another_is_damage() {
+    let files = SimulatedFiles::new(1);
+    let (store, _) = with_pages(&files, 10);
+    let place = |number| store.tree.read().holding(&key(number)).unwrap().1;
+    let file = files.open(&files::path(&store.directory, 1), Open::Write).unwrap();
+    let mut frame = vec![0; place(3).frame() as usize];
+    file.read_at(&mut frame, place(3).offset).unwrap();
+    file.write_at(&frame, place(7).offset).unwrap();
+    assert!(matches!(store.get(&key(7)), Err(EngineError::Damaged(_))));
+}
+
+#[test]
+fn a_damaged_page_stays_damaged_and_stops_no_other_change() {
+    let files = SimulatedFiles::new(1);
+    let (store, mut model) = with_pages(&files, 20);
+    damage_page(&files, &store, 10);
+    // Page 10 would fit behind the shortened page 9.
+    change(&store, &mut model, BTreeMap::from([(9, Some(10)), (3, None)]));
+    store.defragment().unwrap();
+    assert!(matches!(store.get(&key(10)), Err(EngineError::Damaged(_))));
+    assert_eq!(store.first_damaged(b"", b"").unwrap(), Some((key(10), key(11))));
+    assert_eq!(store.first_damaged(b"", &key(10)).unwrap(), None);
+    assert_eq!(store.first_damaged(&key(11), b"").unwrap(), None);
+    assert_eq!(store.verify_step(b"", 1).unwrap(), Some(key(1)));
+    assert!(store.verify_step(b"", u64::MAX).is_err());
+    assert_eq!(store.verify_step(&key(11), u64::MAX).unwrap(), None);
+    assert!(store.close().is_err());
+}
+
+#[test]
+fn the_removal_of_a_damaged_page_belongs_to_the_next_commit() {
+    for is_committed in [false, true] {
+        let files = SimulatedFiles::new(1);
+        let (store, mut model) = with_pages(&files, 20);
+        damage_page(&files, &store, 10);
+        assert!(store.remove_damaged(&key(9)).is_err(), "it is sound");
+        let (first, _) = store.first_damaged(b"", b"").unwrap().unwrap();
+        store.remove_damaged(&first).unwrap();
+        model.remove(&key(10));
+        assert_eq!(scan(&store, b"", b""), all(&model));
+        if is_committed {
+            change(&store, &mut model, BTreeMap::new());
+        }
+        let commit = last_commit(&store);
+        store.close().unwrap();
+        let store = open_at(&files, commit).unwrap();
+        assert_eq!(store.first_damaged(b"", b"").unwrap().is_none(), is_committed);
+    }
+}
+
+#[test]
+fn adopted_pages_replace_all_others_and_take_no_space() {
+    let files = SimulatedFiles::new(1);
+    let (store, model) = with_pages(&files, 1_000);
+    let (shared, mut pages) = (Path::new("/shared"), Vec::new());
+    files.create_dir_all(shared).unwrap();
+    let mut note = |first: &[u8], place: &[u8]| {
+        pages.push((Bytes::copy_from_slice(first), Bytes::copy_from_slice(place)));
+        ControlFlow::Continue(())
+    };
+    assert!(store.share(&[(key(0), key(5_000))], shared, &mut note).unwrap());
+    change(&store, &mut Model::new(), (990..1_100).map(|number| (number, Some(3_000))).collect());
+    damage_page(&files, &store, 1_050);
+    files.set_free(100_000);
+    assert!(store.adopt(shared, &mut pages.into_iter()).unwrap());
+    assert_eq!(scan(&store, b"", b""), all(&model));
+    check(&store);
+    let commit = last_commit(&store);
+    store.close().unwrap();
+    assert_eq!(scan(&open_at(&files, commit).unwrap(), b"", b""), all(&model));
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::FILE_BYTES;
 use super::files::Place;
+use super::sizes::file_bytes;
 use crate::env::files::File;
 
 /// The first key of a page.
@@ -24,7 +24,7 @@ pub(super) struct Used {
 impl Used {
     /// Returns whether the file is so small that its pages should move to another one.
     pub(super) fn is_small(&self) -> bool {
-        self.total < FILE_BYTES.0
+        self.total < file_bytes(0)
     }
 }
 
@@ -72,7 +72,7 @@ impl Tree {
     }
 
     /// Adds a page, or moves it.
-    fn add(&mut self, first: First, place: Place) {
+    pub(super) fn add(&mut self, first: First, place: Place) {
         if let Some(file) = self.files.get_mut(&place.file) {
             file.live += place.frame();
         }
