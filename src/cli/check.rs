@@ -1,15 +1,10 @@
-//! `setstone check`: verifies a data directory offline.
-//!
-//! It changes only one file: it removes the marker of a cleanly closed engine while it reads the engine, and
-//! then restores it.
+//! `setstone check`: verifies a data directory offline. It opens every file of it for reading only.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
-use std::ops::{Bound, ControlFlow};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
 
@@ -17,16 +12,15 @@ use super::Global;
 use super::etcdctl::{datascale, perf};
 use super::exit::{Exit, Failure};
 use super::output;
-use crate::env::Files;
-use crate::env::real_files::RealFiles;
+use crate::env::files::Lock;
+use crate::env::random::SystemRandom;
+use crate::env::real_files::{self, RealFiles};
 use crate::env::tasks::Threads;
+use crate::env::{Files, Random as _};
 use crate::identity::{DiskIdentity, DiskState, IdentityFile};
-use crate::limits::ENGINE_CACHE_BYTES;
-use crate::mvcc::State;
-use crate::mvcc::history::{History, HistoryError};
+use crate::raft::machine::Machine;
 use crate::storage::check::{self, Report};
-use crate::storage::engine::Engine;
-use crate::storage::engine::state::{self, EngineKind};
+use crate::storage::engine::{EngineError, offline, state};
 
 /// Verify the data directory of a stopped member
 #[derive(Args, Clone, Debug)]
@@ -36,8 +30,8 @@ use crate::storage::engine::state::{self, EngineKind};
     disable_help_subcommand = true
 )]
 #[command(after_help = "\
-Reads every record of the log, every snapshot, and the state. If the state was not closed cleanly, only
-the next start checks all of it. It rebuilds the state if necessary.
+Reads every record of the log, every snapshot, and the state, and changes nothing. A copy of the leases
+and users is in TMPDIR or /dev/shm for a moment.
 
 Example:
   setstone check /var/lib/setstone
@@ -73,22 +67,12 @@ pub(super) fn run(arguments: &Arguments, global: &Global, out: &mut dyn Write) -
     if !files.exists(root).map_err(fail)? {
         return Err(fail(io::ErrorKind::NotFound.into()));
     }
-    // The lock is held until the check ends. A read-only volume cannot be locked; no process can write to it,
-    // so it is read without a lock.
-    let lock = match files.lock(&root.join("lock")) {
-        Ok(lock) => Some(lock),
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-            let text = format!("{} is in use by another process; stop it first", root.display());
-            return Err(Failure::new(Exit::Locked, text));
-        }
-        Err(_) => None,
-    };
+    let _lock = lock_stopped(root)?;
     let identity = IdentityFile::new(Arc::clone(&files), root).load();
     if matches!(identity, Ok(None)) && files.list(root).map_err(fail)?.iter().all(|name| name == "lock") {
         return print_blank(root, global.json, out);
     }
-    let writable = lock.is_some();
-    let report = check::check(&*files, root, &mut |path| scan_state(&files, path, writable));
+    let report = check::check(&*files, root, &mut |path| scan_state(&files, path, scratch()));
     let findings = Findings { identity: identity.map_err(|error| error.to_string()), report };
     if global.json {
         output::print_json(out, &findings.json())?;
@@ -107,50 +91,47 @@ fn print_blank(root: &Path, as_json: bool, out: &mut dyn Write) -> Result<Exit, 
     Ok(Exit::Ok)
 }
 
-/// Scans the directory of the engine. Returns a description of the state, or of the damage.
-fn scan_state(files: &Arc<dyn Files>, path: &Path, writable: bool) -> Result<String, String> {
-    let is_clean = files.exists(&path.join("closed-cleanly")).map_err(|error| error.to_string())?;
-    if !is_clean || !writable {
-        let found = state::verify_history(&**files, path).map_err(|error| error.to_string())?;
-        let why = if is_clean { "the volume is read-only" } else { "it was not closed cleanly" };
-        return Ok(format!(
-            "{} pages of the history are sound, {} bytes; {why}, so only the next start checks the rest",
-            found.pages, found.bytes
-        ));
-    }
-    let kind = EngineKind::Disk { cache_bytes: ENGINE_CACHE_BYTES };
-    let opened = state::open_state(files, &Threads, path, kind).map_err(|error| error.to_string())?;
-    let loaded = State::load(&EngineHistory(&*opened.engine)).map_err(|error| error.to_string());
-    let closed = if opened.clean && loaded.is_ok() {
-        state::close_state(&**files, path, kind, &*opened.engine)
-    } else {
-        opened.engine.close()
-    };
-    let state = loaded?;
-    closed.map_err(|error| error.to_string())?;
-    Ok(format!("revision {}, compacted up to {}", state.revision(), state.compacted()))
+/// Keeps members out of the data directory `root` until the result is dropped. Fails if one uses it.
+pub(super) fn lock_stopped(root: &Path) -> Result<Option<Box<dyn Lock>>, Failure> {
+    let path = root.join("lock");
+    real_files::lock_for_reading(&path).map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => Failure::new(
+            Exit::Locked,
+            format!("{} is in use by another process; stop it first", root.display()),
+        ),
+        _ => Failure::new(Exit::Failed, format!("{}: {error}", path.display())),
+    })
 }
 
-/// Adapts the engine to the interface through which the state machine reads.
-struct EngineHistory<'a>(&'a dyn Engine);
+/// Creates a private directory for [`offline::open_state`], which removes it. A pod with a read-only root file system
+/// has `/dev/shm`.
+pub(super) fn scratch() -> io::Result<PathBuf> {
+    use std::os::unix::fs::DirBuilderExt as _;
+    let create = |parent: &Path| {
+        let path = parent.join(format!("setstone-{:016x}", SystemRandom.next_u64()));
+        std::fs::DirBuilder::new().mode(0o700).create(&path).map(|()| path)
+    };
+    create(&std::env::temp_dir()).or_else(|error| create(Path::new("/dev/shm")).map_err(|_| error))
+}
 
-impl History for EngineHistory<'_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HistoryError> {
-        self.0.get(key).map_err(|error| HistoryError(error.to_string()))
-    }
-
-    fn floor(&self, key: &[u8]) -> Result<Option<(Bytes, Bytes)>, HistoryError> {
-        self.0.floor(Bound::Included(key)).map_err(|error| HistoryError(error.to_string()))
-    }
-
-    fn scan(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        visit: &mut dyn FnMut(Bytes, Bytes) -> ControlFlow<()>,
-    ) -> Result<(), HistoryError> {
-        self.0.scan(from, to, visit).map_err(|error| HistoryError(error.to_string()))
-    }
+/// Scans the directory of the engine. Returns a description of the state, or of the damage.
+fn scan_state(files: &Arc<dyn Files>, path: &Path, scratch: io::Result<PathBuf>) -> Result<String, String> {
+    let lacks_room = match scratch.map(|scratch| offline::open_state(files, &Threads, path, &scratch)) {
+        Ok(Err(EngineError::Io(error))) if error.kind() == io::ErrorKind::StorageFull => error,
+        Err(error) => error,
+        Ok(opened) => {
+            let engine = opened.map_err(|error| error.to_string())?;
+            let machine = Machine::load(engine).map_err(|error| error.to_string())?;
+            let (revision, compacted) = machine.with_state(|state| (state.revision(), state.compacted()));
+            return Ok(format!("revision {revision}, compacted up to {compacted}"));
+        }
+    };
+    let found = state::verify_history(&**files, path).map_err(|error| error.to_string())?;
+    Ok(format!(
+        "{} pages of the history are sound, {} bytes; the rest was NOT checked, because TMPDIR takes no copy of it: \
+         {lacks_room}",
+        found.pages, found.bytes
+    ))
 }
 
 /// Result of the check.

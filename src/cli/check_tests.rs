@@ -2,9 +2,12 @@
 
 use std::path::Path;
 
+use bytes::Bytes;
+
 use super::*;
 use crate::identity::{ClusterId, NodeId};
 use crate::storage::engine::Batch;
+use crate::storage::engine::state::EngineKind;
 
 fn global() -> Global {
     let timeout = std::time::Duration::from_secs(1);
@@ -51,6 +54,7 @@ fn an_empty_directory_is_blank() {
     let (exit, text) = checked(root.path());
     assert_eq!(exit.unwrap(), Exit::Ok);
     assert!(text.contains("is blank"), "{text}");
+    assert_eq!(content(root.path()), [], "not even a lock file");
 }
 
 #[test]
@@ -86,20 +90,21 @@ fn files() -> Arc<dyn Files> {
 }
 
 #[test]
-fn a_clean_state_is_read_and_stays_clean() {
+fn a_clean_state_is_read_and_no_file_changes() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("state");
     let kind = EngineKind::Disk { cache_bytes: 1 << 20 };
     let opened = state::open_state(&files(), &Threads, &path, kind).unwrap();
     state::close_state(&RealFiles, &path, kind, &*opened.engine).unwrap();
-    for _ in 0..2 {
-        assert_eq!(scan_state(&files(), &path, true).unwrap(), "revision 1, compacted up to -1");
-    }
-    assert!(path.join("closed-cleanly").exists());
+    let before = content(&path);
+    let copy = scratch().unwrap();
+    assert_eq!(scan_state(&files(), &path, Ok(copy.clone())).unwrap(), "revision 1, compacted up to -1");
+    assert!(content(&path) == before, "a file has changed");
+    assert!(!copy.exists());
 }
 
 #[test]
-fn a_damaged_state_is_told_and_not_called_clean_again() {
+fn a_damaged_state_is_reported_each_time() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("state");
     let kind = EngineKind::Disk { cache_bytes: 1 << 20 };
@@ -108,12 +113,13 @@ fn a_damaged_state_is_told_and_not_called_clean_again() {
     let garbage = Bytes::from([&from[..], b"\xff\xff"].concat());
     opened.engine.commit(Batch { puts: vec![(garbage, "x".into())], deletes: vec![] }).unwrap();
     state::close_state(&RealFiles, &path, kind, &*opened.engine).unwrap();
-    assert!(scan_state(&files(), &path, true).is_err());
-    assert!(scan_state(&files(), &path, true).unwrap().contains("not closed cleanly"));
+    for _ in 0..2 {
+        assert!(scan_state(&files(), &path, scratch()).unwrap_err().contains("is damaged"));
+    }
 }
 
 #[test]
-fn the_history_of_a_killed_member_is_read_and_left_as_it_is() {
+fn without_room_for_a_copy_the_history_is_read_and_the_rest_named() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("state");
     let kind = EngineKind::Disk { cache_bytes: 1 << 20 };
@@ -123,19 +129,16 @@ fn the_history_of_a_killed_member_is_read_and_left_as_it_is() {
     opened.engine.flush().unwrap();
     let killed = root.path().join("killed");
     copy(&path, &killed);
-    let listed = || std::fs::read_dir(killed.join("pages")).unwrap().count();
-    let before = listed();
-    for writable in [true, false] {
-        let text = scan_state(&files(), &killed, writable).unwrap();
-        assert!(text.contains("pages of the history are sound, 10"), "{text}");
-    }
-    assert_eq!(listed(), before);
+    let (before, no_room) = (content(&killed), || Err(io::ErrorKind::ReadOnlyFilesystem.into()));
+    let text = scan_state(&files(), &killed, no_room()).unwrap();
+    assert!(text.contains("pages of the history are sound, 10") && text.contains("NOT checked"), "{text}");
+    assert!(content(&killed) == before, "a file has changed");
     let pages = std::fs::read_dir(killed.join("pages")).unwrap().map(|entry| entry.unwrap().path());
     let largest = pages.max_by_key(|path| std::fs::metadata(path).unwrap().len()).unwrap();
     let mut bytes = std::fs::read(&largest).unwrap();
     bytes[50_000] ^= 1;
     std::fs::write(&largest, bytes).unwrap();
-    let error = scan_state(&files(), &killed, true).unwrap_err();
+    let error = scan_state(&files(), &killed, no_room()).unwrap_err();
     assert!(error.contains("a page has a wrong checksum"), "{error}");
 }
 
@@ -149,4 +152,16 @@ fn copy(from: &Path, to: &Path) {
             std::fs::copy(&path, to.join(name)).unwrap();
         }
     }
+}
+
+/// Returns the files below a directory, each with its time of change and its bytes.
+fn content(directory: &Path) -> Vec<(PathBuf, u64, Vec<u8>)> {
+    let of = |path: PathBuf| {
+        if path.is_dir() {
+            return content(&path);
+        }
+        let (about, bytes) = (RealFiles.about(&path).unwrap(), std::fs::read(&path).unwrap());
+        vec![(path, about.modified_millis, bytes)]
+    };
+    RealFiles.list(directory).unwrap().iter().flat_map(|name| of(directory.join(name))).collect()
 }

@@ -90,7 +90,10 @@ pub fn check(
         listed.into_iter().map(report).collect::<Vec<_>>()
     });
     let state = root.join("state");
-    let state = files.exists(&state).unwrap_or(false).then(|| scan_state(&state));
+    let state = match files.exists(&state) {
+        Ok(exists) => exists.then(|| scan_state(&state)),
+        Err(error) => Some(Err(format!("{}: {error}", state.display()))),
+    };
     let gap = match (&log, &snapshots) {
         (Ok(log), Ok(snapshots)) => gap(root, log, snapshots),
         _ => None,
