@@ -94,8 +94,7 @@ pub struct Config {
     /// pod, or else the address of the client port.
     pub advertise_client: Vec<String>,
     /// Origins of web pages that may call the JSON gateway and read answers on the client port; `*` stands for
-    /// every origin. If the list is empty, only the member's own page may call the gateway, and every page may
-    /// read the other answers, such as the health.
+    /// every origin. So does an empty list. The member's own page always may call.
     pub cors: Vec<String>,
     /// Whether browsers get a web page at `/` of the admin port and of the client port.
     pub pages: bool,

@@ -120,7 +120,7 @@ pub(in crate::cli) const SETTINGS: [Setting; 70] = [
         "cors",
         "SETSTONE_CORS",
         "LIST",
-        "Origins whose web pages may read responses from the client port (default: *, any origin)",
+        "Origins whose web pages may call the client port and read responses (default: *, any origin)",
     ),
     setting(
         "pages",
