@@ -7,6 +7,8 @@
 //! differ.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
+#[path = "golden/access.rs"]
+mod access;
 #[path = "golden/beyond.rs"]
 mod beyond;
 #[path = "golden/fake.rs"]

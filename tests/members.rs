@@ -9,6 +9,9 @@ mod kube_shapes;
 mod leases;
 #[path = "members/locks.rs"]
 mod locks;
+#[allow(clippy::disallowed_methods)]
+#[path = "cluster/ports.rs"]
+mod ports;
 #[path = "members/restore.rs"]
 mod restore;
 #[path = "members/tls.rs"]

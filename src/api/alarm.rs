@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tonic::Code;
 
 use super::context::Context;
-use super::permission::{self, Caller};
+use super::permission::{self, Caller, Rule};
 use super::{convert, texts};
 use crate::identity::NodeId;
 use crate::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
@@ -27,6 +27,7 @@ pub(super) async fn alarm(
         Ok(AlarmAction::Get) => {
             api.store.barrier().await.map_err(|error| texts::failure(&error))?;
             let mut alarms = api.store.alarms();
+            permission::admit(api, Rule::User, caller).await?;
             alarms.retain(|alarm| wanted.is_none_or(|kind| alarm.kind == kind));
             return Ok(answer(api, alarms, None));
         }
@@ -34,7 +35,7 @@ pub(super) async fn alarm(
         Ok(AlarmAction::Deactivate) => false,
         Err(_) => return Err(unknown("action", request.action)),
     };
-    permission::check(api, caller, |state, by| state.auth().may_administer(by)).await?;
+    permission::check_change(api, caller).await?;
     // NONE stands for no alarm, so there is nothing to raise or clear.
     let Some(kind) = wanted else { return Ok(answer(api, Vec::new(), None)) };
     let alarm = Alarm { kind, member: NodeId(request.member_id) };

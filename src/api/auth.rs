@@ -11,6 +11,7 @@ use super::passwords;
 use super::permission::{self, Caller};
 use super::{convert, texts};
 use crate::limits;
+use crate::mvcc::State;
 use crate::mvcc::auth::{Access, Auth, AuthCommand, Permission, ROOT};
 use crate::mvcc::command::{Command, Outcome, Refusal, Request};
 use crate::proto::authpb;
@@ -136,16 +137,17 @@ pub(super) async fn user_get(
     request: pb::AuthUserGetRequest,
 ) -> Result<Bytes, Failure> {
     let name = request.name;
-    api.store.barrier().await.map_err(|error| texts::failure(&error))?;
-    permission::check(api, caller, |state, by| state.auth().may_see_user(by, &name)).await?;
-    let roles = look_here(api, |auth| auth.user(&name).map(|user| user.roles.iter().cloned().collect()))?;
+    let roles = |state: &State| state.auth().user(&name).map(|user| user.roles.iter().cloned().collect());
+    let roles =
+        permission::read(api, caller, |state, by| state.auth().may_see_user(by, &name), roles).await?;
     let roles = roles.ok_or(texts::USER_NOT_FOUND)?;
     Ok(grpc::encode(&pb::AuthUserGetResponse { header: Some(api.header_now()), roles }))
 }
 
 /// Lists all users.
-pub(super) async fn user_list(api: &Context) -> Result<Bytes, Failure> {
-    let users = look(api, |auth| auth.users().map(str::to_owned).collect()).await?;
+pub(super) async fn user_list(api: &Context, caller: &Caller) -> Result<Bytes, Failure> {
+    let users = |state: &State| state.auth().users().map(str::to_owned).collect();
+    let users = permission::read(api, caller, |state, by| state.auth().may_administer(by), users).await?;
     Ok(grpc::encode(&pb::AuthUserListResponse { header: Some(api.header_now()), users }))
 }
 
@@ -210,9 +212,9 @@ pub(super) async fn role_get(
     request: pb::AuthRoleGetRequest,
 ) -> Result<Bytes, Failure> {
     let role = request.role;
-    api.store.barrier().await.map_err(|error| texts::failure(&error))?;
-    permission::check(api, caller, |state, by| state.auth().may_see_role(by, &role)).await?;
-    let permissions = look_here(api, |auth| auth.role(&role).map(<[_]>::to_vec))?;
+    let granted = |state: &State| state.auth().role(&role).map(<[_]>::to_vec);
+    let permissions =
+        permission::read(api, caller, |state, by| state.auth().may_see_role(by, &role), granted).await?;
     let permissions = permissions.ok_or(texts::ROLE_NOT_FOUND)?;
     let perm = if role == ROOT {
         // The role `root` may do everything, whatever is granted to it.
@@ -239,8 +241,9 @@ fn to_wire(permission: Permission) -> authpb::Permission {
 }
 
 /// Lists all roles.
-pub(super) async fn role_list(api: &Context) -> Result<Bytes, Failure> {
-    let roles = look(api, |auth| auth.roles().map(str::to_owned).collect()).await?;
+pub(super) async fn role_list(api: &Context, caller: &Caller) -> Result<Bytes, Failure> {
+    let roles = |state: &State| state.auth().roles().map(str::to_owned).collect();
+    let roles = permission::read(api, caller, |state, by| state.auth().may_administer(by), roles).await?;
     Ok(grpc::encode(&pb::AuthRoleListResponse { header: Some(api.header_now()), roles }))
 }
 

@@ -95,8 +95,9 @@ pub(super) async fn leader(
     answers: &Answers,
     request: pb::LeaderRequest,
 ) -> Result<Bytes, Failure> {
-    check_read(api, caller, &request.name).await?;
+    let by = check_read(api, caller, &request.name).await?;
     let (found, revision) = first(api, answers, &request.name).await?;
+    check_still_reads(api, &by, &request.name)?;
     let kv = keys::holder(found.kvs).ok_or_else(|| Failure::from(texts::ELECTION_NO_LEADER))?;
     Ok(response(api, revision, convert::key_value(kv)))
 }
@@ -106,6 +107,13 @@ async fn check_read(api: &Context, caller: &Caller, name: &[u8]) -> Result<Princ
     let (key, end) = keys::all(name);
     let checked = permission::check(api, caller, |state, by| state.auth().may_read(by, &key, &end)).await;
     checked.map_err(queue::without_code)
+}
+
+/// Checks that a caller whom [`check_read`] has admitted may still read the queue of `name`.
+fn check_still_reads(api: &Context, by: &Principal, name: &[u8]) -> Result<(), Failure> {
+    let (key, end) = keys::all(name);
+    let goes_on = |state: &State, _: By<'_>| state.auth().may_go_on_reading(&by.user, &key, &end);
+    permission::check_here(api, by, goes_on).map_err(queue::without_code)
 }
 
 /// Returns the first candidate of the queue and the revision of the store, after a linearizable read.
@@ -206,10 +214,7 @@ impl Observer {
             self.by = Some(check_read(&self.api, &self.caller, &self.name).await?);
             return Ok(());
         };
-        let (key, end) = keys::all(&self.name);
-        let goes_on = |state: &State, _: By<'_>| state.auth().may_go_on_reading(&by.user, &key, &end);
-        permission::check_here(&self.api, by, goes_on)
-            .map_err(|refusal| queue::without_code(texts::refusal(refusal)))
+        check_still_reads(&self.api, by, &self.name)
     }
 
     /// Reports the leader and watches its key. Without a leader, watches the queue.

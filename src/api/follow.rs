@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tonic::Code;
 
 use super::context::Context;
-use super::permission::{self, Caller};
+use super::permission::{self, Caller, Rule};
 use super::texts;
 use crate::mvcc::command::{Command, Request};
 use crate::mvcc::restore::RestoreCommand;
@@ -39,6 +39,7 @@ pub(super) async fn follow(api: &Context, caller: &Caller, request: FollowReques
             (response.source, response.source_auth_revision) = (source.cluster, source.auth_revision);
         }
     });
+    permission::admit(api, Rule::Root, caller).await?;
     Ok(grpc::encode(&response))
 }
 

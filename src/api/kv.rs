@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::context::Context;
-use super::permission::{self, Caller};
+use super::permission::{self, Caller, Permit};
 use super::turns::{delete_share, range_share, turn, txn_share};
 use super::{convert, texts};
 use crate::limits;
@@ -36,11 +36,11 @@ pub(super) async fn range(
         api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     }
     let may_read = |state: &State, by: By<'_>| state.auth().may_read(by, &range.key, &range.range_end);
-    let by = permission::check(api, caller, may_read).await?;
+    let permit = Permit::ask(api, caller, may_read).await?;
     // Taken after the barrier, because the barrier releases all waiting reads at once.
     let _turn = turn(answers, range_share(&range)).await?;
     let (result, revision) = api.store.range(range).await.map_err(|error| texts::failure(&error))?;
-    permission::unchanged(api, &by)?;
+    permit.confirm(api)?;
     let header = api.header(revision, 0);
     let pb::RangeResponse { header, kvs, more, count } = convert::range_response(header, result);
     let before = pb::RangeResponse { header, ..pb::RangeResponse::default() };
@@ -116,12 +116,15 @@ async fn read_txn(
     if !serializable {
         api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     }
-    let by = permission::check(api, caller, |state, by| state.may_run_txn(by, &txn)).await?;
+    let permit = Permit::ask(api, caller, |state, by| state.may_run_txn(by, &txn)).await?;
+    // As in etcd, a transaction without keys needs no user.
+    let is_empty = txn.compares.is_empty() && txn.success.is_empty() && txn.failure.is_empty();
+    let permit = (!is_empty).then_some(permit);
     // Taken after the barrier, as for a range.
     let _turn = turn(answers, txn_share(&txn).min(limits::LARGE_ANSWER_SHARE)).await?;
     let read = api.store.read_txn(txn).await.map_err(|error| texts::failure(&error))?;
     let (result, revision) = read.ok_or_else(convert::unexpected)?;
-    permission::unchanged(api, &by)?;
+    permit.map_or(Ok(()), |permit| permit.confirm(api))?;
     let header = api.header(revision, 0);
     Ok(answers.count(grpc::encode(&convert::txn_response(header, result)?)))
 }

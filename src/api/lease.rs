@@ -10,7 +10,7 @@ use tonic::server::StreamingService;
 use tonic::{Code, Status, Streaming};
 
 use super::context::Context;
-use super::permission::{self, Caller};
+use super::permission::{self, Caller, Permit};
 use super::turns::turn;
 use super::{convert, refusals, texts};
 use crate::limits;
@@ -75,7 +75,7 @@ pub(super) async fn time_to_live(
     if keys {
         let may_read =
             |state: &State, by: By<'_>| names.iter().try_for_each(|key| state.auth().may_read(by, key, &[]));
-        permission::check_here(api, &by, may_read).map_err(texts::refusal)?;
+        permission::check_here(api, &by, may_read)?;
     }
     let header = Some(api.header_now());
     let response = pb::LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: granted, keys: names };
@@ -85,10 +85,10 @@ pub(super) async fn time_to_live(
 /// Lists all leases.
 pub(super) async fn leases(api: &Context, caller: &Caller, answers: &Answers) -> Result<Bytes, Failure> {
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
-    let by = permission::check(api, caller, State::may_see_leases).await?;
+    let permit = Permit::ask(api, caller, State::may_see_leases).await?;
     let _turn = turn(answers, limits::LARGE_ANSWER_SHARE).await?;
     let leases = api.store.leases().into_iter().map(|id| pb::LeaseStatus { id }).collect();
-    permission::unchanged(api, &by)?;
+    permit.confirm(api)?;
     let header = Some(api.header_now());
     Ok(answers.count(grpc::encode(&pb::LeaseLeasesResponse { header, leases })))
 }

@@ -10,8 +10,8 @@ use crate::proto::etcdserverpb as pb;
 use crate::raft::store::Origin;
 use crate::transport::{Failure, grpc};
 
-/// Returns the status of this member. Answers in every state, because operators ask for it when nothing else
-/// works.
+/// Returns the status of this member. Also answers without a leader, because operators ask for it when nothing
+/// else works.
 pub(super) fn status(api: &Context) -> Bytes {
     let position = api.store.position();
     let disk = api.store.disk_use();

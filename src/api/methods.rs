@@ -135,13 +135,16 @@ async fn call_unary(
     request: &Parts,
     body: RequestBody,
 ) -> Result<Encoded, Failure> {
+    let caller = &Caller::of(&request.headers, &request.extensions);
+    if !api.store.is_caught_up() {
+        Box::pin(wait_for_start(api, method)).await?;
+    }
     // A learner serves what etcd's learners serve, and the methods that only show something to operators.
     let is_for_learners = matches!(method, Unary::Status | Unary::Range | Unary::Events | Unary::Version);
     if api.store.is_held_back() && !is_for_learners {
         return Err(texts::LEARNER_NOT_SUPPORTED.into());
     }
-    let rule = permission::rule(method);
-    let caller = &permission::admit(api, rule, &request.headers, &request.extensions).await?;
+    permission::admit(api, permission::rule(method), caller).await?;
     let message = match method {
         Unary::Range => return kv::range(api, caller, answers, receive(api, body).await?.0).await,
         Unary::Put => {
@@ -162,6 +165,14 @@ async fn call_unary(
     message.map(Encoded::from)
 }
 
+/// Waits until this member has caught up after its start. Methods that describe the member fail with the reason.
+async fn wait_for_start(api: &Context, method: Unary) -> Result<(), Failure> {
+    if matches!(method, Unary::Status | Unary::Events | Unary::Version) {
+        return api.store.catch_up_if_led().await.map_err(|reason| texts::starting(&reason));
+    }
+    permission::wait_until_known(api).await
+}
+
 /// Calls a method that neither reads nor writes keys.
 async fn call_other(
     api: &Context,
@@ -170,8 +181,22 @@ async fn call_other(
     method: Unary,
     body: RequestBody,
 ) -> Result<Bytes, Failure> {
+    let answer = dispatch_other(api, caller, answers, method, body).await?;
+    if permission::only_shows(method) {
+        permission::admit(api, permission::rule(method), caller).await?;
+    }
+    Ok(answer)
+}
+
+async fn dispatch_other(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    method: Unary,
+    body: RequestBody,
+) -> Result<Bytes, Failure> {
     match method {
-        Unary::Compact => kv::compact(api, caller, answers, receive(api, body).await?.0).await,
+        Unary::Compact => kv::compact(api, caller, answers, receive_change(api, caller, body).await?).await,
         Unary::LeaseGrant => lease::grant(api, caller, receive(api, body).await?.0).await,
         Unary::LeaseRevoke => lease::revoke(api, caller, receive(api, body).await?.0).await,
         Unary::LeaseTimeToLive => {
@@ -196,11 +221,11 @@ async fn call_other(
         }
         Unary::Leader => election::leader(api, caller, answers, receive(api, body).await?.0).await,
         Unary::Resign => election::resign(api, caller, receive(api, body).await?.0).await,
-        Unary::MemberAdd => cluster::member_add(api, receive(api, body).await?.0).await,
-        Unary::MemberRemove => cluster::member_remove(api, receive(api, body).await?.0).await,
-        Unary::MemberUpdate => cluster::member_update(api, receive(api, body).await?.0).await,
-        Unary::MemberPromote => cluster::member_promote(api, receive(api, body).await?.0).await,
-        Unary::MoveLeader => maintenance::move_leader(api, receive(api, body).await?.0).await,
+        Unary::MemberAdd => cluster::member_add(api, receive_change(api, caller, body).await?).await,
+        Unary::MemberRemove => cluster::member_remove(api, receive_change(api, caller, body).await?).await,
+        Unary::MemberUpdate => cluster::member_update(api, receive_change(api, caller, body).await?).await,
+        Unary::MemberPromote => cluster::member_promote(api, receive_change(api, caller, body).await?).await,
+        Unary::MoveLeader => maintenance::move_leader(api, receive_change(api, caller, body).await?).await,
         Unary::MemberList => cluster::member_list(api, receive(api, body).await?.0).await,
         Unary::Status => {
             let _: (pb::StatusRequest, _) = receive(api, body).await?;
@@ -217,7 +242,7 @@ async fn call_other(
         }
         Unary::Downgrade => maintenance::downgrade(api, receive(api, body).await?.0).await,
         Unary::HashKv => maintenance::hash_kv(api, receive(api, body).await?.0).await,
-        Unary::Resize => cluster::resize(api, caller, receive(api, body).await?.0).await,
+        Unary::Resize => cluster::resize(api, caller, receive_change(api, caller, body).await?).await,
         Unary::Events => {
             let _: (client::EventsRequest, _) = receive(api, body).await?;
             Ok(cluster::events(api))
@@ -256,7 +281,7 @@ async fn call_auth(
         Unary::UserGet => auth::user_get(api, caller, receive(api, body).await?.0).await,
         Unary::UserList => {
             let _: (pb::AuthUserListRequest, _) = receive(api, body).await?;
-            auth::user_list(api).await
+            auth::user_list(api, caller).await
         }
         Unary::UserDelete => auth::user_delete(api, caller, receive(api, body).await?.0).await,
         Unary::UserChangePassword => {
@@ -268,7 +293,7 @@ async fn call_auth(
         Unary::RoleGet => auth::role_get(api, caller, receive(api, body).await?.0).await,
         Unary::RoleList => {
             let _: (pb::AuthRoleListRequest, _) = receive(api, body).await?;
-            auth::role_list(api).await
+            auth::role_list(api, caller).await
         }
         Unary::RoleDelete => auth::role_delete(api, caller, receive(api, body).await?.0).await,
         Unary::RoleGrantPermission => {
@@ -289,6 +314,35 @@ async fn receive<M: Message + Default>(api: &Context, body: RequestBody) -> Resu
     Ok((message, size))
 }
 
+/// Receives a request to change the cluster, and checks the caller against the newest users.
+async fn receive_change<M: Message + Default>(
+    api: &Context,
+    caller: &Caller,
+    body: RequestBody,
+) -> Result<M, Failure> {
+    let (message, _) = receive(api, body).await?;
+    permission::check_change(api, caller).await?;
+    Ok(message)
+}
+
+/// Waits until this member has caught up after its start, if the path is that of a stream about the store.
+async fn wait_for_start_of_stream(api: &Context, path: &str, requires_leader: bool) -> Result<(), Failure> {
+    if api.store.is_caught_up()
+        || ![WATCH, KEEP_ALIVE, RANGE_STREAM, OBSERVE, SNAPSHOT, RESTORE].contains(&path)
+    {
+        return Ok(());
+    }
+    if requires_leader && api.store.position().leader.is_none() {
+        return Err(texts::NO_LEADER.into());
+    }
+    match permission::wait_until_known(api).await {
+        // etcd's Go client ends its watchers after "no leader", and resumes them after any other failure with this
+        // code (`run` in `client/v3/watch.go`).
+        Err(_) if path == WATCH => Err(texts::starting("it has not caught up with the cluster")),
+        known => known,
+    }
+}
+
 /// Answers a call of a streaming method, or of a method that does not exist.
 async fn stream(
     api: &Arc<Context>,
@@ -297,6 +351,9 @@ async fn stream(
     request: Request<RequestBody>,
 ) -> Response<AnswerBody> {
     let path = request.uri().path();
+    if let Err(failure) = wait_for_start_of_stream(api, path, leader::is_required(request.headers())).await {
+        return grpc::failure(&failure);
+    }
     let own = STREAMING.iter().any(|service| path.get(1..).is_some_and(|rest| rest.starts_with(service)));
     if api.store.is_held_back() && !own && path != SNAPSHOT {
         return grpc::failure(&texts::LEARNER_NOT_SUPPORTED.into());

@@ -187,8 +187,8 @@ impl Api {
         Self { context, gateway: Arc::default(), has_pages: true }
     }
 
-    /// Sets the origins of the web pages that may call the gateway and read answers; `*` allows all. Takes effect
-    /// once, before the API serves. Without origins, only the member's own page may call the gateway.
+    /// Sets the origins of the web pages that may call the gateway and read answers; `*` and an empty list
+    /// allow all. The member's own page always may. Takes effect once, before the API serves.
     pub fn allow_origins(&self, origins: &[String]) {
         self.gateway.allow_origins(origins);
     }

@@ -1,11 +1,22 @@
 //! Authentication and permissions: who calls, and whether the caller may. Every method asks before it
 //! answers.
 //!
-//! While authentication is disabled, this costs one load of a flag.
+//! A member that has not caught up since its start does not know the users ([`Authentication::Unknown`]). It
+//! admits no call: the call waits until the member has caught up, or fails.
 //!
 //! `rule` is the one table of what each unary method needs; it does not compile while a method is missing.
 //! A streaming method calls `admit` with its own rule. Permissions for keys are checked by the method with
-//! `check`, once it has the request, and again when the command is applied ([`crate::mvcc::auth`]).
+//! `check`, once it has the request.
+//!
+//! Users may change between a check and what it permits, so the check is tied to the state that the call uses:
+//!
+//! | Call | Checked |
+//! |---|---|
+//! | a command with its user | again when it is applied ([`crate::mvcc::auth`]) |
+//! | another change of the cluster | after a read index: `check_change` |
+//! | a read of keys | before the read, and users must be the same after it: `Permit::confirm` |
+//! | a read of users or roles | under the same lock: `read` |
+//! | any other read, and each part of a stream | before the read and after it |
 //!
 //! Checks use the state that this member has applied. Another member may have confirmed more already: a
 //! permission, or that authentication is disabled. So before a member refuses a caller, it catches up and
@@ -18,11 +29,12 @@ use http::{Extensions, HeaderMap};
 use super::context::Context;
 use super::method_list::Unary;
 use super::texts;
+use crate::error::Error;
 use crate::limits;
 use crate::mvcc::State;
 use crate::mvcc::auth::{By, Principal};
 use crate::mvcc::command::Refusal;
-use crate::raft::access::AccessState;
+use crate::raft::access::{AccessState, Authentication};
 use crate::transport::Failure;
 
 /// What a method requires of its caller.
@@ -95,6 +107,21 @@ pub(super) fn rule(method: Unary) -> Rule {
     }
 }
 
+/// Returns whether `method` only shows something, without a check of its own. Its rule must then also hold after it
+/// has read.
+pub(super) fn only_shows(method: Unary) -> bool {
+    matches!(
+        method,
+        Unary::LeaseTimeToLive
+            | Unary::MemberList
+            | Unary::Status
+            | Unary::Version
+            | Unary::Events
+            | Unary::Hash
+            | Unary::HashKv
+    )
+}
+
 /// Common name of the client's certificate, if certificates name users. The server of a TLS connection adds
 /// it to the extensions of each request.
 #[derive(Clone, Debug)]
@@ -127,17 +154,21 @@ impl Caller {
     /// no credentials.
     ///
     /// # Errors
-    /// If the token is invalid.
+    /// If the token is invalid, or this member does not know the users yet.
     pub(super) async fn identity(&self, api: &Context) -> Result<Principal, Failure> {
-        let Some(access) = enabled(api) else {
-            return Ok(Principal::ANONYMOUS);
+        let access = match api.store.authentication() {
+            Authentication::Unknown => return Err(users_unknown()),
+            Authentication::Disabled => return Ok(Principal::ANONYMOUS),
+            Authentication::Enabled(access) => access,
         };
         // Read before the token is checked: if users change in between, the result counts as outdated.
         let revision = access.revision();
         let identity = match (&self.token, &self.common_name) {
             (Some(token), _) => match api.auth.get().and_then(|auth| auth.signed.as_ref()) {
                 Some(signed) => signed.verify(token),
-                None => user_of_simple_token(api, token).await.map(|user| Principal { user, revision }),
+                None => {
+                    user_of_simple_token(api, access, token).await.map(|user| Principal { user, revision })
+                }
             }
             .filter(|identity| !identity.user.is_empty())
             .ok_or(texts::INVALID_AUTH_TOKEN)?,
@@ -148,50 +179,54 @@ impl Caller {
     }
 }
 
-/// Returns the state of tokens, or `None` while authentication is disabled.
-fn enabled(api: &Context) -> Option<&AccessState> {
-    api.store.access().filter(|access| access.is_enabled())
+/// Returns the failure of a call while this member does not know the users. Clients take etcd's text to mean that
+/// nothing was proposed, and try another member.
+fn users_unknown() -> Failure {
+    texts::NO_LEADER.into()
+}
+
+/// Waits until this member knows the users of the cluster, at most for the time of one request.
+pub(super) async fn wait_until_known(api: &Context) -> Result<(), Failure> {
+    match api.store.authentication() {
+        Authentication::Disabled | Authentication::Enabled(_) => Ok(()),
+        Authentication::Unknown => api.store.barrier().await.map_err(|error| match error {
+            Error::TimedOut => users_unknown(),
+            error => texts::failure(&error),
+        }),
+    }
 }
 
 /// Returns the user of a simple token. The token names the log entry that made it, which this member may not
 /// have applied yet.
-async fn user_of_simple_token(api: &Context, token: &str) -> Option<String> {
+async fn user_of_simple_token(api: &Context, access: &AccessState, token: &str) -> Option<String> {
     let (_, index) = token.rsplit_once('.')?;
     let index = index.parse().ok()?;
-    if let Some(user) = api.store.access()?.user_of(token) {
+    if let Some(user) = access.user_of(token) {
         return Some(user);
     }
     // An entry that does not arrive soon most likely does not exist.
     tokio::time::timeout(limits::TOKEN_WAIT, api.store.applied(index)).await.ok()?;
-    api.store.access()?.user_of(token)
+    access.user_of(token)
 }
 
-/// Checks that a caller satisfies the rule of its method, and returns its credentials. For [`Rule::ByMethod`]
-/// the method checks.
-pub(super) async fn admit(
-    api: &Context,
-    rule: Rule,
-    headers: &HeaderMap,
-    extensions: &Extensions,
-) -> Result<Caller, Failure> {
-    if enabled(api).is_none() {
-        // If authentication is enabled in the meantime, this caller counts as unauthenticated and is refused.
-        return Ok(Caller::default());
+/// Checks that a caller satisfies the rule of its method. For [`Rule::ByMethod`] the method checks.
+pub(super) async fn admit(api: &Context, rule: Rule, caller: &Caller) -> Result<(), Failure> {
+    if let Authentication::Unknown = api.store.authentication() {
+        return Err(users_unknown());
     }
-    let caller = Caller::of(headers, extensions);
     match rule {
         Rule::Unchecked | Rule::ByMethod => {}
         Rule::ValidToken => {
             caller.identity(api).await?;
         }
         Rule::User => {
-            check(api, &caller, |state, by| state.auth().is_somebody(by)).await?;
+            check(api, caller, |state, by| state.auth().is_somebody(by)).await?;
         }
         Rule::Root => {
-            check(api, &caller, |state, by| state.auth().may_administer(by)).await?;
+            check(api, caller, |state, by| state.auth().may_administer(by)).await?;
         }
     }
-    Ok(caller)
+    Ok(())
 }
 
 /// Checks with `may` whether the caller may make its call, and returns the user. Before it refuses, this
@@ -201,11 +236,8 @@ pub(super) async fn check(
     caller: &Caller,
     may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
 ) -> Result<Principal, Failure> {
-    if enabled(api).is_none() {
-        // If authentication is enabled in the meantime, this caller counts as unauthenticated: a command is
-        // refused when it is applied, a read before it is answered.
-        return Ok(Principal::ANONYMOUS);
-    }
+    // If authentication is disabled now and enabled later, this caller counts as unauthenticated: a command is
+    // refused when it is applied, a read before it is answered.
     let identity = caller.identity(api).await?;
     if check_here(api, &identity, &may).is_ok() {
         return Ok(identity);
@@ -214,8 +246,15 @@ pub(super) async fn check(
     // authentication disabled.
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     let identity = caller.identity(api).await?;
-    check_here(api, &identity, may).map_err(texts::refusal)?;
+    check_here(api, &identity, may)?;
     Ok(identity)
+}
+
+/// Checks that the caller may administer the cluster, against the cluster's newest users. For changes whose user
+/// is not checked when they are applied: a member that lags must not pass them on by the users that it last saw.
+pub(super) async fn check_change(api: &Context, caller: &Caller) -> Result<(), Failure> {
+    api.store.barrier().await.map_err(|error| texts::failure(&error))?;
+    admit(api, Rule::Root, caller).await
 }
 
 /// Checks with `may` whether `identity` may make a call, as far as this member knows.
@@ -223,24 +262,63 @@ pub(super) fn check_here(
     api: &Context,
     identity: &Principal,
     may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
-) -> Result<(), Refusal> {
-    if enabled(api).is_none() {
-        return Ok(());
+) -> Result<(), Failure> {
+    match api.store.authentication() {
+        Authentication::Unknown => Err(users_unknown()),
+        Authentication::Disabled => Ok(()),
+        Authentication::Enabled(_) => read_here(api, identity, may, |_| ()),
     }
-    // Refused if the state cannot be read.
-    let mut answer = Err(Refusal::PermissionDenied);
-    api.store.look(&mut |state| answer = may(state, identity.by()));
-    answer
 }
 
-/// Checks that users have not changed since `identity` was checked, so that what was read may be returned.
-pub(super) fn unchanged(api: &Context, identity: &Principal) -> Result<(), Failure> {
-    let Some(access) = enabled(api) else { return Ok(()) };
-    // Revision 0 means that authentication was disabled during the check, or that the call needs no user.
-    if identity.revision == 0 || access.revision() == identity.revision {
-        Ok(())
-    } else {
-        Err(texts::AUTH_OLD_REVISION.into())
+/// Returns what `look` sees in a state in which `may` permits the call. The state includes everything that was
+/// acknowledged before the call.
+pub(super) async fn read<T>(
+    api: &Context,
+    caller: &Caller,
+    may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    look: impl Fn(&State) -> T,
+) -> Result<T, Failure> {
+    api.store.barrier().await.map_err(|error| texts::failure(&error))?;
+    read_here(api, &caller.identity(api).await?, may, look)
+}
+
+fn read_here<T>(
+    api: &Context,
+    identity: &Principal,
+    may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    look: impl Fn(&State) -> T,
+) -> Result<T, Failure> {
+    // Refused if the state cannot be read.
+    let mut answer = Err(Refusal::PermissionDenied);
+    api.store.look(&mut |state| answer = may(state, identity.by()).map(|()| look(state)));
+    answer.map_err(texts::refusal)
+}
+
+/// Permission for a read that has yet to happen.
+#[must_use = "confirm the permit after the read"]
+pub(super) struct Permit {
+    by: Principal,
+}
+
+impl Permit {
+    /// Checks a read as [`check`] does.
+    pub(super) async fn ask(
+        api: &Context,
+        caller: &Caller,
+        may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    ) -> Result<Self, Failure> {
+        Ok(Self { by: check(api, caller, may).await? })
+    }
+
+    /// Checks that users have not changed since the permit was given, so that what was read may be returned.
+    pub(super) fn confirm(self, api: &Context) -> Result<(), Failure> {
+        match api.store.authentication() {
+            Authentication::Unknown => Err(users_unknown()),
+            Authentication::Disabled => Ok(()),
+            Authentication::Enabled(access) if access.revision() == self.by.revision => Ok(()),
+            Authentication::Enabled(_) if self.by == Principal::ANONYMOUS => Err(texts::USER_EMPTY.into()),
+            Authentication::Enabled(_) => Err(texts::AUTH_OLD_REVISION.into()),
+        }
     }
 }
 

@@ -89,14 +89,16 @@ impl Reading {
 
     /// Reads the next part. Returns it, and whether it is the last.
     async fn next(&mut self) -> Result<(Bytes, bool), Failure> {
+        let (key, range_end) = (self.range.key.clone(), self.range.range_end.clone());
+        let part = if self.range.count_only { self.count().await } else { self.part().await };
         // Checked for each part, because the stream can last long.
-        let Range { key, range_end, .. } = &self.range;
         let goes_on =
-            |state: &mvcc::State, _: By<'_>| state.auth().may_go_on_reading(&self.by.user, key, range_end);
-        permission::check_here(&self.api, &self.by, goes_on).map_err(texts::refusal)?;
-        if self.range.count_only {
-            return self.count().await;
-        }
+            |state: &mvcc::State, _: By<'_>| state.auth().may_go_on_reading(&self.by.user, &key, &range_end);
+        permission::check_here(&self.api, &self.by, goes_on)?;
+        part
+    }
+
+    async fn part(&mut self) -> Result<(Bytes, bool), Failure> {
         let _turn = turn(&self.answers, limits::LARGE_ANSWER_SHARE).await?;
         let range = self.range.clone();
         let part = self.api.store.range_part(range, limits::RANGE_PART_BYTES).await;

@@ -24,14 +24,11 @@ pub(super) async fn restore(
     api: &Arc<Context>,
     request: http::Request<RequestBody>,
 ) -> http::Response<AnswerBody> {
-    let admitted = permission::admit(api, Rule::Root, request.headers(), request.extensions()).await;
-    let caller = match admitted {
-        Ok(caller) => caller,
-        Err(failure) => {
-            refusals::count(api, &failure, false);
-            return grpc::failure(&failure);
-        }
-    };
+    let caller = Caller::of(request.headers(), request.extensions());
+    if let Err(failure) = permission::admit(api, Rule::Root, &caller).await {
+        refusals::count(api, &failure, false);
+        return grpc::failure(&failure);
+    }
     let codec = tonic_prost::ProstCodec::<pb::RestoreResponse, pb::RestoreRequest>::default();
     let mut grpc = tonic::server::Grpc::new(codec).accept_compressed(CompressionEncoding::Gzip);
     api.counters.restore.started();

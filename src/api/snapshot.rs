@@ -12,7 +12,7 @@ use tonic::server::ServerStreamingService;
 use tonic::{Code, Status};
 
 use super::context::Context;
-use super::permission::{self, Rule};
+use super::permission::{self, Caller, Rule};
 use super::version::STORAGE_VERSION;
 use super::{refusals, texts};
 use crate::error::Error;
@@ -29,21 +29,22 @@ pub(super) async fn snapshot(
     api: &Arc<Context>,
     request: http::Request<RequestBody>,
 ) -> http::Response<AnswerBody> {
-    let admitted = permission::admit(api, Rule::Root, request.headers(), request.extensions()).await;
-    if let Err(failure) = admitted {
+    let caller = Caller::of(request.headers(), request.extensions());
+    if let Err(failure) = permission::admit(api, Rule::Root, &caller).await {
         refusals::count(api, &failure, false);
         return grpc::failure(&failure);
     }
     let codec = tonic_prost::ProstCodec::<pb::SnapshotResponse, pb::SnapshotRequest>::default();
     let mut grpc = tonic::server::Grpc::new(codec).accept_compressed(CompressionEncoding::Gzip);
     let counted = Some(api.counters.snapshot.start());
-    let response = grpc.server_streaming(Snapshot { api: Arc::clone(api), counted }, request).await;
+    let response = grpc.server_streaming(Snapshot { api: Arc::clone(api), caller, counted }, request).await;
     let stopped = api.stopping.clone().cancelled_owned();
     response.map(|body| AnswerBody::Stream(until(body, stopped, texts::STOPPED.into())))
 }
 
 struct Snapshot {
     api: Arc<Context>,
+    caller: Caller,
     /// Counts the call, which happens once.
     counted: Option<Call>,
 }
@@ -57,19 +58,26 @@ impl ServerStreamingService<pb::SnapshotRequest> for Snapshot {
     type Future = Opening;
 
     fn call(&mut self, _: tonic::Request<pb::SnapshotRequest>) -> Self::Future {
-        let (api, counted) = (Arc::clone(&self.api), self.counted.take());
+        let (api, caller, counted) = (Arc::clone(&self.api), self.caller.clone(), self.counted.take());
         Box::pin(async move {
             let mut counted = counted.ok_or_else(|| Status::internal("a call is answered once"))?;
             api.counters.snapshot.received();
-            let backup = api.store.backup().await.map_err(|error| {
-                let status = status(&error);
-                counted.ends(status.code() as i32);
-                status
+            let backup = permitted_backup(&api, &caller).await.map_err(|Failure { code, text }| {
+                counted.ends(code as i32);
+                Status::new(code, text)
             })?;
             let pieces = futures::stream::unfold(Some(SnapshotStream::new(api, backup, counted)), next);
             Ok(tonic::Response::new(Box::pin(pieces) as Pieces))
         })
     }
+}
+
+/// Makes a backup, if the caller may still have it then: it may hold users that did not exist when the call came.
+async fn permitted_backup(api: &Context, caller: &Caller) -> Result<Backup, Failure> {
+    let backup = api.store.backup().await.map_err(|error| texts::failure(&error))?;
+    let admitted = permission::admit(api, Rule::Root, caller).await;
+    admitted.inspect_err(|failure| refusals::count(api, failure, false))?;
+    Ok(backup)
 }
 
 /// The snapshot between two pieces. It is dropped if the client takes no piece within

@@ -187,6 +187,12 @@ pub fn watch_denied(failure: &Failure) -> &'static str {
     }
 }
 
+/// Returns the failure of a member that has not caught up since its start. etcd has no text for it, because it
+/// accepts no connection in that time.
+pub(super) fn starting(reason: &str) -> Failure {
+    Failure::new(Code::Unavailable, format!("etcdserver: the member is starting: {reason}"))
+}
+
 /// Returns the failure for a malformed request.
 pub fn invalid(invalid: Invalid) -> Failure {
     match invalid {

@@ -108,6 +108,7 @@ pub(super) fn watch(
         auth_changes,
         requests: Some(Messages::new(request.into_body())),
         delivery: None,
+        denied: Vec::new(),
         shared: None,
         chunks: VecDeque::new(),
         chunk: BytesMut::new(),
@@ -136,6 +137,8 @@ struct WatchCall {
     requests: Option<Messages<RequestBody>>,
     /// The delivery that is being sent.
     delivery: Option<Delivery>,
+    /// Watchers that lost their permission while this delivery was made. They get nothing of it.
+    denied: Vec<i64>,
     /// The encoded responses for the last watcher. The next one often gets the same.
     shared: Option<(Receiver, Vec<Encoded>)>,
     /// Chunks that are ready to be sent.
@@ -266,11 +269,11 @@ impl WatchCall {
     }
 
     /// Cancels the watchers that have lost their permission, if users or roles have changed. etcd lets them
-    /// continue.
-    fn recheck_watchers(&mut self) {
-        let Self { api, session, user, auth_changes: Some(changes), .. } = self else { return };
-        if !changes.has_changed().unwrap_or(false) {
-            return;
+    /// continue. Returns their ids.
+    fn recheck_watchers(&mut self) -> Vec<i64> {
+        let Self { api, session, user, auth_changes: Some(changes), .. } = self else { return Vec::new() };
+        if matches!(changes.has_changed(), Ok(false)) {
+            return Vec::new();
         }
         changes.mark_unchanged();
         // Cancelled only after the closure, because cancelling reads the state as well.
@@ -284,7 +287,10 @@ impl WatchCall {
                 Some((watch_id, texts::watch_denied(&failure)))
             }));
         });
+        let mut ids: Vec<i64> = ending.iter().map(|(watch_id, _)| *watch_id).collect();
+        ids.sort_unstable();
         session.end_denied(ending);
+        ids
     }
 
     /// Queues the response for an update, or starts to send events.
@@ -292,6 +298,8 @@ impl WatchCall {
         let header = |revision| Some(self.api.header(revision, 0));
         let response = match update {
             Update::Events(delivery) => {
+                // The events may be newer than the last check.
+                self.denied = self.recheck_watchers();
                 self.delivery = Some(delivery);
                 return;
             }
@@ -352,6 +360,10 @@ impl WatchCall {
                 self.finish_chunk();
                 return !self.chunks.is_empty();
             };
+            if self.denied.binary_search(&receiver.watch_id).is_ok() {
+                self.shared = None;
+                continue;
+            }
             let reused = self
                 .shared
                 .take()

@@ -1,15 +1,19 @@
 //! `setstone events`: lists recent decisions of the members.
 
 use std::io::Write;
+use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::Global;
 use super::exit::{Exit, Failure};
 use super::output::{self, header_json};
-use crate::client::{Answer, Client, EventInfo};
+use super::{Global, admin, status};
+use crate::client::{Answer, Client, EventInfo, Header};
+
+/// Part of the error of a member that has not caught up since its start.
+const STARTING: &str = "the member is starting";
 
 /// List recent decisions of the members: starts, joins, membership changes, stops
 #[derive(Args, Clone, Debug)]
@@ -32,10 +36,36 @@ pub(super) async fn run(
     global: &Global,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
-    let mut answer = global.client()?.events().await?;
+    let mut answer = match global.client()?.events().await {
+        Ok(answer) => answer,
+        // A member that is starting refuses clients, because it does not know its users yet.
+        Err(error)
+            if error.to_string().contains(STARTING) && global.endpoints == super::DEFAULT_ENDPOINTS =>
+        {
+            from_admin_port(&status::own_admin(), global.timeout).await.ok_or(error)?
+        }
+        Err(error) => return Err(error.into()),
+    };
     answer.value = newest(answer.value, arguments.last);
     print(&answer, global.json, out)?;
     Ok(Exit::Ok)
+}
+
+/// Returns the events that a member shows at its admin port; `None` if it does not answer there.
+async fn from_admin_port(address: &str, limit: Duration) -> Option<Answer<Vec<EventInfo>>> {
+    let (_, text) = admin::get(&admin::endpoint(address).ok()?, "/events", limit).await.ok()?;
+    let document: Value = serde_json::from_str(&text).ok()?;
+    let event = |event: &Value| {
+        let at = DateTime::parse_from_rfc3339(event.get("at")?.as_str()?).ok()?;
+        Some(EventInfo {
+            number: event.get("number")?.as_u64()?,
+            at_millis: at.timestamp_millis().try_into().ok()?,
+            source: event.get("source")?.as_str()?.to_owned(),
+            text: event.get("text")?.as_str()?.to_owned(),
+        })
+    };
+    let value = document.get("events")?.as_array()?.iter().map(event).collect::<Option<_>>()?;
+    Some(Answer { header: Header::default(), value })
 }
 
 /// Returns the newest events in the order of their times. The cluster keeps them in the order in which they reached

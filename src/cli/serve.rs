@@ -239,7 +239,7 @@ async fn serve(config: Config, exit_with_stdin: bool, ready_message: &str) -> Re
     let serves = async {
         if node.ready(Instant::now() + FOR_EVER).await.is_ok() {
             // Whether users must authenticate is part of the store, which the member has now.
-            if is_open && !node.is_auth_enabled() {
+            if is_open && node.requires_authentication().await != Ok(true) {
                 tracing::warn!(
                     address = %addresses.client,
                     "every client that reaches this address can read and write all keys; use --trusted-ca-file or `setstone auth enable`"

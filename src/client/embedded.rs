@@ -93,6 +93,11 @@ impl Embedded {
         let _ = self.starting.wait(deadline).await;
     }
 
+    /// Waits until the member's state has everything that was acknowledged before its start.
+    async fn caught_up(&self) -> Result<(), Error> {
+        if self.store.is_caught_up() { Ok(()) } else { self.barrier().await }
+    }
+
     /// Waits until a read sees every write that was acknowledged before.
     async fn barrier(&self) -> Result<(), Error> {
         self.opened().await;
@@ -241,6 +246,7 @@ impl Client for Embedded {
 
     fn status(&self) -> Call<'_, Status> {
         Box::pin(async move {
+            self.caught_up().await?;
             let position = self.store.position();
             let disk = self.store.disk_use();
             let bytes = i64::try_from(disk.state).unwrap_or(i64::MAX);
@@ -285,6 +291,7 @@ impl Client for Embedded {
         Box::pin(async move {
             let resize =
                 ClusterCommand::resize(u32::from(size)).map_err(|error| Error::Invalid(error.to_string()))?;
+            self.opened().await;
             self.store.propose(Request::of(Principal::member(), Command::Cluster(resize))).await?;
             Ok(self.local_answer(()))
         })
@@ -296,6 +303,7 @@ impl Client for Embedded {
 
     fn hash(&self, revision: i64) -> Call<'_, StoreHash> {
         Box::pin(async move {
+            self.opened().await;
             let hash = self.store.hash(revision).await?;
             Ok(self.local_answer(hash))
         })

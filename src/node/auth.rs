@@ -11,6 +11,9 @@ use crate::config::{AuthConfig, Config, Jwt, Tokens};
 use crate::env::real_files::RealFiles;
 use crate::env::{Env, files};
 use crate::error::Error;
+use crate::raft::Gate;
+use crate::raft::access::Authentication;
+use crate::raft::store::Store;
 
 /// Maximum size of a key file in bytes. An RSA key has some thousand.
 const KEY_FILE_BYTES: u64 = 64 << 10;
@@ -43,6 +46,28 @@ fn key(path: Option<&Path>) -> Result<Option<Vec<u8>>, Error> {
         Error::Start(format!("auth-token: cannot read the key {}: {error}", path.display()))
     })?;
     Ok(Some(content))
+}
+
+/// See [`super::Node::requires_authentication`].
+pub(super) async fn is_required(store: &dyn Store) -> Result<bool, Error> {
+    store.catch_up_if_led().await.map_err(Error::NotServing)?;
+    match store.authentication() {
+        Authentication::Unknown => Err(Error::NotServing("the member is starting".into())),
+        Authentication::Disabled => Ok(false),
+        Authentication::Enabled(_) => Ok(true),
+    }
+}
+
+/// Warns if authentication is disabled, once this member knows. For a member with a root password, whose operator
+/// expects the opposite.
+pub(super) async fn warn_of_unused_password(gate: Gate) {
+    gate.catch_up().await;
+    if is_required(&gate).await == Ok(false) {
+        tracing::warn!(
+            "authentication is disabled although this member has a root password, which only a new cluster uses: \
+             every client can read and write all keys. Add the user root with the role root, and run `setstone auth enable`"
+        );
+    }
 }
 
 /// Password of the user `root` in a new cluster.

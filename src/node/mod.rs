@@ -372,9 +372,19 @@ impl Node {
         &self.metrics
     }
 
-    /// Returns whether callers must authenticate, as far as this member knows.
+    /// Returns whether authentication is enabled in this member's state. During the start, that state may be empty
+    /// or old.
+    #[deprecated(note = "returns false while the member starts; use `Node::requires_authentication`")]
     pub fn is_auth_enabled(&self) -> bool {
         self.gate.consensus().and_then(Store::access).is_some_and(AccessState::is_enabled)
+    }
+
+    /// Returns whether callers must authenticate.
+    ///
+    /// # Errors
+    /// Returns [`Error::NotServing`] while the member cannot know, because it has not caught up since its start.
+    pub async fn requires_authentication(&self) -> Result<bool, Error> {
+        auth::is_required(&self.gate).await
     }
 
     /// Returns readiness and liveness, with reasons.

@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 use tonic::transport::server::Connected;
 
-use super::auth::RootPassword;
+use super::auth::{self, RootPassword};
 use super::dial::{DialPods, NoPeers};
 use super::disk::{self, LocalDisk};
 use super::pods::Reporter;
@@ -140,6 +140,9 @@ impl Runner {
         consensus.spawn(disk::keep_level(self.disk.clone(), consensus.clone()));
         self.service.set(consensus.clone());
         self.gate.open(consensus.clone());
+        if self.root.is_some() {
+            consensus.spawn(auth::warn_of_unused_password(self.gate.clone()));
+        }
         if let Some(prepared) = founding.filter(|_| !is_planted) {
             consensus.initialise(disk::peer_nodes(&prepared.voters)).await?;
         }

@@ -22,6 +22,18 @@ use crate::mvcc::auth::{Auth, AuthEvent};
 /// Shortest time between two removals of expired tokens. A new token triggers them.
 const SWEEP: Duration = Duration::from_secs(1);
 
+/// Whether callers must authenticate, as far as one member knows.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Authentication<'a> {
+    /// The member has not caught up since its process started. Its state may be empty or old, and says nothing
+    /// about the users of the cluster.
+    Unknown,
+    /// Every caller may do everything.
+    Disabled,
+    /// Callers need a user.
+    Enabled(&'a AccessState),
+}
+
 /// The part of authentication that every call needs, on one member.
 #[derive(Debug)]
 pub struct AccessState {

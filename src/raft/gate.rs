@@ -3,7 +3,8 @@
 //!
 //! A process that was killed may have answered reads with entries that its disk does not know to be
 //! committed. To keep reads from going backwards, local reads wait until the new process has applied one read
-//! index. etcd does not answer clients before that either.
+//! index. Until then the member also does not know the users of the cluster. etcd does not answer clients before
+//! that either.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -61,7 +62,9 @@ impl Gate {
         // A second call changes nothing. Consensus starts once in a process.
         let _ = self.inner.consensus.set(consensus);
         if let Some(consensus) = self.consensus() {
-            consensus.spawn(catch_up(self.clone()));
+            // Before a client needs it, so that this member can answer local reads if it loses its quorum later.
+            let gate = self.clone();
+            consensus.spawn(async move { gate.catch_up().await });
         }
         self.inner.is_open.send_replace(true);
     }
@@ -80,18 +83,17 @@ impl Gate {
         let consensus = self.get()?;
         if !self.is_caught_up() {
             consensus.barrier().await?;
-            self.inner.caught_up.store(true, Ordering::Relaxed);
+            self.inner.caught_up.store(true, Ordering::Release);
         }
         Ok(consensus)
     }
-}
 
-/// Applies a read index before a client needs it, so that this member can answer local reads if it loses its
-/// quorum later.
-async fn catch_up(gate: Gate) {
-    while gate.barrier().await.is_err() {
-        // Some errors come at once. The pause prevents a busy loop.
-        tokio::time::sleep(limits::HEARTBEAT).await;
+    /// Waits until this process has applied a read index, however long that takes.
+    pub(crate) async fn catch_up(&self) {
+        while self.caught_up().await.is_err() {
+            // Some errors come at once. The pause prevents a busy loop.
+            tokio::time::sleep(limits::HEARTBEAT).await;
+        }
     }
 }
 
@@ -128,7 +130,7 @@ impl Store for Gate {
     fn barrier(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             self.get()?.barrier().await?;
-            self.inner.caught_up.store(true, Ordering::Relaxed);
+            self.inner.caught_up.store(true, Ordering::Release);
             Ok(())
         })
     }
@@ -146,17 +148,11 @@ impl Store for Gate {
     }
 
     fn hash(&self, revision: i64) -> BoxFuture<'_, Result<StoreHash, Error>> {
-        match self.get() {
-            Ok(consensus) => consensus.hash(revision),
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-        }
+        Box::pin(async move { self.caught_up().await?.hash(revision).await })
     }
 
     fn hash_all(&self) -> BoxFuture<'_, Result<(u32, i64), Error>> {
-        match self.get() {
-            Ok(consensus) => consensus.hash_all(),
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-        }
+        Box::pin(async move { self.caught_up().await?.hash_all().await })
     }
 
     fn alarms(&self) -> Vec<Alarm> {
@@ -206,7 +202,7 @@ impl Store for Gate {
     }
 
     fn is_caught_up(&self) -> bool {
-        self.inner.caught_up.load(Ordering::Relaxed)
+        self.inner.caught_up.load(Ordering::Acquire)
     }
 
     fn access(&self) -> Option<&AccessState> {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 
-use super::access::AccessState;
+use super::access::{AccessState, Authentication};
 use super::backup::Backup;
 pub use super::info::{EventInfo, MemberInfo, StoreHash};
 use crate::error::Error;
@@ -192,7 +192,8 @@ pub trait Store: Send + Sync + 'static {
     fn is_caught_up(&self) -> bool {
         true
     }
-    /// The state of authentication; `None` before consensus runs.
+    /// The tokens and the status of authentication in the local state; `None` if the store has no users. The
+    /// result says nothing about the cluster before [`Store::is_caught_up`].
     fn access(&self) -> Option<&AccessState> {
         None
     }
@@ -222,6 +223,35 @@ pub trait Store: Send + Sync + 'static {
     fn events(&self) -> Vec<EventInfo>;
     /// The disk space that this member uses.
     fn disk_use(&self) -> DiskUse;
+}
+
+impl dyn Store {
+    /// Returns whether callers must authenticate.
+    pub(crate) fn authentication(&self) -> Authentication<'_> {
+        if !self.is_caught_up() {
+            return Authentication::Unknown;
+        }
+        match self.access() {
+            Some(access) if access.is_enabled() => Authentication::Enabled(access),
+            Some(_) | None => Authentication::Disabled,
+        }
+    }
+
+    /// Waits until [`Store::is_caught_up`] before a call that describes this member. Operators make such calls
+    /// when nothing else works, so this does not wait for an election.
+    ///
+    /// # Errors
+    /// The reason why the member has not caught up.
+    pub(crate) async fn catch_up_if_led(&self) -> Result<(), String> {
+        if self.is_caught_up() {
+            return Ok(());
+        }
+        match self.position() {
+            Position { failure: Some(reason), .. } => Err(reason),
+            Position { leader: None, .. } => Err(Error::NoLeader.to_string()),
+            Position { leader: Some(_), .. } => self.barrier().await.map_err(|error| error.to_string()),
+        }
+    }
 }
 
 /// A shared [`Store`].

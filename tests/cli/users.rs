@@ -86,3 +86,20 @@ fn users_and_roles_are_managed_and_passwords_are_read_from_a_pipe() {
     assert_eq!(root("auth disable"), "Authentication Disabled");
     assert_eq!(says("get k --value-only", 0), "v");
 }
+
+#[test]
+fn a_root_password_that_the_cluster_does_not_use_is_a_warning_at_each_start() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
+    std::fs::write(path("password"), "pw").unwrap();
+    let with_password = ["--root-password-file", &path("password"), "--bcrypt-cost", "4"];
+    let warns = |data: &str, more: &[&str]| {
+        let mut member = Member::start(&[&["--data-dir", &path(data)], more].concat());
+        drop(member.process.stdin.take());
+        member.log().contains("authentication is disabled although this member has a root password")
+    };
+    assert!(!warns("new", &with_password));
+    assert!(!warns("old", &[]));
+    assert!(warns("old", &with_password));
+    assert!(warns("old", &with_password));
+}

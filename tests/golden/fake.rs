@@ -22,7 +22,7 @@ use setstone::limits;
 use setstone::membership::{Operate, Wish, WishRefusal};
 use setstone::metrics::Metrics;
 use setstone::mvcc::alarm::Alarm;
-use setstone::mvcc::auth::Principal;
+use setstone::mvcc::auth::{AuthCommand, Principal};
 use setstone::mvcc::command::{
     Command, Lifetime, LogPosition, Range, RangeResult, Reply, Request, Txn, TxnResult,
 };
@@ -68,6 +68,8 @@ pub const MEMBER: NodeId = NodeId::new(0, 1);
 pub struct FakeStore {
     access: AccessState,
     content: Mutex<(State, Map, u64)>,
+    /// Commands that are applied when the next read begins.
+    before_read: Mutex<Vec<AuthCommand>>,
     /// Error of all calls, if set.
     pub failure: Mutex<Option<Error>>,
     /// Permits for proposals and barriers, one each. There are plenty unless a test takes them.
@@ -82,6 +84,7 @@ impl FakeStore {
         Arc::new(Self {
             access: AccessState::new(State::new().auth()),
             content: Mutex::new((State::new(), Map::default(), 1)),
+            before_read: Mutex::default(),
             failure: Mutex::new(None),
             gate: Semaphore::new(Semaphore::MAX_PERMITS / 2),
             backup: Mutex::new(Bytes::from_static(b"snapshot")),
@@ -93,6 +96,36 @@ impl FakeStore {
                 ..Position::default()
             }),
         })
+    }
+
+    /// Enables authentication between the check of the next read and the read itself.
+    pub fn enable_users_at_next_read(&self) {
+        let root = || "root".to_owned();
+        *self.before_read.lock() = vec![
+            AuthCommand::UserAdd { name: root(), password: None },
+            AuthCommand::UserGrantRole { name: root(), role: root() },
+            AuthCommand::Enable,
+        ];
+    }
+
+    fn begin_read(&self) {
+        for command in self.before_read.lock().drain(..) {
+            self.apply(Request::anonymous(Command::Auth(command))).unwrap();
+        }
+    }
+
+    fn apply(&self, request: Request) -> Result<Reply, Error> {
+        let mut content = self.content.lock();
+        let (state, map, index) = &mut *content;
+        *index += 1;
+        let at = LogPosition { term: 1, index: *index };
+        let applied = state.apply(map, at, &[request]);
+        map.0.extend(applied.changes.puts);
+        for key in &applied.changes.deletes {
+            map.0.remove(key);
+        }
+        self.access.follow(state.auth(), &applied.auth, *index);
+        Ok(applied.replies.into_iter().next().unwrap()?)
     }
 
     async fn pass(&self) -> Result<(), Error> {
@@ -118,17 +151,7 @@ impl Store for FakeStore {
     fn propose(&self, request: Request) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
         Box::pin(async move {
             self.pass().await?;
-            let mut content = self.content.lock();
-            let (state, map, index) = &mut *content;
-            *index += 1;
-            let at = LogPosition { term: 1, index: *index };
-            let applied = state.apply(map, at, &[request]);
-            map.0.extend(applied.changes.puts);
-            for key in &applied.changes.deletes {
-                map.0.remove(key);
-            }
-            self.access.follow(state.auth(), &applied.auth, *index);
-            let reply = applied.replies.into_iter().next().unwrap()?;
+            let reply = self.apply(request)?;
             Ok((reply, self.position.lock().term))
         })
     }
@@ -141,6 +164,7 @@ impl Store for FakeStore {
 
     /// No time passes here, but the remaining time is rounded down.
     fn lifetime(&self, question: LeaseQuestion) -> BoxFuture<'_, Result<Lifetime, Error>> {
+        self.begin_read();
         Box::pin(async move {
             self.pass().await?;
             let content = self.content.lock();
@@ -150,6 +174,7 @@ impl Store for FakeStore {
     }
 
     fn leases(&self) -> Vec<i64> {
+        self.begin_read();
         self.content.lock().0.leases().iter().map(|(id, _)| id).collect()
     }
 
@@ -164,6 +189,7 @@ impl Store for FakeStore {
     }
 
     fn range(&self, range: Range) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
+        self.begin_read();
         Box::pin(async move {
             if let Some(failure) = self.failure.lock().clone() {
                 return Err(failure);
@@ -177,6 +203,7 @@ impl Store for FakeStore {
     }
 
     fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
+        self.begin_read();
         Box::pin(async move {
             let content = self.content.lock();
             let (state, map, _) = &*content;
@@ -187,6 +214,7 @@ impl Store for FakeStore {
     }
 
     fn read_txn(&self, txn: Txn) -> BoxFuture<'_, Result<Option<(TxnResult, i64)>, Error>> {
+        self.begin_read();
         Box::pin(async move {
             if let Some(failure) = self.failure.lock().clone() {
                 return Err(failure);
@@ -198,6 +226,7 @@ impl Store for FakeStore {
     }
 
     fn hash(&self, revision: i64) -> BoxFuture<'_, Result<StoreHash, Error>> {
+        self.begin_read();
         Box::pin(async move {
             let content = self.content.lock();
             Ok(content.0.hash(&content.1, revision)?)
@@ -205,6 +234,7 @@ impl Store for FakeStore {
     }
 
     fn hash_all(&self) -> BoxFuture<'_, Result<(u32, i64), Error>> {
+        self.begin_read();
         Box::pin(async move {
             let content = self.content.lock();
             Ok((content.0.hash(&content.1, 0)?.hash, content.0.revision()))
@@ -220,6 +250,7 @@ impl Store for FakeStore {
     }
 
     fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {
+        self.begin_read();
         Box::pin(async move {
             self.pass().await?;
             Ok(Backup::of_bytes(self.backup.lock().clone(), self.content.lock().0.revision()))

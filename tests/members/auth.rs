@@ -13,12 +13,18 @@
 
 #[path = "auth/access.rs"]
 mod access;
+#[path = "auth/anonymous.rs"]
+mod anonymous;
 #[path = "auth/clients.rs"]
 mod clients;
 #[path = "auth/durable.rs"]
 mod durable;
+#[path = "auth/held.rs"]
+mod held;
 #[path = "auth/locks.rs"]
 mod locks;
+#[path = "auth/phases.rs"]
+mod phases;
 #[path = "auth/tokens.rs"]
 mod tokens;
 #[path = "auth/watching.rs"]

@@ -26,9 +26,9 @@ mod etcd;
 mod peers;
 #[path = "tls/pods.rs"]
 mod pods;
-#[path = "../cluster/ports.rs"]
-mod ports;
 #[path = "tls/strangers.rs"]
 mod strangers;
 #[path = "tls/world.rs"]
 mod world;
+
+use crate::ports;

@@ -108,7 +108,7 @@ async fn a_new_cluster_has_the_user_root_from_its_first_moment() {
         };
         let node = Node::start(config.clone()).await.unwrap();
         node.ready(patience()).await.unwrap();
-        assert!(node.is_auth_enabled());
+        assert_eq!(node.requires_authentication().await, Ok(true));
         let refused = Kv::put(&client(&node, None), "k", "v").await.unwrap_err();
         assert!(refused.to_string().contains("user name is empty"), "{refused}");
         Kv::put(&client(&node, Some(("root", "wrong"))), "k", "v").await.unwrap_err();

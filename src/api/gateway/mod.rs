@@ -12,7 +12,7 @@
 //! * `response`: reads the messages of a gRPC response
 //! * `metadata`: gRPC metadata from HTTP headers
 //! * `status`: failures as HTTP responses
-//! * `origins`: web pages that may read answers
+//! * `origins`: web pages that may call the gateway and read answers
 
 mod metadata;
 mod origins;
@@ -45,6 +45,7 @@ use super::context::Context;
 use super::http::PortKind;
 use super::{http as plain_http, methods, redirect};
 use crate::limits;
+use crate::metrics::RefusedRequest;
 use crate::proto::CLIENT_DESCRIPTORS;
 use crate::transport::answers::Answers;
 use crate::transport::{Afterwards, AnswerBody, Failure, RequestBody};
@@ -156,6 +157,11 @@ pub(super) async fn answer(
         elsewhere
     } else if let Some(name) = routes::name_of(request.uri().path()) {
         match (routes::find(name), request.method() == Method::POST) {
+            _ if !gateway.origins().may_call(&request) => {
+                api.metrics.refused(RefusedRequest::Permission);
+                let text = "etcdserver: the origin of this web page is not permitted; add it to --cors";
+                status::response(&Failure::new(Code::PermissionDenied, text), Form::Bare)
+            }
             (route, _) if websocket::is_upgrade(&request) => {
                 websocket::answer(gateway, api, answers, budget, afterwards, route, request)
             }

@@ -1,11 +1,15 @@
-//! Origins of web pages that may read answers: etcd's `--cors`.
+//! Origins of web pages that may call the gateway and read answers: etcd's `--cors`.
+//!
+//! The headers of CORS only keep a page from reading an answer. A browser opens a websocket, and sends a POST with
+//! plain text, without asking the server first. So the gateway refuses the calls of other pages itself.
 
 use std::collections::BTreeSet;
 
 use http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ORIGIN,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST, ORIGIN,
 };
-use http::{HeaderMap, HeaderValue};
+use http::uri::Authority;
+use http::{HeaderMap, HeaderValue, Request};
 
 /// Stands for every origin.
 const ANY: &str = "*";
@@ -29,6 +33,27 @@ impl Origins {
         let origin = headers.get(ORIGIN)?;
         origin.to_str().is_ok_and(|text| self.0.contains(text)).then(|| origin.clone())
     }
+
+    /// Returns whether a request may call the gateway: it comes from no web page, from the member's own, or from
+    /// a permitted one.
+    pub(super) fn may_call<B>(&self, request: &Request<B>) -> bool {
+        let headers = request.headers();
+        let Some(origin) = headers.get(ORIGIN) else { return true };
+        self.allowed(headers).is_some() || is_own(origin, request)
+    }
+}
+
+/// Returns whether the page at `origin` was served by the address that `request` is sent to.
+fn is_own<B>(origin: &HeaderValue, request: &Request<B>) -> bool {
+    // Only the browser sets this header, and it stays true behind a proxy that changes the host. Browsers omit it
+    // without TLS, except for their own machine.
+    if let Some(site) = request.headers().get("sec-fetch-site") {
+        return site == "same-origin";
+    }
+    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok());
+    let host = request.uri().authority().map(Authority::as_str).or(host);
+    let page = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
+    host.zip(page).is_some_and(|(host, (_, page))| host.eq_ignore_ascii_case(page))
 }
 
 /// Adds the headers that permit a browser to read the answer. The values are etcd's.
@@ -62,5 +87,27 @@ mod tests {
             assert_eq!(one.allowed(&from(other)), None, "{other}");
         }
         assert_eq!(one.allowed(&HeaderMap::new()), None);
+    }
+
+    #[test]
+    fn programs_and_the_own_page_may_call_whatever_is_listed() {
+        let one = Origins::new(&["https://a.example".into()]);
+        for (uri, headers, may) in [
+            ("/", &[("host", "m:2379")][..], true),
+            ("/", &[("host", "m:2379"), ("origin", "https://a.example")], true),
+            ("/", &[("host", "m:2379"), ("origin", "http://m:2379")], true),
+            ("https://m:2379/", &[("origin", "https://m:2379")], true),
+            ("/", &[("host", "inner"), ("origin", "https://proxy"), ("sec-fetch-site", "same-origin")], true),
+            ("/", &[("host", "m"), ("origin", "http://m"), ("sec-fetch-site", "cross-site")], false),
+            ("/", &[("host", "m:2379"), ("origin", "http://m:8080")], false),
+            ("/", &[("host", "m:2379"), ("origin", "null")], false),
+            ("/", &[("origin", "https://b.example")], false),
+        ] {
+            let request =
+                headers.iter().fold(Request::post(uri), |all, (name, value)| all.header(*name, *value));
+            let request = request.body(()).unwrap();
+            assert_eq!(one.may_call(&request), may, "{headers:?}");
+            assert!(Origins::default().may_call(&request), "{headers:?}");
+        }
     }
 }
