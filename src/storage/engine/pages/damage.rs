@@ -21,7 +21,7 @@ impl PageStore {
     /// Reads the pages from the one that holds `from`, past the cache, until `visit` breaks.
     fn walk<T>(&self, from: &[u8], mut visit: impl FnMut(Visited) -> ControlFlow<T>) -> Result<Option<T>> {
         let mut from = Some(Bytes::copy_from_slice(from));
-        while let Some(key) = from {
+        while let Some(key) = from.take() {
             self.check_open()?;
             let tree = self.tree.read();
             let Some((first, place)) = tree.holding(&key) else { break };
