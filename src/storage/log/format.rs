@@ -4,7 +4,7 @@
 //! segment  =  header (512 bytes), writes, zeros up to the end of the file
 //! header   =  magic "SETSTLOG", version u32, crc u32, length u32, SegmentHeader (protobuf), zeros
 //! write    =  starts on a 512-byte boundary; records; zeros up to the next boundary
-//! record   =  crc u32, length u32, write u64, ordinal u32, kind u8, flags u8, zero u16, body, zeros up to 8 bytes
+//! record   =  crc u32, length u32, write u64, ordinal u32, kind u8, flags u8, empty u16, body, zeros up to 8 bytes
 //! ```
 //!
 //! * Numbers are little-endian.
@@ -15,6 +15,8 @@
 //! * `write` counts the writes of the whole log without a gap, `ordinal` the records of one write from 0.
 //! * Flag 1 marks the last record of a write, so that the end of a write is known even if the next one is
 //!   unreadable.
+//! * The boundaries of sectors divide a body into parts. `empty` counts the parts that hold only zeros, up to 65535, so
+//!   that they are not taken for unwritten sectors (`tail`). Versions up to 0.2 write 0 and ignore it.
 //! * Magic, version and checksum have the same place in every later version, so that another version can be
 //!   distinguished from damage. New fields go into the protobuf messages; new layouts get a new kind.
 
@@ -36,6 +38,8 @@ pub const ENTRY_PREFIX_BYTES: usize = 16;
 const MAGIC: &[u8; 8] = b"SETSTLOG";
 const ALIGNMENT: usize = 8;
 const LAST_OF_WRITE: u8 = 1;
+/// Offset of the field `empty` in the header of a record.
+const EMPTY_AT: usize = 22;
 
 /// Kinds of records, as stored on disk.
 mod kind {
@@ -326,6 +330,11 @@ impl WriteBuffer {
         if let Some(place) = self.bytes.get_mut(self.last_record + 21) {
             *place = flags;
         }
+        let body = self.last_record + RECORD_HEADER_BYTES;
+        let empty = empty_parts(self.bytes.get(body..).unwrap_or_default(), body);
+        if let Some(place) = self.bytes.get_mut(self.last_record + EMPTY_AT..body) {
+            place.copy_from_slice(&u16::try_from(empty).unwrap_or(u16::MAX).to_le_bytes());
+        }
         let covered = self.bytes.get(self.last_record + 4..).unwrap_or_default();
         let crc = crc32c::crc32c_append(self.salt, covered);
         if let Some(place) = self.bytes.get_mut(self.last_record..self.last_record + 4) {
@@ -371,6 +380,58 @@ pub fn record_at(salt: u32, bytes: &[u8]) -> Option<(RecordHeader, u8, &[u8])> {
         bytes: end.next_multiple_of(ALIGNMENT),
     };
     Some((header, *bytes.get(20)?, bytes.get(RECORD_HEADER_BYTES..end)?))
+}
+
+/// Returns the number of parts of a body that hold only zeros. `offset` is its position in a write or in a segment.
+fn empty_parts(body: &[u8], offset: usize) -> usize {
+    let sector = SECTOR as usize;
+    let (first, rest) = body.split_at(body.len().min(offset.next_multiple_of(sector) - offset));
+    let parts = std::iter::once(first).chain(rest.chunks(sector));
+    parts.filter(|part| !part.is_empty() && part.iter().all(|byte| *byte == 0)).count()
+}
+
+/// Returns the write number of the record at the start of `bytes`, without checking the record.
+pub(super) fn write_number(bytes: &[u8]) -> Option<u64> {
+    read_u64(bytes, 8)
+}
+
+/// Returns whether `bytes` start with the header of a record of this write, valid or not. It takes two fields, because
+/// one flipped bit in free space can make a write number.
+pub(super) fn has_header_of(bytes: &[u8], write: u64) -> bool {
+    write_number(bytes) == Some(write) && read_u32(bytes, 0).is_some_and(|crc| crc != 0)
+}
+
+/// Returns whether `bytes`, which are at `offset` in a segment, reach to the end of the record at their start, and its
+/// body has no more empty parts than it was written with.
+pub(super) fn lacks_nothing(bytes: &[u8], offset: usize) -> bool {
+    let check = || {
+        let end = RECORD_HEADER_BYTES.checked_add(read_u32(bytes, 4)? as usize)?;
+        let body = bytes.get(..end.checked_next_multiple_of(ALIGNMENT)?)?.get(RECORD_HEADER_BYTES..end)?;
+        let written = u16::from_le_bytes(bytes.get(EMPTY_AT..RECORD_HEADER_BYTES)?.try_into().ok()?);
+        Some(empty_parts(body, offset + RECORD_HEADER_BYTES) <= usize::from(written))
+    };
+    check() == Some(true)
+}
+
+/// Returns whether the checksum of the record at the start of `bytes` becomes correct with `write` as its write number,
+/// or with one bit of its length or of `empty` flipped. Damage to these fields would make it look torn.
+pub(super) fn is_valid_with_mended_header(salt: u32, bytes: &[u8], write: u64) -> bool {
+    let Some((header, rest)) = bytes.split_first_chunk::<RECORD_HEADER_BYTES>() else { return false };
+    let xor = |at: usize, mask: &[u8]| {
+        let mut mended = *header;
+        mended.iter_mut().skip(at).zip(mask).for_each(|(byte, mask)| *byte ^= mask);
+        mended
+    };
+    let numbered = xor(8, &(write_number(header).unwrap_or(write) ^ write).to_le_bytes());
+    let flipped =
+        (4..8).chain(EMPTY_AT..RECORD_HEADER_BYTES).flat_map(|at| (0..8).map(move |bit| (at, 1 << bit)));
+    let candidates = std::iter::once(numbered).chain(flipped.map(|(at, mask)| xor(at, &[mask])));
+    candidates.filter(|mended| mended != header).any(|mended| {
+        let [_, _, _, _, covered @ ..] = &mended;
+        let body = read_u32(&mended, 4).and_then(|length| rest.get(..length as usize));
+        let crc = body.map(|body| crc32c::crc32c_append(crc32c::crc32c_append(salt, covered), body));
+        crc.is_some() && crc == read_u32(&mended, 0)
+    })
 }
 
 /// Decodes the body of a record whose checksum is correct; returns `None` if this version does not know the

@@ -6,21 +6,22 @@
 //! 1. A `done` callback receives `Ok` only when its record *and every earlier one* are durable. Callbacks run
 //!    in the order of the calls.
 //! 2. A write begins only after the fdatasync of the previous write has returned. So if a valid record of a
-//!    later write follows a bad record, the bad one was durable once: the log is damaged. Any other bad
-//!    record is the torn tail and is cut.
+//!    later write follows a bad record, the bad one was durable once: the log is damaged. So is a last
+//!    write that lacks no sector. Any other bad record is the torn tail and is cut.
 //! 3. Everything that an open reports is durable, even if the previous process died between a write and its
 //!    fdatasync, or after a failed fdatasync. To ensure this, an open writes and syncs the last write again.
 //! 4. A failed write or sync is final: every later call returns its error. Damage is never repaired.
 //! 5. Segments are removed oldest first, and only when the purge that makes them unnecessary is durable.
 //!
-//! `format` defines the bytes, `scan` reads a directory of segments without writing, `memory` holds the state
-//! of an open log, and `writer` makes it durable. The Raft log adapter uses the log; `storage::check` uses
+//! `format` defines the bytes, `scan` reads a directory of segments without writing, `tail` tells a torn write
+//! from a damaged one, `memory` holds the state of an open log, and `writer` makes it durable. The Raft log adapter uses the log; `storage::check` uses
 //! `scan` too.
 
 mod error;
 pub mod format;
 mod memory;
 mod scan;
+mod tail;
 mod writer;
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! The scan replays every record in order. Everything in a segment that is followed by another was durable,
 //! so any bad record there is damage. In the last segment, a bad record is damage if a valid record of a
-//! later write follows it. Otherwise it belongs to the torn tail, which is cut from the start of its write.
+//! later write follows it, or if it lacks no sector (`tail`). Otherwise it belongs to the torn tail, which is cut from the start of its write.
 //! `Log::open` then cuts the tail; `storage::check` does not.
 
 use std::collections::VecDeque;
@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use super::format::{self, BadHeader, HEADER_BYTES, Record, SECTOR, SegmentHeader, State};
 use super::memory::Slot;
+use super::tail::{self, BadRecord};
 use super::{Damage, LogId, OpenError};
 use crate::env::Files;
 use crate::env::files::Open;
@@ -177,20 +178,6 @@ pub fn scan(files: &dyn Files, directory: &Path) -> Result<Scan, OpenError> {
     Ok(scan)
 }
 
-/// Returns whether `bytes` contains a valid record of a write after `write`, from `start` on.
-fn later_write(salt: u32, bytes: &[u8], start: usize, write: u64) -> bool {
-    let mut at = start.next_multiple_of(8);
-    while let Some(rest) = bytes.get(at..).filter(|rest| rest.len() >= format::RECORD_HEADER_BYTES) {
-        // Comparing the write number first avoids computing a checksum at every position.
-        let number = rest.get(8..16).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_le_bytes);
-        if number > write && format::record_at(salt, rest).is_some() {
-            return true;
-        }
-        at += 8;
-    }
-    false
-}
-
 /// The end of the valid writes in a segment.
 struct End {
     /// End of the last valid write.
@@ -210,7 +197,8 @@ impl Scan {
             }
             Err(BadHeader::Damaged) => {
                 let before = self.segments.last().is_some();
-                if newest && before && !later_write(self.salt, bytes, 0, self.next_write - 1) {
+                // A header is durable before anything else is written to its segment.
+                if newest && before && used_bytes(bytes) <= HEADER_BYTES {
                     self.unborn = Some(path);
                     return Ok(());
                 }
@@ -237,12 +225,17 @@ impl Scan {
                     "invalid record, although a later segment exists",
                 ));
             }
-            if later_write(self.salt, bytes, end.bad, end.write) {
+            if tail::has_record(self.salt, bytes, end.bad, |write| write > end.write) {
                 return Err(damage(
                     &segment.path,
                     end.bad as u64,
                     "invalid record, although a later write follows",
                 ));
+            }
+            let bad = BadRecord { at: end.bad, write: end.write, continues_write: end.bad > end.cut };
+            if tail::is_damaged(self.salt, bytes, bad) {
+                let reason = "invalid record in the last write, although none of its sectors is missing";
+                return Err(damage(&segment.path, end.bad as u64, reason));
             }
             let (file, offset) = (segment.path.clone(), end.cut as u64);
             self.tail = Some(Tail { file, offset, bytes: torn });

@@ -158,13 +158,16 @@ pub(super) fn start(
 /// the fdatasync of the previous one.
 fn rewrite_end(file: &dyn File, start: u64, used: u64, tail: Option<(u64, u64)>) -> io::Result<()> {
     let torn_end = tail.map_or(used, |(offset, bytes)| offset + bytes);
-    let mut bytes = vec![0; used.max(torn_end).saturating_sub(start) as usize];
+    let mut found = vec![0; used.max(torn_end).saturating_sub(start) as usize];
+    let count = file.read_at(&mut found, start)?;
     let valid_end = tail.map_or(used, |(offset, _)| offset).saturating_sub(start) as usize;
-    if let Some(valid) = bytes.get_mut(..valid_end) {
-        file.read_at(valid, start)?;
-    }
-    file.write_at(&bytes, start)?;
-    file.sync_data()
+    let mut bytes = found.clone();
+    bytes.iter_mut().skip(valid_end).for_each(|byte| *byte = 0);
+    file.write_at(&bytes, start).and_then(|()| file.sync_data()).inspect_err(|_| {
+        // The zeros may be in the cache alone. The next process must see the tail and cut it again; otherwise its
+        // first write would go to sectors that are not empty, and would look damaged if it were torn.
+        let _ = file.write_at(found.get(..count).unwrap_or_default(), start);
+    })
 }
 
 impl Work for Writer {

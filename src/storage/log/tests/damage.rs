@@ -52,28 +52,25 @@ fn a_flipped_bit_anywhere_in_a_sealed_segment_is_found() {
 }
 
 #[test]
-fn in_the_last_segment_a_flipped_bit_before_the_last_write_is_damage_and_in_it_a_torn_tail() {
+fn in_the_last_segment_a_flipped_bit_is_damage_unless_it_is_after_the_last_record() {
     let world = filled();
     let path = segments(&world).pop().unwrap();
     let scanned = scan(&world.files, &directory()).unwrap();
     let newest = scanned.segments.last().unwrap().clone();
     assert!(newest.last_write > format::HEADER_BYTES, "two writes or more");
     let whole = scanned.state.last.unwrap();
+    let records = format::entry_record_bytes(333) + format::entry_record_bytes(277);
     for offset in 0..newest.used {
         let world = filled();
         world.files.corrupt(&path, offset).unwrap();
         let opened = open(&world);
-        if offset < newest.last_write {
+        if offset < newest.last_write + records as u64 {
             let Err(OpenError::Damaged(damage)) = opened else { panic!("a bit at {offset}: {opened:?}") };
             assert_eq!(damage.file, path);
             assert!(damage.offset <= offset && offset - damage.offset < 1024);
         } else {
             let (log, recovered) = opened.unwrap();
-            let lost = recovered.last.unwrap().index + 2 == whole.index;
-            assert!(
-                lost || recovered.last == Some(whole),
-                "a bit at {offset}: a write is whole or not there"
-            );
+            assert_eq!(recovered.last, Some(whole), "a bit at {offset}");
             assert!(recovered.cut > 0);
             assert_eq!(all(&log).len() as u64, recovered.last.unwrap().index + 1);
         }
@@ -167,7 +164,7 @@ fn a_payload_that_poses_as_a_later_record_makes_no_damage() {
         world.tasks.abandon();
         world.files.crash(Crash::KeepAll);
         let path = segments(&world).pop().unwrap();
-        world.files.corrupt(&path, 520).unwrap();
+        world.files.open(&path, Open::Write).unwrap().write_at(&[0; 512], 512).unwrap();
         let scanned = scan(&world.files, &directory());
         assert_eq!(scanned.is_err(), guessed, "only who knows the salt can do it: {:?}", scanned.err());
     }

@@ -5,6 +5,7 @@
 mod crash;
 mod damage;
 mod fixture;
+mod tail;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
