@@ -30,8 +30,8 @@ revision increases by a billion, and watchers that resume from an older revision
 error.
 
 The pod refuses the request while another pod knows a leader, another pod has newer data, or a majority
-of the disks is available. It also refuses while a pod of the old cluster does not respond, unless
---gone declares that its disk is gone for good.
+of the disks is available. It also refuses while a pod of the old cluster does not respond or cannot read
+its log, unless --gone declares that its disk is gone for good.
 
 Examples:
   kubectl exec setstone-1 -- setstone recover --cluster 5f2a9c0d11e04b7a --yes
@@ -42,7 +42,7 @@ pub(super) struct RecoverArguments {
     /// Id of the cluster that has lost its majority, as `setstone status` shows it
     #[arg(long, value_name = "ID", value_parser = cluster_id)]
     cluster: ClusterId,
-    /// Pod that does not respond and whose disk is gone for good. May be repeated
+    /// Pod that does not respond, or cannot read its log, and whose data is given up. May be repeated
     #[arg(long, value_name = "POD")]
     gone: Vec<String>,
     /// Write the request. Without this option, the command only shows what it would request

@@ -4,8 +4,8 @@ use std::fmt;
 
 /// A set of log entries, snapshot fields and messages between members. Every level contains the one before.
 ///
-/// A cluster starts at [`Level::FIRST`]. Its leader raises it when every member reads a higher one; only then
-/// do members write what the higher level adds. So any member can go back to the version before until the
+/// A cluster starts at the highest level that all its founders read. Its leader raises it when every member reads a
+/// higher one; only then do members write what the higher level adds. So any member can go back to the version before until the
 /// level has risen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Level(pub u32);

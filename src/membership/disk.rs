@@ -151,6 +151,12 @@ impl Disk {
         self.has_identity() && self.supersedes.contains(&other)
     }
 
+    /// Returns whether the disk is lost and cannot tell how much it holds, because its log is damaged or missing. Such a
+    /// disk reports no vote and no entry, in every version; one that can tell has both, because it was a member.
+    pub(crate) fn holds_unknown(&self) -> bool {
+        matches!(self.what, What::Lost { .. }) && self.held.is_nothing()
+    }
+
     /// Returns whether the disk was never in use. Such a disk may take part in a first bootstrap.
     pub fn is_fresh(&self) -> bool {
         matches!(self.what, What::Blank | What::Prepared)

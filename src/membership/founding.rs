@@ -1,11 +1,12 @@
 //! One attempt at a first bootstrap. It draws a new cluster id and gives each founder an identity, and
-//! succeeds once every founder has stored its identity durably.
+//! succeeds once every founder has stored its identity durably. It also learns the level that each founder reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::join_all;
 use tokio::time::timeout;
+use tonic::Code;
 
 use super::action::Founder;
 use super::answers::Answers;
@@ -16,10 +17,11 @@ use super::own::Own;
 use super::wire;
 use crate::discovery::{Path, Peer, PeerChannels};
 use crate::env::Random;
-use crate::identity::{ClusterId, Member, Membership, NodeId};
+use crate::identity::{ClusterId, Level, Member, Membership, NodeId};
 use crate::limits;
 use crate::proto::peer::membership_client::MembershipClient;
-use crate::proto::peer::prepare_response;
+use crate::proto::peer::reports_client::ReportsClient;
+use crate::proto::peer::{ReportRequest, prepare_response};
 
 /// An attempt at a first bootstrap.
 pub(super) struct Attempt {
@@ -70,13 +72,14 @@ impl Attempt {
         }
     }
 
-    /// Gives every founder its identity. Succeeds only if all have stored it durably.
+    /// Gives every founder its identity. Succeeds only if all have stored it durably. Returns this pod's
+    /// identity, and the highest level that all founders read.
     pub(super) async fn prepare_all(
         self,
         prepare_lock: &PrepareLock,
         local: &dyn Local,
         channels: Option<&PeerChannels>,
-    ) -> Result<Prepared, String> {
+    ) -> Result<(Prepared, Level), String> {
         let own = self.identity(self.own, self.own_before);
         let attempt = &self;
         let others = self.others.iter().map(|(name, (peer, before))| async move {
@@ -86,7 +89,7 @@ impl Attempt {
         if self.others.len() + 1 != self.voters.members.len() {
             return Err("a founder has no address".into());
         }
-        join_all(others).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let levels = join_all(others).await.into_iter().collect::<Result<Vec<_>, _>>()?;
         // This disk comes last: until the other founders are prepared, it can still take part in another
         // attempt.
         prepare_lock
@@ -95,16 +98,17 @@ impl Attempt {
             .take(local, own.clone())
             .await
             .map_err(|refusal| format!("this pod: {refusal}"))?;
-        Ok(own)
+        Ok((own, levels.into_iter().fold(Level::NEWEST, Level::min)))
     }
 
+    /// Gives another founder its identity. Returns the highest level that it reads.
     async fn prepare(
         &self,
         name: &str,
         peer: &Peer,
         before: ClusterId,
         channels: &PeerChannels,
-    ) -> Result<(), String> {
+    ) -> Result<Level, String> {
         let identity = self.identity(NodeId::new(peer.ordinal, NodeId::FIRST_INCARNATION), before);
         let mut client = MembershipClient::new(channels.channel(peer, Path::Data))
             .max_decoding_message_size(limits::HELLO_BYTES);
@@ -113,8 +117,12 @@ impl Attempt {
                 .await
                 .map_err(|_| "no answer in time".to_owned())?
                 .map_err(|status| status.to_string())?;
+        let named = wire::level_in(answer.metadata());
         match answer.into_inner().outcome {
-            Some(prepare_response::Outcome::Accepted(_)) => Ok(()),
+            Some(prepare_response::Outcome::Accepted(_)) => match named? {
+                Some(level) => Ok(level),
+                None => level_of_older(name, peer, channels).await,
+            },
             Some(prepare_response::Outcome::Refused(reason)) => Err(format!("refused: {reason}")),
             None => Err("its answer is empty".into()),
         }
@@ -122,6 +130,19 @@ impl Attempt {
 
     fn identity(&self, node_id: NodeId, replaces: ClusterId) -> Prepared {
         Prepared { cluster: self.cluster, node_id, voters: self.voters.clone(), replaces }
+    }
+}
+
+/// Returns the level of a founder that names none, as versions up to 0.2 do. The service `Reports` came with
+/// level 2, so it tells those versions apart.
+async fn level_of_older(name: &str, peer: &Peer, channels: &PeerChannels) -> Result<Level, String> {
+    let mut client =
+        ReportsClient::new(channels.channel(peer, Path::Data)).max_decoding_message_size(limits::HELLO_BYTES);
+    match timeout(limits::PREPARE_TIMEOUT, client.report(ReportRequest { asked: name.to_owned() })).await {
+        Ok(Ok(_)) => Ok(Level::RESTORE),
+        Ok(Err(status)) if status.code() == Code::Unimplemented => Ok(Level::FIRST),
+        Ok(Err(status)) => Err(format!("its level is not known: {}", status.message())),
+        Err(_) => Err("its level is not known: no answer in time".into()),
     }
 }
 

@@ -6,7 +6,7 @@ use super::admission::{AdmitRefusal, Applicant};
 use super::answers::ConsensusView;
 use super::disk::Disk;
 use super::leading::{Change, Leading};
-use crate::identity::{ClusterId, Membership, NodeId, OrdinalRange, Request};
+use crate::identity::{ClusterId, Level, Membership, NodeId, OrdinalRange, Request};
 use crate::mvcc::cluster::{Adding, ClusterEvent};
 
 /// The identity that a disk receives in a first bootstrap.
@@ -87,6 +87,8 @@ pub trait Local: Send + Sync {
     /// Refuses, and changes nothing, if the log has a vote or an entry, or if the disk is neither blank nor
     /// prepared. The caller makes one call at a time, and none after the [`PrepareLock`] is closed.
     fn prepare(&self, identity: Prepared) -> BoxFuture<'_, Result<(), PrepareRefusal>>;
+    /// Notes the highest level that all founders read, before [`super::Step::Initialise`].
+    fn set_founders_level(&self, _level: Level) {}
     /// Returns the nonce with which the disk asks `cluster` for admission. Draws it once at random, and
     /// fsyncs it before it returns. From then on the disk is not fresh any more. A lost disk stays lost.
     fn begin_joining(&self, cluster: ClusterId) -> BoxFuture<'_, Result<u64, String>>;

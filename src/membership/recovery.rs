@@ -21,6 +21,8 @@ enum Found<'a> {
     Sound(&'a str, LogId),
     /// This pod answers with the disk, which is lost. It may still hold entries that no other disk has.
     Lost(&'a str, LogId),
+    /// This pod answers with the disk, which is lost and cannot tell how much it holds. It may hold the newest data.
+    Unreadable(&'a str),
     /// The pod with the disk's ordinal answers with another disk, or with none.
     Gone,
     /// The pod with the disk's ordinal does not answer; the pod's name.
@@ -32,6 +34,7 @@ fn find_disk(cluster: ClusterId, id: NodeId, answers: &Answers) -> Found<'_> {
         let peer = &described.disk;
         if peer.has_identity() && peer.cluster == cluster && peer.node_id == id {
             return match peer.what {
+                What::Lost { .. } if peer.holds_unknown() => Found::Unreadable(name),
                 What::Lost { .. } => Found::Lost(name, peer.held.last),
                 _ => Found::Sound(name, peer.held.last),
             };
@@ -65,6 +68,9 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
     if !matches!(disk.what, What::Member | What::Lost { .. }) {
         return Err(format!("the disk is {}", disk.what));
     }
+    if disk.holds_unknown() {
+        return Err("the log of this disk cannot be read: recover on another pod".into());
+    }
     let lineage = Lineage { cluster: disk.cluster, supersedes: disk.supersedes.clone() };
     if let Some((name, other)) = foreign_pod(&lineage, answers) {
         return Err(format!("{name} is of cluster {other}, which this one did not replace"));
@@ -78,11 +84,24 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
     if disk.what == What::Member {
         sound.insert(disk.node_id);
     }
+    let mut voters: BTreeSet<NodeId> = membership.voters().collect();
+    if voters.is_empty() {
+        // Lost disks name no membership, so any pod may have held a voter.
+        voters.extend(answers.pods.values().map(|asked| match asked.described() {
+            Some(described) if described.disk.has_identity() => described.disk.node_id,
+            _ => NodeId::new(asked.ordinal, NodeId::FIRST_INCARNATION),
+        }));
+    }
     // An older disk of this pod's ordinal cannot be on another pod.
-    for id in membership.voters().filter(|id| id.ordinal() != disk.ordinal) {
+    for id in voters.into_iter().filter(|id| id.ordinal() != disk.ordinal) {
         match find_disk(disk.cluster, id, answers) {
             Found::Sound(name, last) | Found::Lost(name, last) if last > disk.held.last => {
                 return Err(format!("{name} holds more than this disk: recover there"));
+            }
+            Found::Unreadable(name) if !asked.everyone && !asked.gone.contains(pod_name(name)) => {
+                return Err(format!(
+                    "{name} cannot read its log and may hold more than this disk, and the request does not name it as gone"
+                ));
             }
             Found::Sound(..) => {
                 sound.insert(id);
@@ -91,7 +110,7 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
             Found::Silent(pod) if !asked.gone.contains(&pod) => {
                 return Err(format!("{pod} does not answer, and the request does not name it as gone"));
             }
-            Found::Lost(..) | Found::Gone | Found::Silent(_) => {}
+            Found::Lost(..) | Found::Unreadable(_) | Found::Gone | Found::Silent(_) => {}
         }
     }
     if membership.has_quorum(|id| sound.contains(&id)) {
@@ -123,34 +142,48 @@ pub(super) fn advice(disk: &Disk, answers: &Answers, facts: &Facts) -> Option<St
     if foreign_pod(&Lineage { cluster, supersedes: survivor.supersedes.clone() }, answers).is_some() {
         return None;
     }
-    let membership = &survivor.membership;
-    let (mut gone, mut silent) = (BTreeSet::new(), BTreeMap::new());
+    // A lost disk names no membership.
+    let known = disks.iter().map(|(_, disk)| *disk).filter(|disk| disk.cluster == cluster);
+    let known = known.filter(|disk| !disk.membership.is_empty()).max_by_key(|disk| disk.held.last)?;
+    let membership = if survivor.membership.is_empty() { &known.membership } else { &survivor.membership };
+    let mut missing = BTreeMap::new();
     for id in membership.voters() {
-        let own = disk.cluster == cluster && disk.node_id == id && !matches!(disk.what, What::Lost { .. });
-        match find_disk(cluster, id, answers) {
-            _ if own => {}
-            Found::Silent(_) if id.ordinal() == facts.ordinal => drop(gone.insert(id)),
-            Found::Silent(pod) if was_silent_for_long(answers, id) => drop(silent.insert(id, pod)),
-            Found::Lost(..) | Found::Gone => drop(gone.insert(id)),
-            Found::Sound(..) | Found::Silent(_) => {}
-        }
+        let is_own = disk.cluster == cluster && disk.node_id == id;
+        let why = match find_disk(cluster, id, answers) {
+            _ if is_own && disk.holds_unknown() => Missing::Unreadable(pod_name(&facts.name).to_owned()),
+            _ if is_own && !matches!(disk.what, What::Lost { .. }) => continue,
+            Found::Silent(_) if id.ordinal() == facts.ordinal => Missing::Gone,
+            Found::Silent(pod) if was_silent_for_long(answers, id) => Missing::Silent(pod),
+            Found::Unreadable(name) => Missing::Unreadable(pod_name(name).to_owned()),
+            Found::Lost(..) | Found::Gone => Missing::Gone,
+            Found::Sound(..) | Found::Silent(_) => continue,
+        };
+        missing.insert(id, why);
     }
-    if membership.is_empty() || membership.has_quorum(|id| !gone.contains(&id) && !silent.contains_key(&id)) {
+    if membership.has_quorum(|id| !missing.contains_key(&id)) {
         return None;
     }
-    Some(describe(cluster, &gone, &silent, pod_name(name), survivor.held.last))
+    Some(describe(cluster, &missing, pod_name(name), survivor.held.last))
 }
 
-fn describe(
-    cluster: ClusterId,
-    gone: &BTreeSet<NodeId>,
-    silent: &BTreeMap<NodeId, String>,
-    survivor: &str,
-    last: LogId,
-) -> String {
-    let mut missing: Vec<String> = gone.iter().map(|id| format!("{id} is gone")).collect();
-    missing.extend(silent.keys().map(|id| format!("{id} is silent")));
-    let flags: Vec<String> = silent.values().map(|pod| format!(" --gone {pod}")).collect();
+/// Why the disk of a voter does not count. A recovery must name the pods of the last two kinds.
+enum Missing {
+    Gone,
+    Silent(String),
+    Unreadable(String),
+}
+
+fn describe(cluster: ClusterId, disks: &BTreeMap<NodeId, Missing>, survivor: &str, last: LogId) -> String {
+    let (mut missing, mut flags) = (Vec::new(), Vec::new());
+    for (id, why) in disks {
+        let (what, pod) = match why {
+            Missing::Gone => ("is gone", None),
+            Missing::Silent(pod) => ("is silent", Some(pod)),
+            Missing::Unreadable(pod) => ("cannot read its log and may hold newer data", Some(pod)),
+        };
+        missing.push(format!("{id} {what}"));
+        flags.extend(pod.map(|pod| format!(" --gone {pod}")));
+    }
     let command = format!("setstone recover --cluster {cluster}{} --yes", flags.concat());
     // Outside Kubernetes, the member is known by its address.
     let command = match survivor.parse::<SocketAddr>() {

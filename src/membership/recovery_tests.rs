@@ -117,6 +117,48 @@ fn only_the_newest_of_a_cluster_without_a_leader_and_a_majority_goes_on() {
 }
 
 #[test]
+fn a_disk_that_cannot_read_its_log_is_not_taken_for_an_empty_one() {
+    let unreadable = |ordinal| Disk {
+        held: Held::default(),
+        membership: Membership::default(),
+        ..lost(member(ordinal, 0))
+    };
+    let others = answers([(1, Some(unreadable(1))), (2, Some(Disk::blank(1)))]);
+    let refused = may_recover(&recovery(), &member(0, 10), &others).unwrap_err();
+    assert!(refused.starts_with("s-1.s.default.svc cannot read its log and may hold more"), "{refused}");
+    let told = Recovery { gone: ["s-1".to_owned()].into(), ..recovery() };
+    assert_eq!(may_recover(&told, &member(0, 10), &others), Ok(()));
+    let refused = may_recover(&told, &unreadable(0), &others).unwrap_err();
+    assert!(refused.starts_with("the log of this disk cannot be read"), "{refused}");
+
+    // The survivor and the pod of that disk give the same advice.
+    let said = advice(&member(0, 10), &others, &facts()).unwrap();
+    assert!(said.contains("1#1 cannot read its log and may hold newer data"), "{said}");
+    assert!(said.contains("kubectl exec s-0 --") && said.contains(" --gone s-1 --yes`"), "{said}");
+    let second = Facts { ordinal: 1, name: "s-1.s.default.svc".into(), ..facts() };
+    let others = answers([(0, Some(member(0, 10))), (2, Some(Disk::blank(1)))]);
+    assert_eq!(advice(&unreadable(1), &others, &second), Some(said));
+}
+
+#[test]
+fn a_lost_disk_that_holds_more_is_preferred() {
+    let newer = Disk { membership: Membership::default(), ..lost(member(1, 11)) };
+    let others = answers([(1, Some(newer)), (2, Some(Disk::blank(1)))]);
+    assert!(advice(&member(0, 10), &others, &facts()).unwrap().contains("kubectl exec s-1 --"));
+    may_recover(&recovery(), &member(0, 10), &others).unwrap_err();
+}
+
+#[test]
+fn lost_disks_are_compared_although_none_names_a_membership() {
+    let lost = |ordinal, last| Disk { membership: Membership::default(), ..lost(member(ordinal, last)) };
+    let with =
+        |second| may_recover(&recovery(), &lost(0, 10), &answers([(1, second), (2, Some(Disk::blank(1)))]));
+    assert_eq!(with(Some(lost(1, 10))), Ok(()));
+    assert!(with(Some(lost(1, 11))).unwrap_err().contains("holds more"));
+    assert!(with(None).unwrap_err().contains("s-1 does not answer"));
+}
+
+#[test]
 fn everyone_names_the_newest_survivor_and_the_command() {
     let blank = || Some(Disk::blank(1));
     let command = format!("`kubectl exec s-1 -- setstone recover --cluster {X} --yes`");
@@ -152,8 +194,8 @@ fn those_who_are_silent_for_long_are_named() {
 #[test]
 fn a_member_that_is_gone_stands_for_no_other() {
     assert_eq!(["s-1.s.default.svc", "10.0.0.7:2380"].map(pod_name), ["s-1", "10.0.0.7:2380"]);
-    let silent = BTreeMap::from([(id(1), "10.0.0.7:2380".to_owned())]);
-    let said = describe(X, &BTreeSet::new(), &silent, "10.0.0.8:2380", LogId::default());
+    let silent = BTreeMap::from([(id(1), Missing::Silent("10.0.0.7:2380".to_owned()))]);
+    let said = describe(X, &silent, "10.0.0.8:2380", LogId::default());
     let command = format!("`setstone recover --cluster {X} --gone 10.0.0.7:2380 --yes` there");
     assert!(said.contains(&command), "{said}");
 }

@@ -176,7 +176,9 @@ impl Membership for MembershipService {
             Err(refusal) => peer::prepare_response::Outcome::Refused(refusal.to_string()),
         };
         self.wake.notify_one();
-        Ok(Response::new(peer::PrepareResponse { outcome: Some(outcome) }))
+        let mut response = Response::new(peer::PrepareResponse { outcome: Some(outcome) });
+        wire::set_level(response.metadata_mut());
+        Ok(response)
     }
 
     async fn admit(

@@ -385,7 +385,7 @@ impl Starter {
         let founded =
             attempt.prepare_all(&self.prepare_lock, self.local.as_ref(), self.config.channels.as_ref()).await;
         match founded {
-            Ok(prepared) => {
+            Ok((prepared, level)) => {
                 let mut guard = self.prepare_lock.hold().await;
                 if self.local.disk().cluster != prepared.cluster || guard.is_closed() {
                     tracing::warn!(cluster = %prepared.cluster, "another pod founds a cluster too; trying again");
@@ -394,7 +394,8 @@ impl Starter {
                 }
                 guard.close();
                 self.takes_part = true;
-                tracing::info!(cluster = %prepared.cluster, voters = founders.len(), "founding a cluster");
+                self.local.set_founders_level(level);
+                tracing::info!(cluster = %prepared.cluster, %level, voters = founders.len(), "founding a cluster");
                 let names: Vec<_> = founders.iter().map(|founder| &founder.name).collect();
                 self.config.journal.tell(&format!("founded cluster {} of {}", prepared.cluster, list(names)));
                 self.publish(Step::Initialise(prepared), action, Remarks::default(), answers.clone());
@@ -530,4 +531,4 @@ fn log_state(step: &Step, text: &str, hint: Option<&str>) {
 
 #[cfg(test)]
 #[path = "starter_tests.rs"]
-mod tests;
+pub(super) mod tests;

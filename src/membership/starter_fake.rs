@@ -4,9 +4,11 @@ use super::*;
 
 /// A disk and consensus in memory.
 #[derive(Default)]
-pub(super) struct Fake {
+pub(in crate::membership) struct Fake {
     pub(super) disk: Mutex<Disk>,
     pub(super) consensus: Mutex<Option<ConsensusView>>,
+    /// Texts of the committed events.
+    pub(in crate::membership) events: Mutex<Vec<String>>,
 }
 
 impl Local for Fake {
@@ -77,8 +79,12 @@ impl Lead for Fake {
         Box::pin(async move { Ok(NodeId::new(applicant.ordinal, 50)) })
     }
 
-    fn note(&self, _: ClusterEvent) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async { Err("nothing is noted here".into()) })
+    fn note(&self, event: ClusterEvent) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            self.events.lock().push(event.text);
+            Ok(())
+        })
     }
 
     fn record(&self, _: OrdinalRange) -> BoxFuture<'_, Result<(), String>> {
@@ -97,7 +103,7 @@ pub(super) fn journal(lead: &Arc<Fake>) -> Journal {
 }
 
 impl Fake {
-    pub(super) fn blank() -> Arc<Self> {
+    pub(in crate::membership) fn blank() -> Arc<Self> {
         let fake = Self::default();
         *fake.disk.lock() = Disk::blank(crate::env::random::SystemRandom.next_u64());
         Arc::new(fake)

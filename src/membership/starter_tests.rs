@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 #[path = "starter_fake.rs"]
-mod fake;
+pub(in crate::membership) mod fake;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use tonic::metadata::MetadataMap;
+
 use super::admission::Applicant;
 use super::answers::{ConsensusView, Described};
 use super::disk::{Disk, Held, LogId, Vote, What};
@@ -351,6 +353,21 @@ pub(super) fn from_refusal(refused: change_response::Refusal) -> WishRefusal {
         // A newer leader can send a code that is unknown here. Its text still gives the reason.
         Ok(Refused::Against | Refused::Unspecified) | Err(_) => WishRefusal::Against(refused.text),
     }
+}
+
+/// Header of an answer to `Prepare`: the highest level that the founder reads.
+const LEVEL_HEADER: &str = "setstone-level";
+
+/// Names the level that this version reads in the headers of an answer.
+pub(super) fn set_level(headers: &mut MetadataMap) {
+    headers.insert(LEVEL_HEADER, Level::NEWEST.0.into());
+}
+
+/// Returns the level in the headers of an answer; `None` if they name none.
+pub(super) fn level_in(headers: &MetadataMap) -> Result<Option<Level>, String> {
+    let Some(named) = headers.get(LEVEL_HEADER) else { return Ok(None) };
+    let number = named.to_str().ok().and_then(|text| text.parse().ok()).ok_or("its level is not a number")?;
+    Ok(Some(Level::from_wire(number)))
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ use crate::raft::store::Store as _;
 use crate::raft::{self, Gate, Opened, Sender};
 use crate::storage::engine::state::EngineKind;
 use crate::storage::log::{self, Options};
-use crate::storage::{DataDirectory, Log, Snapshots};
+use crate::storage::{DataDirectory, Log};
 
 /// The node's disk. Shared by the starter, the membership service and the node.
 pub(super) struct LocalDisk {
@@ -47,6 +47,8 @@ pub(super) struct LocalDisk {
     metrics: Metrics,
     consensus: Gate,
     seed: OnceLock<Arc<Seed>>,
+    /// The highest level that all founders read, if this process founds the cluster.
+    founders_level: OnceLock<Level>,
     inner: Mutex<Inner>,
     /// Declared last, so that the lock is released after everything in the directory is closed.
     directory: Arc<DataDirectory>,
@@ -127,6 +129,7 @@ impl LocalDisk {
             metrics,
             consensus,
             seed: OnceLock::new(),
+            founders_level: OnceLock::new(),
             inner: Mutex::new(inner),
         })
     }
@@ -180,7 +183,8 @@ impl LocalDisk {
         }
         match identity.state {
             DiskState::Lost { .. } => {
-                self.inner.lock().at_boot = self.held_by_lost_disk();
+                let held = self.held_by_lost_disk();
+                self.inner.lock().at_boot = held;
                 return Ok(());
             }
             // The disk was not admitted yet, so it has no log.
@@ -202,21 +206,13 @@ impl LocalDisk {
                 simulated::tell(|| Seen::Lost { node: identity.node_id.0 });
                 let lost = identity.lost(reason);
                 self.identity_file.store(&lost).map_err(start_error)?;
-                self.inner.lock().identity = Some(lost);
+                let held = self.held_by_lost_disk();
+                let mut inner = self.inner.lock();
+                (inner.identity, inner.at_boot) = (Some(lost), held);
             }
             Err(raft::OpenError::Refused(reason)) => return Err(Error::Disk(reason)),
         }
         Ok(())
-    }
-
-    /// Returns the vote and the last entry of a lost disk, to find the disk with the newest data. Returns
-    /// nothing if the log cannot be read.
-    fn held_by_lost_disk(&self) -> Held {
-        let Ok(log) = Log::inspect(&self.env, &self.directory.log()) else { return Held::default() };
-        let snapshots =
-            Snapshots::open(self.env.files.clone(), &self.directory.snapshots(), &self.directory.incoming());
-        let newest = snapshots.ok().and_then(|snapshots| snapshots.newest().ok()).flatten();
-        held_of(log.vote, log.last.or(log.purged).max(newest.map(|file| file.id)))
     }
 
     /// Logs what was opened, what had to be rebuilt, and how long it took.
@@ -329,6 +325,10 @@ impl LocalDisk {
             return;
         }
         if let Some(opened) = self.opened() {
+            // `keep_level` may not have seen the last level.
+            if let Err(error) = self.store_level(opened.machine.level()) {
+                tracing::warn!(%error, "cannot store the cluster's level; the next start does");
+            }
             let (env, directory) = (self.env.clone(), self.directory.clone());
             let close_state = move |opened: &Opened| {
                 if let Err(error) = opened.close_state(&env, &directory) {
@@ -445,7 +445,7 @@ impl Local for LocalDisk {
         let mut disk = Disk::from_identity(identity, inner.boot, now, membership);
         disk.at_boot = inner.at_boot;
         disk.marks = match consensus {
-            Some(consensus) => consensus.known_marks(),
+            Some(consensus) => consensus.known_marks_and(&inner.recovered.marks),
             None => inner.recovered.marks.clone(),
         };
         if let Some(consensus) = consensus {
@@ -490,6 +490,11 @@ impl Local for LocalDisk {
         Box::pin(async move { self.prepare_now(&identity) })
     }
 
+    fn set_founders_level(&self, level: Level) {
+        // A process founds one cluster at most.
+        let _ = self.founders_level.set(level);
+    }
+
     fn begin_joining(&self, cluster: ClusterId) -> BoxFuture<'_, Result<u64, String>> {
         Box::pin(async move { self.begin_joining_now(cluster).map_err(|error| error.to_string()) })
     }
@@ -503,8 +508,6 @@ impl Local for LocalDisk {
 }
 
 /// Converts the members of a first bootstrap for consensus.
-pub(super) fn peer_nodes(
-    voters: &crate::identity::Membership,
-) -> std::collections::BTreeMap<NodeId, raft::PeerNode> {
+fn peer_nodes(voters: &crate::identity::Membership) -> std::collections::BTreeMap<NodeId, raft::PeerNode> {
     voters.members.iter().map(|member| (member.node_id, raft::peer_node(member.clone()))).collect()
 }

@@ -117,7 +117,7 @@ impl Runner {
             Some(channels) => Arc::new(DialPods(channels.clone())),
             None => Arc::new(NoPeers),
         };
-        let is_planted = self.plant(founding).await?;
+        self.plant(founding).await?;
         watched::bind(&self.hub, &opened.machine);
         opened.machine.access().set_token_ttl(self.token_ttl);
         let consensus = Consensus::start(Parts {
@@ -143,8 +143,8 @@ impl Runner {
         if self.root.is_some() {
             consensus.spawn(auth::warn_of_unused_password(self.gate.clone()));
         }
-        if let Some(prepared) = founding.filter(|_| !is_planted) {
-            consensus.initialise(disk::peer_nodes(&prepared.voters)).await?;
+        if founding.is_some() {
+            consensus.campaign().await?;
         }
         consensus.wait_for_first_entry().await;
         self.disk.settle()
@@ -152,18 +152,19 @@ impl Runner {
 }
 
 impl Runner {
-    /// If this member founds the cluster, loads the backup and creates the user `root` that the cluster starts with.
-    /// Returns whether the disk holds the first state of the cluster.
-    async fn plant(&self, founding: Option<&Prepared>) -> Result<bool, Error> {
+    /// If this member founds the cluster, gives its disk the first state: the founders, their level, and the backup
+    /// and the user `root` that the cluster starts with.
+    async fn plant(&self, founding: Option<&Prepared>) -> Result<(), Error> {
         let seed = self.disk.seed().cloned();
         let Some(founding) = founding.cloned() else {
             if let Some(seed) = seed {
                 tracing::info!(seed = %seed.place(), "not loaded: this member gets its data from its disk or from the others");
             }
-            return Ok(false);
+            return Ok(());
         };
+        let founders = self.disk.founders(&founding, &self.tuning)?;
         if simulated::planted(Bug::StartEmpty) || (seed.is_none() && self.root.is_none()) {
-            return Ok(false);
+            return self.disk.begin_empty(&founding, founders).await;
         }
         if let Some(seed) = &seed {
             self.gate.explain(&format!("the cluster is being started from {}", seed.place()));
@@ -173,8 +174,7 @@ impl Runner {
             None => None,
         };
         let disk = self.disk.clone();
-        disk.clone().blocking(move || disk.plant(seed.as_deref(), root, &founding)).await?;
-        Ok(true)
+        disk.clone().blocking(move || disk.plant(seed.as_deref(), root, &founding, founders)).await
     }
 }
 

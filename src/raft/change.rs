@@ -2,6 +2,7 @@
 //! decides which change to make.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -25,7 +26,7 @@ pub struct MembersSeen {
     pub configs: Vec<BTreeSet<NodeId>>,
     /// All members.
     pub members: BTreeSet<NodeId>,
-    /// Whether the membership is committed.
+    /// Whether the membership is committed, and this member is not carrying out a change of it.
     pub committed: bool,
     /// The log entry of the membership.
     pub at: Option<LogId>,
@@ -45,12 +46,16 @@ impl Consensus {
         let mine = self.id();
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
+        // Between its two steps, a joint change is committed and looks like one that an earlier leader has left. A
+        // plan to complete it would race with its second step.
+        let is_changing = Arc::strong_count(&self.inner.changing) > 1;
         let membership = metrics.membership_config.membership();
         let (answering, caught_up) = (self.answering(&metrics), caught_up(&metrics));
         Some(MembersSeen {
             configs: membership.get_joint_config().clone(),
             members: membership.nodes().map(|(id, _)| *id).collect(),
-            committed: metrics.membership_config.log_id() == metrics.committed_membership_config.log_id(),
+            committed: !is_changing
+                && metrics.membership_config.log_id() == metrics.committed_membership_config.log_id(),
             at: *metrics.membership_config.log_id(),
             answering: answering.chain([mine]).collect(),
             caught_up: caught_up.map(|(id, _)| id).chain([mine]).collect(),
@@ -63,6 +68,12 @@ impl Consensus {
         let recent =
             heard.filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < self.inner.election_max));
         recent.map(|(id, _)| *id)
+    }
+
+    /// Starts the first election of a cluster whose first state only this member holds (`seed`).
+    pub(crate) async fn campaign(&self) -> Result<(), Error> {
+        let started = self.inner.raft.trigger().elect(false).await;
+        started.map_err(|error| Error::Start(format!("the first election did not start: {error}")))
     }
 
     /// Adds a disk as a learner, unless it is a member already.
@@ -126,6 +137,7 @@ impl Consensus {
         retain: bool,
         seen: &MembersSeen,
     ) -> Result<(), Error> {
+        let _changing = Arc::clone(&self.inner.changing);
         let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: seen.at };
         match self.inner.raft.change_membership_if(change, retain, [unchanged]).await {
             Ok(_) => Ok(()),

@@ -86,6 +86,8 @@ pub(super) struct Inner {
     pub(super) newest_level: Level,
     /// Held while a member is admitted, and while the level is raised.
     pub(super) admitting: tokio::sync::Mutex<()>,
+    /// Each change of the membership that this member is carrying out holds a clone.
+    pub(super) changing: Arc<()>,
     pub(super) queues: Queues,
     /// Timers while this member leads, and the tenure of the leases. This lock is taken before that of the state.
     pub(super) lease_book: Arc<parking_lot::Mutex<Option<(Tenure, LeaseBook)>>>,

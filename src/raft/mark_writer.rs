@@ -68,6 +68,16 @@ impl Consensus {
         known
     }
 
+    /// Returns [`Consensus::known_marks`] together with the marks that the disk held at its start. Entries of an earlier
+    /// process are in no cache, and the last of them are applied only when there is a leader again.
+    pub(crate) fn known_marks_and(&self, at_start: &BTreeMap<NodeId, Mark>) -> BTreeMap<NodeId, Mark> {
+        let mut known = self.known_marks();
+        for (id, mark) in at_start {
+            marks::add(&mut known, *id, *mark);
+        }
+        known
+    }
+
     /// What the members have acknowledged to this leader as durable.
     fn acknowledged(&self) -> Vec<(NodeId, Mark)> {
         let mine = self.mine();

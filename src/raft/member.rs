@@ -175,6 +175,7 @@ impl Consensus {
             peer_state,
             newest_level: parts.newest_level,
             admitting: tokio::sync::Mutex::default(),
+            changing: Arc::default(),
             queues,
             lease_book: Arc::default(),
             followers: Followers::default(),

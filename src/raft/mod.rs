@@ -17,7 +17,7 @@
 //! | interface | `access`, `backup`, `info`, `store` | what the API uses, with the trait [`store::Store`] |
 //! | state | `machine`, `snapshot` | the applied state; snapshots on disk and on their way to a peer |
 //! | | `log_store`, `state_machine`, `plain` | log and state as openraft wants them |
-//! | | `open`, `seed` | log and state of a disk, made to fit together; the first state of a cluster from a backup |
+//! | | `open`, `seed` | log and state of a disk, made to fit together; the first state of a cluster |
 //! | | `backup_file` | the applied state as a file that etcd's tools restore |
 //! | peers | `leader`, `peer_state`, `commits`, `turns` | what members know of each other; order of messages |
 //! | | `connections`, `network` | messages to peers |
@@ -86,6 +86,7 @@ mod waiting_write;
 pub(crate) mod wire;
 mod write;
 
+pub(crate) use crate::seams::consensus::founding_level;
 pub use boots::Sender;
 pub use change::MembersSeen;
 pub use connections::{Dial, Lane};

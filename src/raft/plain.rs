@@ -3,7 +3,8 @@
 
 use super::log_store::LogStore;
 use super::state_machine::StateMachine;
-use crate::identity::NodeId;
+use crate::config::Tuning;
+use crate::identity::{Level, NodeId};
 
 /// The runtime of openraft.
 pub(crate) type Runtime = openraft_rt_tokio::TokioRuntime;
@@ -13,4 +14,9 @@ pub(crate) type StateStorage = StateMachine;
 /// Returns the storages for openraft.
 pub(crate) fn storages(_: NodeId, log: LogStore, state: StateMachine) -> (LogStore, StateStorage) {
     (log, state)
+}
+
+/// Returns the level of a new cluster whose founders all read `common`.
+pub(crate) fn founding_level(common: Level, _: &Tuning) -> Level {
+    common
 }

@@ -62,6 +62,10 @@ impl Consensus {
 
     /// Refuses a restore before every member can read its entries.
     async fn check_restore_level(&self) -> Result<(), Error> {
+        if self.level() < Level::RESTORE {
+            // This member may not have applied the level yet.
+            self.read_barrier().await?;
+        }
         // An empty cluster has nothing that an older version could go back to. A new leader knows after a moment
         // what the others read.
         let deadline = Instant::now() + limits::REQUEST_TIMEOUT;

@@ -1,6 +1,7 @@
-//! The first state of a cluster that starts from a backup (docs/design/start.md).
+//! The first state of a cluster, which the founder writes to its own disk before consensus runs
+//! (docs/design/start.md). It always has the founders and their level, so no client meets a lower level.
 //!
-//! The founder builds the state on its own disk, before consensus runs, and keeps it as a snapshot. The other
+//! Without a backup these are two entries of the log. With one, the founder builds the state and keeps it as a snapshot. The other
 //! members get it like any other snapshot. It has its name only when it is complete, so no member ever holds a
 //! part of a backup: after a crash the founder has all of it or nothing.
 
@@ -9,15 +10,16 @@ use std::sync::Arc;
 
 use prost::Message as _;
 
+use super::log_store::{LogStore, durable};
 use super::machine::{Machine, MachineError};
 use super::open::Opened;
 use super::restore::piece_items;
 use super::types::{self, EntryPayload, Membership, PeerNode};
 use super::{codec, snapshot};
 use crate::env::Env;
-use crate::identity::NodeId;
+use crate::identity::{Level, NodeId};
 use crate::limits;
-use crate::mvcc::cluster::ClusterEvent;
+use crate::mvcc::cluster::{ClusterCommand, ClusterEvent};
 use crate::mvcc::command::{Command, Refusal, Request};
 use crate::mvcc::restore::{RestoreCommand, RestoreMode, digest};
 use crate::proto::content::{Head, Item};
@@ -39,7 +41,7 @@ pub enum SeedError {
     #[error("{0}")]
     Content(String),
     /// The disk failed, or is full.
-    #[error("the content of the backup could not be stored: {0}")]
+    #[error("the first state of the cluster could not be stored: {0}")]
     Disk(String),
 }
 
@@ -47,6 +49,47 @@ impl From<MachineError> for SeedError {
     fn from(error: MachineError) -> Self {
         Self::Disk(error.to_string())
     }
+}
+
+/// The first members of a cluster.
+pub struct Founders {
+    /// The members, which all vote.
+    pub members: BTreeMap<NodeId, PeerNode>,
+    /// The highest level that all of them read.
+    pub level: Level,
+    /// Event to log if that is not the first level.
+    pub event: ClusterEvent,
+}
+
+impl Founders {
+    /// Returns the payloads of the first entries.
+    fn payloads(self) -> Result<[EntryPayload; 2], SeedError> {
+        let Self { members, level, event } = self;
+        let membership = Membership::new(vec![members.keys().copied().collect()], members)
+            .map_err(|error| SeedError::Content(format!("the founders are no membership: {error}")))?;
+        let raise = Command::Cluster(ClusterCommand::RaiseLevel { level, event });
+        Ok([EntryPayload::Membership(membership), batch_of(raise)])
+    }
+}
+
+fn batch_of(command: Command) -> EntryPayload {
+    EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(Request::anonymous(command))]))
+}
+
+/// Returns an entry from before the first election, which has term 1.
+fn first_entry(index: u64, payload: EntryPayload) -> types::Entry {
+    types::Entry { log_id: types::log_id(storage::LogId { term: 0, index }), payload }
+}
+
+/// Gives an opened disk that holds nothing the first entries of an empty cluster. They are one write, so after a
+/// crash the log has both or none.
+///
+/// # Errors
+/// If the log cannot be written.
+pub async fn begin_empty(opened: &Opened, founders: Founders) -> Result<(), SeedError> {
+    let entries = (0..).zip(founders.payloads()?).map(|(index, payload)| first_entry(index, payload));
+    let store = LogStore::new(opened.log.clone(), None);
+    durable(|done| store.write(entries, done)).await.map_err(|error| SeedError::Disk(error.to_string()))
 }
 
 /// A backup that is to be loaded.
@@ -68,7 +111,7 @@ pub fn load(
     directory: &DataDirectory,
     kind: EngineKind,
     opened: &Opened,
-    founders: BTreeMap<NodeId, PeerNode>,
+    founders: Founders,
     seed: Seed<'_>,
 ) -> Result<(), SeedError> {
     let disk = |error: &dyn std::fmt::Display| SeedError::Disk(error.to_string());
@@ -88,14 +131,13 @@ pub fn load(
 /// Applies the entries that would restore the backup into an empty cluster.
 fn build(
     engine: Arc<dyn storage::Engine>,
-    founders: BTreeMap<NodeId, PeerNode>,
+    founders: Founders,
     seed: Seed<'_>,
 ) -> Result<Arc<Machine>, SeedError> {
     let mut build = Build { machine: Arc::new(Machine::load(engine)?), index: 0 };
-    let voters = founders.keys().copied().collect();
-    let membership = Membership::new(vec![voters], founders)
-        .map_err(|error| SeedError::Content(format!("the founders are no membership: {error}")))?;
-    build.apply(EntryPayload::Membership(membership))?;
+    for payload in founders.payloads()? {
+        build.apply(payload)?;
+    }
     let head = codec::head_from_content(&seed.head);
     build.restore(RestoreCommand::Begin { id: ID, mode: RestoreMode::Exact, head })?;
     let (mut items, mut bytes, mut pieces, mut sum) = (Vec::new(), 0, 0, 0);
@@ -128,14 +170,11 @@ struct Build {
 impl Build {
     fn apply(&mut self, payload: EntryPayload) -> Result<types::Replies, SeedError> {
         self.index += 1;
-        // Elections begin with term 1.
-        let log_id = types::log_id(storage::LogId { term: 0, index: self.index });
-        Ok(self.machine.apply(&types::Entry { log_id, payload })?)
+        Ok(self.machine.apply(&first_entry(self.index, payload))?)
     }
 
     fn restore(&mut self, command: RestoreCommand) -> Result<(), SeedError> {
-        let request = codec::encode_request(Request::anonymous(Command::Restore(command)));
-        let replies = self.apply(EntryPayload::Normal(codec::encode_batch(&[request])))?;
+        let replies = self.apply(batch_of(Command::Restore(command)))?;
         replies.into_iter().try_for_each(|reply| reply.map(drop)).map_err(SeedError::Refused)
     }
 }

@@ -1,13 +1,16 @@
-//! First installs that are disturbed: scaled before they are complete, or robbed of a volume half-way. The
+//! First installs: their level, and those that are disturbed: scaled before they are complete, or robbed of a volume half-way. The
 //! result is always one cluster, never two.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use setstone::client::Client;
-use setstone::identity::Ordinal;
+use setstone::config::Data;
+use setstone::env::real_files::RealFiles;
+use setstone::identity::{IdentityFile, Level, Ordinal};
 use setstone::mvcc::command::Put;
 use setstone::playground::PodManagement;
+use setstone::{Config, Node};
 use tokio::time::Instant;
 
 use super::load::Load;
@@ -24,6 +27,48 @@ pub async fn one_cluster(world: &World) {
         clusters.insert(status["disk"]["cluster"].as_str().unwrap().to_owned());
     }
     assert_eq!(clusters.len(), 1, "{clusters:?}");
+}
+
+/// The delay of the level is the default one, ten minutes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_cluster_has_the_newest_level_and_takes_a_restore_through_a_follower() {
+    for replicas in [3, 1] {
+        let world = World::with(&[], |options| options.replicas = replicas).await;
+        world.agreed().await;
+        for ordinal in 0..replicas {
+            assert_eq!(world.member(ordinal).version().await.unwrap().level, Level::NEWEST);
+        }
+        let follower = usize::from((world.leader().await + 1) % replicas);
+        for arguments in [&["save"][..], &["restore", "--yes"]] {
+            let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_setstone"));
+            command.args(["--endpoints", &world.playground.endpoints().pods[follower], "snapshot"]);
+            let output = command.args(arguments).arg(world.file("backup.db")).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+        }
+        world.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn an_embedded_member_starts_at_the_newest_level_with_or_without_a_seed() {
+    let folder = tempfile::tempdir().unwrap();
+    let backup = folder.path().join("backup.db");
+    for (name, seed) in [("empty", None), ("seeded", Some(backup.to_str().unwrap().parse().unwrap()))] {
+        let directory = folder.path().join(name);
+        let config = Config { data: Data::Directory(directory.clone()), seed, ..Config::in_memory(name) };
+        let node = Node::start(config).await.unwrap();
+        node.ready(Instant::now() + DEADLINE).await.unwrap();
+        node.client().put(Put { key: name.into(), ..Put::default() }).await.unwrap();
+        let identity = IdentityFile::new(std::sync::Arc::new(RealFiles), &directory);
+        identity.load().unwrap();
+        assert_eq!(identity.level(), Level::NEWEST, "{name}");
+        let (mut snapshot, mut bytes) = (node.client().snapshot().await.unwrap().value, Vec::new());
+        while let Some(piece) = snapshot.next().await.unwrap() {
+            bytes.extend_from_slice(&piece);
+        }
+        std::fs::write(&backup, bytes).unwrap();
+        node.shutdown().await;
+    }
 }
 
 /// The first of three pods is alone, because the set was scaled down to one meanwhile. It founds no cluster

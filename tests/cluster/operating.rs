@@ -1,5 +1,6 @@
 //! Work of an operator: recovering a cluster that lost a majority of its disks, and changing members by hand.
 
+use std::io::Write as _;
 use std::process::Command;
 
 use setstone::client::Client;
@@ -84,6 +85,37 @@ async fn a_cluster_that_lost_its_majority_goes_on_when_somebody_says_so() {
         assert!(pair.key == "last" || pairs.contains(pair), "{pair:?} is lost");
     }
     assert!(!std::path::Path::new(volume).join("request").exists(), "what was asked for was done once");
+    world.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_does_not_pass_over_a_disk_that_cannot_read_its_log() {
+    let world = World::start(&[]).await;
+    let (before, _) = world.agreed().await;
+    let cluster = world.member(0).status().await.unwrap().header.cluster.to_string();
+    world.playground.delete_volume(2).await.unwrap();
+    // A running member does not read the header of its segment again.
+    let segment = world.file("setstone-1").join("log/0000000000000001.log");
+    std::fs::OpenOptions::new().write(true).open(segment).unwrap().write_all(b"damage").unwrap();
+    let (one, two) = tokio::join!(world.playground.restart(1), world.playground.restart(2));
+    one.and(two).unwrap();
+    let says = async |field: &str, text: &str| {
+        until(text, async || {
+            status_of(&world, 0).await?["start"][field].as_str()?.contains(text).then_some(())
+        })
+        .await;
+    };
+    says("hint", &format!("setstone recover --cluster {cluster} --gone setstone-1 --yes")).await;
+
+    let volume = world.file("setstone-0");
+    let recover = ["recover", "--data-dir", volume.to_str().unwrap(), "--cluster", &cluster, "--yes"];
+    assert_eq!(setstone(&recover).0, 0);
+    says("decided", "cannot read its log and may hold more than this disk").await;
+    assert_eq!(setstone(&[&recover[..], &["--gone", "setstone-1"]].concat()).0, 0);
+    until("the survivor serves", async || world.member(0).put(after()).await.ok()).await;
+    world.ready().await;
+    let (pairs, _) = world.agreed().await;
+    assert_eq!(pairs.len(), before.len() + 1);
     world.stop().await;
 }
 

@@ -18,7 +18,22 @@ use super::load::Load;
 use super::waiting::{self, until};
 use super::world::World;
 
-const RELEASE: &str = "ffebf6a";
+/// A released version.
+#[derive(Clone, Copy)]
+struct Release {
+    commit: &'static str,
+    reads: Level,
+    /// Part of the message with which it refuses a disk of the newest level.
+    refusal: &'static str,
+}
+
+const FIRST: Release = Release {
+    commit: "ffebf6a",
+    reads: Level::FIRST,
+    refusal: "format version 3; this version of setstone supports 1",
+};
+const LATEST: Release =
+    Release { commit: "d0b9095", reads: Level(2), refusal: "which reads up to level 2. Nothing was changed" };
 
 fn releases() -> PathBuf {
     let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/releases");
@@ -33,8 +48,8 @@ struct Programs {
 }
 
 impl Programs {
-    fn unpack() -> Option<Self> {
-        let archive = releases().join(RELEASE).join("setstone-x86_64-linux.xz");
+    fn unpack(release: Release) -> Option<Self> {
+        let archive = releases().join(release.commit).join("setstone-x86_64-linux.xz");
         if !archive.exists() || !cfg!(target_arch = "x86_64") {
             println!("no upgrade was tested: {} is not there, or not for this machine", archive.display());
             return None;
@@ -53,8 +68,17 @@ impl Programs {
 
     /// Makes containers start this program from now on, with this delay before the cluster raises its level.
     fn choose(&self, program: &Path, level_delay: &str) {
-        let script =
-            format!("#!/bin/sh\nSETSTONE_LEVEL_DELAY={level_delay} exec '{}' \"$@\"\n", program.display());
+        self.choose_each([program; 3], level_delay);
+    }
+
+    /// As [`Self::choose`], with a program for each ordinal.
+    fn choose_each(&self, programs: [&Path; 3], level_delay: &str) {
+        let mut script =
+            format!("#!/bin/sh\nexport SETSTONE_LEVEL_DELAY={level_delay}\ncase $SETSTONE_POD_NAME in\n");
+        for (ordinal, program) in programs.iter().enumerate() {
+            script += &format!("  *-{ordinal}) exec '{}' \"$@\" ;;\n", program.display());
+        }
+        script += "esac\n";
         let next = self.folder.path().join("next");
         write_program(&next, script.as_bytes());
         std::fs::rename(next, self.current()).unwrap();
@@ -105,13 +129,46 @@ pub async fn at_level(world: &World, level: Level, newest: Level) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
-    let Some(programs) = Programs::unpack() else { return };
+    let Some(programs) = Programs::unpack(LATEST) else { return };
+    roll(LATEST, &programs).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binaries, and is slow"]
+async fn a_rollout_from_the_first_release_can_be_taken_back_too() {
+    roll(FIRST, &Programs::unpack(FIRST).expect("SETSTONE_RELEASES must have the release")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binaries"]
+async fn founders_of_two_versions_start_at_the_level_that_both_read() {
+    let new = Path::new(env!("CARGO_BIN_EXE_setstone"));
+    // A released version that coordinates the founders starts the cluster at the first level.
+    for (release, old, level) in
+        [(LATEST, 1, LATEST.reads), (FIRST, 2, FIRST.reads), (LATEST, 0, Level::FIRST)]
+    {
+        let programs = Programs::unpack(release).expect("SETSTONE_RELEASES must have the release");
+        programs.choose_each([0, 1, 2].map(|at| if at == old { &*programs.released } else { new }), "1h");
+        let world = World::with(&[], |options| options.binary = programs.current()).await;
+        world.agreed().await;
+        for ordinal in 0..3 {
+            let version = world.member(ordinal).version().await.unwrap();
+            let reads = if ordinal == old { release.reads } else { Level::NEWEST };
+            assert_eq!((version.level, version.newest_level), (level, reads), "pod {ordinal}");
+        }
+        world.stop().await;
+    }
+}
+
+/// Rolls from a release to this version, back, and forward again. Then lets the level rise.
+async fn roll(release: Release, programs: &Programs) {
     let (released, new) = (programs.released.clone(), PathBuf::from(env!("CARGO_BIN_EXE_setstone")));
-    programs.choose(&released, "1h");
+    programs.choose(&released, "0s");
     let world = World::with(&[], |options| options.binary = programs.current()).await;
+    at_level(&world, release.reads, release.reads).await;
     let load = Load::start(&world, "load");
     load.more(200).await;
-    for (program, newest) in [(&new, Level::NEWEST), (&released, Level::FIRST), (&new, Level::NEWEST)] {
+    for (program, newest) in [(&new, Level::NEWEST), (&released, release.reads), (&new, Level::NEWEST)] {
         programs.choose(program, "1h");
         for ordinal in [2, 1, 0] {
             replace(&world, ordinal).await;
@@ -119,7 +176,7 @@ async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
             use_client(&released, &world, "by the released client");
             use_client(&new, &world, "by the new client");
         }
-        at_level(&world, Level::FIRST, newest).await;
+        at_level(&world, release.reads, newest).await;
     }
     // The same version again, which may now raise the level at once.
     programs.choose(&new, "0s");
@@ -137,10 +194,8 @@ async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
     // The release refuses the disk, names the versions, and leaves the disk untouched.
     programs.choose(&released, "0s");
     world.playground.kill(2).await.unwrap();
-    until("the release refuses the disk", async || {
-        world.log_of(2).contains("format version 3; this version of setstone supports 1").then_some(())
-    })
-    .await;
+    until("the release refuses the disk", async || world.log_of(2).contains(release.refusal).then_some(()))
+        .await;
     let identity = std::fs::read(identity_of(&world, 2)).unwrap();
     programs.choose(&new, "0s");
     world.ready().await;
@@ -157,7 +212,11 @@ fn identity_of(world: &World, ordinal: Ordinal) -> PathBuf {
 
 #[test]
 fn what_a_release_saved_is_read() {
-    let archive = releases().join(RELEASE).join("backup.snapshot.xz");
+    [FIRST, LATEST].into_iter().for_each(read_backup_of);
+}
+
+fn read_backup_of(release: Release) {
+    let archive = releases().join(release.commit).join("backup.snapshot.xz");
     if !archive.exists() {
         println!("no backup was read: {} is not there", archive.display());
         return;
@@ -166,7 +225,7 @@ fn what_a_release_saved_is_read() {
     let path = folder.path().join("backup");
     let unpacked = Command::new("xz").arg("-dc").arg(&archive).output().expect("xz must be installed");
     std::fs::write(&path, unpacked.stdout).unwrap();
-    let expected = std::fs::read(releases().join(RELEASE).join("expected.json")).unwrap();
+    let expected = std::fs::read(releases().join(release.commit).join("expected.json")).unwrap();
     let expected: serde_json::Value = serde_json::from_slice(&expected).unwrap();
 
     let mut content = backups::open(&RealFiles, &path).unwrap();

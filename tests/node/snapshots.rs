@@ -1,13 +1,17 @@
-//! Volumes whose log was cut behind a snapshot. Until the cluster has the newest level, a snapshot is one file. After that
+//! Volumes whose log was cut behind a snapshot. At the first level, a snapshot is one file. After that
 //! it shares the files of the history with the state.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use setstone::client::{Client, Compact, Kv};
 use setstone::config::Tuning;
+use setstone::env::{self, Env};
+use setstone::identity::{ClusterId, DiskIdentity, DiskState, IdentityFile, Member, NodeId};
+use setstone::storage::{Log, log};
 use setstone::{Config, Node};
 use tokio::time::Instant;
 
@@ -17,8 +21,45 @@ use crate::waiting::eventually;
 /// The delay of the newest level, and the ending of the snapshots' names.
 const KINDS: [(Duration, &str); 2] = [(Duration::from_hours(1), "snapshot"), (Duration::ZERO, "linked")];
 
+/// Creates the volume of an empty cluster of one member, at the first level.
+async fn first_level_volume(directory: &Path) {
+    let env = Env {
+        clock: Arc::new(env::clock::SystemClock),
+        random: Arc::new(env::random::SystemRandom),
+        files: Arc::new(env::real_files::RealFiles),
+        network: Arc::new(env::network::Tcp::default()),
+        names: Arc::new(env::real_names::Dns::at(&[]).unwrap()),
+        tasks: Arc::new(env::tasks::Threads),
+        owner: None,
+    };
+    let node_id = NodeId::new(0, 1);
+    let own = Member { node_id, name: "alone".into(), ..Member::default() };
+    let payload = setstone::raft::recovery_entries(node_id, own, 0).unwrap().remove(0);
+    let options =
+        log::Options { segment_bytes: setstone::limits::PEER_MESSAGE_BYTES as u64, ..Default::default() };
+    Log::create(&env, &directory.join("log"), options).unwrap();
+    let (log, _) = Log::open(&env, &directory.join("log"), options).unwrap();
+    log.append(vec![log::Entry { id: log::LogId { term: 0, index: 0 }, payload }], Box::new(Result::unwrap));
+    log.save_vote(log::Vote { term: 1, node: Some(node_id.0), committed: false }, Box::new(Result::unwrap));
+    log.close().await;
+    let (cluster, state) = (ClusterId(7), DiskState::Member);
+    let identity = DiskIdentity {
+        cluster,
+        supersedes: Vec::new(),
+        node_id,
+        ordinal: 0,
+        state,
+        boot: 1,
+        last_stop: None,
+    };
+    IdentityFile::new(env.files, directory).store(&identity).unwrap();
+}
+
 /// Creates a volume whose log was purged behind a snapshot of this kind.
 async fn cut_volume(directory: &Path, (level_delay, ending): (Duration, &str)) {
+    if !level_delay.is_zero() {
+        first_level_volume(directory).await;
+    }
     let tuning = Tuning { log_bytes_before_snapshot: 256 << 10, log_entries_kept: 10, ..Tuning::default() };
     let log_segment_bytes = setstone::limits::PEER_MESSAGE_BYTES as u64;
     let tuning = Tuning { log_segment_bytes, level_delay, ..tuning };

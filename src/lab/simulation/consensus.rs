@@ -3,7 +3,9 @@
 
 use super::watched_log::WatchedLog;
 use super::watched_state::WatchedState;
-use crate::identity::NodeId;
+use crate::config::Tuning;
+use crate::env::simulated;
+use crate::identity::{Level, NodeId};
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::StateMachine;
 
@@ -16,4 +18,10 @@ pub(crate) type StateStorage = WatchedState;
 pub(crate) fn storages(node: NodeId, log: LogStore, state: StateMachine) -> (WatchedLog, StateStorage) {
     let state = WatchedState::new(node, log.log.clone(), state);
     (WatchedLog::new(node, log), state)
+}
+
+/// Returns the level of a new cluster whose founders all read `common`. A simulated cluster whose plan delays the level
+/// by a second or more begins as if the first version had founded it, so that its level rises during the faults.
+pub(crate) fn founding_level(common: Level, tuning: &Tuning) -> Level {
+    if simulated::is_running() && tuning.level_delay.as_secs() > 0 { Level::FIRST } else { common }
 }

@@ -3,13 +3,15 @@
 
 use bytes::Bytes;
 
-use super::{DiskIdentity, DiskState, LocalDisk, start_error};
+use super::{DiskIdentity, DiskState, LocalDisk, held_of, start_error};
 use crate::error::Error;
 use crate::identity::{ClusterId, Member, NodeId, Request};
 use crate::limits;
+use crate::membership::Held;
 use crate::raft::log_store::durable;
 use crate::raft::{self, Opened};
 use crate::storage::log::{Entry, Vote};
+use crate::storage::{Log, Snapshots};
 
 impl LocalDisk {
     /// Returns the operator's request, if there is one. Discards a request that cannot be decoded.
@@ -40,19 +42,47 @@ impl LocalDisk {
         }
     }
 
+    /// Returns the vote and the last entry of a lost disk, to find the disk with the newest data. If they cannot be read,
+    /// returns the value that [`Disk::holds_unknown`](crate::membership::Disk::holds_unknown) recognises. Blocks.
+    pub(super) fn held_by_lost_disk(&self) -> Held {
+        let read = || -> Result<Held, Box<dyn std::error::Error>> {
+            let log = Log::inspect(&self.env, &self.directory.log())?;
+            let (kept, incoming) = (self.directory.snapshots(), self.directory.incoming());
+            let newest = Snapshots::open(self.env.files.clone(), &kept, &incoming)?.newest()?;
+            Ok(held_of(log.vote, log.last.or(log.purged).max(newest.map(|file| file.id))))
+        };
+        read().unwrap_or_else(|error| {
+            tracing::warn!(%error, "it is not known how much the lost disk holds; a recovery must name it with --gone");
+            Held::default()
+        })
+    }
+
     /// Makes the disk the only member of a new cluster, with all its data. Uncommitted entries are kept,
     /// because they may have been acknowledged. Log index and term continue.
     ///
-    /// The disk is first marked as lost. So an interrupted recovery leaves a disk that takes part in nothing,
+    /// The disk is marked as lost before its log changes. So an interrupted recovery leaves a disk that takes part in nothing,
     /// and the same request completes it.
+    ///
+    /// The new cluster keeps the level of the old one, because the pods that join it may run an older version.
     pub(in crate::node) async fn recover(&self, own: Member) -> Result<(), Error> {
-        self.lose("a recovery was started but not completed")?;
         let identity = self.inner.lock().identity.clone();
         let Some(identity) = identity else { return Err(Error::Disk("the disk has no identity".into())) };
         let opened = match self.opened() {
             Some(opened) => opened,
-            None => std::sync::Arc::new(self.open_parts(identity.lineage()).map_err(start_error)?),
+            None => match self.open_parts(identity.lineage()) {
+                Ok(opened) => std::sync::Arc::new(opened),
+                Err(raft::OpenError::Lost(reason)) => {
+                    // Every further start would fail in the same way.
+                    self.discard_request(&reason);
+                    return Err(Error::Disk(format!(
+                        "this disk is too damaged for a recovery: {reason}. Stop this pod, and recover on another \
+                         one with --gone"
+                    )));
+                }
+                Err(error) => return Err(start_error(error)),
+            },
         };
+        self.lose("a recovery was started but not completed")?;
         let cluster = ClusterId::draw(&*self.env.random);
         let node_id = append(&opened, self.ordinal, own).await?;
         opened.log.close().await;

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::{LocalDisk, peer_nodes};
 use crate::backups::{self, Empty};
+use crate::config::Tuning;
 use crate::env::run_blocking;
 use crate::env::simulated::{self, Seen};
 use crate::error::Error;
@@ -11,6 +12,7 @@ use crate::membership::Prepared;
 use crate::mvcc::cluster::ClusterEvent;
 use crate::node::seed::{self, Seed};
 use crate::raft;
+use crate::raft::seed::Founders;
 
 impl LocalDisk {
     /// Runs a job that may block.
@@ -21,6 +23,34 @@ impl LocalDisk {
         run_blocking(&*self.env.tasks, job).await.map_err(|_| Error::Stopped)?
     }
 
+    /// Returns the founders of the cluster that this process founds.
+    pub(in crate::node) fn founders(&self, founding: &Prepared, tuning: &Tuning) -> Result<Founders, Error> {
+        let common =
+            self.founders_level.get().ok_or(Error::Start("the founders' level is not known".into()))?;
+        let level = raft::founding_level(*common, tuning);
+        let event = self.founding_event(founding, &format!("the cluster starts at {level}"));
+        Ok(Founders { members: peer_nodes(&founding.voters), level, event })
+    }
+
+    fn founding_event(&self, founding: &Prepared, text: &str) -> ClusterEvent {
+        let own = founding.voters.member(founding.node_id).map_or("", |member| &member.name);
+        ClusterEvent::new(self.env.random.next_u64(), self.env.clock.unix_millis(), own, text)
+    }
+
+    /// Gives the disk, which must be prepared and hold nothing, the first entries of an empty cluster.
+    pub(in crate::node) async fn begin_empty(
+        &self,
+        founding: &Prepared,
+        founders: Founders,
+    ) -> Result<(), Error> {
+        let opened = self.opened().ok_or_else(|| Error::Start("the disk has no log".into()))?;
+        let level = founders.level;
+        raft::seed::begin_empty(&opened, founders).await.map_err(|error| Error::Start(error.to_string()))?;
+        let last = super::held(&opened).last;
+        simulated::tell(|| Seen::Durable { node: founding.node_id.0, id: (last.term, last.index) });
+        self.store_level(level)
+    }
+
     /// Gives the disk, which must be prepared and hold nothing, the first state of a cluster: the content of the backup,
     /// if there is one, and the user `root`, if there is the hash of its password. Blocks.
     pub(in crate::node) fn plant(
@@ -28,6 +58,7 @@ impl LocalDisk {
         seed: Option<&Seed>,
         root: Option<Bytes>,
         founding: &Prepared,
+        founders: Founders,
     ) -> Result<(), Error> {
         let failed = |reason: String| match seed {
             Some(seed) => Error::Start(format!("cannot start the cluster from {}: {reason}", seed.place())),
@@ -49,17 +80,14 @@ impl LocalDisk {
             content = backups::with_root(content, password);
         }
         let head = *content.head();
-        let own =
-            founding.voters.member(founding.node_id).map_or_else(String::new, |member| member.name.clone());
-        let event = ClusterEvent::new(self.env.random.next_u64(), self.env.clock.unix_millis(), &own, &text);
+        let event = self.founding_event(founding, &text);
         let mut items = std::iter::from_fn(|| content.next().map_err(|error| error.to_string()).transpose());
         let backup = raft::seed::Seed { head, items: &mut items, event };
-        let founders = peer_nodes(&founding.voters);
         raft::seed::load(&self.env, &self.directory, self.engine, &opened, founders, backup)
             .map_err(|error| failed(error.to_string()))?;
         let index = opened.snapshots.newest_index().unwrap_or(0);
         simulated::tell(|| Seen::Kept { node: founding.node_id.0, index });
         tracing::info!("{text}");
-        Ok(())
+        self.store_level(opened.machine.level())
     }
 }

@@ -7,7 +7,9 @@ use tokio::time::Instant;
 use super::harness::*;
 use crate::env::simulated_files::SimulatedFiles;
 use crate::error::Error;
+use crate::identity::NodeId;
 use crate::limits;
+use crate::mvcc::cluster::{ClusterCommand, Mark};
 use crate::mvcc::command::{Command, Compact, Request};
 use crate::proto::peer;
 use crate::raft::store::Store;
@@ -330,5 +332,48 @@ async fn a_request_that_cannot_be_applied_does_not_reach_the_log() {
     }
     leader.propose(put("k", "v")).await.unwrap();
     cluster.converge().await;
+    cluster.stop().await;
+}
+
+/// The leader's plan completes a joint change that looks abandoned, and keeps the removed voters as learners.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_joint_change_looks_abandoned_only_when_its_caller_has_gone() {
+    let cluster = Cluster::start(3).await;
+    let at = cluster.leader().await;
+    let leader = &cluster.members[at].consensus;
+    let seen =
+        wait_for("a committed membership", || leader.members_seen().filter(|seen| seen.committed)).await;
+    let voters = [at, (at + 1) % 3].map(|member| cluster.members[member].id).into();
+    // The future is polled once, so it proposes the first step and never the second.
+    let mut change = Box::pin(leader.set_voters(voters, &seen));
+    assert!(futures::poll!(&mut change).is_pending());
+    let is_joint = || leader.machine().membership().membership().get_joint_config().len() == 2;
+    wait_for("the first step to be applied", || is_joint().then_some(())).await;
+    leader.propose(put("k", "v")).await.unwrap();
+    assert!(!wait_for("the leader's view", || leader.members_seen()).await.committed);
+    drop(change);
+    let seen = wait_for("the leader's view", || leader.members_seen()).await;
+    assert!(seen.committed && seen.configs.len() == 2, "{seen:?}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn marks_that_a_restarted_member_has_not_applied_remain_evidence() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    cluster.converge().await;
+    cluster.isolate(leader, true);
+    // The entry reaches the log of the leader alone, and is never committed.
+    let (id, mark) = (NodeId::new(9, 1), Mark { boot: 1, log_index: 7, ..Mark::default() });
+    let consensus = cluster.members[leader].consensus.clone();
+    let request = Request::anonymous(Command::Cluster(ClusterCommand::Marks(vec![(id, mark)])));
+    let proposing = tokio::spawn(async move { consensus.propose(request).await });
+    let member = &mut cluster.members[leader];
+    wait_for("the entry", || member.consensus.known_marks().contains_key(&id).then_some(())).await;
+    member.stop().await;
+    proposing.await.unwrap().unwrap_err();
+    let opened = open_disk(&env(member.files.copy(), Setup::default().tasks)).unwrap();
+    member.restart().await;
+    assert_eq!(member.consensus.known_marks_and(&opened.recovered.marks).get(&id), Some(&mark));
     cluster.stop().await;
 }

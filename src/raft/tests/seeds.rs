@@ -8,12 +8,12 @@ use bytes::Bytes;
 use super::harness::*;
 use crate::env::simulated_files::{Crash, SimulatedFiles};
 use crate::env::tasks::Threads;
-use crate::identity::NodeId;
+use crate::identity::{Level, NodeId};
 use crate::mvcc::State;
 use crate::mvcc::cluster::ClusterEvent;
 use crate::proto::content::item::Item as Kind;
 use crate::proto::content::{Change, Head, Item};
-use crate::raft::seed::{self, Seed, SeedError};
+use crate::raft::seed::{self, Founders, Seed, SeedError};
 use crate::raft::{Opened, PeerNode};
 use crate::storage::DataDirectory;
 use crate::storage::engine::state::EngineKind;
@@ -27,6 +27,11 @@ fn item(number: i64) -> Item {
     Item { item: Some(Kind::Change(change)) }
 }
 
+fn founders() -> Founders {
+    let members = BTreeMap::from([(NodeId(1), PeerNode::default()), (NodeId(2), PeerNode::default())]);
+    Founders { members, level: Level::NEWEST, event: ClusterEvent::new(7, 2, "s-0", "founded") }
+}
+
 /// Loads a backup, whose last item is `last`.
 fn load(files: &SimulatedFiles, opened: &Opened, last: Result<Item, String>) -> Result<(), SeedError> {
     let env = env(files.clone(), Arc::new(Threads));
@@ -34,16 +39,15 @@ fn load(files: &SimulatedFiles, opened: &Opened, last: Result<Item, String>) -> 
         DataDirectory::open(env.files.clone(), root()).map_err(|error| SeedError::Disk(error.to_string()))?;
     let head = Head { revision: KEYS + 1, auth_revision: 1, ..Head::default() };
     let mut items = (0..KEYS - 1).map(|number| Ok(item(number))).chain([last]);
-    let founders = BTreeMap::from([(NodeId(1), PeerNode::default()), (NodeId(2), PeerNode::default())]);
     let seed = Seed { head, items: &mut items, event: ClusterEvent::new(1, 2, "s-0", "started") };
-    seed::load(&env, &directory, EngineKind::Memory, opened, founders, seed)
+    seed::load(&env, &directory, EngineKind::Memory, opened, founders(), seed)
 }
 
 /// Checks that a disk holds all of the backup, or nothing. Returns whether it holds it.
 fn holds_all(opened: &Opened) -> bool {
     let (keys, revision) = opened.machine.with_state(|state| (state.keys() as i64, State::revision(state)));
     match opened.machine.applied() {
-        Some(_) => assert_eq!((keys, revision), (KEYS, KEYS + 1)),
+        Some(_) => assert_eq!((keys, revision, opened.machine.level()), (KEYS, KEYS + 1, Level::NEWEST)),
         None => assert_eq!((keys, revision), (0, State::new().revision())),
     }
     opened.machine.applied().is_some()
@@ -79,4 +83,21 @@ async fn a_damaged_backup_leaves_the_disk_as_it_was() {
     assert!(!holds_all(&opened));
     load(&files, &opened, Ok(item(KEYS - 1))).unwrap();
     assert!(holds_all(&opened));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_crash_an_empty_cluster_has_its_founders_and_their_level_or_neither() {
+    for count in 0..40 {
+        let files = SimulatedFiles::new(count);
+        let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+        files.stop_after(count % 3);
+        let begun = seed::begin_empty(&opened, founders()).await;
+        opened.log.close().await;
+        files.crash(Crash::Seeded(count));
+        drop(opened);
+        let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+        let held = opened.log.first_last();
+        assert!(held == Some((0, 1)) || (held.is_none() && begun.is_err()), "{count}: {held:?}");
+        assert_eq!(opened.recovered.membership.is_some(), held.is_some());
+    }
 }
