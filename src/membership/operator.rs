@@ -53,7 +53,7 @@ pub(super) async fn step(
         lead.change(change.clone()).await.map_err(WishRefusal::NotCommitted)?;
         let text = explain::change(&view, change, &Ages::new());
         tracing::info!("{text}");
-        journal.tell(&text);
+        journal.tell_change(&text).await;
         // These changes complete the request. After any other change, the current leader examines the request
         // again.
         if matches!(change, Change::Demote(_) | Change::Describe(_)) {
@@ -77,7 +77,7 @@ async fn add(
     let what = if learner { "a learner" } else { "a member" };
     let text = format!("{what} may join at {} as {id}", peer_urls.join(", "));
     tracing::info!("{text}");
-    journal.tell(&text);
+    journal.tell_change(&text).await;
     Ok(Granted::Added(id))
 }
 

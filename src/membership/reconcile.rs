@@ -133,6 +133,10 @@ impl Reconciler {
                 () = self.retiring.news.notified() => {}
                 () = cancel.cancelled() => return,
             }
+            // Before the view is taken: nothing may be awaited between a plan and its change.
+            if self.lead.leading().is_some() && cancel.run_until_cancelled(self.record()).await.is_none() {
+                return;
+            }
             let Some(view) = self.look(&mut silent) else {
                 learners = LearnerAges::default();
                 self.publish(Vec::new());
@@ -143,25 +147,15 @@ impl Reconciler {
             let change = plan(&view);
             self.publish(explain::view(&view, change.as_ref()));
             self.metrics.set_leader_waits(&explain::waits(&view));
-            let work = async {
-                self.record().await;
-                let change = change?;
-                Some((
-                    change.clone(),
-                    timeout(limits::MEMBERSHIP_CHANGE_TIMEOUT, self.lead.change(change)).await,
-                ))
-            };
-            let done = tokio::select! {
-                done = work => done,
-                () = cancel.cancelled() => return,
-            };
-            let Some((change, outcome)) = done else { continue };
+            let Some(change) = change else { continue };
+            let changing = timeout(limits::MEMBERSHIP_CHANGE_TIMEOUT, self.lead.change(change.clone()));
+            let Some(outcome) = cancel.run_until_cancelled(changing).await else { return };
             match outcome {
                 Ok(Ok(())) => {
                     self.metrics.learners_promoted.0.inc_by(explain::promotions(&view, &change) as u64);
                     let text = explain::change(&view, &change, &ages);
                     tracing::info!("{text}");
-                    self.journal.tell(&text);
+                    cancel.run_until_cancelled(self.journal.tell_change(&text)).await;
                 }
                 Ok(Err(reason)) => {
                     if logged.as_ref() != Some(&reason) {
