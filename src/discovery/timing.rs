@@ -251,6 +251,11 @@ impl Whereabouts {
         self.alike = if discriminant(&self.last_answer) == before { self.alike.saturating_add(1) } else { 1 };
     }
 
+    /// Returns whether the peer's name resolved to an address after `time`.
+    pub(super) fn was_found_after(&self, time: Instant) -> bool {
+        matches!(self.last_answer, NameAnswer::At(_)) && self.asked.is_some_and(|asked| asked > time)
+    }
+
     /// Stores that the API server lists this pod, but not the peer.
     pub(super) fn unlisted(&mut self, now: Instant) {
         self.drop_lost_announcement();

@@ -70,11 +70,11 @@ pub trait Owner: Send + Sync {
         Box::pin(ready(Err("the pods cannot be listed here".into())))
     }
 
-    /// Reads the traces of earlier pods.
+    /// Reads the traces of earlier pods. By default there are none, as in a source that knows no volumes.
     ///
     /// # Errors
-    /// The reason, for people. One is a missing permission.
+    /// The reason, for people, why it is not known whether there are any.
     fn traces(&self) -> BoxFuture<'_, Result<Traces, String>> {
-        Box::pin(ready(Err("earlier pods leave no traces here".into())))
+        Box::pin(ready(Ok(Traces { other_volumes: false, never_ready: false })))
     }
 }

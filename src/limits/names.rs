@@ -30,6 +30,12 @@ pub const DNS_TIMEOUT: Duration = Duration::from_secs(3);
 pub const DNS_NEXT_SERVER: Duration = Duration::from_millis(250);
 /// Interval at which a young pod lists the pods of its set while it seeks a peer. It is one small request.
 pub const PODS_INTERVAL: Duration = Duration::from_secs(1);
+/// Time for one request to the API server, except at a stop. Kubernetes' objective for a list in one namespace is 5 s
+/// at the 99th percentile. A longer time would delay the next request when a connection has died silently.
+pub const OWNER_PATIENCE: Duration = Duration::from_secs(10);
+/// Number of consecutive refusals to list the volume claims, after which the permission counts as withheld on purpose.
+/// An API server that has just started may refuse a permitted request.
+pub const CLAIMS_REFUSALS: u32 = 4;
 /// Time for which a list of the pods replaces DNS. It covers a request that fails between two lists.
 pub const PODS_FRESH: Duration = Duration::from_secs(10);
 /// Maximum number of addresses that are used for one name.

@@ -2,6 +2,7 @@
 //! size changes nothing.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -47,9 +48,12 @@ impl Size {
     /// of a lost one (docs/design/start.md).
     pub(super) fn shows_new_volume(&self) -> bool {
         match (self.generation, self.traces) {
-            (_, Some(Traces { other_volumes: true, .. })) => false,
-            (None | Some(1), _) => true,
-            (_, traces) => traces.is_some_and(|traces| traces.never_ready),
+            // There is no StatefulSet, or it was not read, and then no cluster is founded.
+            (None, _) => true,
+            (Some(_), None) => false,
+            (Some(generation), Some(traces)) => {
+                !traces.other_volumes && (generation == 1 || traces.never_ready)
+            }
         }
     }
 }
@@ -81,13 +85,18 @@ impl SizeSource {
 
     /// Reads the source once, within [`limits::OWNER_TIMEOUT`]. `recorded` is the size in the applied state.
     pub async fn look(&self, recorded: Option<OrdinalRange>) -> Seen {
+        self.look_within(recorded, limits::OWNER_TIMEOUT).await
+    }
+
+    /// As [`SizeSource::look`], with another time limit.
+    pub(crate) async fn look_within(&self, recorded: Option<OrdinalRange>, limit: Duration) -> Seen {
         match self {
             Self::Fixed => Seen::Unknown("there is no source of the size".into()),
             Self::Setting => match recorded {
                 Some(OrdinalRange { start, size }) => Seen::Wants { start, size, generation: 0 },
                 None => Seen::Unknown("no size was set".into()),
             },
-            Self::Owner(owner) => timeout(limits::OWNER_TIMEOUT, owner.look())
+            Self::Owner(owner) => timeout(limit, owner.look())
                 .await
                 .unwrap_or_else(|_| Seen::Unknown("no answer in time".into())),
         }
@@ -111,6 +120,11 @@ pub struct SizeKeeper {
 impl SizeKeeper {
     /// Reads the source until `cancel`.
     pub async fn run(self, cancel: CancellationToken) {
+        cancel.run_until_cancelled(self.keep()).await;
+    }
+
+    async fn keep(&self) {
+        let mut logged = None;
         loop {
             let size = match &self.source {
                 SizeSource::Fixed => return,
@@ -120,8 +134,12 @@ impl SizeKeeper {
                     ..Size::default()
                 },
                 SizeSource::Owner(owner) => {
-                    let size = self.source.look(None).await.into();
-                    if self.local.disk().is_fresh() { with_traces(size, owner.as_ref()).await } else { size }
+                    let size = self.source.look_within(None, limits::OWNER_PATIENCE).await.into();
+                    if self.local.disk().is_fresh() {
+                        with_traces(size, owner.as_ref(), &mut logged).await
+                    } else {
+                        size
+                    }
                 }
             };
             self.size.send_if_modified(|old| {
@@ -138,7 +156,6 @@ impl SizeKeeper {
             tokio::select! {
                 () = self.pause() => {}
                 () = self.hurry.notified() => {}
-                () = cancel.cancelled() => return,
             }
         }
     }
@@ -157,17 +174,29 @@ impl SizeKeeper {
     }
 }
 
-/// Adds the traces of earlier pods to the size. Only a pod that is alone needs them.
-async fn with_traces(size: Size, owner: &dyn Owner) -> Size {
+/// Adds the traces of earlier pods to the size. Only a pod that is alone needs them. `logged` is the last
+/// failure that was logged.
+async fn with_traces(size: Size, owner: &dyn Owner, logged: &mut Option<String>) -> Size {
     if size.requested().is_none_or(|range| range.size != 1) {
         return size;
     }
-    let traces = timeout(limits::OWNER_TIMEOUT, owner.traces()).await;
-    Size { traces: traces.ok().and_then(Result::ok), ..size }
+    // These are two requests.
+    let traces = timeout(2 * limits::OWNER_PATIENCE, owner.traces()).await;
+    let traces = traces.unwrap_or_else(|_| Err("no answer in time".into()));
+    let failure = traces.as_ref().err();
+    if let Some(reason) = failure.filter(|reason| logged.as_ref() != Some(reason)) {
+        tracing::warn!(
+            reason,
+            "the volume claims cannot be listed; until they can, this pod founds no cluster"
+        );
+    }
+    *logged = failure.cloned();
+    Size { traces: traces.ok(), ..size }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::starter::tests::fake::Fake;
     use super::*;
 
     /// The table in docs/design/start.md.
@@ -175,9 +204,10 @@ mod tests {
     fn a_volume_is_new_if_nothing_speaks_against_it() {
         let traces = |other_volumes, never_ready| Some(Traces { other_volumes, never_ready });
         for (generation, traces, new) in [
-            // Outside Kubernetes, and where only the StatefulSet can be read.
+            // Outside Kubernetes.
             (None, None, true),
-            (Some(1), None, true),
+            // A list that failed shows nothing.
+            (Some(1), None, false),
             (Some(2), None, false),
             // An unchanged set had no other pods, but one of the same name before it may have had.
             (Some(1), traces(false, false), true),
@@ -191,6 +221,55 @@ mod tests {
             let size = Size { generation, traces, ..Size::default() };
             assert_eq!(size.shows_new_volume(), new, "{size:?}");
         }
+    }
+
+    /// An API server with a set of one pod, whose other ordinals have claims or not. It takes the next of `delays` for
+    /// a list of them.
+    struct Slow {
+        other_volumes: bool,
+        delays: parking_lot::Mutex<Vec<Duration>>,
+    }
+
+    impl Owner for Slow {
+        fn look(&self) -> futures::future::BoxFuture<'_, Seen> {
+            Box::pin(async {
+                sleep(Duration::from_secs(6)).await;
+                Seen::Wants { start: 0, size: 1, generation: 1 }
+            })
+        }
+
+        fn traces(&self) -> futures::future::BoxFuture<'_, Result<Traces, String>> {
+            let delay = self.delays.lock().pop();
+            Box::pin(async move {
+                sleep(delay.ok_or("the API server responded with 500")?).await;
+                Ok(Traces { other_volumes: self.other_volumes, never_ready: false })
+            })
+        }
+    }
+
+    /// Returns whether a blank pod may found a cluster at any time in ten minutes.
+    async fn may_ever_found(other_volumes: bool, seconds: &[u64]) -> bool {
+        let delays = seconds.iter().rev().copied().map(Duration::from_secs).collect();
+        let source =
+            SizeSource::Owner(Arc::new(Slow { other_volumes, delays: parking_lot::Mutex::new(delays) }));
+        let ((size, mut sizes), fake) = (watch::channel(source.at_start()), Fake::blank());
+        let keeper = SizeKeeper { source, local: fake.clone(), lead: fake, size, hurry: Arc::default() };
+        let cancel = CancellationToken::new();
+        let running = tokio::spawn(keeper.run(cancel.clone()));
+        let may_found = sizes.wait_for(|size| size.requested().is_some() && size.shows_new_volume());
+        let may_found = timeout(Duration::from_mins(10), may_found).await.is_ok();
+        let stopping = Instant::now();
+        cancel.cancel();
+        assert!(running.await.is_ok() && stopping.elapsed().is_zero(), "a stop does not wait for a request");
+        may_found
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_api_server_is_heard_and_a_list_that_fails_shows_nothing() {
+        assert!(may_ever_found(false, &[12]).await);
+        assert!(may_ever_found(false, &[3600, 0]).await);
+        assert!(!may_ever_found(false, &[3600]).await);
+        assert!(!may_ever_found(true, &[0, 0, 3600, 0]).await);
     }
 
     #[test]

@@ -71,7 +71,15 @@ pub(super) struct Claim {
 
 #[derive(Deserialize)]
 pub(super) struct List<T> {
+    #[serde(default)]
+    metadata: ListMetadata,
     items: Vec<T>,
+}
+
+#[derive(Default, Deserialize)]
+struct ListMetadata {
+    /// Token for the rest of a list that is not complete.
+    r#continue: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -123,6 +131,24 @@ pub(super) fn object<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Re
     })
 }
 
+/// Parses the list in a response.
+///
+/// # Errors
+/// The same as [`object`], and if the response has only a part of the list: what it lacks may exist.
+pub(super) fn list<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<List<T>, String> {
+    let list: List<T> = object(status, body)?;
+    if list.metadata.r#continue.as_ref().is_some_and(|token| !token.is_empty()) {
+        return Err("the API server's response has only a part of the list".into());
+    }
+    Ok(list)
+}
+
+/// Returns whether the API server itself, and not a proxy, refuses a request for lack of a permission.
+pub(super) fn is_forbidden(status: StatusCode, body: &[u8]) -> bool {
+    status == StatusCode::FORBIDDEN
+        && serde_json::from_slice::<Refusal>(body).is_ok_and(|refusal| refusal.reason == "Forbidden")
+}
+
 /// Returns the desired size that an object requests.
 fn desired_size(set: &StatefulSet) -> Seen {
     if set.metadata.deletion_timestamp.is_some() {
@@ -147,7 +173,7 @@ fn desired_size(set: &StatefulSet) -> Seen {
 /// # Errors
 /// The same as [`object`].
 pub(super) fn pods(status: StatusCode, body: &[u8]) -> Result<Vec<ListedPod>, String> {
-    let slices: List<EndpointSlice> = object(status, body)?;
+    let slices: List<EndpointSlice> = list(status, body)?;
     let endpoints = slices.items.into_iter().flat_map(|slice| slice.endpoints.unwrap_or_default());
     let listed = endpoints.flat_map(|endpoint| {
         let name = endpoint.hostname.unwrap_or_default();
@@ -255,6 +281,8 @@ mod tests {
         let refused = pods(StatusCode::FORBIDDEN, refused.to_string().as_bytes());
         assert_eq!(refused.unwrap_err(), "endpointslices is forbidden (403)");
         pods(StatusCode::OK, b"{}").unwrap_err();
+        pods(StatusCode::OK, br#"{"metadata":{"continue":"next"},"items":[]}"#).unwrap_err();
+        pods(StatusCode::OK, br#"{"metadata":{"continue":""},"items":[]}"#).unwrap();
     }
 
     fn traces_of(set: &Value, claims: &[&str]) -> Traces {

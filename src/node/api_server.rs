@@ -37,6 +37,25 @@ pub(super) struct ApiServer {
     sends_token: bool,
     /// The connection of the last response, for reuse.
     kept: Mutex<Option<Requests>>,
+    claims: Mutex<ClaimsAccess>,
+}
+
+/// What this process has learned about its permission to list the volume claims.
+#[derive(Default)]
+struct ClaimsAccess {
+    was_granted: bool,
+    /// Number of consecutive refusals.
+    refusals: u32,
+}
+
+impl ClaimsAccess {
+    /// Notes a response. Returns whether the permission is withheld on purpose, which the manifests allow.
+    fn is_withheld_after(&mut self, status: StatusCode, body: &[u8]) -> bool {
+        self.was_granted |= status == StatusCode::OK;
+        self.refusals =
+            if api_objects::is_forbidden(status, body) { self.refusals.saturating_add(1) } else { 0 };
+        !self.was_granted && self.refusals >= limits::CLAIMS_REFUSALS
+    }
 }
 
 impl ApiServer {
@@ -65,6 +84,7 @@ impl ApiServer {
             tls: tls.transpose().map_err(|error| no_server(&error))?,
             sends_token: server.is_none(),
             kept: Mutex::default(),
+            claims: Mutex::default(),
         }))
     }
 
@@ -132,7 +152,11 @@ impl Owner for ApiServer {
             let set = api_objects::object(status, &set)?;
             let path = format!("/api/v1/namespaces/{}/persistentvolumeclaims", self.pod.namespace);
             let (status, claims) = self.get(&path).await?;
-            Ok(api_objects::traces(&set, &api_objects::object(status, &claims)?, &self.pod))
+            if self.claims.lock().is_withheld_after(status, &claims) {
+                // Only the generation counts then (docs/design/start.md).
+                return Ok(Traces { other_volumes: false, never_ready: false });
+            }
+            Ok(api_objects::traces(&set, &api_objects::list(status, &claims)?, &self.pod))
         })
     }
 }
@@ -202,6 +226,24 @@ mod tests {
         // The client may not have noticed yet that the server closed the connection.
         while owner.look().await != wants {}
         serving.await.unwrap();
+    }
+
+    #[test]
+    fn only_a_permission_that_was_never_there_counts_as_withheld() {
+        let forbidden = (StatusCode::FORBIDDEN, &br#"{"reason":"Forbidden","message":"no"}"#[..]);
+        let after = |first: (StatusCode, &[u8]), then: (StatusCode, &[u8]), times: u32| {
+            let mut access = ClaimsAccess::default();
+            access.is_withheld_after(first.0, first.1);
+            (0..times).fold(false, |_, _| access.is_withheld_after(then.0, then.1))
+        };
+        let enough = limits::CLAIMS_REFUSALS - 1;
+        assert!(after(forbidden, forbidden, enough) && !after(forbidden, forbidden, enough - 1));
+        assert!(!after((StatusCode::OK, b"{}"), forbidden, 100));
+        for other in
+            [(StatusCode::FORBIDDEN, &b"a proxy"[..]), (StatusCode::SERVICE_UNAVAILABLE, forbidden.1)]
+        {
+            assert!(!after(forbidden, other, 100) && !after(other, forbidden, enough));
+        }
     }
 
     #[tokio::test]

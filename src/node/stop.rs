@@ -65,7 +65,8 @@ impl Node {
     /// Decides whether the pod comes back, and hands over leadership.
     async fn hand_over(&self, deadline: Instant) -> Option<Verdict> {
         let consensus = self.gate.consensus()?;
-        let seen = self.source.look(self.disk.recorded()).await;
+        let limit = time_to_look(deadline.saturating_duration_since(Instant::now()));
+        let seen = self.source.look_within(self.disk.recorded(), limit).await;
         let verdict = verdict(&seen, self.ordinal);
         tracing::info!(%seen, decided = %verdict, "stopping");
         self.record_stop(&verdict.to_string()).await;
@@ -145,6 +146,13 @@ impl Node {
     }
 }
 
+/// Returns the time that a stop with `left` of its grace period gives the API server: half of what the later steps
+/// do not need. The other half is for leaving the cluster.
+fn time_to_look(left: Duration) -> Duration {
+    let later = limits::EVENT_AT_STOP + limits::HANDOVER_TIMEOUT + limits::STOP_CLOSING;
+    (left.saturating_sub(later) / 2).clamp(limits::OWNER_TIMEOUT, limits::OWNER_PATIENCE)
+}
+
 /// Waits for one step of a stop, until the deadline, or only briefly after `hurry` is cancelled. Returns
 /// whether the step has ended.
 async fn step(
@@ -165,4 +173,15 @@ async fn step(
     }
     tracing::warn!(what, "this step of the stop did not end in time; continuing without it");
     false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stop_waits_for_a_slow_api_server_as_long_as_its_grace_period_allows() {
+        let seconds = |left| time_to_look(Duration::from_secs(left)).as_secs();
+        assert_eq!([0, 8, 22, 600].map(seconds), [1, 1, 7, 10]);
+    }
 }

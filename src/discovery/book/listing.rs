@@ -20,16 +20,18 @@ impl AddressBook {
             let (born, mut is_refused) = (Instant::now(), false);
             loop {
                 self.seeking.notified().await;
-                match timeout(limits::OWNER_TIMEOUT, owner.pods()).await {
-                    Ok(Ok(pods)) => self.learn(&pods),
-                    Ok(Err(reason)) if !is_refused => {
+                let asked = Instant::now();
+                let listed = timeout(limits::OWNER_PATIENCE, owner.pods()).await;
+                match listed.unwrap_or_else(|_| Err("no answer in time".into())) {
+                    Ok(pods) => self.learn(&pods, asked),
+                    Err(reason) if !is_refused => {
                         is_refused = true;
                         tracing::info!(
                             reason,
                             "the pods cannot be listed; until they can, DNS alone leads to them"
                         );
                     }
-                    Ok(Err(_)) | Err(_) => {}
+                    Err(_) => {}
                 }
                 // After that time, DNS has the new addresses as well.
                 let is_young = born.elapsed() < limits::DNS_CACHE;
@@ -43,8 +45,9 @@ impl AddressBook {
     }
 
     /// Stores the addresses of the peers. A peer that is not listed does not run, but only if this pod is
-    /// listed: the list lags behind a pod that has just started.
-    fn learn(&self, pods: &[ListedPod]) {
+    /// listed: the list lags behind a pod that has just started. The list may be as old as its request,
+    /// which began at `asked`, so it does not deny a pod that DNS has found since.
+    fn learn(&self, pods: &[ListedPod], asked: Instant) {
         let Directory::Pods(facts) = &self.directory else { return };
         let is_own = |pod: &ListedPod| {
             pod.name == facts.pod_name && facts.pod_ip.is_none_or(|address| address == pod.address)
@@ -52,7 +55,7 @@ impl AddressBook {
         let (now, is_complete) = (Instant::now(), pods.iter().any(is_own));
         let mut state = self.state.lock();
         if is_complete {
-            state.listed = Some(now);
+            state.listed = Some(asked);
         }
         for entry in state.peers.values_mut() {
             // Before a first bootstrap, pods are also asked by their address alone.
@@ -62,7 +65,7 @@ impl AddressBook {
             let addresses: Vec<IpAddr> = of_peer.map(|pod| pod.address).collect();
             if !addresses.is_empty() {
                 entry.whereabouts.answered(now, Lookup::At(addresses), peer.port);
-            } else if is_complete {
+            } else if is_complete && !entry.whereabouts.was_found_after(asked) {
                 entry.whereabouts.unlisted(now);
             }
         }

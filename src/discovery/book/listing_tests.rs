@@ -9,7 +9,9 @@ use super::super::tests::{OWN_IP, at, setup, why_not};
 use super::*;
 use crate::env::owner::Seen;
 
-/// An API server that lists what the test sets.
+const SLOW: std::time::Duration = std::time::Duration::from_secs(3);
+
+/// A slow API server that lists what the test sets.
 struct Lists(Mutex<Result<Vec<ListedPod>, String>>);
 
 impl Owner for Lists {
@@ -18,7 +20,10 @@ impl Owner for Lists {
     }
 
     fn pods(&self) -> BoxFuture<'_, Result<Vec<ListedPod>, String>> {
-        Box::pin(std::future::ready(self.0.lock().clone()))
+        Box::pin(async {
+            sleep(SLOW).await;
+            self.0.lock().clone()
+        })
     }
 }
 
@@ -36,7 +41,7 @@ async fn a_listed_pod_is_found_without_dns() {
     // DNS still has the address of the pod before.
     zone.say(&peer.fqdn, at("127.0.0.9"));
     assert!(matches!(book.presence(&peer), Presence::Unknown(_)));
-    book.learn(&pods(&[("s-0", OWN_IP), ("s-1", OWN_IP)]));
+    book.learn(&pods(&[("s-0", OWN_IP), ("s-1", OWN_IP)]), Instant::now());
     let (dialled, accepted) = tokio::join!(book.dial(&peer), listener.accept());
     dialled.unwrap();
     accepted.unwrap();
@@ -51,16 +56,19 @@ async fn a_pod_that_is_not_listed_does_not_run_if_this_one_is_listed() {
     book.presence(&other);
     // The first list lacks this pod, or has its predecessor.
     for early in [&[][..], &[("s-0", "127.0.0.7")]] {
-        book.learn(&pods(early));
+        book.learn(&pods(early), Instant::now());
         assert!(matches!(book.presence(&peer), Presence::Unknown(_)));
     }
-    book.learn(&pods(&[("s-0", OWN_IP), ("s-2", OWN_IP), ("", "127.0.0.8"), ("t-1", OWN_IP)]));
+    book.learn(
+        &pods(&[("s-0", OWN_IP), ("s-2", OWN_IP), ("", "127.0.0.8"), ("t-1", OWN_IP)]),
+        Instant::now(),
+    );
     assert_eq!((book.presence(&peer), book.presence(&other)), (Presence::Unlisted, Presence::At));
     why_not(&book, &peer).await;
     assert_eq!(zone.take_asked(), [""; 0]);
     // The pod starts, and says so before it is listed.
     book.lend(&peer, "127.0.0.5:9".parse().unwrap());
-    book.learn(&pods(&[("s-0", OWN_IP)]));
+    book.learn(&pods(&[("s-0", OWN_IP)]), Instant::now());
     assert_eq!(book.presence(&peer), Presence::At);
 }
 
@@ -82,7 +90,19 @@ async fn pods_are_listed_while_a_peer_is_sought() {
             sleep(limits::PEER_REDIAL).await;
         }
     };
-    timeout(limits::PODS_INTERVAL * 3, found).await.unwrap();
+    timeout((limits::PODS_INTERVAL + SLOW) * 3, found).await.unwrap();
     cancel.cancel();
     task.await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_list_does_not_deny_a_pod_that_was_found_meanwhile() {
+    let (_zone, book, _listener, peer) = setup().await;
+    let asked = Instant::now();
+    sleep(SLOW).await;
+    book.with(&peer, |entry| entry.whereabouts.answered(Instant::now(), at("127.0.0.5"), peer.port));
+    book.learn(&pods(&[("s-0", OWN_IP)]), asked);
+    assert_eq!(book.presence(&peer), Presence::At);
+    book.learn(&pods(&[("s-0", OWN_IP)]), Instant::now());
+    assert_eq!(book.presence(&peer), Presence::Unlisted);
 }
