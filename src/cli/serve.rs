@@ -1,6 +1,6 @@
 //! `setstone serve`: runs a member until a signal stops it. `setstone etcd` runs its member here, too.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal;
 use std::net::SocketAddr;
 use std::str::FromStr;
@@ -93,7 +93,23 @@ pub(super) fn check_options(matches: &ArgMatches) -> Result<(), Failure> {
     Err(Failure::usage(format!("--{name} is an option of client commands, not of `serve`; {advice}")))
 }
 
+/// Refuses variables with this prefix whose value is not UTF-8. They would count as unset, and a member would run
+/// without its root password, for example.
+fn check_variables(
+    prefix: &str,
+    variables: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<(), Failure> {
+    for (name, value) in variables {
+        let name = name.to_string_lossy();
+        if name.starts_with(prefix) && value.to_str().is_none() {
+            return Err(Failure::new(Exit::Config, format!("the value of {name} is not UTF-8")));
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn run(arguments: &Arguments) -> Result<Exit, Failure> {
+    check_variables("SETSTONE_", std::env::vars_os())?;
     let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
     let inputs = Inputs {
         variables: &|name| std::env::var(name).ok(),
@@ -112,6 +128,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<Exit, Failure> {
 /// within the process once the decision is on disk, because consensus starts with the new cluster.
 pub(super) fn etcd(mut config: Config) -> Result<Exit, Failure> {
     const READY: &str = "ready to serve client requests";
+    check_variables("ETCD_", std::env::vars_os())?;
     run_in_runtime(async {
         let forced = match &mut config.cluster {
             Cluster::Initial(initial) => {
@@ -345,6 +362,18 @@ mod tests {
         let on = |ip: [u8; 4]| Config { listen_client: (ip, 2379).into(), ..Config::in_memory("a") };
         assert!(is_open(&on([0, 0, 0, 0])) && is_open(&on([10, 0, 0, 1])));
         assert!(!is_open(&on([127, 0, 0, 1])));
+    }
+
+    #[test]
+    fn a_setting_that_is_not_text_is_refused_and_not_ignored() {
+        use std::os::unix::ffi::OsStringExt as _;
+        let check =
+            |name: &str| check_variables("SETSTONE_", [(name.into(), OsString::from_vec(vec![0xff]))]);
+        assert_eq!(
+            check("SETSTONE_ROOT_PASSWORD").unwrap_err().text,
+            "the value of SETSTONE_ROOT_PASSWORD is not UTF-8"
+        );
+        check("OTHER").unwrap();
     }
 
     #[test]
