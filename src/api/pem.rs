@@ -1,9 +1,10 @@
-//! Key files: PEM (RFC 7468), and the parts of the DER inside that are needed.
+//! Key files: PEM (RFC 7468), and the keys inside in the forms that ring takes.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-
-use crate::transport::tls::der;
+use x509_cert::certificate::{CertificateInner, Raw};
+use x509_cert::der::{self, Decode as _};
+use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
 /// Why a key cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -75,41 +76,17 @@ pub(super) fn private_key(file: &[u8]) -> Result<Private, KeyError> {
 /// content of the bit string.
 pub(super) fn public_key(file: &[u8], is_rsa: bool) -> Result<Vec<u8>, KeyError> {
     let (label, der) = first_block(file, |label| label.ends_with("KEY") || label == "CERTIFICATE")?;
-    match label.as_str() {
-        "RSA PUBLIC KEY" if is_rsa => Ok(der),
-        "PUBLIC KEY" | "CERTIFICATE" => {
-            // SEQUENCE { algorithm, BIT STRING }.
-            let whole =
-                if label == "CERTIFICATE" { key_of_certificate(&der)? } else { element(&der, 0x30)?.0 };
-            let (_, after) = element(whole, 0x30)?;
-            let (bits, _) = element(after, 0x03)?;
-            match bits.split_first() {
-                Some((0, key)) => Ok(key.to_vec()),
-                _ => Err(KeyError::Kind),
-            }
+    let malformed = |_: der::Error| KeyError::Rejected("it is malformed".into());
+    let key = match label.as_str() {
+        "RSA PUBLIC KEY" if is_rsa => return Ok(der),
+        "PUBLIC KEY" => SubjectPublicKeyInfoOwned::from_der(&der).map_err(malformed)?,
+        "CERTIFICATE" => {
+            let certificate = CertificateInner::<Raw>::from_der(&der).map_err(malformed)?;
+            certificate.tbs_certificate().subject_public_key_info().clone()
         }
-        _ => Err(KeyError::Kind),
-    }
-}
-
-/// Returns the content of the public key's element in a certificate (RFC 5280, section 4.1).
-fn key_of_certificate(der: &[u8]) -> Result<&[u8], KeyError> {
-    let (certificate, _) = element(der, 0x30)?;
-    let (fields, _) = element(certificate, 0x30)?;
-    let fields = der::elements(fields).ok_or_else(|| KeyError::Rejected("it is malformed".into()))?;
-    // The number of the version, which version 1 omits, then serial number, algorithm, issuer, validity and subject.
-    let before = 5 + usize::from(fields.first().is_some_and(|(tag, _)| *tag == 0xa0));
-    match fields.get(before) {
-        Some((0x30, key)) => Ok(key),
-        _ => Err(KeyError::Kind),
-    }
-}
-
-/// Returns the content of the first DER element, which must have this tag, and the bytes after it.
-fn element(der: &[u8], tag: u8) -> Result<(&[u8], &[u8]), KeyError> {
-    let (found, content, rest) =
-        der::element(der).ok_or_else(|| KeyError::Rejected("it is malformed".into()))?;
-    if found == tag { Ok((content, rest)) } else { Err(KeyError::Kind) }
+        _ => return Err(KeyError::Kind),
+    };
+    key.subject_public_key.as_bytes().map(<[u8]>::to_vec).ok_or(KeyError::Kind)
 }
 
 /// Wraps an EC key of RFC 5915 in PKCS #8, which is the form that ring takes.

@@ -5,18 +5,11 @@ use std::net::IpAddr;
 use rustls::pki_types::{CertificateDer, ServerName};
 use webpki::EndEntityCert;
 
-use super::{Allowed, der};
+use super::{Allowed, x509};
 
 /// The verified certificate of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate(CertificateDer<'static>);
-
-/// `id-at-commonName`, 2.5.4.3.
-const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
-const OBJECT_ID: u8 = 0x06;
-/// `UTF8String`, `PrintableString`, `IA5String` and `T61String`. All are read as UTF-8, which is what they
-/// usually contain.
-const STRINGS: [u8; 4] = [0x0c, 0x13, 0x16, 0x14];
 
 impl Certificate {
     /// Returns the first certificate of a chain.
@@ -40,8 +33,9 @@ impl Certificate {
     /// counts.
     pub fn common_name(&self) -> String {
         // Also reads version 1 of X.509, which `EndEntityCert` does not.
-        let read = webpki::anchor_from_trusted_cert(&self.0);
-        read.ok().and_then(|anchor| common_name(&anchor.subject)).unwrap_or_default()
+        let anchor = webpki::anchor_from_trusted_cert(&self.0).ok();
+        let subject = anchor.and_then(|anchor| x509::name(&anchor.subject).ok());
+        subject.and_then(|subject| x509::common_name(&subject)).unwrap_or_default()
     }
 
     /// Returns whether the certificate is valid for this host, a name or an address. An asterisk as the first
@@ -61,22 +55,6 @@ impl Certificate {
         self.read(|certificate| certificate.valid_dns_names().map(str::to_owned).collect())
             .unwrap_or_default()
     }
-}
-
-/// Returns the common name in a subject: a list of sets of pairs, without the list's own header.
-fn common_name(subject: &[u8]) -> Option<String> {
-    let mut found = None;
-    for (_, set) in der::elements(subject)? {
-        for (_, pair) in der::elements(set)? {
-            match der::elements(pair)?.as_slice() {
-                [(OBJECT_ID, COMMON_NAME), (kind, text)] if STRINGS.contains(kind) => {
-                    found = std::str::from_utf8(text).ok().map(str::to_owned);
-                }
-                _ => {}
-            }
-        }
-    }
-    found
 }
 
 /// Checks a certificate against the allowed names.

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
 
-use super::{Protocol, roots};
+use super::trust::Trust;
+use super::{Protocol, roots, verifiers};
 
 /// Returns a configuration for HTTP/1.1 that trusts the operating system's authorities. Blocks while it reads
 /// them.
@@ -14,13 +15,15 @@ use super::{Protocol, roots};
 pub fn http_client(needs_authorities: bool) -> Result<ClientConfig, String> {
     let authorities = match roots::system() {
         Err(reason) if needs_authorities => return Err(reason),
-        found => found.unwrap_or_else(|_| RootCertStore::empty()),
+        found => found.unwrap_or_default(),
     };
     let protocol = Protocol::default();
+    let trust = Trust::new(authorities, Vec::new(), protocol.provider().signature_verification_algorithms);
     let mut config = ClientConfig::builder_with_provider(protocol.provider())
         .with_protocol_versions(&protocol.versions())
         .map_err(|error| error.to_string())?
-        .with_root_certificates(Arc::new(authorities))
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifiers::Servers(Arc::new(trust))))
         .with_no_client_auth();
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(config)

@@ -11,20 +11,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
 use rustls::time_provider::TimeProvider;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, ServerConfig};
 use tokio_util::sync::CancellationToken;
 
 use super::any_certificate::AnyCertificate;
 use super::any_name::AnyName;
-use super::direct::{self, Direct};
 #[cfg(not(client_only))]
 use super::self_signed;
+use super::trust::Trust;
 use super::{Allowed, ClientTls, Identity, KeyPair, Protocol, Tls, pem, roots, verifiers};
 use crate::env::{Clock, Files, Tasks, files};
 use crate::limits;
@@ -290,18 +290,37 @@ fn make(recipe: &Recipe, contents: &Contents, clock: &Arc<dyn Clock>) -> Result<
     match recipe {
         Recipe::Port { tls, hosts, connects } => port(tls, hosts, *connects, contents, clock),
         Recipe::Client(tls) => {
-            let servers = match &tls.trusted_ca {
-                _ if tls.takes_any_server => Servers::Any,
-                Some(path) => Servers::Signed(parsed(contents, path, pem::authorities)?),
-                None => Servers::Signed(roots::system().map_err(TlsError::Settings)?),
+            let protocol = Protocol::default();
+            let servers = if tls.takes_any_server {
+                Servers::Any
+            } else {
+                Servers::Signed(trust(tls.trusted_ca.as_deref(), None, &protocol, contents)?)
             };
             let identity = tls.identity.as_ref().map(|pair| certified_key(contents, pair)).transpose()?;
             let path = tls.identity.as_ref().map(|pair| pair.key.as_path());
-            let client = client(&Protocol::default(), servers, &[], identity, clock)
-                .map_err(|error| unusable(path, &error))?;
+            let client =
+                client(&protocol, servers, identity, clock).map_err(|error| unusable(path, &error))?;
             Ok(Configurations { server: None, client: Some(client), renewal_millis: u64::MAX })
         }
     }
+}
+
+/// Reads the trusted certificates, which are the operating system's if there is no file, and the revocation lists.
+fn trust(
+    trusted_ca: Option<&Path>,
+    crl: Option<&Path>,
+    protocol: &Protocol,
+    contents: &Contents,
+) -> Result<Arc<Trust>, TlsError> {
+    let trusted = match trusted_ca {
+        Some(path) => parsed(contents, path, pem::authorities)?,
+        None => roots::system().map_err(TlsError::Settings)?,
+    };
+    let revoked = match crl {
+        Some(path) => parsed(contents, path, pem::revocation_lists)?,
+        None => Vec::new(),
+    };
+    Ok(Arc::new(Trust::new(trusted, revoked, protocol.provider().signature_verification_algorithms)))
 }
 
 fn unusable(path: Option<&Path>, error: &rustls::Error) -> TlsError {
@@ -345,34 +364,15 @@ fn port(
         Identity::Files(pair) => Some(pair.key.as_path()),
         Identity::SelfSigned { .. } => None,
     };
-    let authorities =
-        tls.trusted_ca.as_ref().map(|path| parsed(contents, path, pem::authorities)).transpose()?;
-    let crls = tls.crl.as_ref().map(|path| parsed(contents, path, pem::revocation_lists)).transpose()?;
-    let crls = crls.unwrap_or_default();
-    let lists = |error: rustls::server::VerifierBuilderError| {
-        wrong(tls.crl.as_deref().or(tls.trusted_ca.as_deref()).unwrap_or(Path::new("")), &error)
-    };
-    let provider = tls.protocol.provider();
-    let verifier = match &authorities {
-        Some(authorities) if tls.demands_certificates => {
-            let authorities = Arc::new(authorities.clone());
-            let webpki = WebPkiClientVerifier::builder_with_provider(authorities.clone(), provider.clone())
-                .with_crls(crls.clone())
-                // A list names revoked certificates. It does not have to cover every authority.
-                .allow_unknown_revocation_status()
-                .build()
-                .map_err(lists)?;
-            let direct = Direct::new(authorities, &crls, provider.signature_verification_algorithms);
-            Some(Arc::new(verifiers::Clients { webpki, direct }))
-        }
-        _ => None,
-    };
+    let read_trust = || trust(tls.trusted_ca.as_deref(), tls.crl.as_deref(), &tls.protocol, contents);
+    let trust = tls.trusted_ca.is_some().then(read_trust).transpose()?;
+    let verifier = trust.clone().filter(|_| tls.demands_certificates).map(verifiers::Clients::new);
     let failed = |error: rustls::Error| unusable(key_path, &error);
-    let builder = ServerConfig::builder_with_details(provider, Arc::new(Now(clock.clone())))
+    let builder = ServerConfig::builder_with_details(tls.protocol.provider(), Arc::new(Now(clock.clone())))
         .with_protocol_versions(&tls.protocol.versions())
         .map_err(failed)?;
     let builder = match verifier {
-        Some(verifier) => builder.with_client_cert_verifier(verifier),
+        Some(verifier) => builder.with_client_cert_verifier(Arc::new(verifier)),
         None => builder.with_no_client_auth(),
     };
     let copy = (mine.0.clone(), mine.1.clone_key());
@@ -383,17 +383,17 @@ fn port(
     server.send_tls13_tickets = 0;
     let mut configurations = Configurations { server: Some(Arc::new(server)), client: None, renewal_millis };
     if connects {
-        let servers = match (&tls.identity, authorities) {
+        let servers = match (&tls.identity, trust) {
             // The other members' certificates are self-signed too.
             (Identity::SelfSigned { .. }, _) => Servers::Any,
-            (_, Some(authorities)) => Servers::Signed(authorities),
-            (_, None) => Servers::Signed(roots::system().map_err(TlsError::Settings)?),
+            (_, Some(trust)) => Servers::Signed(trust),
+            (_, None) => Servers::Signed(read_trust()?),
         };
         let identity =
             tls.outgoing.as_ref().map(|pair| certified_key(contents, pair)).transpose()?.unwrap_or(copy);
         let path = tls.outgoing.as_ref().map(|pair| pair.key.as_path()).or(key_path);
-        let client = client(&tls.protocol, servers, &crls, Some(identity), clock)
-            .map_err(|error| unusable(path, &error))?;
+        let client =
+            client(&tls.protocol, servers, Some(identity), clock).map_err(|error| unusable(path, &error))?;
         configurations.client = Some(client);
     }
     Ok(configurations)
@@ -405,11 +405,11 @@ fn shown_key(
     (chain, key): CertifiedKey,
     provider: &CryptoProvider,
 ) -> Result<rustls::sign::CertifiedKey, rustls::Error> {
-    let Some(first) = chain.first().filter(|first| direct::is_version_1(first)) else {
+    let Some(first) = chain.first().filter(|first| verifiers::is_version_1(first)) else {
         return rustls::sign::CertifiedKey::from_der(chain, key, provider);
     };
     let key = provider.key_provider.load_private_key(key)?;
-    let certified = direct::public_key(first)?;
+    let certified = verifiers::public_key(first)?;
     if key.public_key().is_some_and(|public| public != certified) {
         return Err(rustls::InconsistentKeys::KeyMismatch.into());
     }
@@ -419,13 +419,12 @@ fn shown_key(
 /// Which servers a client accepts.
 enum Servers {
     Any,
-    Signed(RootCertStore),
+    Signed(Arc<Trust>),
 }
 
 fn client(
     protocol: &Protocol,
     servers: Servers,
-    crls: &[CertificateRevocationListDer<'static>],
     identity: Option<CertifiedKey>,
     clock: &Arc<dyn Clock>,
 ) -> Result<ClientConfigs, rustls::Error> {
@@ -436,15 +435,8 @@ fn client(
         Servers::Any => {
             (builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyCertificate(provider))), None)
         }
-        Servers::Signed(authorities) => {
-            let authorities = Arc::new(authorities);
-            let webpki = WebPkiServerVerifier::builder_with_provider(authorities.clone(), provider.clone())
-                .with_crls(crls.iter().cloned())
-                .allow_unknown_revocation_status()
-                .build()
-                .map_err(|error| rustls::Error::General(error.to_string()))?;
-            let direct = Direct::new(authorities, crls, provider.signature_verification_algorithms);
-            let verifier = Arc::new(verifiers::Servers { webpki, direct });
+        Servers::Signed(trust) => {
+            let verifier = Arc::new(verifiers::Servers(trust));
             (builder.dangerous().with_custom_certificate_verifier(verifier.clone()), Some(verifier))
         }
     };

@@ -5,11 +5,11 @@
 //!
 //! * `settings`: the configuration
 //! * `protocol`: versions and cipher suites, by etcd's names
-//! * `certificate`, `der`: names in certificates, and the parts of DER that this needs
+//! * `certificate`, `x509`: names in certificates, and their other fields
 //! * `pem`: certificates, keys and revocation lists in files
 //! * `roots`: the operating system's authorities
 //! * `self_signed`: self-signed certificates, for tests and trials
-//! * `direct`, `verifiers`: whom to trust, where etcd trusts more than webpki
+//! * `trust`, `verifiers`: which certificates are trusted, and the same for rustls
 //! * `any_certificate`, `any_name`: verifiers that accept every certificate, or every name
 //! * `material`: rustls configurations, made from files and replaced when these change
 //! * `refusal`: the reason behind a failed handshake
@@ -22,10 +22,6 @@ mod any_certificate;
 mod any_name;
 mod certificate;
 mod connect;
-pub(crate) mod der;
-mod direct;
-#[cfg(test)]
-mod direct_tests;
 #[cfg(feature = "clouds")]
 mod http;
 mod material;
@@ -39,7 +35,11 @@ mod self_signed;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod trust;
+#[cfg(test)]
+mod trust_tests;
 mod verifiers;
+mod x509;
 
 #[cfg(feature = "clouds")]
 pub use self::http::http_client;

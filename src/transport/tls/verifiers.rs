@@ -1,32 +1,42 @@
-//! Who is trusted: webpki's rules, and those of `direct` for what webpki refuses.
+//! The rules of `trust` as verifiers for rustls.
 
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::client::verify_server_name;
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
-use webpki::EndEntityCert;
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
+};
+use webpki::RawPublicKeyEntity;
 
-use super::direct::{self, Direct, Purpose};
+use super::trust::Trust;
+use super::x509::{Fields, Purpose};
 
 /// Verifies the certificates of clients.
 #[derive(Debug)]
 pub(super) struct Clients {
-    pub(super) webpki: Arc<dyn ClientCertVerifier>,
-    pub(super) direct: Direct,
+    trust: Arc<Trust>,
+    /// Tell a client which of its certificates to show.
+    subjects: Vec<DistinguishedName>,
 }
 
 /// Verifies the certificates of servers.
 #[derive(Debug)]
-pub(super) struct Servers {
-    pub(super) webpki: Arc<dyn ServerCertVerifier>,
-    pub(super) direct: Direct,
+pub(super) struct Servers(pub(super) Arc<Trust>);
+
+impl Clients {
+    pub(super) fn new(trust: Arc<Trust>) -> Self {
+        Self { subjects: trust.subjects().map(DistinguishedName::in_sequence).collect(), trust }
+    }
 }
 
 impl ClientCertVerifier for Clients {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.webpki.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -35,10 +45,8 @@ impl ClientCertVerifier for Clients {
         above: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.webpki.verify_client_cert(certificate, above, now).or_else(|error| {
-            self.direct.settle(error, certificate, Purpose::CLIENT, now)?;
-            Ok(ClientCertVerified::assertion())
-        })
+        self.trust.verify(certificate, above, Purpose::Client, now).map_err(refusal)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -47,11 +55,18 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        if direct::is_version_1(certificate) {
-            self.direct.verify_tls12(message, certificate, signature)?;
-            return Ok(HandshakeSignatureValid::assertion());
+        if !is_version_1(certificate) {
+            return verify_tls12_signature(message, certificate, signature, &self.trust.algorithms);
         }
-        self.webpki.verify_tls12_signature(message, certificate, signature)
+        let key = public_key(certificate)?;
+        let key = RawPublicKeyEntity::try_from(&key).map_err(refusal)?;
+        let scheme = self.trust.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signature.scheme);
+        let mut algorithms = scheme.into_iter().flat_map(|(_, algorithms)| *algorithms);
+        if algorithms.any(|one| key.verify_signature(*one, message, signature.signature()).is_ok()) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
+        }
     }
 
     fn verify_tls13_signature(
@@ -60,15 +75,12 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        if direct::is_version_1(certificate) {
-            self.direct.verify_tls13(message, certificate, signature)?;
-            return Ok(HandshakeSignatureValid::assertion());
-        }
-        self.webpki.verify_tls13_signature(message, certificate, signature)
+        let key = public_key(certificate)?;
+        verify_tls13_signature_with_raw_key(message, &key, signature, &self.trust.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.webpki.supported_verify_schemes()
+        self.trust.algorithms.supported_schemes()
     }
 }
 
@@ -78,20 +90,15 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         above: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.webpki.verify_server_cert(certificate, above, name, ocsp, now).or_else(|error| {
-            self.direct.settle(error, certificate, Purpose::SERVER, now)?;
-            // Last, as in webpki. A certificate of version 1 has no names that count, in Go neither.
-            let is_named = EndEntityCert::try_from(certificate)
-                .is_ok_and(|certificate| certificate.verify_is_valid_for_subject_name(name).is_ok());
-            if is_named {
-                Ok(ServerCertVerified::assertion())
-            } else {
-                Err(Error::InvalidCertificate(CertificateError::NotValidForName))
-            }
-        })
+        self.0.verify(certificate, above, Purpose::Server, now).map_err(refusal)?;
+        // The name comes last, which `AnyName` relies on. Version 1 has no names that count, in Go neither.
+        let parsed =
+            ParsedCertificate::try_from(certificate).map_err(|_| CertificateError::NotValidForName)?;
+        verify_server_name(&parsed, name)?;
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -100,7 +107,7 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki.verify_tls12_signature(message, certificate, signature)
+        verify_tls12_signature(message, certificate, signature, &self.0.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -109,10 +116,42 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki.verify_tls13_signature(message, certificate, signature)
+        verify_tls13_signature(message, certificate, signature, &self.0.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.webpki.supported_verify_schemes()
+        self.0.algorithms.supported_schemes()
     }
+}
+
+/// Returns the public key in a certificate of any version.
+pub(super) fn public_key(
+    certificate: &CertificateDer<'_>,
+) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
+    Ok(webpki::spki_for_anchor(&webpki::anchor_from_trusted_cert(certificate).map_err(refusal)?))
+}
+
+/// Returns whether this is a certificate of version 1, which rustls cannot read.
+pub(super) fn is_version_1(certificate: &CertificateDer<'_>) -> bool {
+    Fields::of(certificate).is_ok_and(|fields| fields.is_version_1)
+}
+
+/// Returns rustls' error for webpki's. It selects the alert that the other side gets.
+fn refusal(error: webpki::Error) -> Error {
+    use webpki::Error as Found;
+
+    #[allow(deprecated)]
+    Error::InvalidCertificate(match error {
+        Found::BadDer | Found::BadDerTime | Found::TrailingData(_) => CertificateError::BadEncoding,
+        Found::CertNotValidYet { time, not_before } => {
+            CertificateError::NotValidYetContext { time, not_before }
+        }
+        Found::CertExpired { time, not_after } => CertificateError::ExpiredContext { time, not_after },
+        Found::InvalidCertValidity => CertificateError::Expired,
+        Found::UnknownIssuer => CertificateError::UnknownIssuer,
+        Found::CertRevoked => CertificateError::Revoked,
+        Found::InvalidSignatureForPublicKey => CertificateError::BadSignature,
+        Found::RequiredEkuNotFound | Found::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
+        other => CertificateError::Other(OtherError(Arc::new(other))),
+    })
 }

@@ -1,4 +1,4 @@
-//! Handshakes with the certificates that `openssl req -x509` and `openssl x509 -req` make.
+//! Handshakes with pinned certificates, unusable authorities, and what `openssl req -x509` and `openssl x509 -req` make.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::path::{Path, PathBuf};
@@ -116,7 +116,10 @@ async fn shake(connector: &Connector, port: &Material, host: &str) -> Result<Str
         (Ok(_), Ok(accepted)) => {
             Ok(Certificate::of(accepted.get_ref().1.peer_certificates()).unwrap().common_name())
         }
-        (connected, accepted) => Err(format!("{:?}, {:?}", connected.err(), accepted.err())),
+        (connected, accepted) => {
+            let errors = [connected.err(), accepted.err()].into_iter().flatten();
+            Err(errors.map(|error| format!("{error} ({error:?})")).collect::<Vec<_>>().join(", "))
+        }
     }
 }
 
@@ -147,8 +150,8 @@ async fn a_certificate_that_is_trusted_itself_keeps_to_its_time_and_purpose() {
     let server = self_signed(directory.path(), "server", |_| {});
     for (name, change, expected) in [
         ("good", (|_| {}) as fn(&mut CertificateParams), Ok("good")),
-        ("old", |params| params.not_after = date_time_ymd(2021, 1, 1), Err("Expired")),
-        ("new", |params| params.not_before = date_time_ymd(4000, 1, 1), Err("NotValidYet")),
+        ("old", |params| params.not_after = date_time_ymd(2021, 1, 1), Err("expired")),
+        ("new", |params| params.not_before = date_time_ymd(4000, 1, 1), Err("not valid yet")),
         (
             "for-servers",
             |params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth],
@@ -174,7 +177,7 @@ async fn clients_may_show_version_1() {
         let port = material(&Tls { protocol, ..tls.clone() });
         let old = version_1(directory.path(), &authority, "210101000000Z");
         let refused = shake(&client(&authority, &old), &port, "localhost").await.unwrap_err();
-        assert!(refused.contains("Expired"), "{refused}");
+        assert!(refused.contains("expired"), "{refused}");
         let good = version_1(directory.path(), &authority, "490101000000Z");
         assert_eq!(shake(&client(&authority, &good), &port, "localhost").await.unwrap(), "alice");
     }
@@ -189,4 +192,135 @@ async fn clients_may_show_version_1() {
     let crl = Some(revocation_list(directory.path(), authority));
     let refused = shake(&connector, &material(&Tls { crl, ..tls }), "localhost").await.unwrap_err();
     assert!(refused.contains("Revoked"), "{refused}");
+}
+
+/// Makes a certificate for `localhost` that `authority` has signed.
+fn signed(directory: &Path, name: &str, authority: &Files, is_ca: IsCa) -> Files {
+    let key = Key::generate().unwrap();
+    let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
+    params.is_ca = is_ca;
+    params.distinguished_name.push(DnType::CommonName, name);
+    let issuer = Issuer::from_params(&authority.params, &authority.key);
+    let der = params.signed_by(&key, &issuer).unwrap().der().to_vec();
+    files(directory, name, der, key, params)
+}
+
+/// Makes another self-signed certificate with the name and the key of `first`.
+fn reissued(directory: &Path, first: &Files, change: impl FnOnce(&mut CertificateParams)) -> Files {
+    let (key, mut params) = (Key::try_from(first.key.serialize_der()).unwrap(), first.params.clone());
+    change(&mut params);
+    let der = params.self_signed(&key).unwrap().der().to_vec();
+    files(directory, "reissued", der, key, params)
+}
+
+/// Adds the certificate of `other` to the file of `first`.
+fn append(first: &Files, other: &Files) {
+    let both = [first, other].map(|one| std::fs::read(&one.pair.certificate).unwrap());
+    std::fs::write(&first.pair.certificate, both.concat()).unwrap();
+}
+
+/// Shows `shown` to every kind of verifier that trusts `trusted`: a port, a client, a member that connects by
+/// name, and one that connects to an address. Returns their refusals.
+async fn refusals(directory: &Path, trusted: &Files, shown: &Files) -> Vec<String> {
+    let other = self_signed(directory, "other", |_| {});
+    let (checking, showing) = (material(&port(&other, trusted)), material(&port(shown, &other)));
+    let member = Connector::of_peers(checking.clone());
+    let (near, far) = tokio::io::duplex(16 << 10);
+    let server = tokio_rustls::TlsAcceptor::from(showing.server().unwrap());
+    let (to_address, _) =
+        tokio::join!(member.connect_to_unknown(Box::new(near), [127, 0, 0, 1].into()), server.accept(far));
+    let results = [
+        shake(&client(&other, shown), &checking, "localhost").await.err(),
+        shake(&client(trusted, &other), &showing, "localhost").await.err(),
+        shake(&member, &showing, "localhost").await.err(),
+        to_address.err().map(|error| error.to_string()),
+    ];
+    results.into_iter().flatten().collect()
+}
+
+#[track_caller]
+fn all_say(refusals: &[String], reason: &str) {
+    assert!(
+        refusals.len() == 4 && refusals.iter().all(|said| said.contains(reason)),
+        "{reason}: {refusals:#?}"
+    );
+}
+
+type Change = fn(&mut CertificateParams);
+
+#[tokio::test]
+async fn an_authority_must_be_valid_and_allowed_to_sign() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let cases: [(Change, &str); 6] = [
+        (|params| params.is_ca = IsCa::ExplicitNoCa, "UnknownIssuer"),
+        (|params| params.is_ca = IsCa::NoCa, "UnknownIssuer"),
+        (|params| params.key_usages = vec![KeyUsagePurpose::DigitalSignature], "UnknownIssuer"),
+        (|params| params.not_after = date_time_ymd(2021, 1, 1), "expired"),
+        (|params| params.not_before = date_time_ymd(4000, 1, 1), "not valid yet"),
+        (|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::CodeSigning], "InvalidPurpose"),
+    ];
+    for (change, reason) in cases {
+        let trusted = self_signed(directory, "alice", change);
+        let root = signed(directory, "root", &trusted, IsCa::ExplicitNoCa);
+        all_say(&refusals(directory, &trusted, &root).await, reason);
+        // webpki leaves these two kinds to the other rules.
+        let other = self_signed(directory, "server", |_| {});
+        let port = material(&port(&other, &trusted));
+        let as_authority = signed(directory, "root", &trusted, IsCa::Ca(BasicConstraints::Unconstrained));
+        for shown in [as_authority, version_1(directory, &trusted, "490101000000Z")] {
+            assert!(shake(&client(&other, &shown), &port, "localhost").await.is_err(), "{reason}");
+        }
+    }
+    let trusted = self_signed(directory, "alice", |_| {});
+    let root = signed(directory, "root", &trusted, IsCa::ExplicitNoCa);
+    assert_eq!(refusals(directory, &trusted, &root).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_pinned_certificate_stands_only_for_itself() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let pinned = self_signed(directory, "alice", |params| params.is_ca = IsCa::ExplicitNoCa);
+    assert_eq!(refusals(directory, &pinned, &pinned).await, [""; 0]);
+    let with_other_names = reissued(directory, &pinned, |params| {
+        params.subject_alt_names.push(rcgen::SanType::DnsName("elsewhere".try_into().unwrap()));
+    });
+    all_say(&refusals(directory, &pinned, &with_other_names).await, "UnknownIssuer");
+
+    for (is_ca, reason) in
+        [(IsCa::ExplicitNoCa, "UnknownIssuer"), (IsCa::Ca(BasicConstraints::Unconstrained), "expired")]
+    {
+        let expired = self_signed(directory, "bob", |params| {
+            params.is_ca = is_ca;
+            params.not_after = date_time_ymd(2021, 1, 1);
+        });
+        all_say(&refusals(directory, &expired, &expired).await, "expired");
+        let prolonged = reissued(directory, &expired, |params| params.not_after = date_time_ymd(4000, 1, 1));
+        all_say(&refusals(directory, &expired, &prolonged).await, reason);
+    }
+}
+
+#[tokio::test]
+async fn an_authority_that_was_renewed_with_its_key_counts_beside_the_expired_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let expired = self_signed(directory, "authority", |params| params.not_after = date_time_ymd(2021, 1, 1));
+    let shown = signed(directory, "alice", &expired, IsCa::ExplicitNoCa);
+    append(&expired, &reissued(directory, &expired, |params| params.not_after = date_time_ymd(4000, 1, 1)));
+    assert_eq!(refusals(directory, &expired, &shown).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn the_path_length_of_a_trusted_authority_counts() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    for (length, refused) in [(0, 4), (1, 0)] {
+        let limited = IsCa::Ca(BasicConstraints::Constrained(length));
+        let trusted = self_signed(directory, "authority", |params| params.is_ca = limited);
+        let between = signed(directory, "between", &trusted, IsCa::Ca(BasicConstraints::Unconstrained));
+        let shown = signed(directory, "alice", &between, IsCa::ExplicitNoCa);
+        append(&shown, &between);
+        assert_eq!(refusals(directory, &trusted, &shown).await.len(), refused, "{length}");
+    }
 }
