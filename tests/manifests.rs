@@ -15,6 +15,8 @@
 
 #[path = "manifests/chart.rs"]
 mod chart;
+#[path = "manifests/chart_values.rs"]
+mod chart_values;
 #[path = "manifests/kinds.rs"]
 mod kinds;
 #[path = "manifests/monitoring.rs"]

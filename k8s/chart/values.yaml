@@ -1,4 +1,5 @@
-# Values with the names of Bitnami's chart for etcd have the same meaning.
+# Values with the names of Bitnami's chart for etcd have the same meaning. A value that cannot take effect, for
+# example because its feature is off, fails the installation.
 
 global:
   # Registry for the image, instead of image.registry.
@@ -6,6 +7,12 @@ global:
   imagePullSecrets: []
   # Storage class for the volumes, unless persistence.storageClass is set.
   defaultStorageClass: ""
+  # Storage class for the volumes, instead of persistence.storageClass.
+  storageClass: ""
+  compatibility:
+    openshift:
+      # "force" leaves runAsUser, runAsGroup and fsGroup to OpenShift, "auto" does so if the cluster is one.
+      adaptSecurityContext: disabled
 
 nameOverride: ""
 fullnameOverride: ""
@@ -59,7 +66,8 @@ auth:
   # A new cluster begins with the user root, and only users who log in can read and write. This has no effect on a
   # cluster that exists already.
   rbac:
-    create: false
+    # null means true if there is a password, and false otherwise.
+    create: null
     # Password of root, from an existing Secret or, less safely, from here.
     existingSecret: ""
     existingSecretPasswordKey: etcd-root-password
@@ -69,7 +77,7 @@ auth:
     secureTransport: false
     # Secret with the certificate. Default: RELEASE-client-tls, which cert-manager can create.
     existingSecret: ""
-    # Whether clients must also show a certificate.
+    # Whether clients must also show a certificate. With authentication on, its common name is the user.
     enableAuthentication: false
     certFilename: tls.crt
     certKeyFilename: tls.key
@@ -101,11 +109,12 @@ priorityClassName: ""
 schedulerName: ""
 nodeSelector: {}
 tolerations: []
-# "hard" never places two pods on one node, "soft" avoids it. affinity replaces this.
+# "hard" never places two pods on one node, "soft" avoids it. Set this or affinity.
 podAntiAffinityPreset: ""
 affinity: {}
 # null spreads the pods over nodes and zones where possible, [] does not.
 topologySpreadConstraints: null
+# `enabled: false` leaves a security context out.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -124,7 +133,7 @@ extraVolumeMounts: []
 initContainers: []
 sidecars: []
 
-# Upgrades keep the volumes of the installation, because Kubernetes cannot change them.
+# Upgrades keep the volumes of the installation, because Kubernetes cannot change them. One that asks for others fails.
 persistence:
   # Without volumes, a replaced pod begins with an empty disk.
   enabled: true

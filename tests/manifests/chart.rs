@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
@@ -12,15 +13,20 @@ use super::kinds::{documents, documents_of, kind, lost, through_its_type};
 use super::{objects, root, words_of_help};
 
 /// Objects by kind and name.
-type Objects = BTreeMap<(String, String), Value>;
+pub(super) type Objects = BTreeMap<(String, String), Value>;
 
 /// Returns the objects, or what Helm says against the values. `None` if there is no Helm.
 fn render(release: &str, values: &str) -> Option<Result<Objects, String>> {
+    render_chart(&root().join("k8s/chart"), release, values)
+}
+
+/// Like [`render`], for any chart.
+pub(super) fn render_chart(chart: &Path, release: &str, values: &str) -> Option<Result<Objects, String>> {
     let helm = std::env::var("HELM").unwrap_or_else(|_| "helm".into());
     // Without a cluster, Helm assumes a version of its own, which is old if it was built with `go install`.
     let started = Command::new(&helm)
-        .args(["template", release, "k8s/chart", "--kube-version", "1.34.0", "--values", "-"])
-        .current_dir(root())
+        .args(["template", release, "--kube-version", "1.34.0", "--values", "-"])
+        .arg(chart)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

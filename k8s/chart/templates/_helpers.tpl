@@ -30,6 +30,32 @@ uses the result as a label, which may have 63.
 {{- tpl (toYaml .value) .context -}}
 {{- end -}}
 
+{{/* Renders a number or a text, and nothing for null. Helm would print a million from a file of values as 1e+06. */}}
+{{- define "setstone.scalar" -}}
+{{- if kindIs "float64" . }}{{ int64 . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end -}}
+{{- end -}}
+
+{{/* Not empty if a new cluster begins with the user root. A password is enough, unless auth.rbac.create is false. */}}
+{{- define "setstone.hasUsers" -}}
+{{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */ -}}
+{{- $rbac := .Values.auth.rbac | default dict -}}
+{{- if ternary $rbac.create (or $rbac.rootPassword $rbac.existingSecret) (kindIs "bool" $rbac.create) }}true{{ end -}}
+{{- end -}}
+
+{{/*
+A security context, as JSON. Arguments: context, value. OpenShift assigns users and groups itself, and refuses pods
+that name others.
+*/}}
+{{- define "setstone.securityContext" -}}
+{{- $value := .value | default dict -}}
+{{- $adapt := dig "compatibility" "openshift" "adaptSecurityContext" "disabled" (.context.Values.global | default dict) -}}
+{{- $isOpenShift := .context.Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
+{{- if or (eq $adapt "force") (and (eq $adapt "auto") $isOpenShift) -}}
+{{- $value = omit $value "runAsUser" "runAsGroup" "fsGroup" -}}
+{{- end -}}
+{{- ternary (omit $value "enabled") dict (dig "enabled" true $value) | toJson -}}
+{{- end -}}
+
 {{/* Labels that select the pods of this release. They must never change: a StatefulSet keeps its selector. */}}
 {{- define "setstone.selector" -}}
 app.kubernetes.io/name: {{ include "setstone.name" . }}
@@ -81,12 +107,17 @@ installation.
 {{- .Values.initialReplicaCount | default $kept | default (max 1 (int .Values.replicaCount)) -}}
 {{- end -}}
 
+{{/* The StatefulSet of this release in the cluster, as JSON. Empty before the installation. */}}
+{{- define "setstone.installed" -}}
+{{- lookup "apps/v1" "StatefulSet" .Release.Namespace (include "setstone.fullname" .) | default dict | toJson -}}
+{{- end -}}
+
 {{/*
 What Kubernetes refuses to change in a StatefulSet: the claims for volumes and the order of the pods. An
 upgrade keeps those of the installed one, so that other values do not make it fail.
 */}}
 {{- define "setstone.kept" -}}
-{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "setstone.fullname" .) -}}
+{{- $set := include "setstone.installed" . | fromJson -}}
 {{- if $set -}}
 {{- $claims := dig "spec" "volumeClaimTemplates" list $set -}}
 {{- dict "podManagementPolicy" $set.spec.podManagementPolicy "volumeClaimTemplates" $claims | toJson -}}
@@ -113,7 +144,7 @@ spec:
   resources:
     requests:
       storage: {{ .Values.persistence.size }}
-  {{- with .Values.persistence.storageClass | default .Values.global.defaultStorageClass }}
+  {{- with .Values.global.storageClass | default .Values.persistence.storageClass | default .Values.global.defaultStorageClass }}
   storageClassName: {{ ternary "" . (eq . "-") | quote }}
   {{- end }}
   {{- with .Values.persistence.selector }}

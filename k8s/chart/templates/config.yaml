@@ -1,7 +1,6 @@
 {{- $client := .Values.auth.client }}
 {{- $peer := .Values.auth.peer }}
 {{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */}}
-{{- $rbac := .Values.auth.rbac | default dict }}
 {{- $backup := .Values.backup | default dict }}
 apiVersion: v1
 kind: ConfigMap
@@ -21,7 +20,7 @@ data:
   SETSTONE_AUTO_COMPACTION_MODE: {{ . | quote }}
   {{- end }}
   {{- with .Values.autoCompactionRetention }}
-  SETSTONE_AUTO_COMPACTION_RETENTION: {{ . | quote }}
+  SETSTONE_AUTO_COMPACTION_RETENTION: {{ include "setstone.scalar" . | quote }}
   {{- end }}
   {{- with .Values.seed }}
   SETSTONE_SEED: {{ . | quote }}
@@ -35,13 +34,14 @@ data:
   {{- with $backup.keep }}
   SETSTONE_BACKUP_KEEP: {{ int . | quote }}
   {{- end }}
-  {{- if $rbac.create }}
+  {{- if include "setstone.hasUsers" . }}
   SETSTONE_ROOT_PASSWORD_FILE: /auth/root-password
   {{- end }}
   {{- if $client.secureTransport }}
   SETSTONE_CERT_FILE: /tls/client/{{ $client.certFilename }}
   SETSTONE_KEY_FILE: /tls/client/{{ $client.certKeyFilename }}
   {{- if $client.enableAuthentication }}
+  SETSTONE_CLIENT_CERT_AUTH: "true"
   SETSTONE_TRUSTED_CA_FILE: /tls/client/{{ $client.caFilename }}
   {{- end }}
   # For commands in the pod, such as `kubectl exec`.

@@ -4,10 +4,10 @@ kind: PodDisruptionBudget
 metadata:
   {{- include "setstone.metadata" (dict "context" .) | nindent 2 }}
 spec:
-  {{- if .Values.pdb.minAvailable }}
-  minAvailable: {{ .Values.pdb.minAvailable }}
+  {{- with include "setstone.scalar" .Values.pdb.minAvailable }}
+  minAvailable: {{ . }}
   {{- else }}
-  maxUnavailable: {{ .Values.pdb.maxUnavailable }}
+  maxUnavailable: {{ include "setstone.scalar" .Values.pdb.maxUnavailable | default 1 }}
   {{- end }}
   # A pod that is not ready must not block the drain of its node, unless an eviction costs it its data.
   unhealthyPodEvictionPolicy: {{ ternary "AlwaysAllow" "IfHealthyBudget" .Values.persistence.enabled }}

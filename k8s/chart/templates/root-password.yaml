@@ -1,8 +1,5 @@
 {{- $rbac := .Values.auth.rbac | default dict }}
-{{- if and $rbac.create (not $rbac.existingSecret) }}
-{{- if not $rbac.rootPassword }}
-{{- fail "auth.rbac.create needs auth.rbac.existingSecret or auth.rbac.rootPassword" }}
-{{- end }}
+{{- if $rbac.rootPassword }}
 apiVersion: v1
 kind: Secret
 metadata:

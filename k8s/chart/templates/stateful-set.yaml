@@ -2,6 +2,10 @@
 {{- $kept := include "setstone.kept" . | fromJson }}
 {{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */}}
 {{- $rbac := .Values.auth.rbac | default dict }}
+{{- $hasUsers := include "setstone.hasUsers" . }}
+{{- $podContext := include "setstone.securityContext" (dict "context" . "value" .Values.podSecurityContext) | fromJson }}
+{{- /* Files of Secrets belong to root and the fsGroup. Without that group, the member reads them as any user. */}}
+{{- $secretMode := ternary "288 # r--r-----" "292 # r--r--r--" (hasKey $podContext "fsGroup") }}
 {{- $tls := dict }}
 {{- range $port := list "client" "peer" }}
 {{- if (index $.Values.auth $port).secureTransport }}
@@ -103,7 +107,7 @@ spec:
               {{- include "setstone.selector" $ | nindent 14 }}
         {{- end }}
       {{- end }}
-      {{- with .Values.podSecurityContext }}
+      {{- with $podContext }}
       securityContext:
         {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -172,7 +176,7 @@ spec:
           resources:
             {{- toYaml . | nindent 12 }}
           {{- end }}
-          {{- with .Values.containerSecurityContext }}
+          {{- with include "setstone.securityContext" (dict "context" . "value" .Values.containerSecurityContext) | fromJson }}
           securityContext:
             {{- toYaml . | nindent 12 }}
           {{- end }}
@@ -182,7 +186,7 @@ spec:
             # `setstone snapshot restore` keeps a copy of the backup here.
             - name: tmp
               mountPath: /tmp
-            {{- if $rbac.create }}
+            {{- if $hasUsers }}
             - name: root-password
               mountPath: /auth
               readOnly: true
@@ -210,11 +214,11 @@ spec:
             {{- end }}
             sizeLimit: {{ .Values.persistence.size }}
         {{- end }}
-        {{- if $rbac.create }}
+        {{- if $hasUsers }}
         - name: root-password
           secret:
             secretName: {{ $rbac.existingSecret | default (printf "%s-root" $name) }}
-            defaultMode: 288 # r--r-----
+            defaultMode: {{ $secretMode }}
             items:
               - key: {{ $rbac.existingSecretPasswordKey }}
                 path: root-password
@@ -223,7 +227,7 @@ spec:
         - name: {{ $port }}-tls
           secret:
             secretName: {{ $secret }}
-            defaultMode: 288 # r--r-----
+            defaultMode: {{ $secretMode }}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- include "setstone.render" (dict "value" . "context" $) | nindent 8 }}
