@@ -33,6 +33,17 @@ pub enum Outcome {
     },
 }
 
+/// Former name of [`Outcome`].
+#[deprecated(note = "renamed to `Outcome`")]
+pub type Said = Outcome;
+
+impl Outcome {
+    /// Former name of [`Outcome::Silence`].
+    #[deprecated(note = "renamed to `Silence`")]
+    #[allow(non_upper_case_globals)]
+    pub const Nothing: Self = Self::Silence;
+}
+
 /// Cached response.
 #[derive(Clone, Debug)]
 struct Kept {

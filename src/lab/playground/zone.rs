@@ -41,6 +41,13 @@ pub enum Answer {
     OtherZone,
 }
 
+impl Answer {
+    /// Former name of [`Answer::OtherZone`].
+    #[deprecated(note = "renamed to `OtherZone`")]
+    #[allow(non_upper_case_globals)]
+    pub const NotOurs: Self = Self::OtherZone;
+}
+
 /// Names with their addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Zone {

@@ -1,0 +1,13 @@
+//! Programs that were written against the released versions. They must compile and run as they are: add to this
+//! folder at a release, and never change what it has.
+
+#![allow(deprecated, missing_docs, clippy::pedantic, clippy::unwrap_used)]
+
+#[path = "releases/d0b9095.rs"]
+mod d0b9095;
+#[path = "releases/d0b9095_items.rs"]
+mod d0b9095_items;
+#[path = "releases/ffebf6a.rs"]
+mod ffebf6a;
+#[path = "releases/ffebf6a_items.rs"]
+mod ffebf6a_items;
