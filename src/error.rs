@@ -1,5 +1,9 @@
 //! The public error type.
 
+mod passwords;
+
+pub(crate) use passwords::{urls_without_passwords, without_passwords};
+
 use crate::mvcc::command::Refusal;
 
 /// Error of a node or a client.

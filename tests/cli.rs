@@ -30,6 +30,8 @@ mod loads;
 mod locks;
 #[path = "cluster/ports.rs"]
 mod ports;
+#[path = "cli/secrets.rs"]
+mod secrets;
 #[path = "cli/slow.rs"]
 mod slow;
 #[path = "cli/stores.rs"]

@@ -39,6 +39,7 @@ pub(super) fn credentials(
 
 /// Reads a password for a user. On a terminal, asks for it twice.
 pub(super) fn prompt_new_password(user: &str) -> Result<String, Failure> {
+    let user = super::text::name(user);
     let password = prompt_password(&format!("Password of {user}: "))?;
     if std::io::stdin().is_terminal()
         && prompt_password(&format!("Type password of {user} again for confirmation: "))? != password

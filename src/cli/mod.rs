@@ -281,7 +281,7 @@ fn run_parsed(call: &Call, out: &mut dyn Write) -> Result<Exit, Failure> {
     {
         return (tool.run)(arguments, out);
     }
-    let cli = Cli::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit());
+    let cli = Cli::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| call.end(&error));
     run(cli, out)
 }
 
@@ -301,7 +301,8 @@ pub fn main() -> ExitCode {
     let exit = result.unwrap_or_else(|failure| {
         let _ = out.flush();
         if !failure.text.is_empty() {
-            eprintln!("setstone: {failure}");
+            let message = crate::error::without_passwords(&failure.text);
+            eprintln!("setstone: {}", String::from_utf8_lossy(&text::for_output(message.as_bytes(), true)));
         }
         failure.exit
     });

@@ -46,7 +46,7 @@ pub fn print_table(out: &mut dyn Write, table: &Table) -> io::Result<()> {
 
 /// Prints a JSON document, followed by a newline.
 pub fn print_json(out: &mut dyn Write, value: &Value) -> Result<(), Failure> {
-    serde_json::to_writer(&mut *out, value)?;
+    super::text::write_json(out, value)?;
     writeln!(out)?;
     Ok(())
 }

@@ -10,7 +10,7 @@ use super::Global;
 use super::exit::{Exit, Failure};
 use super::keys::Keys;
 use super::output::{print_answer, print_answer_with};
-use super::text::Encoding;
+use super::text::{self, Encoding};
 use super::write_out::answers::{bytes, names};
 use super::write_out::document::{self, field};
 use crate::client::{Access, Permission, prefix_end};
@@ -99,11 +99,23 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
     match arguments.command {
         Command::Add { name } => {
             let answer = client.role_add(&name).await?;
-            print_answer(out, global, &answer, json!({ "role": name }), &format!("Role {name} created"))?;
+            print_answer(
+                out,
+                global,
+                &answer,
+                json!({ "role": name }),
+                &format!("Role {} created", text::name(&name)),
+            )?;
         }
         Command::Delete { name } => {
             let answer = client.role_delete(&name).await?;
-            print_answer(out, global, &answer, json!({ "role": name }), &format!("Role {name} deleted"))?;
+            print_answer(
+                out,
+                global,
+                &answer,
+                json!({ "role": name }),
+                &format!("Role {} deleted", text::name(&name)),
+            )?;
         }
         Command::Get { name, hex } => {
             let answer = client.role_get(&name).await?;
@@ -118,14 +130,20 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         Command::List => {
             let answer = client.role_list().await?;
             let fields = names("roles", "Roles", &answer.value);
-            let text = answer.value.join("\n");
+            let text = text::joined_names(&answer.value, "\n");
             print_answer_with(out, global, &answer, json!({ "roles": answer.value }), &text, fields)?;
         }
         Command::GrantPermission { name, access, keys, hex } => {
             let (key, range_end) = keys.span(Encoding::from_flag(hex))?;
             let permission = Permission { access: access.into(), key, range_end };
             let answer = client.role_grant_permission(&name, permission).await?;
-            print_answer(out, global, &answer, json!({ "role": name }), &format!("Role {name} updated"))?;
+            print_answer(
+                out,
+                global,
+                &answer,
+                json!({ "role": name }),
+                &format!("Role {} updated", text::name(&name)),
+            )?;
         }
         Command::RevokePermission { name, keys, hex } => {
             let encoding = Encoding::from_flag(hex);
@@ -136,7 +154,7 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
                 end => format!("range [{}, {})", encoding.show(&key), encoding.show(end)),
             };
             let answer = client.role_revoke_permission(&name, key, range_end).await?;
-            let text = format!("Permission of {what} is revoked from role {name}");
+            let text = format!("Permission of {what} is revoked from role {}", text::name(&name));
             print_answer(out, global, &answer, json!({ "role": name }), &text)?;
         }
     }
@@ -183,7 +201,7 @@ pub(super) fn describe(name: &str, permissions: &[Permission], encoding: Encodin
     };
     let read = lines([Access::Read, Access::ReadWrite]);
     let write = lines([Access::Write, Access::ReadWrite]);
-    format!("Role {name}\nKV Read:{read}\nKV Write:{write}")
+    format!("Role {}\nKV Read:{read}\nKV Write:{write}", text::name(name))
 }
 
 fn range(permission: &Permission, encoding: Encoding) -> String {

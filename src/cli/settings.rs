@@ -179,7 +179,14 @@ impl<'a> Texts<'a> {
         let Some((value, place)) = self.find(key)? else { return Ok(None) };
         match parse(&value) {
             Ok(parsed) => Ok(Some(parsed)),
-            Err(reason) => Err(ConfigError::Invalid { place, value, reason }),
+            Err(reason) => Err(match crate::error::urls_without_passwords(&value) {
+                hidden if hidden == value => ConfigError::Invalid { place, value, reason },
+                // The reason may quote a part of the password, so take the one for the value without it.
+                hidden => {
+                    let reason = parse(&hidden).err().unwrap_or_else(|| "percent-encode the password".into());
+                    ConfigError::Invalid { place, value: hidden, reason }
+                }
+            }),
         }
     }
 }

@@ -2,9 +2,12 @@
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
+use std::io;
 
 use bytes::Bytes;
-use serde_json::{Map, Value};
+use serde::Serialize;
+use serde_json::ser::Formatter;
+use serde_json::{Map, Serializer, Value};
 
 use super::exit::Failure;
 
@@ -53,6 +56,37 @@ impl Encoding {
             _ => object.insert(format!("{name}_hex"), Value::from(to_hex(bytes))),
         };
     }
+}
+
+/// Returns the name of a user or role for people. A name may contain escape sequences.
+pub(super) fn name(name: &str) -> String {
+    printable(name.as_bytes(), false)
+}
+
+/// Returns names for people, with `separator` between them.
+pub(super) fn joined_names(names: &[String], separator: &str) -> String {
+    names.iter().map(|one| name(one)).collect::<Vec<_>>().join(separator)
+}
+
+/// Writes a value as JSON without control characters. `serde_json` escapes only those below the space.
+pub(super) fn write_json(out: &mut dyn io::Write, value: &impl Serialize) -> serde_json::Result<()> {
+    struct Escaping;
+
+    impl Formatter for Escaping {
+        fn write_string_fragment<W: io::Write + ?Sized>(
+            &mut self,
+            out: &mut W,
+            mut text: &str,
+        ) -> io::Result<()> {
+            while let Some((at, control)) = text.char_indices().find(|(_, c)| c.is_control()) {
+                write!(out, "{}\\u{:04x}", &text[..at], u32::from(control))?;
+                text = &text[at + control.len_utf8()..];
+            }
+            out.write_all(text.as_bytes())
+        }
+    }
+
+    value.serialize(&mut Serializer::with_formatter(out, Escaping))
 }
 
 /// Returns `bytes` as hexadecimal digits.

@@ -10,7 +10,7 @@ use super::credentials::prompt_new_password;
 use super::exit::{Exit, Failure};
 use super::output::{print_answer, print_answer_with};
 use super::role;
-use super::text::Encoding;
+use super::text::{self, Encoding};
 use super::write_out::answers::names;
 
 /// Manage users, their passwords and their roles
@@ -89,23 +89,35 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         Command::Add { name, no_password, new_user_password, .. } => {
             let (name, password) = new_user(name, no_password, new_user_password)?;
             let answer = client.user_add(&name, password.as_deref()).await?;
-            print_answer(out, global, &answer, json!({ "user": name }), &format!("User {name} created"))?;
+            print_answer(
+                out,
+                global,
+                &answer,
+                json!({ "user": name }),
+                &format!("User {} created", text::name(&name)),
+            )?;
         }
         Command::Delete { name } => {
             let answer = client.user_delete(&name).await?;
-            print_answer(out, global, &answer, json!({ "user": name }), &format!("User {name} deleted"))?;
+            print_answer(
+                out,
+                global,
+                &answer,
+                json!({ "user": name }),
+                &format!("User {} deleted", text::name(&name)),
+            )?;
         }
         Command::Get { name, detail } => {
             let answer = client.user_get(&name).await?;
             let document = json!({ "user": name, "roles": answer.value });
-            let mut text = format!("User: {name}");
+            let mut text = format!("User: {}", text::name(&name));
             if detail {
                 for role in &answer.value {
                     let permissions = client.role_get(role).await?.value;
                     text.extend(["\n\n", &role::describe(role, &permissions, Encoding::Text)]);
                 }
             } else {
-                text.extend(["\nRoles: ", &answer.value.join(" ")]);
+                text.extend(["\nRoles: ", &text::joined_names(&answer.value, " ")]);
             }
             let fields = names("roles", "Roles", &answer.value);
             print_answer_with(out, global, &answer, document, text.trim_end(), fields)?;
@@ -113,7 +125,7 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         Command::List => {
             let answer = client.user_list().await?;
             let fields = names("users", "Users", &answer.value);
-            let text = answer.value.join("\n");
+            let text = text::joined_names(&answer.value, "\n");
             print_answer_with(out, global, &answer, json!({ "users": answer.value }), &text, fields)?;
         }
         Command::Passwd { name, .. } => {
@@ -123,12 +135,12 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         }
         Command::GrantRole { name, role } => {
             let answer = client.user_grant_role(&name, &role).await?;
-            let text = format!("Role {role} is granted to user {name}");
+            let text = format!("Role {} is granted to user {}", text::name(&role), text::name(&name));
             print_answer(out, global, &answer, json!({ "user": name, "role": role }), &text)?;
         }
         Command::RevokeRole { name, role } => {
             let answer = client.user_revoke_role(&name, &role).await?;
-            let text = format!("Role {role} is revoked from user {name}");
+            let text = format!("Role {} is revoked from user {}", text::name(&role), text::name(&name));
             print_answer(out, global, &answer, json!({ "user": name, "role": role }), &text)?;
         }
     }

@@ -7,6 +7,8 @@ use std::str::FromStr;
 
 use http::Uri;
 
+use crate::error::urls_without_passwords;
+
 /// Address at which a member serves clients.
 ///
 /// ```
@@ -39,11 +41,13 @@ enum Scheme {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("endpoint {text:?}: {reason}")]
 pub struct EndpointError {
-    /// The text.
+    /// The text, without a password.
     pub text: String,
     /// What is wrong with it.
     pub reason: &'static str,
 }
+
+const HAS_USER: &str = "has a user; use only host:port";
 
 impl Endpoint {
     /// Returns the endpoint as `http://host:port` or `https://host:port`. A Unix socket has neither host nor
@@ -85,7 +89,12 @@ impl Endpoint {
             .map(str::trim)
             .filter(|item| !item.is_empty())
             .map(str::parse)
-            .collect::<Result<_, _>>()?;
+            .collect::<Result<_, _>>()
+            .map_err(|error| match urls_without_passwords(text) {
+                // A comma in a password has split it, and the error has a part of it.
+                hidden if hidden != text => EndpointError { text: hidden, reason: HAS_USER },
+                _ => error,
+            })?;
         if list.is_empty() {
             return Err(EndpointError { text: text.into(), reason: "the list is empty" });
         }
@@ -97,7 +106,7 @@ impl FromStr for Endpoint {
     type Err = EndpointError;
 
     fn from_str(text: &str) -> Result<Self, EndpointError> {
-        let fail = |reason| EndpointError { text: text.into(), reason };
+        let fail = |reason| EndpointError { text: urls_without_passwords(text), reason };
         if text.starts_with("unix:") || text.starts_with("unixs:") {
             return socket(text).ok_or_else(|| fail("is not unix://PATH or unixs://PATH"));
         }
@@ -115,9 +124,7 @@ impl FromStr for Endpoint {
         }
         match uri.authority() {
             None => Err(fail("has no host")),
-            Some(authority) if authority.as_str().contains('@') => {
-                Err(fail("has a user; use only host:port"))
-            }
+            Some(authority) if authority.as_str().contains('@') => Err(fail(HAS_USER)),
             Some(authority) if authority.host().is_empty() => Err(fail("has no host")),
             Some(authority) if authority.port_u16().unwrap_or(0) == 0 => {
                 Err(fail("has no port from 1 to 65535"))

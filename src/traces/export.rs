@@ -83,7 +83,7 @@ impl Exporter {
         };
         self.lost.inc_by(lost);
         if lost > 0 && !self.is_failure_known {
-            tracing::warn!(collector = %self.address, reason, "the collector does not take all traces");
+            tracing::warn!(collector = %crate::error::without_passwords(&self.address.to_string()), reason, "the collector does not take all traces");
         }
         self.is_failure_known = lost > 0;
     }

@@ -68,6 +68,11 @@ impl Location {
             _ => Cloud::Azure,
         };
         let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
+        if bucket.contains(':') {
+            return Err(format!(
+                "{scheme}:// takes no password and no port; use {scheme}://BUCKET/NAME, and the variables of the cloud"
+            ));
+        }
         let key = Path::parse(key).map_err(|error| format!("{scheme}://{rest}: {error}"))?;
         if bucket.is_empty() {
             return Err(format!("{scheme}://{rest} names no bucket; use {scheme}://BUCKET/NAME"));

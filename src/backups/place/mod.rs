@@ -34,10 +34,10 @@ use crate::env::{Files, Tasks, run_blocking};
 use crate::limits;
 
 /// Where a backup is, or a folder of backups: a path, `-`, `https://…`, `s3://…`, `gs://…` or `az://…`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Place(Kind);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 enum Kind {
     /// Standard input or output.
     Standard,
@@ -113,6 +113,12 @@ impl FromStr for Place {
     }
 }
 
+impl fmt::Debug for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Place").field(&self.to_string()).finish()
+    }
+}
+
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
@@ -120,7 +126,7 @@ impl fmt::Display for Place {
             Kind::Path(path) => write!(f, "{}", path.display()),
             // The query of a signed URL grants access.
             #[cfg(feature = "clouds")]
-            Kind::Web(url) => f.write_str(web::without_secrets(url)),
+            Kind::Web(url) => f.write_str(&web::without_secrets(url)),
             #[cfg(feature = "clouds")]
             Kind::Cloud(location) => write!(f, "{location}"),
         }
@@ -159,7 +165,9 @@ impl Place {
     }
 
     fn error(&self, remedy: Remedy, reason: impl fmt::Display) -> PlaceError {
-        PlaceError { place: self.to_string(), reason: reason.to_string(), remedy }
+        // An object store's error has the URL of its endpoint or proxy.
+        let reason = crate::error::without_passwords(&reason.to_string());
+        PlaceError { place: self.to_string(), reason, remedy }
     }
 
     fn io_error(&self, error: &io::Error) -> PlaceError {

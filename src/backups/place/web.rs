@@ -18,9 +18,9 @@ pub(super) fn check(url: &str) -> Result<(), String> {
     }
 }
 
-/// Returns a URL without its query, which may be a signature.
-pub(super) fn without_secrets(url: &str) -> &str {
-    url.split(['?', '#']).next().unwrap_or_default()
+/// Returns a URL without its password, and without its query, which may be a signature.
+pub(super) fn without_secrets(url: &str) -> String {
+    crate::error::urls_without_passwords(url).split(['?', '#']).next().unwrap_or_default().to_owned()
 }
 
 /// Creates an HTTP client. It uses the proxy that `HTTPS_PROXY` and `NO_PROXY` select.
@@ -164,7 +164,11 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_is_not_shown() {
+    fn a_signature_or_password_is_not_shown() {
+        let place: Place = "https://alice:secret@a.example/x".parse().unwrap();
+        assert_eq!(place.to_string(), "https://alice:xxxxx@a.example/x");
+        assert!(!format!("{place:?}").contains("secret"));
+        assert!(!"s3://key:se/cret@bucket/x".parse::<Place>().unwrap_err().contains("cret"));
         let place: Place = "https://a.example/x?X-Amz-Signature=1234#y".parse().unwrap();
         assert_eq!(place.to_string(), "https://a.example/x");
         assert!("https://".parse::<Place>().is_err());

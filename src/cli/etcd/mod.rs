@@ -96,7 +96,7 @@ pub(super) fn execute(words: &[String], out: &mut dyn Write) -> Result<Exit, Fai
         }
     }
     for text in warnings {
-        tracing::warn!("{text}");
+        tracing::warn!("{}", crate::error::without_passwords(&text));
     }
     serve::etcd(config)
 }

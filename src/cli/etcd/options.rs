@@ -320,6 +320,7 @@ fn initial_cluster(text: &str, name: &str, advertised: &[Url]) -> Result<Vec<(St
         let own = advertised.first().ok_or("--initial-advertise-peer-urls: at least one URL is needed")?;
         return Ok(vec![(name.to_owned(), own.clone())]);
     }
+    values::refuse_passwords(text).map_err(|error| format!("--initial-cluster: {error}"))?;
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
         let wrong = |reason: &str| format!("--initial-cluster {part:?}: {reason}");
         let (member, url) = part.split_once('=').ok_or_else(|| wrong("not name=URL"))?;

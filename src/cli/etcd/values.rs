@@ -99,6 +99,7 @@ impl std::fmt::Display for Url {
 /// Parses URLs that are separated by commas. Keeps the order and drops duplicates. An empty text means no
 /// URLs.
 pub(super) fn urls(text: &str) -> Result<Vec<Url>, String> {
+    refuse_passwords(text)?;
     let mut urls = Vec::new();
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
         let url = url(part)?;
@@ -107,6 +108,16 @@ pub(super) fn urls(text: &str) -> Result<Vec<Url>, String> {
         }
     }
     Ok(urls)
+}
+
+/// Fails if a list of URLs has a password. Call it before the list is split, because the password may have a comma.
+pub(super) fn refuse_passwords(text: &str) -> Result<(), String> {
+    match crate::error::urls_without_passwords(text) {
+        hidden if hidden != text && text.contains("http") => {
+            Err(format!("URL must not contain a password: {hidden}"))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn url(text: &str) -> Result<Url, String> {

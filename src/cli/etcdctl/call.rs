@@ -1,6 +1,7 @@
 //! How the program was called: as `setstone` or as `etcdctl`, and with which of etcdctl's variables.
 
 use std::ffi::{OsStr, OsString};
+use std::io::Write as _;
 use std::path::Path;
 
 use clap::builder::BoolishValueParser;
@@ -70,8 +71,15 @@ impl Call {
 
     /// Prints an error or the help of the parser, and ends the process.
     pub fn end(&self, error: &clap::Error) -> ! {
+        // The parser quotes arguments, and its help has the values of variables.
+        let text = error.render().to_string();
+        let hidden = crate::error::without_passwords(&text);
         // If this fails, the reader has left.
-        let _ = error.print();
+        let _ = match (hidden == text, error.use_stderr()) {
+            (true, _) => error.print(),
+            (false, true) => std::io::stderr().write_all(hidden.as_bytes()),
+            (false, false) => std::io::stdout().write_all(hidden.as_bytes()),
+        };
         let exit = if error.use_stderr() { Exit::Usage } else { Exit::Ok };
         std::process::exit(self.exit_code(exit).into())
     }

@@ -73,7 +73,7 @@ impl Value {
 
     /// Prints the value as one line of JSON. With `hex`, ids are texts of hexadecimal digits.
     pub(super) fn print_json(&self, hex: bool, out: &mut dyn Write) -> Result<(), Failure> {
-        serde_json::to_writer(&mut *out, &Json { value: self, hex })?;
+        crate::cli::text::write_json(out, &Json { value: self, hex })?;
         Ok(writeln!(out)?)
     }
 

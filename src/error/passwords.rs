@@ -1,0 +1,49 @@
+//! Removes the passwords of URLs from texts that people and logs get.
+
+/// Stands for a password, as in Go's `URL.Redacted`.
+const HIDDEN: &str = "xxxxx";
+
+/// Returns a message without the passwords of the URLs in it.
+pub(crate) fn without_passwords(message: &str) -> String {
+    message.split_inclusive(char::is_whitespace).map(urls_without_passwords).collect()
+}
+
+/// Returns a URL, or a list of them, without passwords. The URLs may be invalid and may lack their scheme: people
+/// paste passwords that contain `/`, `@`, commas or spaces without encoding them.
+pub(crate) fn urls_without_passwords(urls: &str) -> String {
+    urls.split("://").map(without_password).collect::<Vec<_>>().join("://")
+}
+
+/// Takes the part of a URL after its scheme.
+fn without_password(rest: &str) -> String {
+    let Some((credentials, host)) = rest.rsplit_once('@') else { return rest.to_owned() };
+    let Some((user, password)) = credentials.split_once(':') else { return rest.to_owned() };
+    let is_port = |text: &str| text.parse::<u16>().is_ok();
+    // In these, the `@` belongs to the path or the query.
+    let has_path = user.contains(['/', '?', '['])
+        || password.split_once(['/', '?']).is_some_and(|(before, _)| is_port(before));
+    if has_path { rest.to_owned() } else { format!("{user}:{HIDDEN}@{host}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passwords_are_hidden_and_nothing_else() {
+        for (text, shown) in [
+            ("cannot read https://u:p@h/x: refused", "cannot read https://u:xxxxx@h/x: refused"),
+            ("s3://KEY:a/b+c@d#e?f@bucket/x", "s3://KEY:xxxxx@bucket/x"),
+            ("http://a:1,http://u:p,q@b:2,http://:r@c:3", "http://a:1,http://u:xxxxx@b:2,http://:xxxxx@c:3"),
+            ("endpoint \"u:p@h:1\"", "endpoint \"u:xxxxx@h:1\""),
+        ] {
+            assert_eq!(without_passwords(text), shown);
+        }
+        assert_eq!(urls_without_passwords("http://u:p q@h"), "http://u:xxxxx@h");
+        for text in
+            ["", "a: b@c", "https://h:9000/x?to=a@b", "https://[::1]:1/a@b", "s3://b/12:30@x", "http://u@h:1"]
+        {
+            assert_eq!(without_passwords(text), text);
+        }
+    }
+}
