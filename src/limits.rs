@@ -7,6 +7,7 @@
 //! * `gateway`: the JSON gateway and its websockets
 //! * `large`: requests above etcd's default size
 //! * `backups`, `restore`: backups, and restores of them
+//! * `repair`: the scrub, and the repair of a damaged state
 //! * `digest`: verification and comparison of the content
 
 mod admin;
@@ -15,6 +16,7 @@ mod digest;
 mod gateway;
 mod large;
 mod names;
+mod repair;
 mod restore;
 mod slow;
 mod traces;
@@ -27,6 +29,7 @@ pub(crate) use digest::*;
 pub use gateway::*;
 pub use large::*;
 pub use names::*;
+pub(crate) use repair::*;
 pub use restore::*;
 pub use slow::*;
 pub use traces::*;

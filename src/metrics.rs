@@ -17,6 +17,7 @@
 
 mod calls;
 mod cluster;
+mod damage;
 mod peers;
 mod plain;
 mod process;
@@ -66,6 +67,7 @@ pub struct Metrics {
     /// `setstone_leader_waits{reason}`: what the leader waits for, by [`LeaderWait`].
     leader_waits: Arc<[Gauge]>,
     peers: Peers,
+    pub(crate) damage: damage::DamageMetrics,
     /// `setstone_refused_connections_total{port,reason}`: connections closed before they sent a request.
     refused_connections: Family<ClosedLabels, Counter>,
     /// `setstone_refused_requests_total{reason}`: refused requests, by [`RefusedRequest`].
@@ -384,6 +386,7 @@ impl Metrics {
             log_bytes: r.gauge("setstone_log_bytes", "Size of the log on disk, in bytes"),
             snapshot_bytes: r.gauge("setstone_snapshot_bytes", "Size of the newest snapshot, in bytes"),
             snapshots_made: r.counter("setstone_snapshots_made", "Snapshots created"),
+            damage: damage::DamageMetrics::new(&mut r),
             snapshots_sent: r.counter("setstone_snapshots_sent", "Snapshots sent to peers"),
             snapshots_received: r.counter("setstone_snapshots_received", "Snapshots received from peers"),
             state_rebuild_seconds: r.add(

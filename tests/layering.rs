@@ -62,7 +62,7 @@ fn allowed() -> BTreeMap<&'static str, Vec<&'static str>> {
                 "traces",
             ],
         ),
-        ("cli", vec!["config", "node", "client", "storage", "backups", "mvcc", "transport", "seams"]),
+        ("cli", vec!["config", "node", "client", "storage", "backups", "mvcc", "raft", "transport", "seams"]),
         // Test tools look into everything. No other folder may name them.
         (
             "lab",

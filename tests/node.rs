@@ -25,6 +25,8 @@ mod limits;
 mod loading;
 #[path = "node/maintenance.rs"]
 mod maintenance;
+#[path = "node/members.rs"]
+mod members;
 #[path = "node/monitoring.rs"]
 mod monitoring;
 #[path = "node/pages.rs"]
@@ -35,16 +37,22 @@ mod ports;
 mod process;
 #[path = "node/released.rs"]
 mod released;
+#[path = "node/repairs.rs"]
+mod repairs;
 #[path = "node/replaced.rs"]
 mod replaced;
 #[path = "node/restarts.rs"]
 mod restarts;
+#[path = "node/room.rs"]
+mod room;
 #[path = "node/seeds.rs"]
 mod seeds;
 #[path = "node/signals.rs"]
 mod signals;
 #[path = "node/snapshots.rs"]
 mod snapshots;
+#[path = "node/sweep.rs"]
+mod sweep;
 #[path = "node/traces.rs"]
 mod traces;
 #[path = "node/unknown.rs"]

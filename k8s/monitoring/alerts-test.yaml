@@ -53,6 +53,16 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{alertname="SetstoneNeedsOperator", instance="0"}', value: 1}]
 
+  - name: one member is repaired, and another is not
+    interval: 1m
+    input_series:
+      - {series: 'setstone_state_damaged{job="s", instance="0"}', values: 1x60}
+      - {series: 'setstone_state_damaged{job="s", instance="1"}', values: 1x3 0x57}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="SetstoneStateDamaged", instance="0"}', value: 1}]
+
   - name: the quota is used up
     interval: 1m
     input_series:

@@ -18,7 +18,7 @@ use crate::env::real_files::{self, RealFiles};
 use crate::env::tasks::Threads;
 use crate::env::{Files, Random as _};
 use crate::identity::{DiskIdentity, DiskState, IdentityFile};
-use crate::raft::machine::Machine;
+use crate::raft::machine::{Machine, content_check};
 use crate::storage::check::{self, Report};
 use crate::storage::engine::{EngineError, offline, state};
 
@@ -72,7 +72,9 @@ pub(super) fn run(arguments: &Arguments, global: &Global, out: &mut dyn Write) -
     if matches!(identity, Ok(None)) && files.list(root).map_err(fail)?.iter().all(|name| name == "lock") {
         return print_blank(root, global.json, out);
     }
-    let report = check::check(&*files, root, &mut |path| scan_state(&files, path, scratch()));
+    let report = check::check_with(&*files, root, Some(content_check), &mut |path| {
+        scan_state(&files, path, scratch())
+    });
     let findings = Findings { identity: identity.map_err(|error| error.to_string()), report };
     if global.json {
         output::print_json(out, &findings.json())?;

@@ -2,6 +2,7 @@
 //! `raft`, the values of `mvcc` and the configuration. It does not depend on the API or on membership.
 //!
 //! * `space`: monitors the volume, and refuses writes that grow the store before it is full; on every member
+//! * `scrub`: finds damage to the state early, and starts its repair; on every member
 //! * `compactor`: automatic compaction
 //! * `corruption`: comparison of the members' stores
 //! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one
@@ -10,6 +11,7 @@ mod backup_turns;
 mod backups;
 mod compactor;
 mod corruption;
+mod scrub;
 mod space;
 
 pub(crate) use backups::Surroundings;
@@ -27,6 +29,7 @@ pub(crate) fn start(consensus: &Consensus, tuning: &Tuning, volume: Volume, surr
         let (reserve, segment) = (maintenance.disk_reserve_bytes, tuning.log_segment_bytes);
         consensus.spawn(space::monitor(consensus.clone(), volume, reserve, segment));
     }
+    consensus.spawn(scrub::run(consensus.clone()));
     if let Some(mode) = maintenance.auto_compaction {
         consensus.spawn(compactor::run(consensus.clone(), mode));
     }

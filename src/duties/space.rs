@@ -2,8 +2,9 @@
 //! are therefore refused before that, first by this member, then by all members through a NOSPACE alarm.
 //! Deletes and compaction remain possible.
 //!
-//! The reserved space is enough for the next segments of the log, and for the next snapshot, which allows the
-//! log to be truncated. The member disarms the alarm once there is space again.
+//! The reserved space is enough for the next segments of the log, and for one copy of the store: a peer's snapshot, a
+//! defragmentation, a backup or a restore. The log and old snapshots may use the room of that copy until it gets
+//! scarce; then the member gives it back. The member disarms the alarm once there is space again.
 //!
 //! If the member that raised the alarm is unreachable for long, the leader disarms the alarm. New writes do
 //! not reach that volume meanwhile, and the other members would otherwise refuse writes until an operator
@@ -35,11 +36,45 @@ pub(crate) struct Volume {
     pub(crate) directory: PathBuf,
 }
 
-/// Returns the number of bytes that must stay free. `reserve` is
-/// [`crate::config::Maintenance::disk_reserve_bytes`], `segment` the size of one log file, and `snapshot` the
-/// size of the newest snapshot. The next snapshot is written beside that one.
-fn needed(total: u64, reserve: u64, segment: u64, snapshot: u64) -> u64 {
-    reserve.min(total / 8).saturating_add(segment.saturating_mul(2)).saturating_add(snapshot)
+/// Returns the number of bytes that must stay free for the log. `reserve` is
+/// [`crate::config::Maintenance::disk_reserve_bytes`], and `segment` the size of one log file.
+fn floor(total: u64, reserve: u64, segment: u64) -> u64 {
+    reserve.min(total / 8).saturating_add(segment.saturating_mul(2))
+}
+
+/// What a member has on its volume, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+struct Usage {
+    /// Size of one copy of the store.
+    store: u64,
+    /// Copies that are being made. The room for one is reserved for them.
+    copying: u64,
+    /// What a new snapshot frees in the log.
+    long_log: u64,
+    /// What a new snapshot frees in the old one.
+    unshared: u64,
+}
+
+impl Usage {
+    fn reclaimable(self) -> u64 {
+        self.long_log.saturating_add(self.unshared)
+    }
+
+    /// Returns the number of bytes that must be free, or else the store must not grow.
+    fn needed(self, floor: u64) -> u64 {
+        floor.saturating_add(self.store.saturating_sub(self.copying).saturating_sub(self.reclaimable()))
+    }
+
+    /// Returns whether the member should reclaim space: more can be reclaimed than is free beside the copy's room.
+    fn is_tight(self, free: u64, floor: u64) -> bool {
+        let copy = self.store.saturating_sub(self.copying);
+        free < floor.saturating_add(copy).saturating_add(self.reclaimable())
+    }
+
+    /// Returns the size of the largest backup that can be restored. Each byte goes to the log and to the state.
+    fn restorable(self, free: u64, floor: u64) -> u64 {
+        free.saturating_add(self.reclaimable()).saturating_sub(floor) / 2
+    }
 }
 
 /// Returns whether space is low. `low` is the previous result. Space that was low must exceed the need by an
@@ -134,8 +169,8 @@ struct Monitor {
 impl Monitor {
     async fn check(&mut self) -> Duration {
         let proposed = self.consensus.room().proposed();
-        let space = match self.space().await {
-            Ok(space) => space,
+        let (space, usage) = match self.measure().await {
+            Ok(measured) => measured,
             Err(error) => {
                 // The state stays as it was, and no write waits for a check, because it is unknown whether
                 // there is space.
@@ -144,8 +179,8 @@ impl Monitor {
                 return limits::DISK_LOOK_TIMEOUT;
             }
         };
-        let snapshot = self.consensus.snapshots().bytes();
-        let needed = needed(space.total, self.reserve, self.segment, snapshot);
+        let floor = floor(space.total, self.reserve, self.segment);
+        let needed = usage.needed(floor);
         let low = is_low(space.free, needed, self.low);
         self.consensus.metrics().disk_free_bytes.set(i64::try_from(space.free).unwrap_or(i64::MAX));
         if low != self.low {
@@ -162,23 +197,47 @@ impl Monitor {
         }
         let room = self.consensus.room();
         room.set_low(low);
+        room.set_restorable(usage.restorable(space.free, floor));
         room.note_check(if low {
             u64::MAX
         } else {
             proposed.saturating_add(bytes_until_check(space.free, needed))
         });
-        if low {
-            self.truncate_log().await;
+        if low || usage.is_tight(space.free, floor) || self.consensus.snapshots().wants_room() {
+            self.reclaim(usage).await;
         }
         check_interval(space.free, needed)
     }
 
-    /// Returns size and free space of the volume.
-    async fn space(&self) -> Result<Space, String> {
+    /// Returns size and free space of the volume, and what this member has on it.
+    async fn measure(&self) -> Result<(Space, Usage), String> {
+        let (machine, snapshots) = (self.consensus.machine(), self.consensus.snapshots());
+        let mut usage = Usage {
+            store: machine.with_state(State::history_bytes),
+            copying: machine.other_content_bytes(),
+            ..Usage::default()
+        };
+        // A snapshot in one file needs the room of a copy itself, so nothing can be reclaimed without that room.
+        let links = self.consensus.links_snapshots();
+        if links {
+            usage.long_log = self.consensus.log().bytes().saturating_sub(self.segment.saturating_mul(2));
+            usage.unshared = if snapshots.is_linked() { 0 } else { snapshots.bytes() };
+        }
         let (files, directory) = (self.volume.files.clone(), self.volume.directory.clone());
-        let asked = run_blocking(&*self.volume.tasks, move || files.space(&directory));
+        let (snapshots, kept) = (snapshots.files().clone(), snapshots.bytes());
+        let (reserve, segment) = (self.reserve, self.segment);
+        let asked = run_blocking(&*self.volume.tasks, move || {
+            let space = files.space(&directory)?;
+            // The files are listed only if their sizes can matter.
+            if (Usage { unshared: kept, ..usage }).is_tight(space.free, floor(space.total, reserve, segment))
+            {
+                usage.copying += snapshots.copies_in_progress();
+                usage.unshared += if links { snapshots.unshared_bytes() } else { 0 };
+            }
+            std::io::Result::Ok((space, usage))
+        });
         match tokio::time::timeout(limits::DISK_LOOK_TIMEOUT, asked).await {
-            Ok(Ok(Ok(space))) => Ok(space),
+            Ok(Ok(Ok(measured))) => Ok(measured),
             Ok(Ok(Err(error))) => Err(error.to_string()),
             Ok(Err(_)) | Err(_) => Err("the file system does not respond".into()),
         }
@@ -221,14 +280,25 @@ impl Monitor {
     /// Truncates the log, after a new snapshot if that frees space. The log may contain more than a restart
     /// needs. Entries that are kept for lagging followers may take most of the space, because their limit is
     /// a number of entries.
-    async fn truncate_log(&mut self) {
+    async fn reclaim(&mut self, usage: Usage) {
+        let (log, snapshots) = (self.consensus.log(), self.consensus.snapshots());
         let recent = self.last_snapshot.is_some_and(|at| at.elapsed() < limits::DISK_CUT_INTERVAL);
-        let (log, snapshot) = (self.consensus.log().bytes(), self.consensus.snapshots().bytes());
-        let next = self.consensus.machine().with_state(State::history_bytes);
-        if !recent
-            && snapshot_frees_space(log, self.segment, snapshot, next)
-            && self.consensus.has_newer_than_snapshot()
-        {
+        let is_due = if self.consensus.links_snapshots() {
+            // A linked snapshot writes little, so it follows the log without a pause.
+            let after = log.bytes_from(snapshots.newest_index().map_or(0, |newest| newest + 1));
+            let has_grown =
+                after > self.segment.saturating_mul(2) && self.consensus.has_newer_than_snapshot();
+            if recent {
+                has_grown && !snapshots.has_failed()
+            } else {
+                has_grown || usage.unshared > self.segment
+            }
+        } else {
+            !recent
+                && snapshot_frees_space(log.bytes(), self.segment, snapshots.bytes(), usage.store)
+                && self.consensus.has_newer_than_snapshot()
+        };
+        if is_due {
             self.last_snapshot = Some(Instant::now());
             self.consensus.make_snapshot().await;
         }
@@ -244,9 +314,32 @@ mod tests {
 
     #[test]
     fn what_is_needed_fits_the_volume() {
+        let needed = |total, reserve, segment, store| {
+            Usage { store, ..Usage::default() }.needed(floor(total, reserve, segment))
+        };
         assert_eq!(needed(1 << 40, 64 * MIB, 16 * MIB, 500 * MIB), (64 + 32 + 500) * MIB);
         assert_eq!(needed(256 * MIB, 64 * MIB, 16 * MIB, 0), (32 + 32) * MIB, "an eighth of a small one");
         assert_eq!(needed(u64::MAX, u64::MAX, u64::MAX, u64::MAX), u64::MAX);
+    }
+
+    #[test]
+    fn a_copy_and_what_can_be_reclaimed_refuse_no_write_above_the_floor() {
+        let idle = Usage { store: 100, ..Usage::default() };
+        for (usage, needed, tight_below) in [
+            (idle, 110, 110),
+            (Usage { copying: 60, ..idle }, 50, 50),
+            (Usage { copying: 300, ..idle }, 10, 10),
+            (Usage { long_log: 30, unshared: 20, ..idle }, 60, 160),
+            (Usage { long_log: 200, copying: 100, ..idle }, 10, 210),
+        ] {
+            assert_eq!(usage.needed(10), needed, "{usage:?}");
+            assert!(usage.is_tight(tight_below - 1, 10) && !usage.is_tight(tight_below, 10), "{usage:?}");
+        }
+        assert_eq!(
+            Usage { long_log: 50, ..idle }.restorable(160, 10),
+            100,
+            "it may use the room of the copy"
+        );
     }
 
     #[test]

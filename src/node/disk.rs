@@ -6,9 +6,11 @@
 //!
 //! * `joining`, `recovery`, `seeding`: what else writes an identity: joining a cluster, an operator's request, a
 //!   backup that a new cluster starts from
+//! * `repairing`: a disk that needs the state of another member
 
 mod joining;
 mod recovery;
+mod repairing;
 mod seeding;
 
 use std::sync::{Arc, OnceLock};
@@ -50,6 +52,8 @@ pub(super) struct LocalDisk {
     /// The highest level that all founders read, if this process founds the cluster.
     founders_level: OnceLock<Level>,
     inner: Mutex<Inner>,
+    /// Held while the state of a repaired disk is opened.
+    reopening: Arc<tokio::sync::Mutex<()>>,
     /// Declared last, so that the lock is released after everything in the directory is closed.
     directory: Arc<DataDirectory>,
 }
@@ -61,6 +65,8 @@ struct Inner {
     boot: Boot,
     /// Log and state, if the identity has them.
     opened: Option<Arc<Opened>>,
+    /// The log alone, if the state is damaged.
+    repair: Option<repairing::Repair>,
     at_boot: Held,
     /// Whether [`LocalDisk::close`] was called. The directory may then belong to another process.
     closed: bool,
@@ -115,6 +121,7 @@ impl LocalDisk {
             identity,
             boot,
             opened: None,
+            repair: None,
             at_boot: Held::default(),
             closed: false,
             recovered: raft::Recovered::default(),
@@ -131,6 +138,7 @@ impl LocalDisk {
             seed: OnceLock::new(),
             founders_level: OnceLock::new(),
             inner: Mutex::new(inner),
+            reopening: Arc::default(),
         })
     }
 
@@ -193,8 +201,10 @@ impl LocalDisk {
         }
         let began = Instant::now();
         // Open them without the lock, so that peers can be told meanwhile that the disk is being opened.
-        match self.open_parts(identity.lineage()) {
-            Ok(opened) => {
+        let (env, lineage) = (&self.env, identity.lineage());
+        match raft::open_for_repair(env, &self.directory, self.options, self.engine, lineage, &self.metrics) {
+            Ok(raft::Opening::Damaged(damaged)) => self.keep_damaged(damaged),
+            Ok(raft::Opening::Open(opened)) => {
                 self.log_opened(&opened, began);
                 Self::take(&mut self.inner.lock(), identity.node_id, opened);
             }
@@ -324,6 +334,7 @@ impl LocalDisk {
         if std::mem::replace(&mut self.inner.lock().closed, true) {
             return;
         }
+        self.close_damaged().await;
         if let Some(opened) = self.opened() {
             // `keep_level` may not have seen the last level.
             if let Err(error) = self.store_level(opened.machine.level()) {

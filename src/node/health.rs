@@ -15,7 +15,7 @@ use crate::api::{Clause, Probe, Report};
 use crate::identity::NodeId;
 use crate::limits;
 use crate::membership::ready::Look;
-use crate::membership::{Local as _, Readiness, StartState, readiness};
+use crate::membership::{Local as _, Readiness, StartState, Step, readiness};
 use crate::raft::Gate;
 use crate::raft::store::Store;
 use crate::storage::Log;
@@ -98,9 +98,17 @@ impl Health {
         self.serving.subscribe()
     }
 
+    /// Returns the start decision and the command that would help. A damaged disk needs its repair first.
+    fn decision(&self, start: &StartState) -> (String, Option<String>) {
+        match self.disk.awaited_repair().filter(|_| start.step == Step::Release) {
+            Some(awaited) => (awaited.text, awaited.hint),
+            None => (start.text.clone(), start.hint.clone()),
+        }
+    }
+
     /// Returns the start decision and the failing clauses, for display.
     pub(super) fn explanation(&self) -> String {
-        let start = self.start.borrow().text.clone();
+        let (start, _) = self.decision(&self.start.borrow());
         let failing: Vec<String> = self
             .evaluate()
             .clauses
@@ -234,6 +242,7 @@ impl Health {
                 })
             })
             .collect();
+        let (decided, hint) = self.decision(&start);
         let used = self.gate.disk_use();
         // 0 if the volume is not checked.
         let free = self.gate.consensus().map_or(0, |consensus| consensus.metrics().disk_free_bytes.get());
@@ -245,7 +254,7 @@ impl Health {
             "clauses": readiness.clauses.iter().map(|clause| serde_json::json!({
                 "name": clause.name, "holds": clause.holds, "detail": clause.detail,
             })).collect::<Vec<_>>(),
-            "start": { "decided": start.text, "hint": start.hint },
+            "start": { "decided": decided, "hint": hint },
             "unreached": self.connection_errors(&start),
             "lastStop": self.disk.last_stop().map(|stop| serde_json::json!({
                 "start": stop.boot, "decided": stop.decided,

@@ -71,9 +71,11 @@ impl Runner {
     }
 
     async fn follow(&mut self) -> Result<(), Error> {
+        let mut repaired: Option<String> = None;
         loop {
             let state = self.state.borrow_and_update().clone();
-            self.gate.explain(&state.text);
+            let awaited = self.disk.awaited_repair();
+            self.gate.explain(awaited.as_ref().map_or(&state.text, |awaited| &awaited.text));
             match &state.step {
                 Step::Wait | Step::Refuse | Step::Hold => {}
                 Step::BecomeLost => {
@@ -91,8 +93,22 @@ impl Runner {
                     self.disk.recover(own.clone()).await?;
                     return Err(Error::Disk("recovered; the next start uses the new cluster".into()));
                 }
+                Step::Release if awaited.is_some() => {
+                    if let Some(sender) = self.disk.repair(&*self.dial(), state.leader_known).await? {
+                        let text = format!("the damaged state was replaced by that of {sender}");
+                        tracing::info!("{text}");
+                        repaired = Some(text);
+                    }
+                    // The decision may have changed meanwhile.
+                    continue;
+                }
                 Step::Release => self.start(None).await?,
                 Step::Initialise(prepared) => self.start(Some(prepared)).await?,
+            }
+            if let Some((consensus, text)) =
+                self.gate.consensus().and_then(|runs| Some((runs, repaired.take()?)))
+            {
+                drop(consensus.tell(&text));
             }
             let changed = self.state.changed();
             match self.gate.consensus() {
@@ -105,6 +121,13 @@ impl Runner {
         }
     }
 
+    fn dial(&self) -> Arc<dyn Dial> {
+        match &self.channels {
+            Some(channels) => Arc::new(DialPods(channels.clone())),
+            None => Arc::new(NoPeers),
+        }
+    }
+
     /// Starts consensus, once. Initialises the cluster if this member is the founder.
     async fn start(&self, founding: Option<&Prepared>) -> Result<(), Error> {
         if self.gate.consensus().is_some() {
@@ -112,10 +135,6 @@ impl Runner {
         }
         let (Some(mine), Some(opened)) = (self.disk.sender(), self.disk.opened()) else {
             return Err(Error::Start("the disk has no identity".into()));
-        };
-        let dial: Arc<dyn Dial> = match &self.channels {
-            Some(channels) => Arc::new(DialPods(channels.clone())),
-            None => Arc::new(NoPeers),
         };
         self.plant(founding).await?;
         watched::bind(&self.hub, &opened.machine);
@@ -126,7 +145,7 @@ impl Runner {
             committed: opened.committed,
             machine: opened.machine.clone(),
             snapshots: opened.snapshots.clone(),
-            dial,
+            dial: self.dial(),
             boots: Boots::default(),
             random: self.random.clone(),
             clock: self.clock.clone(),

@@ -15,7 +15,7 @@ use crate::metrics::Metrics;
 const LOG_SIZE_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between two checks whether the key index should be copied.
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);
-/// Time until the next attempt after a snapshot found the disk full, or the key index could not be copied.
+/// Time until the next attempt after a snapshot found the disk full or met damage, or the key index could not be copied.
 const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 /// Time until the next attempt after compaction had to wait for a snapshot.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,11 +42,12 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
         }
         let outgrown = consensus.log().bytes_from(newest.map_or(0, |newest| newest + 1)) > most;
         let must_go = consensus.snapshots().is_damaged() || consensus.snapshot_wastes_space(&tuning);
-        if must_go || (outgrown && consensus.has_newer_than_snapshot()) {
+        let is_due = must_go || (outgrown && consensus.has_newer_than_snapshot());
+        if is_due && !consensus.machine().is_damaged() {
             if !consensus.make_snapshot().await {
                 return;
             }
-            if consensus.snapshots().lacks_room() {
+            if consensus.snapshots().has_failed() {
                 tokio::time::sleep(FULL_DISK_INTERVAL).await;
             }
         }
@@ -59,12 +60,21 @@ impl Consensus {
         self.machine().applied().map(|id| id.index) > self.snapshots().newest_index()
     }
 
-    /// Whether the newest snapshot keeps space that a defragmentation or a large compaction has freed in the state.
+    /// Whether the newest snapshot keeps space that a defragmentation or a large compaction has freed in the state, or
+    /// is a copy of what it could share with the state.
     fn snapshot_wastes_space(&self, tuning: &Tuning) -> bool {
         let snapshots = self.snapshots();
+        if !snapshots.is_linked() {
+            return self.links_snapshots() && snapshots.bytes() > tuning.log_segment_bytes;
+        }
         let size = || self.machine().engine().size_on_disk().unwrap_or(u64::MAX);
         let most = || tuning.log_bytes_before_snapshot.saturating_add(size().saturating_mul(2));
-        snapshots.is_linked() && (snapshots.predates_defragmentation() || snapshots.bytes() > most())
+        snapshots.predates_defragmentation() || snapshots.bytes() > most()
+    }
+
+    /// Whether the next snapshot shares files with the state, and so takes next to no space.
+    pub(crate) fn links_snapshots(&self) -> bool {
+        self.snapshots().links_at(self.level())
     }
 
     /// Asks openraft for a snapshot; it makes one at a time. Returns false if openraft has ended.

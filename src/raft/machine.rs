@@ -13,11 +13,13 @@
 //! * `reads`: ranges, transactions, events and hashes
 //! * `pin`: the whole state at one entry, while writes continue
 //! * `digest`: the digest of the content, and its verification
+//! * `install`: replaces the state with a snapshot
 //! * `index_copy`: copies of the key index, which make a start short
 //! * `maintenance`: alarms and metrics, kept beside the state
 
 mod digest;
 mod index_copy;
+mod install;
 mod maintenance;
 mod pin;
 mod reads;
@@ -57,8 +59,6 @@ const _: () = {
 const APPLIED_KEY: &[u8] = b"ra";
 /// Engine key of the newest applied membership.
 const MEMBERSHIP_KEY: &[u8] = b"rm";
-/// Number of items in one engine batch during the installation of a snapshot.
-const INSTALL_BATCH_ITEMS: usize = 256;
 /// Time between two checks whether the running snapshot is complete. Waiting is rare: only the stop
 /// of the member and the installation of another snapshot do so. A notification would save nothing.
 const PIN_INTERVAL: Duration = Duration::from_millis(20);
@@ -262,7 +262,7 @@ impl Machine {
     }
 
     /// Notes that a record cannot be read. This member must stop, and its next start rebuilds the state.
-    pub(super) fn lose(&self) -> Error {
+    pub(crate) fn lose(&self) -> Error {
         self.lost.cancel();
         Error::Storage(MachineError::Unreadable.to_string())
     }
@@ -435,83 +435,6 @@ impl Machine {
     fn publish_compacted(&self, state: &State) {
         let done = state.physically_compacted();
         self.compacted_on_disk.send_if_modified(|known| std::mem::replace(known, done) != done);
-    }
-
-    /// Replaces the state with the contents of a verified snapshot. Blocks. Call it between two applies, and
-    /// while this member makes no snapshot.
-    ///
-    /// # Errors
-    /// After an error, the state cannot be read any more. The engine then looks empty, and the next start
-    /// rebuilds it.
-    pub fn install(
-        &self,
-        contents: &mut dyn Iterator<Item = Result<(Bytes, Bytes), storage::snapshot::SnapshotError>>,
-    ) -> Result<(), MachineError> {
-        {
-            // The lock waits for a running step of compaction.
-            let _state = self.state.write();
-            if self.is_installing() {
-                return Err(MachineError::Unreadable);
-            }
-            self.installs.fetch_add(1, Ordering::AcqRel);
-        }
-        self.clear()?;
-        let mut batch = storage::Batch::default();
-        let mut applied = None;
-        for item in contents {
-            let (key, value) = item?;
-            if key == APPLIED_KEY {
-                // Written last, so that an incomplete state does not look complete after a crash.
-                applied = Some((key, value));
-                continue;
-            }
-            batch.puts.push((key, value));
-            if batch.puts.len() >= INSTALL_BATCH_ITEMS {
-                self.history.0.commit(std::mem::take(&mut batch))?;
-            }
-        }
-        batch.puts.extend(applied);
-        self.history.0.commit(batch)?;
-        let loaded = State::load(&self.history)?;
-        let membership = read_membership(&self.history.0)?;
-        let applied = read_applied(&self.history.0, &loaded)?;
-        digest::check_loaded(&*self.history.0, &loaded)?;
-        let mut state = self.state.write();
-        *state = loaded;
-        self.summary.update(&state);
-        self.access.jump(state.auth());
-        self.publish_compacted(&state);
-        *self.membership.write() = membership;
-        self.installs.fetch_add(1, Ordering::AcqRel);
-        let revision = state.revision();
-        drop(state);
-        self.applied.send_replace(applied);
-        self.publish(Published::Jumped(revision));
-        Ok(())
-    }
-
-    /// Empties the engine. Removes the applied id first, so that an incomplete state does not look complete
-    /// after a crash.
-    fn clear(&self) -> Result<(), MachineError> {
-        let mut batch = storage::Batch::default();
-        batch.deletes.push(Bytes::from_static(APPLIED_KEY));
-        self.history.0.commit(batch)?;
-        self.history.0.flush()?;
-        let mut from = Bytes::from_static(&[0]);
-        loop {
-            let mut batch = storage::Batch::default();
-            self.history.0.scan(&from, &[0xff], &mut |key, _| {
-                batch.deletes.push(key);
-                if batch.deletes.len() < INSTALL_BATCH_ITEMS {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
-            })?;
-            let Some(last) = batch.deletes.last() else { return Ok(()) };
-            from = last.clone();
-            self.history.0.commit(batch)?;
-        }
     }
 }
 

@@ -17,6 +17,7 @@
 //! | interface | `access`, `backup`, `info`, `store` | what the API uses, with the trait [`store::Store`] |
 //! | state | `machine`, `snapshot` | the applied state; snapshots on disk and on their way to a peer |
 //! | | `log_store`, `state_machine`, `plain` | log and state as openraft wants them |
+//! | | `rebuild` | the state from the newest sound snapshot |
 //! | | `open`, `seed` | log and state of a disk, made to fit together; the first state of a cluster |
 //! | | `backup_file` | the applied state as a file that etcd's tools restore |
 //! | peers | `leader`, `peer_state`, `commits`, `turns` | what members know of each other; order of messages |
@@ -29,6 +30,7 @@
 //! | | `housekeeping`, `mark_writer` | tasks for the log, the state and the marks |
 //! | | `lease_keeper` | the task on the leader that ends and renews leases |
 //! | | `change`, `levels`, `hand_over`, `reach` | changes of membership, level and leader |
+//! | | `repair` | the state of another member, for a damaged one |
 //! | assembly | `member` | builds the parts, starts the tasks, implements [`store::Store`] |
 //! | entrances | `gate`, `service` | calls before consensus runs; messages from peers |
 
@@ -70,7 +72,9 @@ mod proposer;
 mod quota;
 mod reach;
 mod read;
+mod rebuild;
 mod recovery;
+mod repair;
 mod restore;
 mod room;
 pub(crate) mod seed;
@@ -92,6 +96,7 @@ pub use change::MembersSeen;
 pub use connections::{Dial, Lane};
 pub use gate::Gate;
 pub use handle::{Consensus, Parts};
+pub(crate) use open::{Damaged, Opening, open_for_repair};
 pub use open::{OpenError, Opened, Recovered, open};
 pub use recovery::recovery_entries;
 pub use service::Service;

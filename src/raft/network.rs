@@ -405,8 +405,15 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let cluster = self.machine.level();
         let may_read = |reads| self.state.levels.check(self.target, reads, cluster);
         let transfer = self.snapshots.metrics().sending_snapshot(self.target.0);
-        let send =
-            snapshot::send(&self.snapshots, self.client.clone(), self.envelope(), vote, snapshot, may_read);
+        let send = snapshot::send(
+            &self.snapshots,
+            self.client.clone(),
+            self.envelope(),
+            vote,
+            snapshot,
+            cluster,
+            may_read,
+        );
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = send => {

@@ -4,24 +4,28 @@
 //! snapshot. Consensus replays the rest from the log.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
+use rustix::io::Errno;
 use tokio::time::Instant;
 
 use super::codec;
-use super::machine::{IndexCopies, Machine, MachineError, When};
-use super::types::{self, EntryPayload, LogId};
+use super::machine::{EngineHistory, IndexCopies, Machine, MachineError, When};
+use super::rebuild::{self, NoSource, Source};
+use super::types::{self, EntryPayload, LogId, StoredMembership};
 use super::{marks, snapshot};
 use crate::env::{Env, Tasks};
 use crate::identity::{Lineage, Membership, NodeId};
 use crate::limits;
 use crate::metrics::Metrics;
-use crate::mvcc::LoadError;
 use crate::mvcc::cluster::Mark;
+use crate::mvcc::{State, layout};
+use crate::storage::engine::EngineError;
 use crate::storage::engine::state::{self, EngineKind, OpenedState};
 use crate::storage::log::{OpenError as LogError, Options};
 use crate::storage::snapshot::SnapshotError;
-use crate::storage::{self, DataDirectory, Log, Snapshots};
+use crate::storage::{self, DataDirectory, Engine as _, Log, MemoryEngine, Snapshots};
 
 /// Why a disk cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -101,6 +105,62 @@ impl Opened {
     }
 }
 
+/// What a start finds on a disk whose log is sound.
+pub(crate) enum Opening {
+    /// Log and state fit together.
+    Open(Opened),
+    /// The state and the snapshot share damage.
+    Damaged(Damaged),
+}
+
+/// A disk that keeps its log and its vote, and needs the state of another member (`docs/design/repair.md`).
+pub(crate) struct Damaged {
+    parts: Parts,
+    /// What is damaged.
+    pub(crate) reason: String,
+    /// The membership and the marks in the snapshot's small state and in the log.
+    pub(crate) recovered: Recovered,
+    /// Index of the entry that the other state must hold.
+    pub(super) at_least: u64,
+    /// The snapshots, to which that of the other member is added.
+    pub(super) store: snapshot::Store,
+    /// Last entry in the damaged snapshot.
+    saved: storage::LogId,
+}
+
+impl Damaged {
+    /// Returns the vote and the last entry that are durable, as [`Opened::on_disk`] does.
+    pub(crate) fn on_disk(&self) -> (Option<storage::log::Vote>, Option<storage::LogId>) {
+        let (vote, last) = self.parts.log.on_disk();
+        (vote, last.max(Some(self.saved)))
+    }
+
+    /// Opens the state again, after a snapshot was added. Blocks.
+    pub(crate) fn reopen(&self, env: &Env, directory: &DataDirectory) -> Result<Opening, OpenError> {
+        self.parts.clone().open(env, directory)
+    }
+
+    /// Closes the log.
+    pub(crate) async fn close(&self) {
+        self.parts.log.close().await;
+    }
+}
+
+/// What is open before the state is.
+#[derive(Clone)]
+struct Parts {
+    log: Log,
+    committed: Option<storage::LogId>,
+    snapshots: Snapshots,
+    engine: EngineKind,
+    lineage: Lineage,
+    metrics: Metrics,
+}
+
+fn refused(error: impl std::fmt::Display) -> OpenError {
+    OpenError::Refused(error.to_string())
+}
+
 /// Opens the log and the state of a disk. Blocks.
 pub fn open(
     env: &Env,
@@ -110,75 +170,162 @@ pub fn open(
     lineage: Lineage,
     metrics: &Metrics,
 ) -> Result<Opened, OpenError> {
-    let refused = |error: &dyn std::fmt::Display| OpenError::Refused(error.to_string());
+    match open_for_repair(env, directory, options, engine, lineage, metrics)? {
+        Opening::Open(opened) => Ok(opened),
+        Opening::Damaged(damaged) => Err(OpenError::Lost(damaged.reason)),
+    }
+}
+
+/// Like [`open`], but a disk is not lost while another member's state can repair it.
+pub(crate) fn open_for_repair(
+    env: &Env,
+    directory: &DataDirectory,
+    options: Options,
+    engine: EngineKind,
+    lineage: Lineage,
+    metrics: &Metrics,
+) -> Result<Opening, OpenError> {
     let (log, found) = Log::open(env, &directory.log(), options).map_err(|error| match error {
         LogError::Damaged(_) | LogError::Missing(_) => OpenError::Lost(error.to_string()),
-        _ => refused(&error),
+        _ => refused(error),
     })?;
     if found.cut > 0 {
         tracing::info!(bytes = found.cut, "cut the torn end of the log: a write that was never acknowledged");
     }
     let snapshots = Snapshots::open(env.files.clone(), &directory.snapshots(), &directory.incoming())
-        .map_err(|error| refused(&error))?
+        .map_err(refused)?
         .with_content_check(super::machine::content_check);
-    let machine = Arc::new(open_state(env, directory, (engine, &lineage), &snapshots, &log, metrics)?);
-    let store = snapshot::Store::new(snapshots, lineage, env.tasks.clone(), metrics.clone())
-        .map_err(|error| refused(&error))?;
     let (seconds, bytes) = (metrics.fsync_seconds.clone(), metrics.store.log_written_bytes.clone());
     log.observe(Box::new(move |stats| {
         seconds.observe(stats.last_flush.as_secs_f64());
         bytes.set(i64::try_from(stats.bytes).unwrap_or(i64::MAX));
     }));
-    let recovered = recover(&log, &machine).map_err(|error| refused(&error))?;
-    Ok(Opened { log, committed: found.committed, machine, snapshots: Arc::new(store), recovered, engine })
+    let (committed, metrics) = (found.committed, metrics.clone());
+    Parts { log, committed, snapshots, engine, lineage, metrics }.open(env, directory)
 }
 
-fn open_state(
-    env: &Env,
-    directory: &DataDirectory,
-    (kind, lineage): (EngineKind, &Lineage),
-    snapshots: &Snapshots,
-    log: &Log,
-    metrics: &Metrics,
-) -> Result<Machine, OpenError> {
-    let path = directory.state();
-    let refused = |error: &dyn std::fmt::Display| OpenError::Refused(error.to_string());
-    let open = || state::open_state(&env.files, &*env.tasks, &path, kind);
-    let load = |opened: &OpenedState| {
-        let copies = matches!(kind, EngineKind::Disk { .. })
-            .then(|| IndexCopies::open(env.files.clone(), &state::index(&path), lineage.cluster))
-            .transpose()?;
-        Machine::load_with(opened.engine.clone(), copies, opened.complete)
-    };
-    let note_whole = || state::note_whole(&*env.files, &path, kind).map_err(|error| refused(&error));
-    let why = match open() {
-        Ok(opened) => match load(&opened) {
-            Ok(machine) if fits(log, machine.applied()) => {
-                note_whole()?;
-                return Ok(machine);
+impl Parts {
+    fn open(self, env: &Env, directory: &DataDirectory) -> Result<Opening, OpenError> {
+        let path = directory.state();
+        let machine = match self.load(env, &path) {
+            Ok(machine) if fits(&self.log, machine.applied()) => machine,
+            Ok(machine) if self.is_behind(machine.applied())? => {
+                let _ = machine.engine().close();
+                let (log, entry) = (directory.log(), machine.applied().map_or(0, |id| id.index));
+                let reason = format!(
+                    "the state has applied entry {entry}, which the log in {} has lost",
+                    log.display()
+                );
+                return Err(OpenError::Lost(reason));
             }
-            Ok(_) => {
+            Err(error) if is_about_the_volume(&error) => return Err(refused(error)),
+            unusable => {
                 // Its files can be removed only after it is closed.
-                let _ = opened.engine.close();
-                "it does not fit the log".into()
+                let why = unusable.map_or_else(
+                    |error| error.to_string(),
+                    |machine| {
+                        let _ = machine.engine().close();
+                        "it does not fit the log".into()
+                    },
+                );
+                match rebuild::find_source(&self.snapshots, &self.lineage, &self.log) {
+                    Ok(source) => self.rebuild(env, &path, source, &why)?,
+                    Err(NoSource::Refused(reason)) => return Err(OpenError::Refused(reason)),
+                    Err(NoSource::Damaged { reason, at_least, may_pass }) => {
+                        let otherwise = if may_pass { OpenError::Refused } else { OpenError::Lost };
+                        let damaged = self.damaged(env, reason.clone(), at_least);
+                        return damaged.map(Opening::Damaged).ok_or_else(|| otherwise(reason));
+                    }
+                }
             }
-            Err(error) => {
-                let _ = opened.engine.close();
-                error.to_string()
-            }
-        },
-        Err(error) => error.to_string(),
-    };
-    let started = Instant::now();
-    state::reset_state(&*env.files, &path).map_err(|error| refused(&error))?;
-    let machine = load(&open().map_err(|error| refused(&error))?).map_err(|error| refused(&error))?;
-    rebuild(&machine, snapshots, lineage, log)?;
-    note_whole()?;
-    metrics.state_rebuild_seconds.set(started.elapsed().as_secs_f64());
-    if log.last().is_some() || machine.applied().is_some() {
-        tracing::info!(%why, took = ?started.elapsed(), "the state was rebuilt from snapshot and log");
+        };
+        state::note_whole(&*env.files, &path, self.engine).map_err(refused)?;
+        let marks = machine.with_state(|state| state.cluster().marks.clone());
+        let applied = machine.applied().map(|id| id.index);
+        let recovered = recover(&self.log, applied, &machine.membership(), marks).map_err(refused)?;
+        let (machine, snapshots) = (Arc::new(machine), Arc::new(self.store(env).map_err(refused)?));
+        let Self { log, committed, engine, .. } = self;
+        Ok(Opening::Open(Opened { log, committed, machine, snapshots, recovered, engine }))
     }
-    Ok(machine)
+
+    /// Opens the engine and loads its state. After an error the engine is closed.
+    fn load(&self, env: &Env, path: &Path) -> Result<Machine, MachineError> {
+        let OpenedState { engine, complete, .. } =
+            state::open_state(&env.files, &*env.tasks, path, self.engine)?;
+        let open_copies = || IndexCopies::open(env.files.clone(), &state::index(path), self.lineage.cluster);
+        let copies = self.has_files().then(open_copies).transpose().map_err(MachineError::from);
+        let loaded = copies.and_then(|copies| Machine::load_with(engine.clone(), copies, complete));
+        loaded.inspect_err(|_| drop(engine.close()))
+    }
+
+    /// Whether the log and the snapshots end before the entry `applied`. An entry is durable before it is applied.
+    fn is_behind(&self, applied: Option<LogId>) -> Result<bool, OpenError> {
+        let saved = self.snapshots.newest().map_err(refused)?.map(|file| file.id);
+        let kept = [self.log.last(), self.log.purged(), saved].into_iter().flatten().map(|id| id.index).max();
+        Ok(applied.map(|id| id.index) > kept)
+    }
+
+    fn has_files(&self) -> bool {
+        matches!(self.engine, EngineKind::Disk { .. })
+    }
+
+    fn store(&self, env: &Env) -> Result<snapshot::Store, SnapshotError> {
+        let (snapshots, lineage) = (self.snapshots.clone(), self.lineage.clone());
+        let store = snapshot::Store::new(snapshots, lineage, env.tasks.clone(), self.metrics.clone())?;
+        Ok(store.linking(self.has_files()))
+    }
+
+    /// Deletes the state, and builds it again from `source`.
+    fn rebuild(&self, env: &Env, path: &Path, source: Source, why: &str) -> Result<Machine, OpenError> {
+        let started = Instant::now();
+        state::reset_state(&*env.files, path).map_err(refused)?;
+        let machine = self.load(env, path).map_err(refused)?;
+        source.load(&machine, &self.snapshots, &self.log).map_err(|error| {
+            if rebuild::is_damage(&error) { OpenError::Lost(error.to_string()) } else { refused(error) }
+        })?;
+        self.metrics.state_rebuild_seconds.set(started.elapsed().as_secs_f64());
+        if self.log.last().is_some() || machine.applied().is_some() {
+            tracing::info!(%why, took = ?started.elapsed(), "the state was rebuilt from snapshot and log");
+        }
+        Ok(machine)
+    }
+
+    /// Returns the disk as one that can be repaired. It cannot if it has no other member, or if its marks are unknown:
+    /// a peer would take their absence as proof that it is not rolled back.
+    fn damaged(self, env: &Env, reason: String, at_least: u64) -> Option<Damaged> {
+        let newest = self.snapshots.newest().ok()??;
+        let has_gap = self.log.purged().is_some_and(|purged| purged.index > newest.id.index);
+        if has_gap || !newest.shares_files() {
+            return None;
+        }
+        let mut reader = self.snapshots.read_linked(&newest).ok()?;
+        snapshot::check_cluster(&self.lineage, reader.header().cluster).ok()?;
+        let membership = snapshot::meta_of(reader.header()).ok()?.last_membership;
+        let mut small = storage::Batch::default();
+        while let Some(pair) = reader.next_pair().ok()? {
+            small.puts.extend(Some(pair).filter(|(key, _)| key.first() == Some(&layout::SMALL)));
+        }
+        let engine = Arc::new(MemoryEngine::new());
+        engine.commit(small).ok()?;
+        let marks = State::load(&EngineHistory(engine)).ok()?.cluster().marks.clone();
+        let recovered = recover(&self.log, Some(newest.id.index), &membership, marks).ok()?;
+        let store = self.store(env).ok()?;
+        let has_others = recovered.membership.as_ref()?.members.len() > 1;
+        has_others.then_some(Damaged { parts: self, reason, recovered, at_least, store, saved: newest.id })
+    }
+}
+
+/// Whether an error says nothing about the state's files: the volume is full or read-only, or the process lacks a
+/// permission, memory or descriptors.
+fn is_about_the_volume(error: &MachineError) -> bool {
+    use std::io::ErrorKind::{OutOfMemory, PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+    let (MachineError::Engine(EngineError::Io(error))
+    | MachineError::Snapshot(SnapshotError::Io { source: error, .. })) = error
+    else {
+        return false;
+    };
+    matches!(error.kind(), StorageFull | QuotaExceeded | ReadOnlyFilesystem | PermissionDenied | OutOfMemory)
+        || matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
 }
 
 /// Whether the log continues a state that ends with the entry `applied`: it holds that entry or has purged
@@ -197,98 +344,17 @@ fn fits(log: &Log, applied: Option<LogId>) -> bool {
     }
 }
 
-/// Loads the newest sound snapshot into an empty state.
-///
-/// A damaged snapshot is removed if the log holds everything that was in it, because consensus then rebuilds
-/// the state from the log. Otherwise the disk is lost: this member may have acknowledged the missing entries.
-pub(super) fn rebuild(
-    machine: &Machine,
-    snapshots: &Snapshots,
-    lineage: &Lineage,
+/// Returns the last membership and all marks: those of a state that ends with the entry `applied`, and then those of the
+/// log.
+fn recover(
     log: &Log,
-) -> Result<(), OpenError> {
-    let listed = snapshots.list().map_err(|error| OpenError::Refused(error.to_string()))?;
-    let mut damaged = Vec::new();
-    let mut why = None;
-    for file in listed {
-        // Reads the file twice, to verify it before the first record goes into the state.
-        let loaded = snapshots
-            .verify(&file)
-            .and_then(|verified| snapshot::check_cluster(lineage, verified.header.cluster))
-            .map_err(MachineError::from)
-            .and_then(|()| snapshot::load(machine, snapshots, &file));
-        match loaded {
-            Ok(()) => break,
-            Err(error) if is_damage(&error) => {
-                tracing::error!(%error, "a snapshot cannot be used; trying an older one and the log");
-                why.get_or_insert(error.to_string());
-                // A snapshot of another cluster never held any data of this one.
-                if !matches!(error, MachineError::Snapshot(SnapshotError::Invalid(_))) {
-                    damaged.push(file);
-                }
-            }
-            // Nothing is lost: the volume is full, the disk cannot be read now, or a newer version wrote the
-            // file.
-            Err(error) => return Err(OpenError::Refused(error.to_string())),
-        }
-    }
-    // Another snapshot may end with the same entry.
-    let loaded = machine.applied().as_ref().map(types::stored_log_id);
-    let is_known = |id: storage::LogId| log.term_at(id.index) == Some(id.term) || Some(id) <= loaded;
-    if fits_after_rebuild(log, machine) && damaged.iter().all(|file| is_known(file.id)) {
-        cut_conflict(log, machine);
-        return snapshots.remove(&damaged).map_err(|error| OpenError::Refused(error.to_string()));
-    }
-    let purged = log.purged().map_or(0, |id| id.index);
-    Err(OpenError::Lost(
-        why.unwrap_or_else(|| {
-            format!("the log begins after entry {purged}, and no snapshot reaches that far")
-        }),
-    ))
-}
-
-/// Whether an error means that the snapshot is damaged. After any other error it may be sound.
-fn is_damage(error: &MachineError) -> bool {
-    match error {
-        MachineError::Snapshot(SnapshotError::Damaged(_) | SnapshotError::Invalid(_))
-        | MachineError::Load(LoadError::Damaged { .. })
-        | MachineError::Record(..)
-        | MachineError::Torn => true,
-        MachineError::Snapshot(SnapshotError::Io { .. } | SnapshotError::Version { .. })
-        | MachineError::Load(LoadError::Unreadable(_) | LoadError::Copy)
-        | MachineError::Engine(_)
-        | MachineError::Unreadable => false,
-    }
-}
-
-/// Whether the log continues the rebuilt state. The snapshot may also be ahead of the log; then the snapshot
-/// counts.
-fn fits_after_rebuild(log: &Log, machine: &Machine) -> bool {
-    let applied = machine.applied().map(|id| id.index);
-    log.purged().is_none_or(|purged| applied.is_some_and(|applied| purged.index <= applied))
-}
-
-/// Removes log entries that contradict the snapshot. They exist if the member stopped between receiving a
-/// snapshot and cutting its log. A snapshot holds only committed entries, so an entry of another term in its
-/// place was never committed, nor was any entry after it.
-fn cut_conflict(log: &Log, machine: &Machine) {
-    let Some(applied) = machine.applied().as_ref().map(types::stored_log_id) else { return };
-    if log.term_at(applied.index).is_none_or(|term| term == applied.term) {
-        return;
-    }
-    tracing::warn!(entry = %applied, "the log contradicts the snapshot; the uncommitted end of the log is cut");
-    // No need to wait: if these writes are lost, so are all later ones, and the next start repeats them.
-    log.purge(applied, Box::new(drop));
-    log.truncate_after(Some(applied), Box::new(drop));
-}
-
-/// Reads the last membership and all marks from the state and the log.
-fn recover(log: &Log, machine: &Machine) -> Result<Recovered, String> {
-    let stored = machine.membership();
+    applied: Option<u64>,
+    stored: &StoredMembership,
+    mut marks: BTreeMap<NodeId, Mark>,
+) -> Result<Recovered, String> {
     let mut membership = (!stored.voter_ids().collect::<Vec<_>>().is_empty())
         .then(|| types::identity_membership(stored.membership()));
-    let mut marks = machine.with_state(|state| state.cluster().marks.clone());
-    let mut next = machine.applied().map_or(0, |id| id.index + 1);
+    let mut next = applied.map_or(0, |index| index + 1);
     if let Some((first, _)) = log.first_last() {
         next = next.max(first);
     }

@@ -37,6 +37,8 @@ pub(crate) struct Room {
     proposed: AtomicU64,
     /// Maximum of `proposed` until the next check of the volume.
     proposed_most: AtomicU64,
+    /// Size of the largest backup that fits on the volume beside the present content, in bytes.
+    restorable: AtomicU64,
     check_request: Notify,
     checked: Notify,
     /// Held while the alarm for the quota is being raised.
@@ -53,6 +55,7 @@ impl Room {
             is_low: AtomicBool::new(false),
             proposed: AtomicU64::new(0),
             proposed_most: AtomicU64::new(u64::MAX),
+            restorable: AtomicU64::new(u64::MAX),
             check_request: Notify::new(),
             checked: Notify::new(),
             raising: tokio::sync::Mutex::new(()),
@@ -85,8 +88,7 @@ impl Room {
     /// present content.
     pub(super) fn check_restore(&self, bytes: u64) -> Result<(), Error> {
         self.check_quota(bytes)?;
-        let until_check = self.proposed_most.load(Ordering::Acquire).saturating_sub(self.proposed());
-        if self.is_low() || bytes > until_check {
+        if self.is_low() || bytes > self.restorable.load(Ordering::Relaxed) {
             return Err(Error::Invalid(format!(
                 "the volume of this member has no room for a backup of {bytes} bytes beside the present content: \
                  both are on it for a while, and the log"
@@ -114,6 +116,11 @@ impl Room {
     /// Sets whether the volume is nearly full.
     pub(crate) fn set_low(&self, is_low: bool) {
         self.is_low.store(is_low, Ordering::Relaxed);
+    }
+
+    /// Sets the size of the largest backup that fits on the volume beside the present content, in bytes.
+    pub(crate) fn set_restorable(&self, bytes: u64) {
+        self.restorable.store(bytes, Ordering::Relaxed);
     }
 
     /// Whether the volume is nearly full.

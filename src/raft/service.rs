@@ -24,10 +24,11 @@ use crate::limits;
 use crate::metrics::PeerTraffic;
 use crate::proto::peer::raft_server::{Raft, RaftServer};
 use crate::proto::peer::{
-    AppendRequest, AppendResponse, Blank, Envelope, ForwardRequest, ForwardResponse, ForwardedReply,
-    HashRequest, HashResponse, InstallSnapshotResponse, ReachRequest, ReadIndexRequest, ReadIndexResponse,
-    SnapshotChunk, SnapshotOffsetRequest, SnapshotOffsetResponse, StoreHash, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse, hash_response,
+    AppendRequest, AppendResponse, Blank, Envelope, FetchStateRequest, ForwardRequest, ForwardResponse,
+    ForwardedReply, HashRequest, HashResponse, InstallSnapshotResponse, OfferStateRequest, ReachRequest,
+    ReadIndexRequest, ReadIndexResponse, SnapshotChunk, SnapshotOffsetRequest, SnapshotOffsetResponse,
+    StateOffer, StoreHash, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    hash_response,
 };
 
 /// The service. It gets consensus when that starts.
@@ -100,6 +101,7 @@ type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 impl Raft for Service {
     type AppendStream = ResponseStream<AppendResponse>;
     type ForwardStream = ResponseStream<ForwardResponse>;
+    type FetchStateStream = snapshot::Chunks;
 
     async fn append(
         &self,
@@ -297,6 +299,21 @@ impl Raft for Service {
         let (speaker, message) = split_request(request);
         self.admit(&speaker, message.envelope.as_ref())?;
         Ok(Response::new(Blank {}))
+    }
+
+    async fn offer_state(&self, request: Request<OfferStateRequest>) -> Result<Response<StateOffer>, Status> {
+        let (speaker, message) = split_request(request);
+        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
+        consensus.offer_state(message.at_least).await.map(Response::new)
+    }
+
+    async fn fetch_state(
+        &self,
+        request: Request<FetchStateRequest>,
+    ) -> Result<Response<snapshot::Chunks>, Status> {
+        let (speaker, message) = split_request(request);
+        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
+        snapshot::stream(consensus.snapshots(), consensus.id(), &message).await.map(Response::new)
     }
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {

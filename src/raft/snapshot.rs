@@ -7,8 +7,12 @@
 //!
 //! * `build`: makes a snapshot
 //! * `sending`: sends one
+//! * `fetching`: takes one from a peer, without a leader
+//! * `scrubbing`: reads the newest one in steps
 
 mod build;
+mod fetching;
+mod scrubbing;
 mod sending;
 
 use std::io;
@@ -17,7 +21,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::OwnedMutexGuard;
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
@@ -25,14 +30,16 @@ use super::machine::{Machine, MachineError};
 use super::types::{self, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 use super::{codec, wire};
 use crate::env::{Tasks, run_blocking};
-use crate::identity::{ClusterId, Lineage};
+use crate::identity::{ClusterId, Level, Lineage};
 use crate::metrics::Metrics;
 use crate::proto::peer::{SnapshotChunk, SnapshotHead};
-use crate::storage::snapshot::{Incoming, SnapshotError, SnapshotHeader};
+use crate::storage::snapshot::{Incoming, SnapshotError, SnapshotHeader, SnapshotReader};
 use crate::storage::{self, Snapshots};
 
 pub use build::Builder;
 pub(super) use build::is_full;
+pub(super) use fetching::{Chunks, fetch, offer, stream};
+pub(crate) use scrubbing::Scrubbed;
 pub(crate) use sending::send;
 
 /// A snapshot in openraft's form.
@@ -72,8 +79,16 @@ pub struct Store {
     predates_defragmentation: AtomicBool,
     /// Whether the last attempt to make a snapshot found the disk full.
     lacks_room: AtomicBool,
+    /// Whether the last attempt to make a snapshot met damage.
+    met_damage: AtomicBool,
+    /// Whether the last transfer to this member was refused, because it found the disk full.
+    wants_room: AtomicBool,
     /// Whether the file of the newest snapshot is damaged.
     is_damaged: AtomicBool,
+    /// Whether the engine and the volume can share files, as far as this process knows.
+    can_link: AtomicBool,
+    /// One permit for the snapshot that is verified for a damaged peer.
+    offering: Arc<Semaphore>,
 }
 
 fn io_error(error: impl std::fmt::Display) -> io::Error {
@@ -97,8 +112,23 @@ impl Store {
             receiving: Receiving::default(),
             predates_defragmentation: AtomicBool::new(false),
             lacks_room: AtomicBool::new(false),
+            met_damage: AtomicBool::new(false),
+            wants_room: AtomicBool::new(false),
             is_damaged: AtomicBool::new(false),
+            can_link: AtomicBool::new(false),
+            offering: Arc::new(Semaphore::new(1)),
         })
+    }
+
+    /// Notes whether the engine has files that snapshots can share.
+    pub(super) fn linking(self, can_link: bool) -> Self {
+        self.can_link.store(can_link, Ordering::Relaxed);
+        self
+    }
+
+    /// Whether the next snapshot shares files with the engine, in a cluster at this level.
+    pub(crate) fn links_at(&self, level: Level) -> bool {
+        level >= Level::LINKED_SNAPSHOTS && self.can_link.load(Ordering::Relaxed)
     }
 
     /// The directories.
@@ -112,12 +142,12 @@ impl Store {
     }
 
     /// The threads for blocking work.
-    pub(super) fn tasks(&self) -> &Arc<dyn Tasks> {
+    pub(crate) fn tasks(&self) -> &Arc<dyn Tasks> {
         &self.tasks
     }
 
     /// The cluster for which snapshots are made, and the clusters from which they are accepted.
-    fn lineage(&self) -> Lineage {
+    pub(super) fn lineage(&self) -> Lineage {
         self.lineage.lock().clone()
     }
 
@@ -148,7 +178,7 @@ impl Store {
     }
 
     /// Whether the newest snapshot is linked. It then keeps files that the state has removed.
-    pub(super) fn is_linked(&self) -> bool {
+    pub(crate) fn is_linked(&self) -> bool {
         let newest = self.newest();
         newest.and_then(|newest| newest.snapshot.0).is_some_and(|file| file.shares_files())
     }
@@ -156,6 +186,16 @@ impl Store {
     /// Whether the last attempt to make a snapshot found the disk full.
     pub(crate) fn lacks_room(&self) -> bool {
         self.lacks_room.load(Ordering::Relaxed)
+    }
+
+    /// Whether the last attempt to make a snapshot found the disk full, or met damage.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.lacks_room() || self.met_damage.load(Ordering::Relaxed)
+    }
+
+    /// Whether a transfer to this member waits for free space.
+    pub(crate) fn wants_room(&self) -> bool {
+        self.wants_room.load(Ordering::Relaxed)
     }
 
     /// Whether the newest snapshot is damaged, and another one must replace it.
@@ -186,13 +226,21 @@ impl Store {
 
     async fn begin(&self, id: &str, length: u64) -> io::Result<Incoming> {
         let (snapshots, id) = (self.snapshots.clone(), id.to_owned());
-        run_blocking(&*self.tasks, move || snapshots.receive(&id, length)).await?.map_err(io_error)
+        let begun = run_blocking(&*self.tasks, move || snapshots.receive(&id, length)).await?;
+        let is_full = matches!(&begun, Err(SnapshotError::Io { source, .. }) if build::lacks_room(source));
+        if !self.wants_room.swap(is_full, Ordering::Relaxed) && is_full {
+            tracing::error!(
+                length,
+                "the volume has no room for the leader's snapshot; this member lags until there is"
+            );
+        }
+        begun.map_err(io_error)
     }
 
     /// Number of sound bytes that this member already has of the snapshot `id` of a peer.
     pub(crate) async fn offset(&self, id: &str) -> io::Result<u64> {
-        let length = id.rsplit('-').next().and_then(|length| length.parse().ok());
-        let length = length.ok_or_else(|| io_error(format!("{id:?} is not the name of a snapshot")))?;
+        let length =
+            length_in(id).ok_or_else(|| io_error(format!("{id:?} is not the name of a snapshot")))?;
         let _turn = self.start_receiving().await;
         Ok(self.begin(id, length).await?.offset())
     }
@@ -231,6 +279,10 @@ impl Store {
         file: storage::snapshot::SnapshotFile,
     ) -> Result<Snapshot, MachineError> {
         self.snapshots.remove_before(&file)?;
+        if let Ok(_turn) = self.receiving.turn.try_lock() {
+            // This member has advanced without the transfer that broke off.
+            self.snapshots.forget_incoming()?;
+        }
         let bytes = self.snapshots.length(&file)?;
         let snapshot = Snapshot { meta, snapshot: SnapshotFile(Some(file)) };
         *self.newest.lock() = Some((snapshot.clone(), bytes));
@@ -238,6 +290,16 @@ impl Store {
         self.metrics.snapshot_bytes.set(bytes as i64);
         Ok(snapshot)
     }
+}
+
+/// Returns the name of a snapshot between members.
+fn name_of(sender: u64, file: &storage::snapshot::SnapshotFile, length: u64) -> String {
+    format!("{sender}-{}-{}-{length}", file.id.term, file.id.index)
+}
+
+/// Returns the length in the name of a snapshot.
+fn length_in(name: &str) -> Option<u64> {
+    name.rsplit('-').next()?.parse().ok()
 }
 
 fn warn_unusable(error: &SnapshotError) {
@@ -254,6 +316,10 @@ fn newest_of(snapshots: &Snapshots) -> Result<Option<(Snapshot, u64)>, SnapshotE
             warn_unusable(&error);
             return Ok(None);
         }
+        Err(SnapshotError::Io { path, source }) if source.kind() == io::ErrorKind::NotFound => {
+            warn_unusable(&SnapshotError::Io { path, source });
+            return Ok(None);
+        }
         Err(error) => return Err(error),
     };
     let bytes = snapshots.length(&file)?;
@@ -266,11 +332,13 @@ pub(crate) fn load(
     snapshots: &Snapshots,
     file: &storage::snapshot::SnapshotFile,
 ) -> Result<(), MachineError> {
-    let mut reader = snapshots.read(file)?;
-    let mut pairs = std::iter::from_fn(|| reader.next_pair().transpose());
-    machine.install(&mut pairs)?;
-    reader.into_verified()?;
-    Ok(())
+    let pairs_of = |mut reader: SnapshotReader| std::iter::from_fn(move || reader.next_pair().transpose());
+    let mut pairs = pairs_of(snapshots.read(file)?);
+    if file.shares_files() {
+        machine.install_linked(&file.path, &mut pairs_of(snapshots.read_linked(file)?), &mut pairs)
+    } else {
+        machine.install(&mut pairs)
+    }
 }
 
 /// Saves the content of `machine` as the newest snapshot on a disk where consensus does not run. Blocks.
@@ -286,7 +354,7 @@ pub(super) fn adopt_content(store: &Store, machine: &Machine, saved: &Snapshot) 
     saved.snapshot.0.as_ref().map_or(Ok(()), |file| load(machine, &store.snapshots, file))
 }
 
-fn meta_of(header: &SnapshotHeader) -> Result<SnapshotMeta, SnapshotError> {
+pub(super) fn meta_of(header: &SnapshotHeader) -> Result<SnapshotMeta, SnapshotError> {
     let membership = if header.membership.is_empty() {
         StoredMembership::default()
     } else {
@@ -306,11 +374,36 @@ pub(crate) async fn receive(
 ) -> Result<(Vote, Snapshot), Status> {
     let vote = wire::leader_vote(head.vote.as_ref(), head.envelope.as_ref())
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let failed = |error: SnapshotError| Status::unavailable(error.to_string());
-    let internal = |error: io::Error| Status::unavailable(error.to_string());
     let (_turn, replaced) = store.start_receiving().await;
-    let mut incoming = store.begin(&head.snapshot_id, head.length).await.map_err(internal)?;
+    let incoming = store.begin(&head.snapshot_id, head.length).await.map_err(unavailable)?;
     let received = store.metrics.peer_traffic(head.envelope.map_or(0, |envelope| envelope.from)).received;
+    let incoming = fill(&*store.tasks, incoming, chunks, &received, &replaced).await?;
+    let is_linked = store.links_at(Level::from_wire(head.level));
+    let (lineage, term) = (store.lineage(), vote.leader_id.term);
+    let finish =
+        move || incoming.finish_as(is_linked, |header| check_header(header, &lineage, term, committed));
+    let (file, verified) =
+        run_blocking(&*store.tasks, finish).await.map_err(unavailable)?.map_err(|error| match error {
+            SnapshotError::Invalid(text) => Status::failed_precondition(text),
+            error @ SnapshotError::Damaged(_) => Status::data_loss(error.to_string()),
+            error => unavailable(error),
+        })?;
+    let meta = meta_of(&verified.header).map_err(|error| Status::data_loss(error.to_string()))?;
+    Ok((vote, Snapshot { meta, snapshot: SnapshotFile(Some(file)) }))
+}
+
+fn unavailable(error: impl std::fmt::Display) -> Status {
+    Status::unavailable(error.to_string())
+}
+
+/// Writes chunks to `incoming` until it is complete, or another transfer has `replaced` this one.
+async fn fill(
+    tasks: &dyn Tasks,
+    mut incoming: Incoming,
+    chunks: &mut Streaming<SnapshotChunk>,
+    received: &Counter,
+    replaced: &CancellationToken,
+) -> Result<Incoming, Status> {
     while incoming.offset() < incoming.length() {
         let chunk = tokio::select! {
             chunk = tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()) => chunk,
@@ -320,25 +413,10 @@ pub(crate) async fn receive(
             .map_err(|_| Status::deadline_exceeded("the next chunk did not come"))??
             .ok_or_else(|| Status::data_loss("the snapshot ended early"))?;
         received.inc_by(chunk.data.len() as u64);
-        let (back, written) = run_blocking(&*store.tasks, move || {
-            let written = incoming.write(chunk.offset, &chunk.data);
-            (incoming, written)
-        })
-        .await
-        .map_err(internal)?;
-        written.map_err(failed)?;
-        incoming = back;
+        let write = move || incoming.write(chunk.offset, &chunk.data).map(|()| incoming);
+        incoming = run_blocking(tasks, write).await.map_err(unavailable)?.map_err(unavailable)?;
     }
-    let (lineage, term) = (store.lineage(), vote.leader_id.term);
-    let finish = move || incoming.finish_if(|header| check_header(header, &lineage, term, committed));
-    let (file, verified) =
-        run_blocking(&*store.tasks, finish).await.map_err(internal)?.map_err(|error| match error {
-            SnapshotError::Invalid(text) => Status::failed_precondition(text),
-            error @ SnapshotError::Damaged(_) => Status::data_loss(error.to_string()),
-            error => failed(error),
-        })?;
-    let meta = meta_of(&verified.header).map_err(|error| Status::data_loss(error.to_string()))?;
-    Ok((vote, Snapshot { meta, snapshot: SnapshotFile(Some(file)) }))
+    Ok(incoming)
 }
 
 /// Fails if a snapshot of the cluster `found` cannot be used on a disk with this lineage.

@@ -7,7 +7,7 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use super::log::{self, OpenError, Tail};
-use super::snapshot::{self, SnapshotError, Verified};
+use super::snapshot::{self, NewContentCheck, SnapshotError, Verified};
 use super::{Damage, LogId, Vote};
 use crate::env::Files;
 
@@ -71,6 +71,16 @@ pub fn check(
     root: &Path,
     scan_state: &mut dyn FnMut(&Path) -> Result<String, String>,
 ) -> Report {
+    check_with(files, root, None, scan_state)
+}
+
+/// Like [`check`], and checks the content of each snapshot, too.
+pub(crate) fn check_with(
+    files: &dyn Files,
+    root: &Path,
+    content: Option<NewContentCheck>,
+    scan_state: &mut dyn FnMut(&Path) -> Result<String, String>,
+) -> Report {
     let log = log::scan(files, &root.join("log")).map(|scan| LogReport {
         segments: scan.segments.len() as u64,
         bytes: scan.segments.iter().map(|segment| segment.used).sum(),
@@ -84,7 +94,7 @@ pub fn check(
     let snapshots = snapshot::list(files, &root.join("snapshots")).map(|listed| {
         let report = |file: snapshot::SnapshotFile| SnapshotReport {
             id: file.id,
-            content: verify(files, &file),
+            content: verify(files, &file, content),
             path: file.path,
         };
         listed.into_iter().map(report).collect::<Vec<_>>()
@@ -101,8 +111,12 @@ pub fn check(
     Report { log, snapshots, state, gap }
 }
 
-fn verify(files: &dyn Files, file: &snapshot::SnapshotFile) -> Result<Verified, SnapshotError> {
-    let verified = snapshot::verify(files, &file.path)?;
+fn verify(
+    files: &dyn Files,
+    file: &snapshot::SnapshotFile,
+    content: Option<NewContentCheck>,
+) -> Result<Verified, SnapshotError> {
+    let verified = snapshot::verify_content(files, &file.path, content)?;
     if verified.header.last == file.id {
         Ok(verified)
     } else {

@@ -33,6 +33,14 @@ groups:
         annotations:
           summary: The alarm {{ $labels.alarm_type }} is raised, and writes are refused.
           description: "`setstone alarm list` names the member. docs/operating.md tells what clears the alarm."
+      - alert: SetstoneStateDamaged
+        expr: max by (namespace, job, instance) (setstone_state_damaged) == 1
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: The data of {{ $labels.instance }} is damaged, and was not repaired.
+          description: The member needs a sound member to repair it. Its log names the file; docs/operating.md tells what to do.
       - alert: SetstoneMemberNotReady
         expr: max by (namespace, job, instance) (setstone_ready) == 0
         for: 10m
@@ -60,7 +68,7 @@ groups:
           summary: The pod {{ $labels.ordinal }} has another disk than an hour ago.
           description: Its volume was lost, damaged or restored from an older copy, or the pod left and came back. The member has its data again.
       - alert: SetstoneVolumeNearlyFull
-        # Members refuse writes when the volume has less free space than the next snapshot and two segments of the
+        # Members refuse writes when the volume has less free space than a copy of the store and two segments of the
         # log need. 0 means that the member does not check its volume.
         expr: |
           0 < setstone_disk_free_bytes < 2 * (setstone_snapshot_bytes + 128 * 1024 * 1024)

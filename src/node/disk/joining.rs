@@ -59,6 +59,7 @@ impl LocalDisk {
 
     /// Closes the open log and state, because they are no longer used.
     pub(super) async fn close_opened(&self) {
+        self.close_damaged().await;
         let opened = self.inner.lock().opened.take();
         if let Some(opened) = opened {
             // The data is retired or replaced, so it need not be complete.

@@ -67,6 +67,7 @@ impl LocalDisk {
     pub(in crate::node) async fn recover(&self, own: Member) -> Result<(), Error> {
         let identity = self.inner.lock().identity.clone();
         let Some(identity) = identity else { return Err(Error::Disk("the disk has no identity".into())) };
+        self.close_damaged().await;
         let opened = match self.opened() {
             Some(opened) => opened,
             None => match self.open_parts(identity.lineage()) {

@@ -80,7 +80,7 @@ pub(crate) fn content_check() -> Box<dyn ContentCheck> {
 
 impl Pin {
     /// Passes every item of the state to `visit`, as [`Pin::visit`] does, and then checks that they were all of the
-    /// content. If they were not, or if the engine is damaged, the member reports that and stops.
+    /// content. If they were not, or if the engine is damaged, the scrub takes over.
     pub(in crate::raft) fn visit_verified(&self, visit: &mut Visit<'_>) -> Result<(), MachineError> {
         let mut check = content_check();
         let visited = self.visit(&mut |key, value| {
@@ -94,7 +94,7 @@ impl Pin {
         ) = &verified
         {
             tracing::error!(%error, "reading the whole store has found damage");
-            self.doubt();
+            self.machine.suspect_damage();
         }
         verified
     }
@@ -105,7 +105,6 @@ impl Machine {
     ///
     /// # Errors
     /// Every error is proof that this member's state is damaged, unless the engine was closed.
-    #[cfg_attr(not(test), allow(dead_code))]
     pub(crate) fn verify_step(&self) -> Result<Verified, MachineError> {
         let mut state = self.state.write();
         if self.is_installing() {

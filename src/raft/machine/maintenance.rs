@@ -3,6 +3,8 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
+use tokio::sync::Notify;
+
 use super::{Machine, MachineError};
 use crate::env::simulated::{self, Bug};
 use crate::identity::NodeId;
@@ -24,6 +26,10 @@ pub(super) struct Summary {
     refusals: AtomicU8,
     /// Whether the engine's files hold another content beside the present one, or the space of one.
     has_other_content: AtomicBool,
+    /// Whether the scrub has found the state damaged.
+    is_damaged: AtomicBool,
+    /// Wakes the scrub.
+    suspected: Notify,
     metrics: OnceLock<Metrics>,
 }
 
@@ -84,6 +90,36 @@ impl Machine {
             return self.with_state(State::history_bytes);
         }
         self.engine().size_on_disk().unwrap_or(0)
+    }
+
+    /// Bytes in the engine's files that belong to the other content during and after a restore.
+    pub(crate) fn other_content_bytes(&self) -> u64 {
+        if !self.summary.has_other_content.load(Ordering::Acquire) {
+            return 0;
+        }
+        self.engine()
+            .size_on_disk()
+            .map_or(0, |size| size.saturating_sub(self.with_state(State::history_bytes)))
+    }
+
+    /// Asks the scrub to verify the state at once, because a reader that can do without it has met damage.
+    pub(crate) fn suspect_damage(&self) {
+        self.summary.suspected.notify_one();
+    }
+
+    /// Waits until damage was suspected since the last call.
+    pub(crate) async fn wait_suspected(&self) {
+        self.summary.suspected.notified().await;
+    }
+
+    /// Whether the scrub has found the state damaged.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.summary.is_damaged.load(Ordering::Relaxed)
+    }
+
+    /// Notes the result of the scrub. Returns the one before.
+    pub(crate) fn set_damaged(&self, is_damaged: bool) -> bool {
+        self.summary.is_damaged.swap(is_damaged, Ordering::Relaxed)
     }
 
     /// Whether another content was removed from the engine, and its files still have the space.

@@ -179,9 +179,9 @@ impl Pin {
         self.machine.level()
     }
 
-    /// Notes that the engine's files are damaged. This member must stop, and its next start reads everything.
-    pub(in crate::raft) fn doubt(&self) {
-        self.machine.lose();
+    /// The state that is pinned.
+    pub(in crate::raft) fn machine(&self) -> &Arc<Machine> {
+        &self.machine
     }
 
     /// Whether no snapshot was installed since.

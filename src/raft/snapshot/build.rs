@@ -15,7 +15,7 @@ use crate::raft::codec;
 use crate::raft::machine::{MachineError, Pin};
 use crate::raft::types::{self, SnapshotMeta, TypeConfig};
 use crate::storage::Snapshots;
-use crate::storage::engine::EngineError;
+use crate::storage::engine::{EngineError, is_bad_sector};
 use crate::storage::snapshot::{self, SnapshotError, SnapshotHeader, SnapshotWriter, Verified};
 
 /// A linked snapshot writes less than this part of the history: some 50 bytes for each page of 4 KiB.
@@ -43,28 +43,34 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             return Ok(no_snapshot());
         }
         let started = tokio::time::Instant::now();
-        let store = self.store.clone();
+        let (store, machine) = (self.store.clone(), pin.machine().clone());
         let was_defragmented = store.predates_defragmentation.swap(false, Ordering::Relaxed);
         // The job owns the pin, so compaction and the installation of another snapshot wait for the job.
         let made = run_blocking(&*self.store.tasks, move || {
-            let (file, _) = make(&store.snapshots, store.lineage().cluster, &pin)?;
+            let (file, _) = make(&store, &pin)?;
             // The log will be cut at this entry, and the engine's files must not be behind it.
             pin.flush()?;
             let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.membership.clone() };
             store.set_newest(meta, file)
         });
-        let snapshot = match made.await? {
+        let made = made.await?;
+        self.store.lacks_room.store(made.as_ref().is_err_and(is_full), Ordering::Relaxed);
+        self.store.met_damage.store(made.as_ref().is_err_and(is_damage), Ordering::Relaxed);
+        let snapshot = match made {
             Ok(snapshot) => snapshot,
-            Err(error) if is_full(&error) => {
-                // An error would stop openraft, but a full disk only means that the log cannot be cut yet.
-                self.store.lacks_room.store(true, Ordering::Relaxed);
+            // An error would stop openraft, but these two only mean that the log cannot be cut yet.
+            Err(error) if self.store.has_failed() => {
                 self.store.predates_defragmentation.fetch_or(was_defragmented, Ordering::Relaxed);
-                tracing::error!(%error, "the disk has no room for a snapshot; the log grows until there is");
+                if is_full(&error) {
+                    tracing::error!(%error, "the disk has no room for a snapshot; the log grows until there is");
+                } else {
+                    tracing::warn!(%error, "a snapshot met damage, and was not made; the state is being verified");
+                    machine.suspect_damage();
+                }
                 return Ok(no_snapshot());
             }
             Err(error) => return Err(error.into()),
         };
-        self.store.lacks_room.store(false, Ordering::Relaxed);
         self.store.metrics.snapshots_made.inc();
         self.store.metrics.snapshot_save_seconds.observe(started.elapsed().as_secs_f64());
         let last = snapshot.meta.last_log_id.as_ref().map_or(0, |id| id.index);
@@ -83,24 +89,30 @@ pub(in crate::raft) fn is_full(error: &MachineError) -> bool {
     matches!(error, MachineError::Snapshot(SnapshotError::Io { source, .. }) if lacks_room(source))
 }
 
-fn lacks_room(error: &io::Error) -> bool {
+fn is_damage(error: &MachineError) -> bool {
+    match error {
+        MachineError::Snapshot(SnapshotError::Io { source, .. }) => is_bad_sector(source),
+        MachineError::Snapshot(SnapshotError::Damaged(_)) | MachineError::Engine(EngineError::Damaged(_)) => {
+            true
+        }
+        _ => false,
+    }
+}
+
+pub(super) fn lacks_room(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// Makes a complete snapshot of the pinned state. It shares the records with the engine, if that can, and if no member
 /// may have to read it with an older version.
-fn make(
-    snapshots: &Snapshots,
-    cluster: ClusterId,
-    pin: &Pin,
-) -> Result<(snapshot::SnapshotFile, Verified), MachineError> {
-    let linked = if pin.level() >= Level::LINKED_SNAPSHOTS { link(snapshots, cluster, pin)? } else { None };
-    let writer = linked.map_or_else(|| write(snapshots, cluster, pin), Ok)?;
-    Ok(writer.finish().inspect_err(|error| {
-        if matches!(error, SnapshotError::Damaged(_)) {
-            pin.doubt();
-        }
-    })?)
+fn make(store: &Store, pin: &Pin) -> Result<(snapshot::SnapshotFile, Verified), MachineError> {
+    let (snapshots, cluster) = (&store.snapshots, store.lineage().cluster);
+    let mut linked = None;
+    if pin.level() >= Level::LINKED_SNAPSHOTS {
+        linked = link(snapshots, cluster, pin)?;
+        store.can_link.store(linked.is_some(), Ordering::Relaxed);
+    }
+    Ok(linked.map_or_else(|| write(snapshots, cluster, pin), Ok)?.finish()?)
 }
 
 /// Writes the pinned state to a linked snapshot, which the caller must finish. Blocks. Returns `None` if the engine or

@@ -9,7 +9,7 @@ use futures::{Stream, StreamExt};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::{CHUNK_TIMEOUT, Snapshot, Store, io_error};
+use super::{CHUNK_TIMEOUT, Snapshot, Store, io_error, name_of, unavailable};
 use crate::env::{Tasks, run_blocking};
 use crate::identity::Level;
 use crate::limits;
@@ -24,39 +24,40 @@ use crate::raft::wire;
 use crate::storage::snapshot::{Outgoing, SnapshotError, SnapshotFile};
 
 /// Time for one attempt at a transfer, including the receiver's time to verify and install the snapshot.
-const INSTALL_TIMEOUT: Duration = Duration::from_mins(10);
+pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_mins(10);
 /// Slowest expected pass of a receiver over a snapshot, in bytes per second. It extends the deadlines of large
 /// snapshots, because a receiver reads its part before it resumes a transfer, and the whole before it answers.
 const SLOWEST_PASS: u64 = 16 << 20;
 
 /// Sends a snapshot: asks the receiver how much it already has, and sends the rest. Returns the receiver's
-/// vote and its boot. `may_read` refuses a receiver that reads too low a level.
+/// vote and its boot. `level` is that of the cluster, and `may_read` refuses a receiver that reads too low a one.
 pub(crate) async fn send(
     store: &Store,
     mut client: RaftClient<Channel>,
     envelope: Envelope,
     vote: Vote,
     snapshot: Snapshot,
+    level: Level,
     may_read: impl Fn(Level) -> Result<(), TooOld>,
 ) -> Result<(Vote, (u64, u64)), Status> {
     if store.is_damaged() {
         return Err(Status::unavailable("the newest snapshot is damaged, and another is being made"));
     }
-    let file = snapshot.snapshot.get().map_err(unreadable)?;
+    let file = snapshot.snapshot.get().map_err(unavailable)?;
     let (snapshots, opened) = (store.snapshots.clone(), file.clone());
     let outgoing = reading(store, file, move || snapshots.send(&opened)).await?;
     let (id, length) = (file.id, outgoing.length());
     let pass = Duration::from_secs(length / SLOWEST_PASS);
-    let snapshot_id = format!("{}-{}-{}-{length}", envelope.from, id.term, id.index);
+    let snapshot_id = name_of(envelope.from, file, length);
     let question = SnapshotOffsetRequest { envelope: Some(envelope), snapshot_id: snapshot_id.clone() };
-    let SnapshotOffsetResponse { offset, level } =
+    let SnapshotOffsetResponse { offset, level: reads } =
         tokio::time::timeout(CHUNK_TIMEOUT + pass, client.snapshot_offset(question))
             .await
             .map_err(|_| {
                 Status::deadline_exceeded("the receiver did not answer how much of the snapshot it has")
             })??
             .into_inner();
-    may_read(Level::from_wire(level)).map_err(|error| Status::failed_precondition(error.to_string()))?;
+    may_read(Level::from_wire(reads)).map_err(|error| Status::failed_precondition(error.to_string()))?;
     let head = SnapshotHead {
         envelope: Some(envelope),
         vote: Some(wire::vote_to_wire(&vote)),
@@ -65,9 +66,13 @@ pub(crate) async fn send(
         membership_id: None,
         membership: None,
         length,
+        level: level.0,
     };
     let sent = store.metrics.peer_traffic(envelope.to).sent;
-    let chunks = chunks(store.tasks.clone(), skip(store, file, outgoing, offset).await?, head);
+    let outgoing = skip(store, file, outgoing, offset).await?;
+    let first =
+        SnapshotChunk { head: Some(head), offset: outgoing.offset(), data: Bytes::new(), last: false };
+    let chunks = futures::stream::iter([first]).chain(chunks(store.tasks.clone(), outgoing));
     let call = client.install_snapshot(chunks.inspect(move |chunk| {
         sent.inc_by(chunk.data.len() as u64);
     }));
@@ -83,25 +88,21 @@ pub(crate) async fn send(
     Ok((wire::vote_from_wire(&vote), (boot, boot_random)))
 }
 
-fn unreadable(error: impl std::fmt::Display) -> Status {
-    Status::unavailable(error.to_string())
-}
-
 /// Runs a job that reads `file`, and notes the damage that it finds.
-async fn reading<T: Send + 'static>(
+pub(super) async fn reading<T: Send + 'static>(
     store: &Store,
     file: &SnapshotFile,
     job: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static,
 ) -> Result<T, Status> {
-    let read = run_blocking(&*store.tasks, job).await.map_err(unreadable)?;
+    let read = run_blocking(&*store.tasks, job).await.map_err(unavailable)?;
     if let Err(error @ SnapshotError::Damaged(_)) = &read {
         store.note_damage(file, error);
     }
-    read.map_err(unreadable)
+    read.map_err(unavailable)
 }
 
 /// Skips the bytes that the receiver has. Dropping the future stops the work.
-async fn skip(
+pub(super) async fn skip(
     store: &Store,
     file: &SnapshotFile,
     mut outgoing: Outgoing,
@@ -123,16 +124,9 @@ async fn verify_reported(store: &Store, file: &SnapshotFile) {
     }
 }
 
-/// The head, then the remaining bytes. If the snapshot cannot be read, the stream ends early, and the receiver
-/// notices.
-fn chunks(
-    tasks: Arc<dyn Tasks>,
-    outgoing: Outgoing,
-    head: SnapshotHead,
-) -> impl Stream<Item = SnapshotChunk> {
-    let first =
-        SnapshotChunk { head: Some(head), offset: outgoing.offset(), data: Bytes::new(), last: false };
-    let rest = futures::stream::unfold((tasks, outgoing), |(tasks, mut outgoing)| async move {
+/// The remaining bytes. If the snapshot cannot be read, the stream ends early, and the receiver notices.
+pub(super) fn chunks(tasks: Arc<dyn Tasks>, outgoing: Outgoing) -> impl Stream<Item = SnapshotChunk> {
+    futures::stream::unfold((tasks, outgoing), |(tasks, mut outgoing)| async move {
         let offset = outgoing.offset();
         let read = move || {
             io::Result::Ok((outgoing.read(limits::SNAPSHOT_CHUNK_BYTES).map_err(io_error)?, outgoing))
@@ -147,6 +141,5 @@ fn chunks(
         };
         let last = outgoing.offset() >= outgoing.length();
         Some((SnapshotChunk { head: None, offset, data, last }, (tasks, outgoing)))
-    });
-    futures::stream::iter([first]).chain(rest)
+    })
 }

@@ -31,7 +31,6 @@ use bytes::Bytes;
 
 pub use self::divided::{DividedEngine, SMALL_STATE};
 pub use self::memory::MemoryEngine;
-#[allow(unused_imports)]
 pub(crate) use self::pages::PagesWriter;
 pub use self::pages::{PageStore, SharedPages, SoundPages};
 pub use self::sled::SledEngine;

@@ -2,7 +2,6 @@
 //! further records.
 
 use std::fmt::Write;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
@@ -77,10 +76,7 @@ impl Incoming {
             files.sync_dir(&snapshots.incoming).map_err(&io)?;
             (file, 0)
         };
-        let free = files.space(&snapshots.incoming).map_err(&io)?.free;
-        if length - offset > free {
-            return Err(io(io::Error::from(io::ErrorKind::StorageFull)));
-        }
+        snapshots.check_room(length - offset)?;
         Ok(Self { snapshots, path, file, offset, length, unsynced: 0 })
     }
 
@@ -139,6 +135,15 @@ impl Incoming {
         self,
         check: impl FnOnce(&SnapshotHeader) -> Result<()>,
     ) -> Result<(SnapshotFile, Verified)> {
+        self.finish_as(false, check)
+    }
+
+    /// Like [`finish_if`](Self::finish_if). If `is_linked`, the result is a linked snapshot.
+    pub(crate) fn finish_as(
+        self,
+        is_linked: bool,
+        check: impl FnOnce(&SnapshotHeader) -> Result<()>,
+    ) -> Result<(SnapshotFile, Verified)> {
         if self.offset != self.length {
             let text = format!("only {} of {} bytes were received", self.offset, self.length);
             return Err(SnapshotError::Invalid(text));
@@ -146,9 +151,18 @@ impl Incoming {
         sync(&self.snapshots, &self.path, &*self.file)?;
         let checked = SnapshotReader::open(&*self.snapshots.files, &self.path)
             .and_then(|reader| check(reader.header()));
-        let adopted = checked.and_then(|()| self.snapshots.adopt(&self.path));
-        let is_permanent = |error: &SnapshotError| !matches!(error, SnapshotError::Io { .. });
-        if adopted.as_ref().is_err_and(is_permanent) {
+        let adopted = checked.and_then(|()| {
+            if is_linked {
+                self.snapshots.unpack(&self.path, &*self.file)
+            } else {
+                self.snapshots.adopt(&self.path)
+            }
+        });
+        let is_spent = match &adopted {
+            Ok(_) => is_linked,
+            Err(error) => !matches!(error, SnapshotError::Io { .. }),
+        };
+        if is_spent {
             let removed = self.snapshots.files.remove_file(&self.path);
             removed.map_err(SnapshotError::io(&self.path))?;
         }

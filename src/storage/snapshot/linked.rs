@@ -9,10 +9,14 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::{Damage, Result, SnapshotError, SnapshotFile, SnapshotHeader, SnapshotWriter, Snapshots};
+use super::{
+    Damage, Result, SnapshotError, SnapshotFile, SnapshotHeader, SnapshotReader, SnapshotWriter, Snapshots,
+    Verified,
+};
 use crate::env::Files;
+use crate::env::files::File;
 use crate::storage::LogId;
-use crate::storage::engine::{EngineError, SMALL_STATE, SharedPages};
+use crate::storage::engine::{EngineError, PagesWriter, SMALL_STATE, SharedPages};
 
 /// Suffix of a directory that is a snapshot.
 pub(super) const SUFFIX: &str = ".linked";
@@ -20,6 +24,8 @@ pub(super) const SUFFIX: &str = ".linked";
 pub(super) const LINKING_SUFFIX: &str = ".linking";
 /// Name of the file in it.
 const FILE: &str = "content";
+/// Bytes of a received snapshot that are on the volume twice while it is unpacked.
+const UNPACK_STEP_BYTES: u64 = 1 << 20;
 
 /// Returns whether a path is that of a linked snapshot, complete or not.
 pub(super) fn is_linked(path: &Path) -> bool {
@@ -37,6 +43,11 @@ impl SnapshotFile {
 /// Returns the path of the file in a linked snapshot.
 pub(super) fn file(directory: &Path) -> PathBuf {
     directory.join(FILE)
+}
+
+/// Returns whether a path in a linked snapshot is that of its file.
+pub(super) fn is_content_file(path: &Path) -> bool {
+    path.ends_with(FILE)
 }
 
 /// Returns whether a pair in the file stands for a page.
@@ -86,6 +97,41 @@ impl Snapshots {
         self.files.create_dir_all(&directory).map_err(SnapshotError::io(&directory))?;
         let writer = SnapshotWriter::begin(self.clone(), file(&directory), Some(directory.clone()), header)?;
         Ok((writer, directory))
+    }
+
+    /// Opens the file of a linked snapshot. Its pairs are the first key and the place of each page, and then the small
+    /// state.
+    pub(crate) fn read_linked(&self, snapshot: &SnapshotFile) -> Result<SnapshotReader> {
+        SnapshotReader::open(&*self.files, &file(&snapshot.path))
+    }
+
+    /// Makes a linked snapshot of the received one at `path`, so that the state can share its files. `received` gives
+    /// its space back as it is read. Blocks.
+    pub(super) fn unpack(&self, path: &Path, received: &dyn File) -> Result<(SnapshotFile, Verified)> {
+        let mut reader = SnapshotReader::open(&*self.files, path)?;
+        let (mut writer, directory) = self.write_linked(reader.header())?;
+        let failed = |error| unreadable(&directory, error);
+        let length = received.length().map_err(SnapshotError::io(path))?;
+        let mut pages = PagesWriter::begin(&*self.files, &directory, length).map_err(failed)?;
+        let mut next = reader.next_pair()?;
+        while next.as_ref().is_some_and(|(key, _)| is_page(key)) {
+            let (mut records, end) = (Vec::new(), reader.position() + UNPACK_STEP_BYTES);
+            while let Some(record) = next.take_if(|(key, _)| is_page(key) && reader.position() < end) {
+                records.push(record);
+                next = reader.next_pair()?;
+            }
+            for (first, place) in pages.write(&records).map_err(failed)? {
+                writer.pair(&first, &place)?;
+            }
+            received.discard(reader.position());
+            self.check_room(0)?;
+        }
+        pages.sync().map_err(failed)?;
+        while let Some((key, value)) = next {
+            writer.pair(&key, &value)?;
+            next = reader.next_pair()?;
+        }
+        writer.finish()
     }
 
     /// Returns a name for a linked snapshot of this entry. There may be one already, which a rename cannot replace.

@@ -15,6 +15,7 @@
 //! * `content`: checks of what the pairs mean
 //! * `linked`: snapshots that share files with the engine
 //! * `outgoing`, `incoming`: a transfer to a peer, and from one
+//! * `room`: the space that they take
 //! * `backup`: the files that clients have saved
 
 mod backup;
@@ -25,6 +26,7 @@ mod incoming;
 mod linked;
 mod outgoing;
 mod reader;
+mod room;
 mod writer;
 
 #[cfg(test)]
@@ -42,7 +44,6 @@ use super::{Damage, LogId, parent_of};
 use crate::env::Files;
 use crate::env::files::{File, Open};
 use crate::identity::ClusterId;
-use crate::limits;
 
 pub use backup::{length_without_digest, open_backup, open_verified, verify_digest};
 pub(crate) use content::{ContentCheck, NewContentCheck, verify_content};
@@ -139,6 +140,8 @@ pub struct Snapshots {
     incoming: PathBuf,
     /// Numbers the temporary files of this process.
     writers: Arc<AtomicU64>,
+    /// Length of all open files without a name, in bytes.
+    unnamed_bytes: Arc<AtomicU64>,
     /// The last verified snapshot and its [`Verified::length`], which every attempt at a transfer needs.
     verified_length: Arc<Mutex<Option<(SnapshotFile, u64)>>>,
     content_check: Option<NewContentCheck>,
@@ -167,6 +170,7 @@ impl Snapshots {
             directory: directory.to_owned(),
             incoming: incoming.to_owned(),
             writers,
+            unnamed_bytes: Arc::default(),
             verified_length: Arc::default(),
             content_check: None,
         })
@@ -204,30 +208,6 @@ impl Snapshots {
     fn temporary(&self, suffix: &str) -> PathBuf {
         let number = self.writers.fetch_add(1, Ordering::Relaxed);
         self.directory.join(format!("{number}{suffix}"))
-    }
-
-    /// Creates an empty file without a name. It disappears when it is closed.
-    pub fn unnamed(&self) -> Result<Box<dyn File>> {
-        let path = self.temporary(WRITING_SUFFIX);
-        let io = SnapshotError::io(&path);
-        let file = self.files.open(&path, Open::Create).map_err(&io)?;
-        self.files.remove_file(&path).map_err(&io)?;
-        Ok(file)
-    }
-
-    /// Checks that a file of about `bytes` leaves enough free space for the log while it is written. If the
-    /// log runs out of space, the member stops; without a new snapshot, it continues.
-    ///
-    /// # Errors
-    /// Returns `StorageFull` if there is too little space.
-    pub fn check_room(&self, bytes: u64) -> Result<()> {
-        let io = SnapshotError::io(&self.directory);
-        let space = self.files.space(&self.directory).map_err(&io)?;
-        let spare = limits::SPARE_BYTES.min(space.total / 16);
-        if space.free < bytes.saturating_add(bytes / 16).saturating_add(spare) {
-            return Err(io(io::Error::from(io::ErrorKind::StorageFull)));
-        }
-        Ok(())
     }
 
     /// Opens a snapshot for reading, and checks its header.

@@ -149,6 +149,11 @@ impl SnapshotReader {
         self.padded_to = Some(padded_to);
     }
 
+    /// Returns how many bytes of the file were read.
+    pub(super) fn position(&self) -> u64 {
+        self.blocks.position
+    }
+
     /// Returns the header of the snapshot.
     pub fn header(&self) -> &SnapshotHeader {
         &self.header

@@ -81,7 +81,6 @@ pub(crate) struct PagesWriter<'a> {
     synced: u64,
 }
 
-#[allow(dead_code)]
 impl<'a> PagesWriter<'a> {
     /// Begins the first file. `total` is the expected length of all records in bytes.
     pub(crate) fn begin(files: &'a dyn Files, directory: &'a Path, total: u64) -> Result<Self> {

@@ -1,0 +1,19 @@
+//! Limits of the scrub, and of the repair of a damaged state.
+
+use std::time::Duration;
+
+/// Bytes that the scrub reads at a time.
+pub(crate) const SCRUB_STEP_BYTES: u64 = 256 << 10;
+/// Bytes that the scrub reads in a second while it suspects nothing: a thirtieth of a small cloud volume's throughput.
+pub(crate) const SCRUB_BYTES_PER_SECOND: u64 = 4 << 20;
+/// Least time before a round of the scrub. A start has just checked much of the state.
+pub(crate) const SCRUB_PAUSE: Duration = Duration::from_mins(1);
+/// Least time before the next round while the state is damaged, and before the next attempt at its repair.
+pub(crate) const SCRUB_PAUSE_DAMAGED: Duration = Duration::from_secs(5);
+/// A pause is at least this many times as long as the round before it, so large stores are read less often.
+pub(crate) const SCRUB_PAUSE_ROUNDS: u32 = 10;
+/// Time for another member to read its snapshot before it offers it: 16 MiB/s for 28 GiB. A member that is gone ends the
+/// call earlier, with its connection.
+pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_mins(30);
+/// Time between two attempts of a starting member to get the state of another one.
+pub(crate) const REPAIR_RETRY: Duration = Duration::from_secs(1);

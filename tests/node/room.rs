@@ -1,0 +1,182 @@
+//! The rule for the size of a volume (docs/operating.md), with a store at its quota; and a volume that is full at a start.
+
+use std::sync::atomic::Ordering;
+
+use setstone::client::{Client, Compact, Connection, Endpoint, Kv, Options};
+use setstone::proto::content::item::Item as Kind;
+use setstone::proto::content::{Change, Head, Item};
+
+use crate::disks::kept;
+use crate::members::{MIB, Members};
+use crate::process::Process;
+use crate::waiting::{eventually, until};
+
+const QUOTA: u64 = 64 * MIB;
+const VALUE_BYTES: usize = 64 << 10;
+/// So many values leave room for small writes only.
+const KEYS: usize = 960;
+
+/// Returns the least size of a volume. The defaults need 256 MiB for the log and the reserve.
+fn volume_for(quota: u64, fixed: u64) -> u64 {
+    3 * quota + fixed
+}
+
+#[test]
+fn the_manifests_meet_the_rule() {
+    let quota = setstone::config::Maintenance::default().quota() as u64;
+    for (file, field) in [("k8s/base/stateful-set.yaml", "storage: "), ("k8s/chart/values.yaml", "size: ")] {
+        let text = std::fs::read_to_string(file).unwrap();
+        let size = text.lines().find_map(|line| line.trim().strip_prefix(field)?.strip_suffix("Gi")).unwrap();
+        assert!(size.parse::<u64>().unwrap() << 30 >= volume_for(quota, 256 * MIB), "{file}");
+    }
+    assert!(include_str!("../../docs/operating.md").contains("three times the quota, plus 256 MiB"));
+}
+
+async fn at_quota(count: u16, volume: u64) -> Members {
+    let mut members = Members::new(count);
+    for (config, on) in members.configs.iter_mut().zip(&members.volumes) {
+        config.tuning.maintenance.quota_bytes = QUOTA as i64;
+        on.total.store(volume, Ordering::Relaxed);
+    }
+    let members = members.started().await;
+    members.fill(0, "k", KEYS, VALUE_BYTES).await;
+    for at in 0..usize::from(count) {
+        members.snapshot(at).await;
+    }
+    members
+}
+
+/// Runs `work`, and writes meanwhile. No write may be refused for lack of room.
+async fn writing_beside(members: &Members, at: usize, what: &str, work: impl Future<Output = ()>) {
+    let write = async || {
+        let written = Kv::put(&members.store(at), "beside", "1").await;
+        assert!(!written.is_err_and(|error| error.to_string().contains("space")), "{what}");
+    };
+    let writes = async {
+        let mut ticks = tokio::time::interval(5 * crate::waiting::LOOK);
+        loop {
+            ticks.tick().await;
+            write().await;
+        }
+    };
+    tokio::select! {
+        () = work => write().await,
+        () = writes => {}
+    }
+}
+
+async fn holds_all(members: &Members, at: usize) {
+    assert_eq!(members.content(at).await.iter().filter(|pair| pair.value.len() == VALUE_BYTES).count(), KEYS);
+}
+
+/// These need the room of one copy beside the store, so less than the rule is enough.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_at_its_quota_catches_up_is_repaired_and_joins_anew() {
+    let mut members = at_quota(3, 2 * QUOTA + 48 * MIB).await;
+    let root = members.volumes[2].root.clone();
+    for what in ["catch-up", "repair", "a lost log"] {
+        members.stop(2).await;
+        match what {
+            "catch-up" => {
+                for number in 0..20 {
+                    members.fill(0, &format!("small{number}"), 1, 20).await;
+                }
+                members.snapshot(0).await;
+                members.snapshot(1).await;
+                // The log is cut in the same look that follows the snapshot.
+                members.snapshot(0).await;
+                members.snapshot(1).await;
+            }
+            "repair" => {
+                members.flip(2, "k000020");
+                let _ = std::fs::remove_dir_all(root.join("state/index"));
+            }
+            _ => std::fs::remove_dir_all(root.join("log")).unwrap(),
+        }
+        members.start(2).await.unwrap();
+        writing_beside(&members, 0, what, members.all_serve()).await;
+        holds_all(&members, 2).await;
+        assert!(members.node(2).metrics().snapshots_received.get() > 0, "{what}");
+        eventually("one copy", || members.volumes[2].used() < QUOTA + 32 * MIB).await;
+    }
+    members.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_at_its_quota_is_defragmented_saved_and_restored() {
+    let mut members = at_quota(1, volume_for(QUOTA, 32 * MIB)).await;
+    let store = members.store(0);
+    // Every file gets a dead page, so that all are rewritten.
+    for number in (0..KEYS).step_by(10) {
+        Kv::delete(&store, format!("k{number:06}")).await.unwrap();
+    }
+    let revision = Kv::put(&store, "x", "1").await.unwrap();
+    store.compact(Compact { revision, physical: true }).await.unwrap();
+    writing_beside(&members, 0, "defragmentation", members.snapshot(0)).await;
+    members.fill(0, "l", KEYS / 10, VALUE_BYTES).await;
+
+    let save = async {
+        let mut backup = store.snapshot().await.unwrap().value;
+        while backup.next().await.unwrap().is_some() {}
+    };
+    writing_beside(&members, 0, "backup", save).await;
+
+    let change = |number: usize| {
+        let (revision, key) = (number as i64 + 2, format!("r{number:06}").into());
+        let value = vec![b'r'; VALUE_BYTES].into();
+        let change =
+            Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
+        Ok(vec![Item { item: Some(Kind::Change(change)) }])
+    };
+    let head = Head { revision: KEYS as i64 + 1, bytes: (KEYS * VALUE_BYTES) as u64, ..Head::default() };
+    let address = members.node(0).addresses().client.to_string();
+    let connection = Connection::new(Endpoint::list(&address).unwrap().remove(0), &Options::default());
+    let restore = async {
+        connection.restore(head, None, futures::stream::iter((0..KEYS).map(change))).await.unwrap();
+    };
+    writing_beside(&members, 0, "restore", restore).await;
+    holds_all(&members, 0).await;
+    members.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_volume_costs_no_state_and_a_rebuild_takes_no_room() {
+    let mut members = at_quota(1, 1 << 40).await;
+    members.stop_all().await;
+    let volume = members.volumes[0].clone();
+    let pages =
+        || kept(&volume.root.join("state/pages")).into_iter().filter(|(_, bytes)| bytes.len() as u64 > MIB);
+    let before: Vec<_> = pages().collect();
+    // The identity file fits, and the tree does not.
+    volume.total.store(volume.used() + 8_192, Ordering::Relaxed);
+    let refused = members.start(0).await.unwrap_err().to_string();
+    assert!(refused.contains("engine") && refused.contains("space"), "{refused}");
+    assert!(pages().eq(before));
+
+    for is_rebuilt in [false, true] {
+        volume.total.store(volume.used() + 16 * MIB, Ordering::Relaxed);
+        if is_rebuilt {
+            std::fs::remove_dir_all(volume.root.join("state")).unwrap();
+        }
+        members.start(0).await.unwrap();
+        holds_all(&members, 0).await;
+        assert_eq!(members.node(0).metrics().state_rebuild_seconds.get() > 0.0, is_rebuilt);
+        members.stop_all().await;
+    }
+}
+
+#[tokio::test]
+async fn a_kill_after_a_defragmentation_causes_no_rebuild() {
+    let directory = tempfile::tempdir().unwrap();
+    for round in 0..3 {
+        let process = Process::start(directory.path(), &[]).await;
+        assert!(round == 0 || process.metric("setstone_state_rebuild_seconds") == 0.0, "round {round}");
+        let store = process.remote();
+        until("a write", async || Kv::put(&store, format!("k{round}"), "v").await.ok()).await;
+        assert_eq!(store.get_prefix("k").await.unwrap().len(), round + 1);
+        // Successive ones alternate between two directories.
+        for _ in 0..=round {
+            store.defragment().await.unwrap();
+        }
+    }
+}
