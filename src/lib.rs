@@ -89,7 +89,7 @@ pub use lab::testing;
 #[doc(hidden)]
 pub use lab::{fuzzing, simulation};
 pub use metrics::Metrics;
-pub use node::{Addresses, Node};
+pub use node::{Addresses, Builder, Node};
 
 /// The Rust snippets of the documentation, as tests.
 #[cfg(doctest)]

@@ -8,10 +8,12 @@
 //! * `large`: requests above etcd's default size
 //! * `backups`, `restore`: backups, and restores of them
 //! * `repair`: the scrub, and the repair of a damaged state
+//! * `descriptors`: file descriptors
 //! * `digest`: verification and comparison of the content
 
 mod admin;
 mod backups;
+mod descriptors;
 mod digest;
 mod gateway;
 mod large;
@@ -25,6 +27,7 @@ use std::time::Duration;
 
 pub use admin::*;
 pub use backups::*;
+pub(crate) use descriptors::*;
 pub(crate) use digest::*;
 pub use gateway::*;
 pub use large::*;

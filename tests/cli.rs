@@ -28,6 +28,8 @@ mod large;
 mod loads;
 #[path = "cli/locks.rs"]
 mod locks;
+#[path = "cli/open_files.rs"]
+mod open_files;
 #[path = "cluster/ports.rs"]
 mod ports;
 #[path = "cli/secrets.rs"]

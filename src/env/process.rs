@@ -42,6 +42,11 @@ pub fn usage() -> ProcessUse {
     usage
 }
 
+/// Returns the limit on this process's file descriptors, or `None` if it cannot be read.
+pub(crate) fn max_open_files() -> Option<u64> {
+    limit(&std::fs::read_to_string("/proc/self/limits").ok()?, "Max open files")
+}
+
 /// Reads the lines of `/proc/self/stat` and `/proc/stat`.
 fn of_stat(own: &str, system: &str) -> ProcessUse {
     // The name of the program, in parentheses, may contain spaces. `fields` begins with the third field.

@@ -3,13 +3,16 @@
 //! Calls block. A call that a signal interrupts is repeated. `set_length`, `allocate` and `sync_data` are
 //! ftruncate, fallocate and fdatasync. If the file system does not support fallocate, `allocate` only sets
 //! the length and reserves nothing, so that a full disk shows up at the write instead.
+//!
+//! New files and directories are their owner's alone, as in etcd: they hold secrets and the hashes of passwords.
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // The one place that uses the real file system.
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::UNIX_EPOCH;
 
 use rustix::fs::{FallocateFlags, FlockOperation};
@@ -23,6 +26,45 @@ pub struct RealFiles;
 
 #[derive(Debug)]
 struct RealFile(fs::File);
+
+const FILE_MODE: u32 = 0o600;
+const DIRECTORY_MODE: u32 = 0o700;
+
+/// Number of [`RealFile`]s. It is the process's, as the limit on descriptors is.
+static OPEN_FILES: AtomicUsize = AtomicUsize::new(0);
+
+impl RealFile {
+    fn new(file: fs::File) -> Self {
+        OPEN_FILES.fetch_add(1, Ordering::Relaxed);
+        Self(file)
+    }
+}
+
+impl Drop for RealFile {
+    fn drop(&mut self) {
+        OPEN_FILES.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Returns the number of files that this process has open through [`RealFiles`].
+pub(crate) fn open_files() -> usize {
+    OPEN_FILES.load(Ordering::Relaxed)
+}
+
+/// Takes the access to an existing directory from all but its owner. The group keeps its access if the directory has
+/// the set-group-ID bit, which the kubelet sets for `fsGroup`. A directory that is meant for all users, as `/tmp` is,
+/// has the sticky bit and stays as it is.
+pub(crate) fn restrict_directory(directory: &Path) -> io::Result<()> {
+    const SET_GROUP_ID: u32 = 0o2000;
+    const STICKY: u32 = 0o1000;
+
+    let mode = fs::metadata(directory)?.permissions().mode() & 0o7777;
+    let unwanted = if mode & SET_GROUP_ID == 0 { 0o077 } else { 0o007 };
+    if mode & unwanted == 0 || mode & STICKY != 0 {
+        return Ok(());
+    }
+    fs::set_permissions(directory, fs::Permissions::from_mode(mode & !unwanted))
+}
 
 #[derive(Debug)]
 struct RealLock(#[allow(dead_code)] fs::File); // The kernel holds the lock while the file is open.
@@ -121,10 +163,10 @@ impl Files for RealFiles {
                 options.write(true);
             }
             Open::Create => {
-                options.write(true).create_new(true);
+                options.write(true).create_new(true).mode(FILE_MODE);
             }
         }
-        Ok(Box::new(RealFile(options.open(path)?)))
+        Ok(Box::new(RealFile::new(options.open(path)?)))
     }
 
     fn about(&self, path: &Path) -> io::Result<About> {
@@ -153,7 +195,7 @@ impl Files for RealFiles {
     }
 
     fn create_dir_all(&self, directory: &Path) -> io::Result<()> {
-        fs::create_dir_all(directory)
+        fs::DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(directory)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -195,7 +237,13 @@ impl Files for RealFiles {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
-        let file = fs::OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        let file = fs::OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(FILE_MODE)
+            .open(path)?;
         uninterrupted(|| rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive))?;
         Ok(Box::new(RealLock(file)))
     }

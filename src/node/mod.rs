@@ -11,6 +11,7 @@
 //! Stop (docs/design/stop.md): become unready, drain, hand over leadership, finish the requests in flight,
 //! stop consensus, close the log and the state.
 //!
+//! * `builder`: the settings that `Config` does not have
 //! * `world`: binds the production implementations of `env`; `api_server` reads the `StatefulSet` and its pods
 //!   from Kubernetes, and `api_objects` interprets what it reads
 //! * `disk`: this node's own disk
@@ -32,6 +33,7 @@
 mod api_objects;
 mod api_server;
 mod auth;
+mod builder;
 mod dial;
 mod disk;
 mod health;
@@ -49,6 +51,7 @@ mod watched;
 mod world;
 
 pub use crate::api::SERVER_VERSION as ETCD_VERSION;
+pub use builder::Builder;
 pub(crate) use world::real as real_world;
 
 use std::collections::BTreeSet;
@@ -61,6 +64,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::builder::Settings;
 use self::disk::LocalDisk;
 use self::health::Health;
 use self::ports::Ports;
@@ -144,10 +148,13 @@ impl Node {
     /// Returns [`Error::Start`] for an invalid configuration or a port in use, and [`Error::Locked`] or
     /// [`Error::Disk`] for a data directory that cannot be used.
     pub async fn start(config: Config) -> Result<Self, Error> {
-        config.validate().map_err(Error::Start)?;
-        let env = real_world(&config)?;
         // Boxed, so that the callers' futures stay small.
-        Box::pin(Self::start_in(config, env)).await
+        Box::pin(Self::builder().config(config).start()).await
+    }
+
+    /// Returns a builder, for the settings that [`Config`] does not have.
+    pub fn builder() -> Builder {
+        Builder::default()
     }
 
     /// Starts a member in the given environment. Does not validate the configuration, because a simulated
@@ -157,12 +164,16 @@ impl Node {
     /// The same as [`Node::start`].
     #[doc(hidden)]
     pub async fn start_in(config: Config, env: Env) -> Result<Self, Error> {
+        Box::pin(Self::start_with(config, env, Settings::default())).await
+    }
+
+    async fn start_with(config: Config, env: Env, settings: Settings) -> Result<Self, Error> {
         let metrics = Metrics::new();
         // Take the lock first, so that a second process on the same data directory gets an error about the
         // directory, not about a port.
         let directory = lock_directory(&config, &env).await?;
         let secure = Secure::load(&config, &env, &metrics).await?;
-        let ports = Ports::bind(&config, &env).await?;
+        let ports = Ports::bind(&config, &env).await?.within(settings.max_open_files, &metrics);
         let addresses = ports.addresses()?;
         let authenticator = auth::authenticator(&config.auth, &env).await?;
         let place = match &config.cluster {

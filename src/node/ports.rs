@@ -5,8 +5,10 @@ use std::path::PathBuf;
 
 use super::Addresses;
 use crate::config::{Cluster, Config};
-use crate::env::{Env, Listener};
+use crate::env::{Env, Listener, real_files};
 use crate::error::Error;
+use crate::metrics::Metrics;
+use crate::transport::descriptors::Budget;
 
 /// Bound ports. The first one of each kind is the one in [`Addresses`].
 pub(super) struct Ports {
@@ -40,6 +42,16 @@ impl Ports {
         let client = config.serve_clients.then_some(config.listen_client);
         let client = bind("client", client, &also.client, &sockets.client).await?;
         Ok(Self { client, peer, admin })
+    }
+
+    /// Limits the connections, so that they and the member's files take at most this number of descriptors.
+    pub(super) fn within(mut self, descriptors: Option<usize>, metrics: &Metrics) -> Self {
+        if let Some(budget) = descriptors.map(Budget) {
+            budget.limit_clients(&mut self.client, real_files::open_files, metrics);
+            budget.limit_peers(&mut self.peer, metrics);
+            budget.limit_admin(&mut self.admin, metrics);
+        }
+        self
     }
 
     pub(super) fn addresses(&self) -> Result<Addresses, Error> {

@@ -17,6 +17,7 @@
 //! | `encoded` | an encoded message, in pieces if it is long |
 //! | `authority`, `gzip`, `inbound` | requests with any `:authority`; compressed messages; limits for messages |
 //! | `body`, `door`, `tls` | the body of an answer; admission of connections; certificates and handshakes |
+//! | `descriptors` | the share of each port in the file descriptors |
 //! | `grpc` | one unary call: the message in, the message or the failure out |
 //! | `messages`, `server` | the messages of a streaming call; a port with its connections and their tasks |
 //! | `channel`, `ended`, `http1` | the client side: gRPC channels, their requests, HTTP/1.1 |
@@ -28,6 +29,7 @@ mod authority;
 pub mod body;
 mod calls;
 pub mod channel;
+pub(crate) mod descriptors;
 pub mod door;
 pub mod encoded;
 mod ended;

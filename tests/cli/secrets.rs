@@ -1,6 +1,50 @@
 //! What other users of the machine, and readers of its logs and terminals, get to see.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use rustix::process::Signal;
+
 use super::{Member, code, output, setstone, stderr, stdout};
+
+fn mode(path: &Path) -> u32 {
+    path.metadata().unwrap().permissions().mode() & 0o7777
+}
+
+/// Checks that only the owner can reach a file below `path`, even if `path` itself is open to all.
+fn assert_private(path: &Path) {
+    for entry in std::fs::read_dir(path).unwrap() {
+        let path = entry.unwrap().path();
+        assert_eq!(mode(&path) & 0o777, if path.is_dir() { 0o700 } else { 0o600 }, "{}", path.display());
+    }
+}
+
+#[test]
+fn data_directories_and_backups_belong_to_their_owner() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
+    let (data, backup) = (path("new/data"), path("backup.db"));
+    let mut member = Member::start(&["--data-dir", &data]);
+    assert_eq!(code(&member.run(&["put", "secret", "value"])), 0);
+    std::fs::write(&backup, "an older backup that all may read").unwrap();
+    assert_eq!(code(&member.run(&["snapshot", "save", &backup])), 0);
+    member.signal(Signal::TERM);
+    member.ended();
+    for made in [directory.path(), Path::new(&path("new")), Path::new(&data)] {
+        assert_private(made);
+    }
+
+    // As an earlier version left it, and as the kubelet does for `fsGroup`.
+    for (before, after) in [(0o755, 0o700), (0o2775, 0o2770)] {
+        std::fs::set_permissions(&data, Permissions::from_mode(before)).unwrap();
+        let mut member = Member::start(&["--data-dir", &data]);
+        assert_eq!(stdout(&member.run(&["get", "secret", "--value-only"])), "value");
+        member.signal(Signal::TERM);
+        member.ended();
+        assert_eq!(mode(Path::new(&data)), after);
+    }
+}
 
 #[test]
 fn no_message_has_the_password_of_a_url() {

@@ -1,0 +1,123 @@
+//! Starts a member with settings that [`Config`] does not have.
+
+use super::{Node, real_world};
+use crate::config::{Config, Data};
+use crate::env::{process, real_files, run_blocking};
+use crate::error::Error;
+use crate::limits;
+
+/// Settings of a member that is not started yet. [`Node::builder`] creates one.
+///
+/// Programs may name every field of [`Config`], so it cannot grow. New settings are methods of this type.
+///
+/// ```
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), setstone::Error> {
+/// use setstone::{Config, Node};
+///
+/// let node = Node::builder().config(Config::in_memory("example")).max_open_files(512).start().await?;
+/// node.shutdown().await;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug, Default)]
+#[must_use]
+#[non_exhaustive]
+pub struct Builder {
+    config: Option<Config>,
+    settings: Settings,
+}
+
+/// The settings beside those of [`Config`]. The defaults are those of [`Node::start`].
+#[derive(Clone, Debug, Default)]
+pub(super) struct Settings {
+    /// Maximum number of file descriptors; `None` if there is no limit.
+    pub(super) max_open_files: Option<usize>,
+}
+
+impl Builder {
+    /// Sets the configuration. It is required.
+    pub fn config(mut self, config: Config) -> Self {
+        self.config = Some(config);
+        self
+    }
+
+    /// Sets how many file descriptors the member's connections and files may take together, at least 256.
+    ///
+    /// The default and the maximum is the process's limit on open files. Set less to leave descriptors for the
+    /// rest of the program. The member closes client connections before its storage runs out of descriptors.
+    pub fn max_open_files(mut self, count: usize) -> Self {
+        self.settings.max_open_files = Some(count);
+        self
+    }
+
+    /// Starts the member, as [`Node::start`] does.
+    ///
+    /// # Errors
+    /// Those of [`Node::start`], and [`Error::Start`] for a missing configuration or an invalid setting.
+    pub async fn start(self) -> Result<Node, Error> {
+        let Self { config, mut settings } = self;
+        let missing = || Error::Start("the member has no configuration; call `Builder::config`".into());
+        let config = config.ok_or_else(missing)?;
+        config.validate().map_err(Error::Start)?;
+        if let Some(count) = settings.max_open_files.filter(|count| *count < limits::FEWEST_DESCRIPTORS) {
+            let fewest = limits::FEWEST_DESCRIPTORS;
+            return Err(Error::Start(format!("max_open_files is {count}; use at least {fewest}")));
+        }
+        let of_process = process::max_open_files().and_then(|count| usize::try_from(count).ok());
+        settings.max_open_files = settings.max_open_files.into_iter().chain(of_process).min();
+        let env = real_world(&config)?;
+        let (data, tasks) = (config.data.clone(), env.tasks.clone());
+        // Boxed, so that the callers' futures stay small.
+        let node = Box::pin(Node::start_with(config, env, settings)).await?;
+        // Only now is it certain that the directory is a member's.
+        if let Data::Directory(root) = data {
+            let restrict = move || {
+                if let Err(error) = real_files::restrict_directory(&root) {
+                    tracing::warn!(directory = %root.display(), %error, "other users may enter the data directory; set its mode to 700");
+                }
+            };
+            // This fails only if the runtime stops.
+            let _ = run_blocking(&*tasks, restrict).await;
+        }
+        Ok(node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn what_is_missing_or_invalid_is_named() {
+        let config = Node::builder().config(Config::in_memory("m"));
+        for (builder, named) in
+            [(Node::builder(), "Builder::config"), (config.max_open_files(9), "at least 256")]
+        {
+            assert!(
+                matches!(builder.start().await, Err(Error::Start(text)) if text.contains(named)),
+                "{named}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_program_keeps_descriptors_for_itself() {
+        let node = Node::builder().config(Config::in_memory("m")).max_open_files(256).start().await.unwrap();
+        let mut admitted = Vec::new();
+        for _ in 0..128 {
+            let mut stream = node.env.network.connect(node.addresses().client).await.unwrap();
+            let asked = stream.write_all(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
+            if asked.is_ok() && stream.read_u8().await.is_ok() {
+                admitted.push(stream);
+            }
+        }
+        assert!(!admitted.is_empty() && node.metrics().refused_connections("client").full.get() > 0);
+        drop(admitted);
+        node.shutdown().await;
+    }
+}
