@@ -395,7 +395,7 @@ impl Starter {
                 guard.close();
                 self.takes_part = true;
                 self.local.set_founders_level(level);
-                tracing::info!(cluster = %prepared.cluster, %level, voters = founders.len(), "founding a cluster");
+                tracing::info!(cluster = %prepared.cluster, cluster_level = level.0, voters = founders.len(), "founding a cluster");
                 let names: Vec<_> = founders.iter().map(|founder| &founder.name).collect();
                 self.config.journal.tell(&format!("founded cluster {} of {}", prepared.cluster, list(names)));
                 self.publish(Step::Initialise(prepared), action, Remarks::default(), answers.clone());

@@ -10,8 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use setstone::backups;
+use setstone::client::Client as _;
 use setstone::env::real_files::RealFiles;
 use setstone::identity::{Level, Ordinal};
+use setstone::mvcc::command::Put;
 use setstone::proto::content::item;
 
 use super::load::Load;
@@ -150,8 +152,9 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
         let programs = Programs::unpack(release).expect("SETSTONE_RELEASES must have the release");
         programs.choose_each([0, 1, 2].map(|at| if at == old { &*programs.released } else { new }), "1h");
         let world = World::with(&[], |options| options.binary = programs.current()).await;
-        world.agreed().await;
         for ordinal in 0..3 {
+            let put = Put { key: "k".into(), ..Put::default() };
+            until("a write succeeds", async || world.member(ordinal).put(put.clone()).await.ok()).await;
             let version = world.member(ordinal).version().await.unwrap();
             let reads = if ordinal == old { release.reads } else { Level::NEWEST };
             assert_eq!((version.level, version.newest_level), (level, reads), "pod {ordinal}");
