@@ -19,10 +19,11 @@ const CLIENT: [&str; 7] = [
 ];
 
 /// What only members use.
-const SERVER: [&str; 5] = [
+const SERVER: [&str; 6] = [
     "proto/etcd/v3election.proto",
     "proto/opentelemetry/traces.proto",
     "proto/setstone/auth.proto",
+    "proto/setstone/digests.proto",
     "proto/setstone/log.proto",
     "proto/setstone/peer.proto",
 ];

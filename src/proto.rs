@@ -58,6 +58,14 @@ pub mod setstone {
             tonic::include_proto!("setstone.content.v1");
         }
     }
+    /// Comparison of the members' contents.
+    #[cfg(not(client_only))]
+    pub(crate) mod digests {
+        /// Package `setstone.digests.v1`.
+        pub mod v1 {
+            tonic::include_proto!("setstone.digests.v1");
+        }
+    }
     /// Content of log entries.
     #[cfg(not(client_only))]
     pub mod log {
@@ -77,6 +85,8 @@ pub mod setstone {
 }
 
 pub use setstone::content::v1 as content;
+#[cfg(not(client_only))]
+pub(crate) use setstone::digests::v1 as digests;
 #[cfg(not(client_only))]
 pub use setstone::log::v1 as log;
 #[cfg(not(client_only))]

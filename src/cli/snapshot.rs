@@ -1,6 +1,9 @@
 //! `setstone snapshot`: saves a snapshot of one member's store; lists, verifies and restores saved ones.
 
+mod offline;
+
 use std::io::{IsTerminal as _, Write};
+use std::path::PathBuf;
 use std::time::Instant;
 
 use chrono::{DateTime, SecondsFormat};
@@ -22,12 +25,14 @@ Examples:
   setstone --endpoints 10.0.0.7:2379 snapshot save backup.db
   setstone snapshot save s3://backups/setstone/monday.db
   setstone snapshot save - | gzip > backup.db.gz
+  setstone snapshot save --data-dir /var/lib/setstone backup.db
   setstone snapshot status backup.db
   setstone snapshot list s3://backups/setstone
   setstone snapshot restore backup.db
 
 `save` needs exactly one endpoint. A backup gets its name only when it is complete and verified. An
-interrupted download cannot be resumed, because the store has changed: start it again.
+interrupted download cannot be resumed, because the store has changed: start it again. With --data-dir it
+reads the files of a stopped member, changes none of them, and needs room for the backup in TMPDIR.
 
 Object stores take their settings from the usual variables, such as AWS_ACCESS_KEY_ID, AWS_REGION and
 AWS_ENDPOINT.")]
@@ -40,12 +45,18 @@ pub(super) struct Arguments {
 // The help shows these comments as they are.
 #[allow(clippy::doc_markdown, rustdoc::bare_urls)]
 enum Command {
-    /// Save a snapshot of the member at the endpoint
+    /// Save a snapshot of the member at the endpoint, or of a stopped one
     Save {
         /// A file, - for standard output, s3://BUCKET/NAME, gs://BUCKET/NAME or az://CONTAINER/NAME. An existing
         /// backup is replaced
         #[arg(value_name = "WHERE")]
         place: Place,
+        /// Read the data directory of a stopped member instead of asking a running one
+        #[arg(long, value_name = "DIR")]
+        data_dir: Option<PathBuf>,
+        /// If the directory is damaged, save what is left, and list the keys that could not be saved
+        #[arg(long, requires = "data_dir")]
+        salvage: bool,
     },
     /// Verify a saved snapshot, and show its content
     Status {
@@ -66,7 +77,18 @@ enum Command {
 
 pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
     match arguments.command {
-        Command::Save { place } => save(&place, global, out).await,
+        Command::Save { place, data_dir, salvage } => {
+            if place.is_standard() && std::io::stdout().is_terminal() {
+                return Err(Failure::usage("a snapshot is not for a terminal; redirect standard output"));
+            }
+            // Standard output may carry the snapshot itself.
+            let mut messages = std::io::stderr();
+            let out: &mut dyn Write = if place.is_standard() { &mut messages } else { out };
+            match data_dir {
+                Some(root) => offline::save(&root, salvage, &place, global, out).await,
+                None => save(&place, global, out).await,
+            }
+        }
         Command::Status { place } => {
             let saved = Places::real().fetch(&place, &Spool::temporary()).await?;
             snapshot_status::run(&saved, global, out)
@@ -83,9 +105,6 @@ async fn save(place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exi
             format!("a snapshot comes from one member, but --endpoints lists {}; name one", endpoints.len());
         return Err(Failure::usage(text));
     };
-    if place.is_standard() && std::io::stdout().is_terminal() {
-        return Err(Failure::usage("a snapshot is not for a terminal; redirect standard output"));
-    }
     let started = Instant::now();
     let answer = Connection::new(endpoint.clone(), &global.options()?).snapshot().await?;
     let mut snapshot = answer.value;
@@ -99,9 +118,6 @@ async fn save(place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exi
         }
     };
     upload.finish().await?;
-    // Standard output may carry the snapshot itself.
-    let mut messages = std::io::stderr();
-    let out: &mut dyn Write = if place.is_standard() { &mut messages } else { out };
     if global.json {
         let document = json!({
             "header": header_json(&answer.header),

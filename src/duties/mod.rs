@@ -16,7 +16,7 @@ mod space;
 
 pub(crate) use backups::Surroundings;
 #[cfg(test)]
-pub(crate) use corruption::compare_now;
+pub(crate) use corruption::{compare_digests_now, compare_now, digests_periodically};
 pub(crate) use space::Volume;
 
 use crate::config::Tuning;
@@ -33,6 +33,7 @@ pub(crate) fn start(consensus: &Consensus, tuning: &Tuning, volume: Volume, surr
     if let Some(mode) = maintenance.auto_compaction {
         consensus.spawn(compactor::run(consensus.clone(), mode));
     }
+    consensus.spawn(corruption::digests_periodically(consensus.clone()));
     if maintenance.corrupt_check_at_start {
         consensus.spawn(corruption::at_start(consensus.clone()));
     }

@@ -9,7 +9,8 @@
 //! without them under its key, or removed if no entry is left. The index drops a dead revision when a pass
 //! reaches it. The pass keeps its target even if C advances, so that frequent compactions cannot starve the
 //! newer records. The next pass takes the new target. A pass also computes the hash of its target
-//! ([`super::hash`]).
+//! ([`super::hash`]). It removes a damaged page without reading it, if all of its records are dead
+//! ([`super::recount`]).
 
 use bytes::Bytes;
 
@@ -64,24 +65,52 @@ impl State {
             self.progress.cursor = Revision::default();
             self.compaction_hashes.begin(self.compacted);
         }
-        let count = records.max(1);
-        let Progress { target, cursor, .. } = self.progress;
-        let history = self.area.of(history);
-        let found = read::next_records(&history, cursor, target, count)?;
-        let mut changes = Changes::default();
-        for (base, value) in &found {
-            self.compact_record(&history, *base, value, &mut changes)?;
-            self.progress.cursor = read::after(*base);
+        let (count, mut changes) = (records.max(1), Changes::default());
+        if let Some(recount) = self.recount.take() {
+            self.recount_step(recount, history, count)?;
+            return Ok(Some(changes));
         }
-        if found.len() < count {
-            self.progress = Progress { done: target, target, cursor: Revision::default() };
-            self.compaction_hashes.end();
-            changes.puts.push(small::progress(&self.progress));
-        } else if !changes.is_empty() {
-            changes.puts.push(small::progress(&self.progress));
+        let last = Revision::new(self.progress.target.saturating_add(1), 0);
+        let end = self.unreadable.front().map_or(last, |span| span.start.min(last));
+        let mut must_store = true;
+        match self.compact_records(history, end, count, &mut changes) {
+            Err(_) => self.begin_recount(history, end)?,
+            Ok(found) if found == count => must_store = !changes.is_empty(),
+            Ok(_) => self.pass_end(),
         }
+        changes.puts.extend(must_store.then(|| small::progress(&self.progress)));
         self.area.place(&mut changes);
         Ok(Some(changes))
+    }
+
+    /// Moves the pass on where it has found no more records: over those that cannot be read, or to its end.
+    fn pass_end(&mut self) {
+        if let Some(span) = self.unreadable.pop_front() {
+            self.dropped = Some(self.stored_span(&span));
+            self.progress.cursor = span.end;
+        } else {
+            let target = self.progress.target;
+            self.progress = Progress { done: target, target, cursor: Revision::default() };
+            self.compaction_hashes.end();
+        }
+    }
+
+    /// Compacts up to `count` records between the cursor and `end`, and returns their number. After an error, state and
+    /// changes are those of the records before the one that failed.
+    fn compact_records(
+        &mut self,
+        history: &dyn History,
+        end: Revision,
+        count: usize,
+        changes: &mut Changes,
+    ) -> Result<usize, Refusal> {
+        let history = self.area.of(history);
+        let found = read::records_before(&history, self.progress.cursor, end, count)?;
+        for (base, value) in &found {
+            self.compact_record(&history, *base, value, changes)?;
+            self.progress.cursor = read::after(*base);
+        }
+        Ok(found.len())
     }
 
     fn compact_record(
@@ -117,11 +146,9 @@ impl State {
             return Ok(());
         }
         changes.deletes.push(Bytes::copy_from_slice(&key));
-        self.shrink(key.len() + value.len());
+        self.shrink(record::stored_bytes(value)?);
         if let (Kind::LargeHead, body) = sealed::open_unchecked(value)? {
-            let (total, first) = record::large_head(body)?;
-            let parts = record::parts(total);
-            self.shrink(total - first.len() + parts as usize * (layout::PART_KEY + sealed::HEADER));
+            let parts = record::parts(record::large_head(body)?.0);
             let keys = (1..=parts).map(|part| Bytes::copy_from_slice(&layout::part_key(base, part)));
             changes.deletes.extend(keys);
         }

@@ -5,9 +5,11 @@
 //! subtracts them. Once that has caught up, the digest depends on the logical content alone.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use bytes::Bytes;
 
+use super::alarm::AlarmKind;
 use super::area::Area;
 use super::auth::{Auth, Pieces};
 use super::load::{HistoryReader, Reason};
@@ -15,6 +17,7 @@ use super::small::{self, Item};
 use super::state::NEVER;
 use super::tally::Tally;
 use super::{State, layout};
+use crate::limits;
 
 /// Digest of a content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,6 +83,11 @@ impl Digest {
         self.small.check(&found.small)
     }
 
+    /// Returns the number of existing keys.
+    pub(crate) fn keys(&self) -> u64 {
+        self.keys
+    }
+
     /// Returns the digest of the same content without an open restore.
     pub(crate) fn without_restore(self) -> Self {
         Self { staged: Tally::default(), ..self }
@@ -105,6 +113,14 @@ impl Digest {
     }
 }
 
+impl fmt::Display for Digest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { keys, history, staged, small: SmallDigest { compacted, leases, auth } } = self;
+        write!(f, "keys {keys}, compacted at {compacted}, changes {history}, leases {leases}, ")?;
+        write!(f, "users, roles and settings {auth}, changes of an open restore {staged}")
+    }
+}
+
 impl State {
     /// Returns the digest of what the engine holds.
     pub(crate) fn digest(&self) -> Digest {
@@ -120,9 +136,28 @@ impl State {
 
     /// Returns the digest of the logical content, which is equal on all members at the same log entry. Returns
     /// `None` while physical compaction has dead changes to remove.
-    #[cfg_attr(not(test), allow(dead_code))]
     pub(crate) fn logical_digest(&self) -> Option<Digest> {
         (self.progress.done >= self.compacted).then(|| self.digest())
+    }
+
+    /// Keeps the logical digest after the log entry `index`, if that is one of the entries at which all members do.
+    pub(super) fn keep_digest(&mut self, index: u64) {
+        if self.cluster.alarms.is_raised(AlarmKind::Corrupt) {
+            // A difference that was reported and mended must not raise the alarm again.
+            self.kept_digests.clear();
+        } else if index.is_multiple_of(limits::DIGEST_EVERY_ENTRIES)
+            && let Some(digest) = self.logical_digest()
+        {
+            if self.kept_digests.len() >= limits::DIGESTS_KEPT {
+                self.kept_digests.pop_front();
+            }
+            self.kept_digests.push_back((index, digest.numbers()));
+        }
+    }
+
+    /// Returns the kept digests, each with the index of its log entry.
+    pub(crate) fn kept_digests(&self) -> impl Iterator<Item = (u64, Digest)> {
+        self.kept_digests.iter().filter_map(|(index, numbers)| Some((*index, Digest::from_numbers(numbers)?)))
     }
 
     /// Takes the tally of the history from the stored digest, after [`State::load_after`] has read only its end.

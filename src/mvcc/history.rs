@@ -23,6 +23,12 @@ pub trait History: Send + Sync {
         to: &[u8],
         visit: &mut dyn FnMut(Bytes, Bytes) -> ControlFlow<()>,
     ) -> Result<(), HistoryError>;
+
+    /// Returns the keys `[first, next)` of the first damaged page that overlaps `[from, to)`. Scans that do not overlap
+    /// the page still succeed. An engine without pages has none.
+    fn first_damaged(&self, _from: &[u8], _to: &[u8]) -> Result<Option<(Bytes, Bytes)>, HistoryError> {
+        Ok(None)
+    }
 }
 
 /// The engine could not be read. The state of this member is lost.

@@ -38,6 +38,7 @@
 //! | `saved` | the small state of a snapshot, for backups |
 //! | `range`, `events` | reads in bounded steps, and events read back from the history |
 //! | `hash`, `compaction` | comparison of stores, and the removal of dead revisions, in bounded steps |
+//! | `recount`, `salvage` | the proof that a damaged page holds only dead revisions; a state of what damage has left |
 //! | `permit` | whether permissions, alarms and the following of another store let a command run |
 //! | `staged` | execution of restores |
 //! | `view`, `entry_run` | the state as a running command sees it, and the writes of one log entry |
@@ -78,10 +79,12 @@ pub mod queue;
 mod range;
 mod read;
 mod record;
+mod recount;
 mod refusal;
 mod reply;
 pub mod restore;
 mod revision;
+mod salvage;
 mod saved;
 mod sealed;
 mod sections;
@@ -113,6 +116,7 @@ pub use load::{HistoryReader, LoadError, Reason};
 pub use range::{RangePlan, next_part_pairs};
 pub use record::Entry;
 pub use revision::Revision;
+pub(crate) use salvage::Salvage;
 pub use saved::{SavedState, SavedStateReader};
 pub use sealed::Damage;
 pub use state::State;

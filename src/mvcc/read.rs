@@ -147,10 +147,19 @@ pub(super) fn next_records(
     through: i64,
     count: usize,
 ) -> Result<Vec<(Revision, Bytes)>, Refusal> {
+    records_before(history, from, Revision::new(through.saturating_add(1), 0), count)
+}
+
+/// The same for the records that begin before `end`.
+pub(super) fn records_before(
+    history: &dyn History,
+    mut from: Revision,
+    end: Revision,
+    count: usize,
+) -> Result<Vec<(Revision, Bytes)>, Refusal> {
     let mut records: Vec<(Revision, Bytes)> = Vec::new();
-    let mut from = from;
-    let to = layout::record_key(Revision::new(through.saturating_add(1), 0));
-    loop {
+    let to = layout::record_key(end);
+    while from < end {
         let mut problem = None;
         let mut again = false;
         history.scan(&layout::record_key(from), &to, &mut |key, value| {
@@ -167,9 +176,10 @@ pub(super) fn next_records(
             return Err(problem);
         }
         if !again || records.len() >= count {
-            return Ok(records);
+            break;
         }
     }
+    Ok(records)
 }
 
 /// Returns the lowest revision at which the record after the one at `base` can begin.

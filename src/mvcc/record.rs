@@ -12,7 +12,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::sealed::{Damage, HEADER, Kind, seal, unsealed};
+use super::sealed::{Damage, HEADER, Kind, open_unchecked, seal, unsealed};
 use super::{Event, EventKind, KeyValue, Revision, layout};
 use crate::limits;
 
@@ -192,6 +192,16 @@ fn encode_large(entry: &Entry, puts: &mut Vec<(Bytes, Bytes)>, events: &mut Vec<
 pub(super) fn parts(total: usize) -> u32 {
     let rest = total.saturating_sub(limits::RECORD_BYTES - HEADER - TOTAL);
     u32::try_from(rest.div_ceil(limits::RECORD_BYTES - HEADER)).unwrap_or(u32::MAX)
+}
+
+/// Returns the size of a record or large entry in the engine, with all keys and parts, in bytes.
+pub(super) fn stored_bytes(value: &[u8]) -> Result<usize, Damage> {
+    let mut bytes = layout::RECORD_KEY + value.len();
+    if let (Kind::LargeHead, body) = open_unchecked(value)? {
+        let (total, first) = large_head(body)?;
+        bytes += total - first.len() + parts(total) as usize * (layout::PART_KEY + HEADER);
+    }
+    Ok(bytes)
 }
 
 /// Returns the total length, and the first bytes, from the body of the head of a large entry.

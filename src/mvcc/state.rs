@@ -1,6 +1,7 @@
 //! The state machine and its parts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use bytes::Bytes;
 
@@ -39,6 +40,14 @@ pub struct State {
     pub(super) auth_tally: Tally,
     /// The running round of the verification.
     pub(super) round: Option<Round>,
+    /// Indexes of some recent log entries, each with the numbers of the logical digest after it.
+    pub(super) kept_digests: VecDeque<(u64, Vec<u64>)>,
+    /// The running proof that damaged pages hold only dead records.
+    pub(super) recount: Option<Box<Recount>>,
+    /// Dead records that cannot be read, and that compaction has not reached yet. The digest does not count them.
+    pub(super) unreadable: VecDeque<Range<Revision>>,
+    /// The keys of such records that compaction has just reached, until the caller takes them.
+    pub(super) dropped: Option<(Bytes, Bytes)>,
     /// Where the engine stores all of this but the cluster state.
     pub(super) area: Area,
     /// Number of the restore that brought the content; 0 if none did.
@@ -74,6 +83,25 @@ pub(super) struct Round {
     /// What the round must find: the history at its start, without what compaction has removed ahead of it.
     pub expected: Tally,
     pub found: Tally,
+}
+
+/// Progress of the proof that damaged pages hold only dead records ([`super::recount`]).
+#[derive(Debug, Default)]
+pub(super) struct Recount {
+    /// Revision of the store when the proof began.
+    pub through: i64,
+    /// Tally and size in bytes of the history at that time.
+    pub before: (Tally, u64),
+    /// Tally and size in bytes of the records that were read.
+    pub found: (Tally, u64),
+    /// Key at which the walk through the index continues. The records are read after its end.
+    pub next_key: Option<Bytes>,
+    /// Revision at which reading continues.
+    pub cursor: Revision,
+    /// Keys and revisions that the index keeps, less those that were read.
+    pub missing: Tally,
+    /// The records that cannot be read, in order.
+    pub unreadable: VecDeque<Range<Revision>>,
 }
 
 /// A restore that has not ended, as it is stored.
@@ -123,6 +151,10 @@ impl State {
             history_tally: Tally::default(),
             auth_tally: Tally::default(),
             round: None,
+            kept_digests: VecDeque::new(),
+            recount: None,
+            unreadable: VecDeque::new(),
+            dropped: None,
             area: Area::FIRST,
             restored: 0,
             staged: None,

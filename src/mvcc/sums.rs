@@ -49,6 +49,11 @@ impl CompactionHashes {
         self.running = self.running.take().filter(|sum| sum.through == target);
     }
 
+    /// Gives up the hash of the running pass, which cannot read everything.
+    pub(super) fn abandon(&mut self) {
+        self.running = None;
+    }
+
     /// Adds the next change that the pass reads, before the change is removed.
     pub(super) fn add(&mut self, index: &Index, entry: &Entry) {
         if let Some(sum) = &mut self.running {

@@ -28,6 +28,9 @@ impl State {
     /// Continues the verification by about `bytes` bytes, or begins a round. `history` must contain everything that was
     /// applied. After the end of a round, and after an error, the next call begins another one.
     pub(crate) fn verify_step(&mut self, history: &dyn History, bytes: u64) -> Result<Verified, Mismatch> {
+        if self.is_removing_damage() {
+            return Ok(Verified { bytes: 0, is_complete: false });
+        }
         let mut round = self.round.take().unwrap_or(Round {
             through: self.revision,
             cursor: Revision::default(),

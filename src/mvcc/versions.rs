@@ -167,6 +167,16 @@ impl Versions {
         }
     }
 
+    /// Returns all revisions of the key in order.
+    pub(super) fn revisions(&self) -> impl Iterator<Item = Revision> {
+        let (once, generations) = match self {
+            Self::Once { main, sub } => (Some(Slot { main: *main, sub: *sub }), None),
+            Self::Many { generations, .. } => (None, Some(generations)),
+        };
+        let generations = generations.into_iter().flat_map(|all| all.older.iter().chain([&all.current]));
+        once.into_iter().chain(generations.flat_map(|one| one.revisions.iter().copied())).map(Slot::revision)
+    }
+
     /// Adds a write at a revision above all others. Returns the create revision, the version, and whether the
     /// key existed before.
     pub(super) fn put(&mut self, revision: Revision) -> (i64, i64, bool) {

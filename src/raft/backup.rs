@@ -81,10 +81,10 @@ impl Backup {
         file: RawSnapshot,
         tasks: Arc<dyn Tasks>,
         revision: i64,
-        turn: OwnedSemaphorePermit,
+        turn: impl Into<Option<OwnedSemaphorePermit>>,
     ) -> Self {
         let length = file.length();
-        Self::new(Source::File(file, tasks), length, revision, Some(turn))
+        Self::new(Source::File(file, tasks), length, revision, turn.into())
     }
 
     /// Makes a backup of these bytes, for stores without a disk.

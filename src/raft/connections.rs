@@ -86,11 +86,15 @@ impl PeerChannels {
 
     /// Returns a connection to a member, and the envelope for messages to it.
     pub(crate) fn connect(&self, to: NodeId) -> Result<(RaftClient<Channel>, peer::Envelope), Error> {
-        let address = self.address(to).ok_or(Error::NoLeader)?;
+        let (channel, envelope) = self.channel(to)?;
         // The reply to a forwarded transaction may be as large as any answer to a client.
-        let client = client(self.dial.channel(to, &address, Lane::Data))
-            .max_decoding_message_size(limits::CALLER_ANSWER_BYTES);
-        Ok((client, self.mine.envelope(to)))
+        Ok((client(channel).max_decoding_message_size(limits::CALLER_ANSWER_BYTES), envelope))
+    }
+
+    /// The same, for any service of the peer port.
+    pub(super) fn channel(&self, to: NodeId) -> Result<(Channel, peer::Envelope), Error> {
+        let address = self.address(to).ok_or(Error::NoLeader)?;
+        Ok((self.dial.channel(to, &address, Lane::Data), self.mine.envelope(to)))
     }
 
     fn address(&self, of: NodeId) -> Option<String> {

@@ -14,9 +14,11 @@
 //! * `pin`: the whole state at one entry, while writes continue
 //! * `digest`: the digest of the content, and its verification
 //! * `install`: replaces the state with a snapshot
+//! * `damage`: removal of damaged pages that are dead, and salvage
 //! * `index_copy`: copies of the key index, which make a start short
 //! * `maintenance`: alarms and metrics, kept beside the state
 
+mod damage;
 mod digest;
 mod index_copy;
 mod install;
@@ -154,6 +156,10 @@ impl History for EngineHistory {
     ) -> Result<(), HistoryError> {
         self.0.scan(from, to, visit).map_err(|error| unreadable(&error))
     }
+
+    fn first_damaged(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>, HistoryError> {
+        self.0.first_damaged(from, to).map_err(|error| unreadable(&error))
+    }
 }
 
 /// The applied state.
@@ -181,6 +187,7 @@ pub struct Machine {
     lost: CancellationToken,
 }
 
+pub(crate) use damage::Holes;
 pub(crate) use digest::content_check;
 pub use index_copy::{IndexCopies, When};
 pub use pin::Pin;
@@ -416,6 +423,9 @@ impl Machine {
         match step.map_err(unreadable)? {
             Some(changes) => {
                 let mut batch = storage::Batch { puts: changes.puts, deletes: changes.deletes };
+                if let Some((from, to)) = state.take_dropped() {
+                    self.remove_dead(&from, &to, &mut batch)?;
+                }
                 if let Some(metrics) = self.metrics() {
                     metrics.store.compacted_records.inc_by(batch.deletes.len() as u64);
                 }

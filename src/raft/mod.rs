@@ -19,7 +19,7 @@
 //! | | `log_store`, `state_machine`, `plain` | log and state as openraft wants them |
 //! | | `rebuild` | the state from the newest sound snapshot |
 //! | | `open`, `seed` | log and state of a disk, made to fit together; the first state of a cluster |
-//! | | `backup_file` | the applied state as a file that etcd's tools restore |
+//! | | `backup_file`, `backup_offline` | the applied state, or a stopped member's, as a file that etcd's tools restore |
 //! | peers | `leader`, `peer_state`, `commits`, `turns` | what members know of each other; order of messages |
 //! | | `connections`, `network` | messages to peers |
 //! | queues | `room`, `proposer`, `forward`, `lease_queue` | free space; group commit; requests for the leader |
@@ -37,6 +37,8 @@
 pub mod access;
 pub mod backup;
 mod backup_file;
+#[cfg_attr(not(feature = "cli"), allow(dead_code))]
+pub(crate) mod backup_offline;
 pub mod boots;
 mod change;
 pub mod codec;

@@ -1,5 +1,9 @@
 //! The gRPC service `Raft`, which receives the messages of peers. It refuses messages for another member
 //! before openraft sees them, and all messages before consensus runs.
+//!
+//! * `digests`: the service `Digests`, which admits messages in the same way
+
+mod digests;
 
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};

@@ -1,5 +1,8 @@
 //! Backups to files, to standard output and to object stores, by command and by the members themselves.
 
+#[path = "offline.rs"]
+mod offline;
+
 use std::net::TcpStream;
 
 use super::stores::{Breaking, Cloud, Limit, ObjectStore};

@@ -143,3 +143,30 @@ fn the_numbers_of_a_content_never_change() {
     assert_eq!(Digest::from_numbers(&digest.numbers()[1..]), None);
     assert_eq!(Digest::from_numbers(&[digest.numbers(), vec![0]].concat()), None);
 }
+
+#[test]
+fn a_bounded_number_of_digests_is_kept_until_an_alarm_reports_a_difference() {
+    use crate::limits::{DIGEST_EVERY_ENTRIES, DIGESTS_KEPT};
+    use crate::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
+    let mut store = Store::default();
+    let mut write_at = |index: u64, command| {
+        store.entries = index - 1;
+        store.apply([command]);
+        store.state.kept_digests().map(|(index, _)| index / DIGEST_EVERY_ENTRIES).collect::<Vec<_>>()
+    };
+    assert_eq!(write_at(DIGEST_EVERY_ENTRIES - 1, put("k", "v")), [0; 0]);
+    let last = DIGESTS_KEPT as u64 + 1;
+    let kept =
+        (1..=last).map(|number| write_at(number * DIGEST_EVERY_ENTRIES, put("k", "v"))).collect::<Vec<_>>();
+    assert_eq!(kept.last(), Some(&(2..=last).collect()));
+    let compact = Command::Compact(Compact { revision: 3, physical: false });
+    assert_eq!(
+        write_at((last + 1) * DIGEST_EVERY_ENTRIES, compact).last(),
+        Some(&last),
+        "dead records are left"
+    );
+    let alarm = Alarm { kind: AlarmKind::Corrupt, member: crate::identity::NodeId(1) };
+    let raise = AlarmCommand { alarm, cause: Cause::Held, raised: true };
+    let raise = Command::Cluster(crate::mvcc::cluster::ClusterCommand::Alarm(raise));
+    assert_eq!(write_at((last + 2) * DIGEST_EVERY_ENTRIES, raise), [0; 0]);
+}

@@ -1,11 +1,13 @@
 //! The digest of the content (`docs/design/digest.md`): where it is stored, and its verification.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
 use prost::Message;
 
-use super::{APPLIED_KEY, Machine, MachineError, Pin, Visit};
+use super::{APPLIED_KEY, Machine, MachineError, Pin, Visit, applied_record};
+use crate::error::Error;
 use crate::limits;
 use crate::mvcc::{Digest, DigestReader, State, Verified};
 use crate::proto::log;
@@ -101,6 +103,17 @@ impl Pin {
 }
 
 impl Machine {
+    /// Returns the digests that the content had after some recent log entries, by their indexes. Those of all members
+    /// are equal at the same index.
+    pub(crate) fn recent_digests(&self) -> Result<BTreeMap<u64, Digest>, Error> {
+        let state = self.state.read();
+        self.readable()?;
+        // The engine agrees with the state under the lock. `self.applied` is updated after it.
+        let applied = applied_record(&self.history.0).map_err(|error| Error::Storage(error.to_string()))?;
+        let newest = applied.map(|applied| applied.index).zip(state.logical_digest());
+        Ok(state.kept_digests().chain(newest).collect())
+    }
+
     /// Computes the digest again from the engine, a small part with each call. Blocks, and writes wait meanwhile.
     ///
     /// # Errors

@@ -1,11 +1,13 @@
 //! The comparison of stores finds a member whose store differs, and the alarm names it.
 
-use super::harness::{Cluster, put, wait_for};
-use crate::duties::compare_now;
+use super::harness::{Cluster, Setup, put, wait_for};
+use crate::config::Tuning;
+use crate::duties::{compare_digests_now, compare_now};
 use crate::error::Error;
-use crate::identity::NodeId;
-use crate::mvcc::alarm::{Alarm, AlarmKind};
-use crate::mvcc::command::Refusal;
+use crate::identity::{Level, NodeId};
+use crate::limits;
+use crate::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
+use crate::mvcc::command::{Command, Compact, Refusal, Request};
 use crate::raft::codec;
 use crate::raft::store::Store as _;
 use crate::raft::types::{Entry, EntryPayload};
@@ -105,5 +107,80 @@ async fn of_two_that_differ_nobody_is_named() {
     compare_now(&cluster.members[leader].consensus).await;
     let named = Alarm { kind: AlarmKind::Corrupt, member: NodeId(0) };
     assert_eq!(alarms(&cluster).await, [named]);
+    cluster.stop().await;
+}
+
+/// Starts three members that read up to `level`, and waits until the cluster has it. Returns the leader too.
+async fn at_level(level: Level) -> (Cluster, usize) {
+    let tuning = Tuning { level_delay: std::time::Duration::ZERO, ..Setup::default().tuning };
+    let cluster = Cluster::with(3, Setup { tuning, newest_level: level, ..Setup::default() }).await;
+    for member in &cluster.members {
+        wait_for("the level to rise", || (member.consensus.level() == level).then_some(())).await;
+    }
+    let leader = written(&cluster).await;
+    (cluster, leader)
+}
+
+/// Compares the digests until the verdict is `expected`. Members may be at different entries for a moment.
+async fn wait_verdict(cluster: &Cluster, leader: usize, expected: &str) {
+    let compared = async {
+        while compare_digests_now(&cluster.members[leader].consensus).await != expected {
+            assert_eq!(cluster.members[leader].consensus.alarms(), []);
+        }
+    };
+    tokio::time::timeout(super::harness::PATIENCE, compared).await.expect(expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn digests_are_equal_under_load_and_compaction_and_a_silent_member_raises_nothing() {
+    let (mut cluster, leader) = at_level(Level::DIGESTS).await;
+    let consensus = cluster.members[leader].consensus.clone();
+    let load = async {
+        for number in 0..2 * limits::DIGEST_EVERY_ENTRIES {
+            let revision = consensus.propose(put(&format!("k{}", number % 7), "v")).await.unwrap().0.revision;
+            if number % 50 == 0 {
+                let compact = Command::Compact(Compact { revision, physical: false });
+                consensus.propose(Request::anonymous(compact)).await.unwrap();
+            }
+        }
+    };
+    tokio::select! {
+        () = load => {}
+        () = async { loop { compare_digests_now(&consensus).await; } } => {}
+    }
+    assert!(consensus.machine().with_state(|state| state.kept_digests().count()) > 0);
+    wait_verdict(&cluster, leader, "3 members have equal stores").await;
+    cluster.members[(leader + 1) % 3].stop().await;
+    wait_verdict(&cluster, leader, "2 members have equal stores").await;
+    assert_eq!(consensus.alarms(), []);
+    cluster.members[(leader + 1) % 3].restart().await;
+    wait_verdict(&cluster, leader, "3 members have equal stores").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_digest_that_differs_raises_the_alarm_and_replaces_nothing() {
+    let (cluster, leader) = at_level(Level::DIGESTS).await;
+    let (consensus, other) = (&cluster.members[leader].consensus, &cluster.members[(leader + 1) % 3]);
+    deviate(other);
+    let wrong = other.consensus.machine().with_state(crate::mvcc::State::digest);
+    // Without a write in between, and without a setting.
+    consensus.spawn(crate::duties::digests_periodically(consensus.clone()));
+    let alarm = Alarm { kind: AlarmKind::Corrupt, member: other.id };
+    assert_eq!(alarms(&cluster).await, [alarm]);
+    assert_eq!(other.consensus.machine().with_state(crate::mvcc::State::digest), wrong);
+    consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Held, raised: false }).await.unwrap();
+    applied(&cluster, leader).await;
+    compare_digests_now(consensus).await;
+    assert_eq!(alarms(&cluster).await, [alarm], "the member still differs");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn digests_are_not_compared_below_their_level() {
+    let (cluster, leader) = at_level(Level::LINKED_SNAPSHOTS).await;
+    deviate(&cluster.members[(leader + 1) % 3]);
+    let verdict = compare_digests_now(&cluster.members[leader].consensus).await;
+    assert_eq!(verdict, "no two members could be compared");
     cluster.stop().await;
 }

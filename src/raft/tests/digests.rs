@@ -18,6 +18,7 @@ use crate::raft::machine::{IndexCopies, Machine, MachineError, When};
 use crate::raft::snapshot::Builder;
 use crate::raft::types::{self, Entry, EntryPayload};
 use crate::raft::{backup_file, codec};
+use crate::storage::engine::DividedEngine;
 use crate::storage::{Batch, Engine, LogId, MemoryEngine};
 
 fn apply(machine: &Machine, request: Request) {
@@ -138,4 +139,30 @@ async fn a_store_of_a_release_gets_the_digest_that_it_would_have_had() {
     apply(&upgraded, put("next", "value"));
     lose_record(&*engine);
     assert!(Machine::load(engine).is_err(), "the next entry has stored the digest");
+}
+
+#[tokio::test]
+async fn compaction_removes_a_damaged_page_of_dead_records() {
+    let (files, small) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
+    let open = || {
+        let engine = DividedEngine::open(Arc::new(files.clone()), Path::new("/pages"), 0, small.clone());
+        Machine::load(Arc::new(engine.unwrap())).unwrap()
+    };
+    let machine = open();
+    // The first value has several pages.
+    for length in [30_000, 5_000, 5_000, 5_000] {
+        apply(&machine, put("k", &"v".repeat(length)));
+    }
+    let names = crate::env::Files::list(&files, Path::new("/pages")).unwrap();
+    let pages = Path::new("/pages").join(names.iter().find(|name| name.contains(".pages")).unwrap());
+    files.corrupt(&pages, 10_000).unwrap();
+    assert!(machine.engine().first_damaged(b"h", b"i").unwrap().is_some());
+    let revision = machine.with_state(State::revision);
+    apply(&machine, Request::anonymous(Command::Compact(Compact { revision, physical: false })));
+    while machine.compaction_step().unwrap() {}
+    assert!(!machine.is_lost());
+    verify(&machine).unwrap();
+    let digest = machine.with_state(State::logical_digest).unwrap();
+    drop(machine);
+    assert_eq!(open().with_state(State::digest), digest);
 }

@@ -196,6 +196,10 @@ impl Engine for DividedEngine {
         self.records.first_damaged(from, to)
     }
 
+    fn read_damaged(&self, first: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
+        self.records.read_damaged(first)
+    }
+
     fn remove_damaged(&self, first: &[u8]) -> Result<()> {
         self.records.remove_damaged(first)
     }

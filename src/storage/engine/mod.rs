@@ -154,6 +154,10 @@ pub trait Engine: Send + Sync + Debug {
     fn remove_damaged(&self, _first: &[u8]) -> Result<()> {
         Err(io::Error::from(io::ErrorKind::Unsupported).into())
     }
+    /// Returns what the bytes of a damaged page seem to hold, as far as they can be read and have the form of records.
+    fn read_damaged(&self, _first: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
+        Ok(Vec::new())
+    }
     /// Flushes and closes the engine. Its files are no longer in use when this returns. Scans in progress and
     /// later calls fail.
     fn close(&self) -> Result<()>;

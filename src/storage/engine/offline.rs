@@ -29,7 +29,6 @@ pub(crate) fn open_state(
 }
 
 /// Opens the linked snapshot in `directory`. `pairs` are those of its file: the pages, and then the small state.
-#[allow(dead_code)]
 pub(crate) fn open_linked(
     files: &Arc<dyn Files>,
     tasks: &dyn Tasks,

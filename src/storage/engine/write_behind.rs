@@ -381,6 +381,10 @@ impl Engine for WriteBehind {
         self.shared.engine.first_damaged(from, to)
     }
 
+    fn read_damaged(&self, first: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
+        self.shared.engine.read_damaged(first)
+    }
+
     fn remove_damaged(&self, first: &[u8]) -> Result<()> {
         // The removal must reach the files together with the caller's next batch, and not with an earlier table.
         let mut tables = self.shared.tables.lock();

@@ -33,6 +33,11 @@ impl Slot {
         Self { term, segment_or_call: segment, offset, length }
     }
 
+    /// Returns the term of a written entry, and the segment, offset and length of its record.
+    pub(super) fn place(&self) -> (u64, u64, u64, usize) {
+        (self.term, self.segment_or_call, self.offset.into(), self.length as usize)
+    }
+
     fn waiting(term: u64, call: u64) -> Self {
         Self { term, segment_or_call: call, offset: 0, length: 0 }
     }

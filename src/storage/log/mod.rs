@@ -20,6 +20,7 @@
 mod error;
 pub mod format;
 mod memory;
+mod offline;
 mod scan;
 mod tail;
 mod writer;

@@ -5,8 +5,10 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::PageStore;
+use super::files::FRAME;
+use super::page::{self, Page};
 use super::tree::{Edits, First};
-use crate::storage::engine::{EngineError, Result, SMALL_STATE};
+use crate::storage::engine::{EngineError, Result, SMALL_STATE, is_bad_sector};
 
 /// A page that was read from its file.
 struct Visited {
@@ -65,6 +67,20 @@ impl PageStore {
             ControlFlow::Break(Some((first.into(), next.unwrap_or(Bytes::from_static(SMALL_STATE)))))
         })?;
         Ok(found.flatten())
+    }
+
+    /// See [`Engine::read_damaged`](super::Engine::read_damaged).
+    pub(super) fn read_damaged_page(&self, first: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
+        let tree = self.tree.read();
+        let found = tree.holding(first).and_then(|(_, place)| Some((tree.file(place)?, place)));
+        let Some((file, place)) = found else { return Ok(Vec::new()) };
+        let mut bytes = vec![0; place.length as usize];
+        match file.read_at(&mut bytes, place.offset + FRAME) {
+            Ok(count) => bytes.truncate(count),
+            Err(error) if is_bad_sector(&error) => bytes.clear(),
+            Err(error) => return Err(error.into()),
+        }
+        Ok(Page::new(bytes.into()).records().map(|(key, value)| page::copy(key, value)).collect())
     }
 
     /// See [`Engine::remove_damaged`](super::Engine::remove_damaged).

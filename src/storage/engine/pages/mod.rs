@@ -427,6 +427,10 @@ impl Engine for PageStore {
         self.first_damaged_page(from, to)
     }
 
+    fn read_damaged(&self, first: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
+        self.read_damaged_page(first)
+    }
+
     fn remove_damaged(&self, first: &[u8]) -> Result<()> {
         self.remove_damaged_page(first)
     }
