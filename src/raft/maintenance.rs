@@ -13,6 +13,7 @@ use crate::identity::NodeId;
 use crate::mvcc::command::Refusal;
 use crate::mvcc::{HashForm, layout};
 use crate::storage::engine::EngineError;
+use crate::storage::snapshot::SnapshotError;
 
 impl Consensus {
     /// Makes a snapshot of the local state for a client.
@@ -94,6 +95,14 @@ fn backup_error(error: &MachineError) -> Error {
     match error {
         MachineError::Torn => Error::NotServing("a snapshot was installed during the read; try again".into()),
         error if snapshot::is_full(error) => Refusal::NoSpace.into(),
+        // Clients hear of `Error::Storage` only that the member has stopped.
+        MachineError::Engine(EngineError::Damaged(_)) | MachineError::Snapshot(SnapshotError::Damaged(_)) => {
+            Error::Remote {
+                code: tonic::Code::DataLoss.into(),
+                text: format!("setstone: this member's store is damaged; ask another member ({error})"),
+                outcome_unknown: false,
+            }
+        }
         error => Error::Storage(error.to_string()),
     }
 }

@@ -76,6 +76,10 @@ pub fn until<E>(body: tonic::body::Body, end: E, failure: Failure) -> tonic::bod
 where
     E: Future<Output = ()> + Send + 'static,
 {
+    if body.is_end_stream() {
+        // The status is in the headers. gRPC for Go takes it only from headers that end the stream.
+        return body;
+    }
     tonic::body::Body::new(Until { body, end: Box::pin(end), failure: Some(failure) })
 }
 
@@ -112,5 +116,16 @@ impl Body for Until {
             return Poll::Pending;
         }
         Poll::Ready(this.failure.take().map(|failure| Ok(Frame::trailers(status::trailers(&failure)))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_of_headers_alone_stays_one() {
+        let failure = Failure::new(tonic::Code::Unavailable, "stopped");
+        assert!(until(tonic::body::Body::empty(), std::future::pending(), failure).is_end_stream());
     }
 }

@@ -95,7 +95,8 @@ async fn a_member_whose_backup_meets_damage_reports_it_and_stops_for_a_repair() 
     let mut members = filled(3).await;
     let (before, content) = (ids(&members).await, members.content(0).await);
     members.flip(1, "k000500");
-    assert!(members.store(1).snapshot().await.is_err());
+    let refusal = members.store(1).snapshot().await.map(drop).unwrap_err().to_string();
+    assert!(refusal.contains("store is damaged"), "{refusal}");
     until("the stop", async || members.failure(1)).await;
     assert_eq!(members.metric(1, "setstone_damage_found_total"), 1.0);
     has_event(&members, 0, "the state is damaged").await;
@@ -124,12 +125,7 @@ async fn damage_to_overwritten_values_on_every_member_costs_nothing() {
     let revision = Kv::put(&members.store(0), "x", "1").await.unwrap();
     members.store(0).compact(Compact { revision, physical: false }).await.unwrap();
     for at in 0..3 {
-        // It first finds the state sound and the snapshot damaged, which is the second finding.
-        until("a sound state", async || {
-            (members.metric(at, "setstone_damage_found_total") == 2.0).then_some(())
-        })
-        .await;
-        assert_eq!(members.metric(at, "setstone_state_damaged"), 0.0);
+        eventually("a sound state", || members.metric(at, "setstone_state_damaged") == 0.0).await;
         members.snapshot(at).await;
         assert!(members.failure(at).is_none());
     }

@@ -35,6 +35,8 @@ impl Machine {
             tracing::warn!(
                 "compaction has removed a damaged page that held only dead records; check the volume"
             );
+            // The newest snapshot may share the page.
+            self.suspect_damage();
         }
         Ok(engine.scan(from, to, &mut |key, _| {
             batch.deletes.push(key);
