@@ -11,10 +11,8 @@ use tokio::time::Instant;
 
 use crate::env::run_blocking;
 use crate::limits;
-use crate::mvcc::State;
 use crate::raft::Consensus;
 use crate::raft::snapshot::Scrubbed;
-use crate::storage::engine::EngineError;
 
 /// Why a round has ended early.
 #[derive(Debug)]
@@ -88,7 +86,7 @@ async fn report_and_repair(consensus: &Consensus, reason: &str) -> bool {
         let _ = tokio::time::timeout(limits::REQUEST_TIMEOUT, stored).await;
     }
     // Compaction may be about to remove the damaged records.
-    let is_compacting = machine.with_state(|state| State::physically_compacted(state) < state.compacted());
+    let is_compacting = machine.with_state(|state| state.physically_compacted() < state.compacted());
     let repairs = !is_compacting
         && consensus.has_sound_source().await
         && consensus.may_restart(limits::REQUEST_TIMEOUT).await;
@@ -116,11 +114,11 @@ impl Round<'_> {
     async fn pages(&mut self) -> Result<(), Finding> {
         let mut next = Some(Bytes::new());
         while let Some(from) = next {
-            let engine = self.consensus.machine().engine().clone();
-            let step = self.blocking(move || engine.verify_step(&from, limits::SCRUB_STEP_BYTES)).await?;
-            next = step.map_err(|error| match error {
-                EngineError::Damaged(reason) => Finding::State(reason),
-                error => Finding::Unknown(error.to_string()),
+            let machine = self.consensus.machine().clone();
+            let step = self.blocking(move || machine.verify_pages(&from)).await?;
+            next = step.map_err(|error| {
+                let finding = if error.is_damaged_page() { Finding::State } else { Finding::Unknown };
+                finding(error.to_string())
             })?;
             self.rest(limits::SCRUB_STEP_BYTES).await;
         }
@@ -146,8 +144,8 @@ impl Round<'_> {
     async fn snapshot(&mut self) -> Result<(), Finding> {
         let mut scrubbed = Scrubbed::default();
         while !self.consensus.snapshots().is_damaged() {
-            let (store, more);
-            store = self.consensus.snapshots().clone();
+            let store = self.consensus.snapshots().clone();
+            let more;
             let step = move || (store.scrub_step(&mut scrubbed, limits::SCRUB_STEP_BYTES), scrubbed);
             (more, scrubbed) = self.blocking(step).await?;
             if !more.map_err(|error| Finding::Snapshot(error.to_string()))? {

@@ -136,6 +136,7 @@ pub(super) async fn monitor(consensus: Consensus, volume: Volume, reserve: u64, 
         reserve,
         segment,
         low: false,
+        short_since: None,
         last_snapshot: None,
         unreachable: Unreachable::default(),
     };
@@ -161,6 +162,8 @@ struct Monitor {
     reserve: u64,
     segment: u64,
     low: bool,
+    /// Since when the room for a copy of the store is lacking.
+    short_since: Option<Instant>,
     /// Time of the last snapshot that was made to free space.
     last_snapshot: Option<Instant>,
     unreachable: Unreachable,
@@ -181,7 +184,11 @@ impl Monitor {
         };
         let floor = floor(space.total, self.reserve, self.segment);
         let needed = usage.needed(floor);
-        let low = is_low(space.free, needed, self.low);
+        let is_short = is_low(space.free, needed, self.low);
+        self.short_since = is_short.then(|| self.short_since.unwrap_or_else(Instant::now));
+        // Files that are renamed or removed during a measurement are missing in `usage`, and still take space.
+        let has_lasted = self.short_since.is_some_and(|since| since.elapsed() >= limits::DISK_SHORT_PATIENCE);
+        let low = is_short && (self.low || has_lasted || space.free < floor);
         self.consensus.metrics().disk_free_bytes.set(i64::try_from(space.free).unwrap_or(i64::MAX));
         if low != self.low {
             if low {
@@ -201,7 +208,7 @@ impl Monitor {
         room.note_check(if low {
             u64::MAX
         } else {
-            proposed.saturating_add(bytes_until_check(space.free, needed))
+            proposed.saturating_add(bytes_until_check(space.free, if is_short { floor } else { needed }))
         });
         if low || usage.is_tight(space.free, floor) || self.consensus.snapshots().wants_room() {
             self.reclaim(usage).await;

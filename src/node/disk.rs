@@ -203,10 +203,10 @@ impl LocalDisk {
         // Open them without the lock, so that peers can be told meanwhile that the disk is being opened.
         let (env, lineage) = (&self.env, identity.lineage());
         match raft::open_for_repair(env, &self.directory, self.options, self.engine, lineage, &self.metrics) {
-            Ok(raft::Opening::Damaged(damaged)) => self.keep_damaged(damaged),
+            Ok(raft::Opening::Damaged(damaged)) => self.keep_damaged(*damaged),
             Ok(raft::Opening::Open(opened)) => {
                 self.log_opened(&opened, began);
-                Self::take(&mut self.inner.lock(), identity.node_id, opened);
+                Self::take(&mut self.inner.lock(), identity.node_id, *opened);
             }
             Err(raft::OpenError::Lost(reason)) => {
                 tracing::error!(

@@ -108,9 +108,9 @@ impl Opened {
 /// What a start finds on a disk whose log is sound.
 pub(crate) enum Opening {
     /// Log and state fit together.
-    Open(Opened),
+    Open(Box<Opened>),
     /// The state and the snapshot share damage.
-    Damaged(Damaged),
+    Damaged(Box<Damaged>),
 }
 
 /// A disk that keeps its log and its vote, and needs the state of another member (`docs/design/repair.md`).
@@ -171,7 +171,7 @@ pub fn open(
     metrics: &Metrics,
 ) -> Result<Opened, OpenError> {
     match open_for_repair(env, directory, options, engine, lineage, metrics)? {
-        Opening::Open(opened) => Ok(opened),
+        Opening::Open(opened) => Ok(*opened),
         Opening::Damaged(damaged) => Err(OpenError::Lost(damaged.reason)),
     }
 }
@@ -234,7 +234,7 @@ impl Parts {
                     Err(NoSource::Damaged { reason, at_least, may_pass }) => {
                         let otherwise = if may_pass { OpenError::Refused } else { OpenError::Lost };
                         let damaged = self.damaged(env, reason.clone(), at_least);
-                        return damaged.map(Opening::Damaged).ok_or_else(|| otherwise(reason));
+                        return damaged.map(Box::new).map(Opening::Damaged).ok_or_else(|| otherwise(reason));
                     }
                 }
             }
@@ -245,7 +245,7 @@ impl Parts {
         let recovered = recover(&self.log, applied, &machine.membership(), marks).map_err(refused)?;
         let (machine, snapshots) = (Arc::new(machine), Arc::new(self.store(env).map_err(refused)?));
         let Self { log, committed, engine, .. } = self;
-        Ok(Opening::Open(Opened { log, committed, machine, snapshots, recovered, engine }))
+        Ok(Opening::Open(Box::new(Opened { log, committed, machine, snapshots, recovered, engine })))
     }
 
     /// Opens the engine and loads its state. After an error the engine is closed.
@@ -272,7 +272,7 @@ impl Parts {
     fn store(&self, env: &Env) -> Result<snapshot::Store, SnapshotError> {
         let (snapshots, lineage) = (self.snapshots.clone(), self.lineage.clone());
         let store = snapshot::Store::new(snapshots, lineage, env.tasks.clone(), self.metrics.clone())?;
-        Ok(store.linking(self.has_files()))
+        Ok(store.linking(self.has_files()).continued_by(self.log.purged()))
     }
 
     /// Deletes the state, and builds it again from `source`.

@@ -126,6 +126,17 @@ impl Store {
         self
     }
 
+    /// Ignores a snapshot that ends before the entry up to which the log is `purged`. The newer one is gone, and consensus
+    /// makes another from the state.
+    pub(super) fn continued_by(self, purged: Option<storage::LogId>) -> Self {
+        if self.newest_index() < purged.map(|id| id.index) && self.newest.lock().take().is_some() {
+            tracing::warn!(
+                "the log does not continue the newest snapshot; another one is made from the state"
+            );
+        }
+        self
+    }
+
     /// Whether the next snapshot shares files with the engine, in a cluster at this level.
     pub(crate) fn links_at(&self, level: Level) -> bool {
         level >= Level::LINKED_SNAPSHOTS && self.can_link.load(Ordering::Relaxed)

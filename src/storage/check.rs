@@ -117,15 +117,8 @@ fn verify(
     content: Option<NewContentCheck>,
 ) -> Result<Verified, SnapshotError> {
     let verified = snapshot::verify_content(files, &file.path, content)?;
-    if verified.header.last == file.id {
-        Ok(verified)
-    } else {
-        let reason = format!(
-            "the file contains the snapshot of entry {}, but its name says otherwise",
-            verified.header.last
-        );
-        Err(Damage::new(&file.path, 0, reason).into())
-    }
+    file.check_name(&verified.header)?;
+    Ok(verified)
 }
 
 /// Returns the gap, if there is one: a sound snapshot must hold every entry that was purged from the log.

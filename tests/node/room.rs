@@ -50,7 +50,12 @@ async fn at_quota(count: u16, volume: u64) -> Members {
 async fn writing_beside(members: &Members, at: usize, what: &str, work: impl Future<Output = ()>) {
     let write = async || {
         let written = Kv::put(&members.store(at), "beside", "1").await;
-        assert!(!written.is_err_and(|error| error.to_string().contains("space")), "{what}");
+        let disks = || -> Vec<_> {
+            (0..members.configs.len())
+                .map(|at| members.node(at).health().status["disk"].to_string())
+                .collect()
+        };
+        assert!(!written.is_err_and(|error| error.to_string().contains("space")), "{what}: {:?}", disks());
     };
     let writes = async {
         let mut ticks = tokio::time::interval(5 * crate::waiting::LOOK);
@@ -72,7 +77,8 @@ async fn holds_all(members: &Members, at: usize) {
 /// These need the room of one copy beside the store, so less than the rule is enough.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_at_its_quota_catches_up_is_repaired_and_joins_anew() {
-    let mut members = at_quota(3, 2 * QUOTA + 48 * MIB).await;
+    let mut members = at_quota(3, volume_for(QUOTA, 32 * MIB)).await;
+    members.volumes[2].total.store(2 * QUOTA + 48 * MIB, Ordering::Relaxed);
     let root = members.volumes[2].root.clone();
     for what in ["catch-up", "repair", "a lost log"] {
         members.stop(2).await;

@@ -150,12 +150,13 @@ async fn sweep_alone(small_keys: usize, trials: Option<usize>) {
         for (pristine, name, how) in kind.iter().take(trials.unwrap_or(usize::MAX)) {
             copy(pristine, &root);
             let done = harm(&root, &older, name, *how, &mut dice);
+            println!("{done}");
             let is_cache =
                 name.starts_with("state") && name.extension().is_none_or(|ending| ending != "pages");
             match outcome(&mut members, 0).await {
                 Ok(found) => assert!(found == content, "{done}: {} of {} keys", found.len(), content.len()),
                 Err(reason) => {
-                    println!("{done}: {reason}");
+                    println!("    {reason}");
                     assert!(
                         !is_cache && reason.contains(root.to_str().unwrap()) || reason.contains("identity"),
                         "{done}"

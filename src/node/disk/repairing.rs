@@ -43,7 +43,7 @@ impl LocalDisk {
         let inner = self.inner.lock();
         let Repair { damaged, answers } = inner.repair.as_ref()?;
         let mut text = format!("waiting for the state of another member, because {}", damaged.reason);
-        answers.iter().for_each(|answer| text.extend(["; ", answer]));
+        text.extend(answers.iter().flat_map(|answer| ["; ", answer]));
         let root = self.directory.root().display();
         let hint = format!(
             "if no member is sound, stop one and run: setstone snapshot save --data-dir {root} --salvage FILE"
@@ -91,13 +91,12 @@ impl LocalDisk {
 
     /// Opens the state after a snapshot was added. Blocks.
     fn reopen(&self, damaged: &Damaged, node: NodeId) -> Result<(), Error> {
+        let in_vain =
+            |reason| Error::Disk(format!("the state of another member did not repair the disk: {reason}"));
         let opened = match damaged.reopen(&self.env, &self.directory) {
-            Ok(Opening::Open(opened)) => opened,
-            Ok(Opening::Damaged(Damaged { reason, .. })) | Err(OpenError::Lost(reason)) => {
-                return Err(Error::Disk(format!(
-                    "the state of another member did not repair the disk: {reason}"
-                )));
-            }
+            Ok(Opening::Open(opened)) => *opened,
+            Ok(Opening::Damaged(still)) => return Err(in_vain(still.reason)),
+            Err(OpenError::Lost(reason)) => return Err(in_vain(reason)),
             Err(error) => return Err(start_error(error)),
         };
         let mut inner = self.inner.lock();

@@ -1,4 +1,4 @@
-//! Damaged pages: removing those that compaction has proven dead, and saving what is left of the others.
+//! Damaged pages: finding them, removing those that compaction has proven dead, and saving what is left of the others.
 
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
@@ -6,8 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{APPLIED_KEY, EngineHistory, Machine, MachineError, applied_record, digest};
+use crate::limits;
 use crate::mvcc::{Salvage, State};
-use crate::storage::engine::SMALL_STATE;
+use crate::storage::engine::{EngineError, SMALL_STATE};
 use crate::storage::{Batch, Engine};
 
 /// What a salvaged state lacks.
@@ -20,7 +21,19 @@ pub(crate) struct Holes {
     pub(crate) unnamed_keys: Option<u64>,
 }
 
+impl MachineError {
+    /// Whether a page is not as it was written.
+    pub(crate) fn is_damaged_page(&self) -> bool {
+        matches!(self, Self::Engine(EngineError::Damaged(_)))
+    }
+}
+
 impl Machine {
+    /// Reads some pages from their files, as [`Engine::verify_step`] does. Blocks.
+    pub(crate) fn verify_pages(&self, from: &[u8]) -> Result<Option<Bytes>, MachineError> {
+        Ok(self.engine().verify_step(from, limits::SCRUB_STEP_BYTES)?)
+    }
+
     /// Removes the keys `[from, to)`, which are dead: the damaged pages among them with the next commit, and the others
     /// by `batch`. The caller holds the lock of the state.
     pub(super) fn remove_dead(&self, from: &[u8], to: &[u8], batch: &mut Batch) -> Result<(), MachineError> {

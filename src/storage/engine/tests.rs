@@ -392,7 +392,9 @@ fn sled_is_found_again_after_a_kill_at_any_step_of_a_defragmentation() {
         // The released version writes no marker.
         (&["sled", "sled.beside"], None, "sled"),
     ] {
-        directories.iter().for_each(|name| write(name, name.as_bytes()));
+        for name in directories {
+            write(name, name.as_bytes());
+        }
         marker.map(|name| RealFiles.open(&at(name), crate::env::files::Open::Create).unwrap());
         let engine = SledEngine::open(&at("sled"), 1 << 20).unwrap();
         assert_eq!(engine.get(b"k").unwrap().unwrap(), kept, "{directories:?} {marker:?}");

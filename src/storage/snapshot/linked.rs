@@ -102,7 +102,9 @@ impl Snapshots {
     /// Opens the file of a linked snapshot. Its pairs are the first key and the place of each page, and then the small
     /// state.
     pub(crate) fn read_linked(&self, snapshot: &SnapshotFile) -> Result<SnapshotReader> {
-        SnapshotReader::open(&*self.files, &file(&snapshot.path))
+        let reader = SnapshotReader::open(&*self.files, &file(&snapshot.path))?;
+        snapshot.check_name(reader.header())?;
+        Ok(reader)
     }
 
     /// Makes a linked snapshot of the received one at `path`, so that the state can share its files. `received` gives

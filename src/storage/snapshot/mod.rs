@@ -93,6 +93,18 @@ pub struct SnapshotFile {
     pub path: PathBuf,
 }
 
+impl SnapshotFile {
+    /// Fails if the file with this header is another snapshot than its name says.
+    pub(super) fn check_name(&self, header: &SnapshotHeader) -> Result<()> {
+        if header.last == self.id {
+            return Ok(());
+        }
+        let reason =
+            format!("the file contains the snapshot of entry {}, but its name says otherwise", header.last);
+        Err(Damage::new(&self.path, 0, reason).into())
+    }
+}
+
 /// Error from writing or reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
@@ -212,7 +224,9 @@ impl Snapshots {
 
     /// Opens a snapshot for reading, and checks its header.
     pub fn read(&self, snapshot: &SnapshotFile) -> Result<SnapshotReader> {
-        SnapshotReader::open(&*self.files, &snapshot.path)
+        let reader = SnapshotReader::open(&*self.files, &snapshot.path)?;
+        snapshot.check_name(reader.header())?;
+        Ok(reader)
     }
 
     /// Opens the file of a snapshot that is not linked. Its bytes stay readable after the file is removed.
@@ -226,6 +240,7 @@ impl Snapshots {
     /// Reads and verifies a whole snapshot.
     pub fn verify(&self, snapshot: &SnapshotFile) -> Result<Verified> {
         let verified = verify_content(&*self.files, &snapshot.path, self.content_check)?;
+        snapshot.check_name(&verified.header)?;
         *self.verified_length.lock() = Some((snapshot.clone(), verified.length));
         Ok(verified)
     }

@@ -1,11 +1,11 @@
 //! The space that snapshots and backups take on the volume.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{Result, SnapshotError, Snapshots, WRITING_SUFFIX};
+use super::{Result, SnapshotError, Snapshots, WRITING_SUFFIX, linked};
 use crate::env::files::{File, Open};
 use crate::limits;
 
@@ -47,19 +47,20 @@ impl Snapshots {
     /// counts as shared.
     pub(crate) fn unshared_bytes(&self) -> u64 {
         let is_unshared = |path: &Path| {
-            !super::linked::is_content_file(path) && self.files.is_linked(path).is_ok_and(|linked| !linked)
+            !linked::is_content_file(path) && self.files.is_linked(path).is_ok_and(|linked| !linked)
         };
-        let linked = self.list().into_iter().flatten().filter(super::SnapshotFile::shares_files);
-        linked.map(|snapshot| self.bytes_in(&snapshot.path, is_unshared)).sum()
+        // Also those that are being removed.
+        let linked = self.paths_in(&self.directory).filter(|path| linked::is_linked(path));
+        linked.map(|snapshot| self.bytes_in(&snapshot, is_unshared)).sum()
     }
 
     fn bytes_in(&self, directory: &Path, counts: impl Fn(&Path) -> bool) -> u64 {
-        let paths = self.files.list(directory).into_iter().flatten().map(|name| directory.join(name));
-        paths
-            .filter(|path| counts(path))
-            .flat_map(|path| self.files.about(&path))
-            .map(|about| about.bytes)
-            .sum()
+        let paths = self.paths_in(directory).filter(|path| counts(path));
+        paths.flat_map(|path| self.files.about(&path)).map(|about| about.bytes).sum()
+    }
+
+    fn paths_in(&self, directory: &Path) -> impl Iterator<Item = PathBuf> {
+        self.files.list(directory).into_iter().flatten().map(|name| directory.join(name))
     }
 }
 

@@ -48,6 +48,9 @@ impl PageStore {
         }
         drop(tree);
         writer.appender.write()?;
+        if moved > 0 {
+            *self.tree.write().moved.entry(emptied.number).or_default() += moved;
+        }
         self.apply(writer, edits)?;
         Ok(emptied.pages.is_empty())
     }

@@ -356,3 +356,14 @@ fn adopted_pages_replace_all_others_and_take_no_space() {
     store.close().unwrap();
     assert_eq!(scan(&open_at(&files, commit).unwrap(), b"", b""), all(&model));
 }
+
+#[test]
+fn moving_pages_never_makes_the_store_larger() {
+    let files = SimulatedFiles::new(1);
+    let (store, _) = with_pages(&files, 3_000);
+    let (before, mut writer) = (store.size_on_disk().unwrap(), store.writer().unwrap());
+    store.begin_file(&mut writer).unwrap();
+    let mut emptied = Emptied::new(&store.tree.read(), 1);
+    assert!(!store.empty_step(&mut writer, &mut emptied).unwrap());
+    assert_eq!(store.size_on_disk().unwrap(), before);
+}

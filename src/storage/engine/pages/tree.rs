@@ -33,6 +33,8 @@ impl Used {
 pub(super) struct Tree {
     pages: BTreeMap<First, Place>,
     pub(super) files: BTreeMap<u32, Used>,
+    /// For each file that is being emptied, the bytes of the pages that were moved to another one.
+    pub(super) moved: BTreeMap<u32, u64>,
 }
 
 /// Changes of a tree.
@@ -100,6 +102,7 @@ impl Tree {
         let unused = self.older_files(|file| file.live == 0);
         for number in &unused {
             self.files.remove(number);
+            self.moved.remove(number);
         }
         unused
     }
@@ -116,8 +119,9 @@ impl Tree {
         older.map(|(number, _)| *number).collect()
     }
 
-    /// Returns the length of all files in bytes.
+    /// Returns the length of all files in bytes. A page that is being moved counts once, so that giving space back never
+    /// takes a store over its quota.
     pub(super) fn size(&self) -> u64 {
-        self.files.values().map(|file| file.total).sum()
+        self.files.values().map(|file| file.total).sum::<u64>().saturating_sub(self.moved.values().sum())
     }
 }
