@@ -40,7 +40,7 @@ use std::io::Write as _;
 use std::process::Command;
 use std::sync::Mutex;
 
-use setstone::env::simulated::Bug;
+use setstone::env::simulated::{Bug, FIRST_LATER_SEED};
 use setstone::simulation::{Options, run};
 
 /// Runs a seed and fails if a check does.
@@ -58,6 +58,10 @@ fn the_first_seeds() {
     }
     // These start from a backup, restore one, or follow another store.
     for seed in [3000, 3001, 3004, 3005, 4002, 4006] {
+        one_schedule(seed);
+    }
+    // These have a client without a user, and flipped bits in the tree and in the pages.
+    for seed in [125, 6006] {
         one_schedule(seed);
     }
 }
@@ -206,18 +210,33 @@ fn planted_bugs_are_found_by_what_ought_to_find_them() {
     });
 }
 
-/// Runs the listed seed first. A change in the members may move a bug to another seed, so the rest follow.
 fn must_be_found(bug: Bug, seed: u64, by: &str) {
+    must_find(["--bug", &bug.to_string()], seed, bug.first_seed(), by);
+}
+
+#[test]
+fn a_member_that_serves_before_it_knows_its_users_is_found() {
+    must_find(["--revert", "KnownUsers"], 125, FIRST_LATER_SEED, "NO USER");
+}
+
+#[test]
+fn a_bad_frame_that_ends_the_tree_of_pages_is_found() {
+    must_find(["--revert", "WholeTree"], 6006, 6000, "the state of");
+}
+
+/// Runs the listed seed first. A change in the members may move a fault to another seed, so the rest follow.
+fn must_find(fault: [&str; 2], seed: u64, first: u64, by: &str) {
     // Each run has a process of its own, because some bugs end it.
     let finds = |seed: &u64| {
         let output = Command::new(env!("CARGO_BIN_EXE_setstone"))
-            .args(["simulate", "--seed", &seed.to_string(), "--bug", &bug.to_string()])
+            .args(["simulate", "--seed", &seed.to_string()])
+            .args(fault)
             .output()
             .unwrap();
         String::from_utf8_lossy(&output.stdout).contains(by)
     };
-    let first = bug.first_seed();
+    let [_, name] = fault;
     let found = std::iter::once(seed).chain(first..first + SEEDS).find(finds);
-    let _ = writeln!(std::io::stderr(), "{bug}: found by seed {found:?}, listed is {seed}");
-    assert!(found.is_some(), "none of {SEEDS} seeds from {first} finds {bug} by telling of {by:?}");
+    let _ = writeln!(std::io::stderr(), "{name}: found by seed {found:?}, listed is {seed}");
+    assert!(found.is_some(), "none of {SEEDS} seeds from {first} finds {name} by telling of {by:?}");
 }

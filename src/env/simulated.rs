@@ -6,6 +6,7 @@
 mod bugs;
 #[cfg(feature = "simulation")]
 pub mod stopping;
+pub(crate) mod variation;
 
 pub use bugs::{
     Bug, FIRST_FOLLOW_SEED, FIRST_LATER_SEED, FIRST_LEVEL_SEED, FIRST_RESTORE_SEED, FIRST_UPKEEP_SEED,
@@ -241,6 +242,7 @@ mod on {
             SEED.set(None);
             BUG.set(None);
             SPOILED.set(None);
+            super::variation::Variation::default().set();
         }
     }
 }

@@ -20,6 +20,7 @@ use super::handle::Consensus;
 use super::store::{
     DiskUse, EventInfo, Items, LeaseQuestion, MemberInfo, Origin, Position, Store, StoreHash,
 };
+use crate::env::simulated::variation::{self, Cure};
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::State;
@@ -81,7 +82,7 @@ impl Gate {
     /// Returns consensus after its state has everything that an earlier process can have shown.
     async fn caught_up(&self) -> Result<&Consensus, Error> {
         let consensus = self.get()?;
-        if !self.is_caught_up() {
+        if !self.inner.caught_up.load(Ordering::Acquire) {
             consensus.barrier().await?;
             self.inner.caught_up.store(true, Ordering::Release);
         }
@@ -202,6 +203,9 @@ impl Store for Gate {
     }
 
     fn is_caught_up(&self) -> bool {
+        if variation::reverted(Cure::KnownUsers) {
+            return self.consensus().is_some();
+        }
         self.inner.caught_up.load(Ordering::Acquire)
     }
 

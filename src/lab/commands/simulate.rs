@@ -12,6 +12,7 @@ use tracing_subscriber::prelude::*;
 
 use crate::cli::exit::{Exit, Failure};
 use crate::env::simulated::Bug;
+use crate::env::simulated::variation::Cure;
 use crate::lab::simulation::{self, Options, Report};
 
 /// Number of seeds, from a bug's first seed on, within which the simulator must find the planted bug.
@@ -44,6 +45,9 @@ pub(super) struct Arguments {
     /// Plant this bug, to test whether the simulator finds it
     #[arg(long, value_parser = parse_bug)]
     pub bug: Option<Bug>,
+    /// Run without the cure of a known fault, to test whether the simulator finds the fault
+    #[arg(long, value_name = "CURE", value_parser = parse_cure, conflicts_with = "bugs")]
+    pub revert: Option<Cure>,
     /// Plant every bug, one after the other, until a seed finds it
     #[arg(long, conflicts_with_all = ["seed", "seeds", "bug", "ledger"])]
     pub bugs: bool,
@@ -69,6 +73,14 @@ fn parse_bug(text: &str) -> Result<Bug, String> {
         .ok_or_else(|| format!("not one of {}", all()))
 }
 
+fn parse_cure(text: &str) -> Result<Cure, String> {
+    match text {
+        "KnownUsers" => Ok(Cure::KnownUsers),
+        "WholeTree" => Ok(Cure::WholeTree),
+        _ => Err("not one of KnownUsers, WholeTree".into()),
+    }
+}
+
 pub(super) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
     match (arguments.seed, arguments.seeds) {
         (Some(seed), _) => one(seed, arguments, out),
@@ -87,7 +99,11 @@ fn one(seed: u64, arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Fa
         // This fails only if the log was already started.
         let _ = tracing_subscriber::registry().with(filter).with(log).try_init();
     }
-    let report = simulation::run(seed, Options { echo: arguments.trace, bug: arguments.bug });
+    let report = simulation::run_without(
+        seed,
+        Options { echo: arguments.trace, bug: arguments.bug },
+        arguments.revert,
+    );
     writeln!(out, "{}", line(&report))?;
     for wrong in &report.wrong {
         writeln!(out, "{wrong}")?;
@@ -177,7 +193,8 @@ fn sweep((first, end): (u64, u64), arguments: &Arguments, out: &mut dyn Write) -
     let known = totals.seeds.clone();
     let todo: Vec<u64> = (first..end).filter(|seed| !known.contains(seed)).collect();
     let options = Options { echo: false, bug: arguments.bug };
-    in_parallel(arguments.jobs, &todo, |seed| simulation::run(*seed, options), &mut |report| {
+    let run = |seed: &u64| simulation::run_without(*seed, options, arguments.revert);
+    in_parallel(arguments.jobs, &todo, run, &mut |report| {
         let line = line(&report);
         if let Some(directory) = &arguments.traces {
             std::fs::write(directory.join(format!("{}.trace", report.seed)), report.trace.join("\n"))?;

@@ -3,7 +3,7 @@
 /// Part of a volume in which a bit is flipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// The log, but not its last write: a bit flipped there looks like a torn end.
+    /// The log, but not its last write, which may be torn.
     Log,
     /// The newest snapshot.
     Snapshot,

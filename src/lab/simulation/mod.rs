@@ -2,20 +2,22 @@
 //! seed decides everything, so each finding can be replayed. `docs/simulation.md` is the manual.
 //!
 //! Only the command line and tests import this module. It runs `Node::start_in`, unchanged, over turmoil.
-//! Three things differ from production: the implementations of `env`, the engine of small state (a journal replaces sled,
-//! and a crash may leave it in any state), and openraft's source of randomness.
+//! Four things differ from production: the implementations of `env`, the engine of small state (a journal replaces sled,
+//! and a crash may leave it in any state), the sizes of the state engine, and openraft's source of randomness.
 //!
 //! * `plan`, `later`, `fault`: the cluster, the settings and the faults that a seed chooses in advance (pure)
 //! * `world`, `network`: the implementations of `env`
 //! * `driver`, `calamity`: advance time, inject faults and heal them
 //! * `kubelet`, `process`: run pods as the playground's StatefulSet controller demands
 //! * `volumes`: damages and replaces the disks of machines without power
+//! * `damage`: the sizes of the state engine, and flipped bits in its tree and pages
 //! * `workload`: clients that read and write, the tenants, which take leases, and the archivist, which keeps
 //!   the state at every revision and compacts the store
 //! * `watching`, `locking`: clients that watch, and clients that take locks
 //! * `audit`: checks every member once the faults are healed
 //! * `permissions`, `permission_check`: users with few rights, and the check that they can use these and no
 //!   others
+//! * `anonymous`: a client without a user, which must get nothing
 //! * `upkeep`, `upkeep_check`: maintenance by the members (compaction, alarms), tested at the end, and its
 //!   rules (pure)
 //! * `disaster`: final test of some clusters: most volumes are lost, and an operator recovers the cluster
@@ -33,10 +35,12 @@
 //! * `os_clock`, `panics`: replace the operating system's clocks and collect panic messages in simulating
 //!   threads
 
+mod anonymous;
 mod audit;
 mod calamity;
 pub mod check;
 pub(crate) mod consensus;
+mod damage;
 pub mod disaster;
 mod driver;
 mod exchange;
@@ -81,7 +85,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::env::simulated::variation::{Cure, Variation};
 use crate::env::simulated::{Bug, Seen, Simulating, mix};
+use damage::Damage;
 use driver::Driver;
 use history::Outcome;
 use invariants::Invariants;
@@ -134,16 +140,21 @@ pub struct Report {
 /// Each seed has a thread of its own. Crates keep values for each thread, such as hyper's last `date` header,
 /// and these would make a run depend on the seeds before it.
 pub fn run(seed: u64, options: Options) -> Report {
+    run_without(seed, options, None)
+}
+
+/// Runs a seed as [`run`] does, with a cure reverted.
+pub(crate) fn run_without(seed: u64, options: Options, reverted: Option<Cure>) -> Report {
     if options.echo {
         // The caller holds the lock of the standard output and runs no other seed, so no thread of its own is
         // needed.
-        return run_here(seed, options);
+        return run_here(seed, options, reverted);
     }
-    let run = std::thread::scope(|threads| threads.spawn(|| run_here(seed, options)).join());
+    let run = std::thread::scope(|threads| threads.spawn(|| run_here(seed, options, reverted)).join());
     run.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-fn run_here(seed: u64, options: Options) -> Report {
+fn run_here(seed: u64, options: Options, reverted: Option<Cure>) -> Report {
     let _clocks = os_clock::Simulated::begin();
     let now = Now::default();
     let trace = Rc::new(Trace::new(now.clone(), options.echo));
@@ -151,29 +162,10 @@ fn run_here(seed: u64, options: Options) -> Report {
     let invariants = Rc::new(RefCell::new(Invariants::of(if plan.follows { 1 } else { plan.size })));
     let leases = Rc::new(RefCell::new(Ledger::default()));
     let book = Rc::new(RefCell::new(Book::default()));
-    let sink = {
-        let (trace, invariants) = (trace.clone(), invariants.clone());
-        let (leases, book, now) = (leases.clone(), book.clone(), now.clone());
-        Box::new(move |seen: Seen| {
-            match seen {
-                Seen::LeaseEnded { lease, index, revision, moved, expired } => {
-                    leases.borrow_mut().ended(lease, End { index, revision, moved, expired }, now.millis());
-                }
-                Seen::Stored { index, revision, no_space } => {
-                    book.borrow_mut().stored(index, revision, no_space, now.millis());
-                }
-                Seen::Compacts { revision, kept } => {
-                    let place = trace.add(&format!("{seen:?}"));
-                    book.borrow_mut().compacts(revision, kept, now.millis(), place);
-                }
-                _ => {}
-            }
-            if invariants.borrow_mut().take(seen.clone()) {
-                trace.add(&format!("{seen:x?}"));
-            }
-        })
-    };
+    let sink = sink(trace.clone(), invariants.clone(), leases.clone(), book.clone(), now.clone());
     let _simulating = Simulating::begin(mix(seed), options.bug, sink);
+    let sizes = damage::sizes(seed);
+    Variation { sizes, reverted }.set();
     let zone = Zone::new(now.clone(), plan.names_cached);
     let pods = (0..plan.size).map(|ordinal| Pod::new(ordinal, seed)).collect();
     let shared = Rc::new(Simulation {
@@ -198,6 +190,8 @@ fn run_here(seed: u64, options: Options) -> Report {
         may_wait: RefCell::default(),
         other_clusters: RefCell::default(),
         copied_at: Cell::new(0),
+        enabled: Cell::new(None),
+        damage: Damage::of(&plan),
         rounds: RefCell::default(),
         phase: Cell::new(Phase::Running),
         watchings: RefCell::default(),
@@ -212,7 +206,7 @@ fn run_here(seed: u64, options: Options) -> Report {
         waiting_for: RefCell::new("the end of the calls".into()),
         plan,
     });
-    trace.add(&format!("plan {:?}", shared.plan));
+    trace.add(&format!("plan {:?} {sizes:?}", shared.plan));
     if shared.plan.backup == Some(Backup::Seed) {
         seeded::prepare(&shared);
     }
@@ -230,6 +224,34 @@ fn run_here(seed: u64, options: Options) -> Report {
         shared.complain(format!("panic: {text}"));
     }
     report(seed, &shared)
+}
+
+/// Returns the receiver of the events inside the members.
+fn sink(
+    trace: Rc<Trace>,
+    invariants: Rc<RefCell<Invariants>>,
+    leases: Rc<RefCell<Ledger>>,
+    book: Rc<RefCell<Book>>,
+    now: Now,
+) -> Box<dyn Fn(Seen)> {
+    Box::new(move |seen: Seen| {
+        match seen {
+            Seen::LeaseEnded { lease, index, revision, moved, expired } => {
+                leases.borrow_mut().ended(lease, End { index, revision, moved, expired }, now.millis());
+            }
+            Seen::Stored { index, revision, no_space } => {
+                book.borrow_mut().stored(index, revision, no_space, now.millis());
+            }
+            Seen::Compacts { revision, kept } => {
+                let place = trace.add(&format!("{seen:?}"));
+                book.borrow_mut().compacts(revision, kept, now.millis(), place);
+            }
+            _ => {}
+        }
+        if invariants.borrow_mut().take(seen.clone()) {
+            trace.add(&format!("{seen:x?}"));
+        }
+    })
 }
 
 /// Builds the report of a finished run.
@@ -315,7 +337,13 @@ fn build<'a>(shared: &Shared) -> turmoil::Sim<'a> {
                 Some(1) => workload::tenants(&shared, &place).await,
                 Some(2) => watch(&shared, &place).await?,
                 Some(3) => {
-                    audit::run(Caller::new("audit", shared.clone(), &place, AUDIT), shared.clone()).await;
+                    let audit =
+                        audit::run(Caller::new("audit", shared.clone(), &place, AUDIT), shared.clone());
+                    tokio::select! {
+                        biased;
+                        () = audit => {}
+                        () = anonymous::run(&shared, &place) => {}
+                    }
                     exchange::run(&shared, &place).await;
                 }
                 Some(_) if moves => moving::run(&shared, &place).await?,

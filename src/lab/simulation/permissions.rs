@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::permission_check::{Attempt, Came, Needs, PREFIX, Round};
-use super::shared::Shared;
+use super::shared::{Enabled, Shared};
 use super::world::{Dice, Pod};
 use crate::client::{
     Access, Answer, Client, Connection, Consistency, Credentials, Dial, Endpoint, Options, Permission, Range,
@@ -98,7 +98,13 @@ impl Warden {
         self.until_done(|| self.remote.user_add(root, Some(root)), "already exists").await;
         self.until_done(|| self.remote.role_add(root), "already exists").await;
         self.until_done(|| self.remote.user_grant_role(root, root), "already exists").await;
-        self.until_done(|| self.remote.auth_enable(), "already exists").await;
+        let enable = || async {
+            let answer = self.remote.auth_enable().await?;
+            let (millis, revision) = (self.shared.now.millis(), answer.header.revision);
+            self.shared.enabled.set(Some(Enabled { millis, revision }));
+            Ok(answer)
+        };
+        self.until_done(enable, "already exists").await;
         self.shared.trace.add("authentication is enabled");
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::damage;
 use super::fault::{EngineBack, Fault, Part, Volume};
 use super::later::{self, Backup, Basics, Resize, Restore};
 use super::world::Dice;
@@ -133,7 +134,7 @@ impl Plan {
         let may_lose = may_follow && !follows && matches!(size, 2 | 3 | 5);
         let lost = if may_lose && disaster.chance(50) { majority(&disaster, size) } else { Vec::new() };
         let basics = Basics { seed, size, mode, begin, heal, untouched, follows };
-        faults.extend(later::standing(&basics));
+        faults.extend(later::standing(&basics).into_iter().chain(damage::restarts(&basics)));
         let (resized, lost, restored) = later::ends(&basics, lost);
         let may_spoil = untouched && !follows && matches!(size, 3 | 5);
         let ends = !lost.is_empty() || restored.is_some();
@@ -171,7 +172,7 @@ impl Plan {
             spoiled: upkeep.and_then(|upkeep| upkeep.spoiled),
             backup: None,
         };
-        if seed < FIRST_RESTORE_SEED { plan } else { later::with_backup(plan) }
+        if seed < FIRST_RESTORE_SEED { plan } else { damage::with_room(later::with_backup(plan)) }
     }
 
     /// Returns whether the cluster follows another store before clients may write.

@@ -13,6 +13,7 @@ use super::volumes;
 use super::world::Pod;
 use crate::env::Env;
 use crate::env::simulated::{Seen, stoppable};
+use crate::error::Error;
 use crate::identity::NodeId;
 use crate::node::Node;
 
@@ -48,6 +49,7 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
     tokio::time::sleep(Duration::from_millis(env.random.next_u64() % BEGIN_MILLIS)).await;
     shared.invariants.borrow_mut().started(ordinal);
     check_membership_is_known(shared, pod);
+    shared.damage.before_start(shared, pod);
     let node = match Node::start_in(shared.config(ordinal), env).await {
         Ok(node) => node,
         Err(error) => {
@@ -55,11 +57,19 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
             return error.to_string();
         }
     };
+    if shared.damage.after_start(shared, pod) {
+        // As after a kill, nothing is closed in order.
+        shared.heard.borrow_mut().push(Heard::Ended(process.container, "killed after its start".into()));
+        return std::future::pending().await;
+    }
     let mut probes = tokio::time::interval(Duration::from_millis(shared.plan.probe));
     probes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            error = node.failed() => return error.to_string(),
+            error = node.failed() => {
+                stop_after_failure(&node, pod, &error).await;
+                return error.to_string();
+            }
             () = process.stop.cancelled() => break,
             _ = probes.tick() => {
                 let report = node.health();
@@ -80,6 +90,16 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
         shared.count("stopped in order");
     }
     "stopped".into()
+}
+
+/// Stops a member whose storage has failed in a hurry, as `setstone serve` does. Only that stop makes the next start
+/// read the whole state.
+async fn stop_after_failure(node: &Node, pod: &Pod, error: &Error) {
+    if matches!(error, Error::Storage(_)) && !pod.files.stopped() {
+        let hurry = CancellationToken::new();
+        hurry.cancel();
+        node.stop(&hurry).await;
+    }
 }
 
 /// Reports the sign of life of a member, and checks its tasks and open files.

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
+use super::damage::Damage;
 use super::history::{Action, Operation, Outcome, State};
 use super::invariants::Invariants;
 use super::later::{self, Backup};
@@ -74,6 +75,14 @@ pub(super) struct Report {
     pub(super) status: String,
 }
 
+/// A moment at which authentication was certainly enabled.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Enabled {
+    pub(super) millis: u64,
+    /// Revision of the store then. Every later revision has authentication.
+    pub(super) revision: i64,
+}
+
 /// State of one running simulation.
 pub(super) struct Simulation {
     pub(super) plan: Plan,
@@ -110,6 +119,9 @@ pub(super) struct Simulation {
     pub(super) other_clusters: RefCell<BTreeSet<ClusterId>>,
     /// Newest revision that a client had seen when all volumes were copied.
     pub(super) copied_at: Cell<i64>,
+    /// Set when a member has confirmed that authentication is enabled.
+    pub(super) enabled: Cell<Option<Enabled>>,
+    pub(super) damage: Damage,
     /// Rights and calls of the users.
     pub(super) rounds: RefCell<Vec<Round>>,
     /// Progress of the audit.

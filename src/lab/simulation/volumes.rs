@@ -64,8 +64,8 @@ pub(super) fn flip_bit(pod: &Pod, part: Part, dice: &Dice) {
     }
 }
 
-/// Returns a file, and the length in which a flipped bit must be noticed. A flip in the last write of a log
-/// looks like a torn end.
+/// Returns a file, and the length in which a flipped bit must be noticed. The last write of a log is left
+/// out, because it may be torn.
 fn flippable(files: &SimulatedFiles, part: Part, dice: &Dice) -> Option<(PathBuf, u64)> {
     let root = Path::new(DATA);
     match part {

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use super::{DividedEngine, Engine, MemoryEngine, Result, SledEngine, SoundPages, WriteBehind};
 use crate::env::files::Open;
+use crate::env::simulated::variation;
 use crate::env::{Files, Tasks};
 use crate::limits;
 use crate::storage::{parent_of, read_small_file, replace_file};
@@ -115,16 +116,21 @@ fn open_engine(
     directory: &Path,
     cache_bytes: u64,
 ) -> Result<Arc<dyn Engine>> {
-    let open = |small| DividedEngine::open(files.clone(), &pages_of(directory), cache_bytes, small);
-    let small = small_files(directory);
+    let small = open_small(&**files, &small_files(directory))?;
+    let engine = DividedEngine::open(files.clone(), &pages_of(directory), cache_bytes, small)?;
+    let buffer_bytes = variation::sizes().buffer_bytes.unwrap_or(limits::ENGINE_WRITE_BYTES);
+    Ok(Arc::new(WriteBehind::new(Box::new(engine), buffer_bytes, tasks)))
+}
+
+/// Opens the engine of the small state. sled cannot run in a simulation.
+#[cfg_attr(not(feature = "simulation"), allow(unused_variables))]
+fn open_small(files: &dyn Files, directory: &Path) -> Result<Arc<dyn Engine>> {
     #[cfg(feature = "simulation")]
     if crate::env::simulated::is_running() {
-        files.create_dir_all(&small)?;
-        let journal = super::journal::JournalEngine::open(&**files, &small)?;
-        return Ok(Arc::new(open(Arc::new(journal))?));
+        files.create_dir_all(directory)?;
+        return Ok(Arc::new(super::journal::JournalEngine::open(files, directory)?));
     }
-    let engine = open(Arc::new(SledEngine::open(&small, SMALL_CACHE_BYTES)?))?;
-    Ok(Arc::new(WriteBehind::new(Box::new(engine), limits::ENGINE_WRITE_BYTES, tasks)))
+    Ok(Arc::new(SledEngine::open(directory, SMALL_CACHE_BYTES)?))
 }
 
 /// Removes the marker durably. Returns whether there was a valid one.

@@ -28,7 +28,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::{Batch, Engine, EngineError, Note, Pairs, Result};
-use crate::env::{Tasks, Work};
+use crate::env::{Tasks, Work, simulated};
 
 /// Estimated memory for each change besides its key and value: the map node and two allocations.
 const CHANGE_BYTES: usize = 128;
@@ -174,7 +174,9 @@ impl Shared {
     }
 
     fn write_frozen(&self) {
-        let Some(frozen) = self.tables.lock().frozen.clone() else { return };
+        let tables = self.tables.lock();
+        let Some(frozen) = tables.frozen.clone().filter(|_| tables.is_writing()) else { return };
+        drop(tables);
         let done = self.engine.commit(frozen.batch());
         let mut tables = self.tables.lock();
         match done {
@@ -184,9 +186,20 @@ impl Shared {
         self.written.notify_all();
     }
 
+    /// Waits until the writer has ended a step. A simulation has only one thread, so there the caller does the step.
+    fn wait_for_writer(&self, tables: &mut MutexGuard<'_, Tables>) {
+        if simulated::is_running() {
+            MutexGuard::unlocked(tables, || self.write_frozen());
+        } else {
+            self.written.wait(tables);
+        }
+    }
+
     /// Waits until the engine has the frozen table.
     fn wait_written(&self, tables: &mut MutexGuard<'_, Tables>) -> Result<()> {
-        self.written.wait_while(tables, |tables| tables.is_writing());
+        while tables.is_writing() {
+            self.wait_for_writer(tables);
+        }
         tables.usable()
     }
 
@@ -336,7 +349,9 @@ impl Engine for WriteBehind {
         tables.usable()?;
         tables.active.add(batch);
         let is_full = |tables: &Tables| tables.active.bytes >= shared.limit;
-        shared.written.wait_while(&mut tables, |tables| is_full(tables) && tables.is_writing());
+        while is_full(&tables) && tables.is_writing() {
+            shared.wait_for_writer(&mut tables);
+        }
         tables.usable()?;
         if is_full(&tables) {
             shared.freeze(&mut tables);

@@ -19,6 +19,7 @@ use super::sizes::{changes_bytes, frame_pages};
 use super::tree::{Edits, First, Tree, Used};
 use crate::env::Files;
 use crate::env::files::{File, Open};
+use crate::env::simulated::variation::{self, Cure};
 use crate::env::simulated::{self, Bug};
 use crate::storage::engine::Result;
 
@@ -138,7 +139,7 @@ pub(super) fn read_until(files: &dyn Files, directory: &Path, commit: u64) -> Re
     let path = directory.join(name(number));
     let file = files.open(&path, Open::Read)?;
     let (mut offset, end) = (0, file.length()?);
-    let mut is_whole = false;
+    let mut is_whole = variation::reverted(Cure::WholeTree);
     while let Some(mut content) = next_frame(&*file, offset, end)? {
         offset += FRAME + content.len() as u64;
         let (number, edits) = decode(&mut content).map_err(|_| damaged("a wrong change", &path))?;

@@ -1,0 +1,70 @@
+//! How one simulated run differs from production: smaller sizes, and a cure that is reverted to show that the
+//! simulator finds its fault. Without the feature `simulation`, nothing differs.
+
+/// Sizes of the state engine. Small ones let a small store reach the boundaries of pages, frames and files. `None`
+/// keeps the size of production.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Sizes {
+    /// Size of a full page, in bytes.
+    pub(crate) page_bytes: Option<usize>,
+    /// Number of pages in a frame of the tree.
+    pub(crate) frame_pages: Option<usize>,
+    /// Length of the tree's changes from which on it is written anew, in bytes.
+    pub(crate) changes_bytes: Option<u64>,
+    /// Smallest size at which a new file of pages is begun, in bytes.
+    pub(crate) file_bytes: Option<u64>,
+    /// Size of the write buffer, in bytes.
+    pub(crate) buffer_bytes: Option<usize>,
+}
+
+/// The cure of a fault that released versions had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cure {
+    /// A member serves no client before it has caught up and knows the users.
+    KnownUsers,
+    /// A bad frame in the tree of pages is not the end of its file, and the digest shows that records are missing.
+    WholeTree,
+}
+
+/// The differences of one run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Variation {
+    pub(crate) sizes: Sizes,
+    pub(crate) reverted: Option<Cure>,
+}
+
+#[cfg(feature = "simulation")]
+thread_local! {
+    static CURRENT: std::cell::Cell<Variation> = std::cell::Cell::default();
+}
+
+impl Variation {
+    /// Makes this the variation of the simulation on this thread.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn set(self) {
+        CURRENT.set(self);
+    }
+
+    #[cfg(feature = "simulation")]
+    fn current() -> Self {
+        CURRENT.get()
+    }
+
+    #[cfg(not(feature = "simulation"))]
+    #[inline]
+    fn current() -> Self {
+        Self::default()
+    }
+}
+
+/// Returns the sizes of the simulation on this thread.
+#[inline]
+pub(crate) fn sizes() -> Sizes {
+    Variation::current().sizes
+}
+
+/// Returns whether the simulation on this thread runs without this cure.
+#[inline]
+pub(crate) fn reverted(cure: Cure) -> bool {
+    Variation::current().reverted == Some(cure)
+}
