@@ -107,11 +107,14 @@ async fn a_snapshot_that_lacks_a_record_gets_no_name_and_no_backup_is_made() {
     backup().unwrap();
     let sound = store.files().list().unwrap();
     lose_record(&**machine.engine());
-    assert!(!machine.is_lost());
+    let wakes_the_scrub = || futures::FutureExt::now_or_never(machine.wait_suspected()).is_some();
+    assert!(!wakes_the_scrub());
     assert_mismatch(backup());
-    assert!(machine.is_lost(), "the member reports the damage");
+    assert!(wakes_the_scrub());
     apply(machine, Request::anonymous(Command::Compact(Compact { revision: 1, physical: false })));
-    assert_mismatch(Builder::new(machine.pin(), store.clone()).build_snapshot().await);
+    let made = Builder::new(machine.pin(), store.clone()).build_snapshot().await.unwrap();
+    assert_eq!(made.meta.last_log_id, None);
+    assert!(wakes_the_scrub());
     assert_eq!(store.files().list().unwrap(), sound);
     opened.log.close().await;
 }
