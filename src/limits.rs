@@ -383,8 +383,8 @@ pub const STORAGE_STUCK: Duration = Duration::from_secs(30);
 /// Default quota of the store, in bytes: etcd's 2 GiB.
 pub const QUOTA_BYTES: i64 = 2 << 30;
 
-/// Free space on the volume that the member reserves in addition to the needs of the log and the next
-/// snapshot, in bytes. It covers what a fast disk writes between two checks, and leaves room for deletions
+/// Free space on the volume that the member reserves in addition to the needs of the log and one copy of
+/// the store, in bytes. It covers what a fast disk writes between two checks, and leaves room for deletions
 /// and compaction, which also write.
 pub const DISK_RESERVE_BYTES: u64 = 64 << 20;
 /// Interval at which the free space is checked.

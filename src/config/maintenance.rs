@@ -11,8 +11,8 @@ pub struct Maintenance {
     /// Size of the store, in bytes, above which a write that grows the store raises the alarm NOSPACE: etcd's
     /// `--quota-backend-bytes`. 0 selects etcd's default of 2 GiB. A negative value disables the quota.
     pub quota_bytes: i64,
-    /// Free space on the volume to reserve, in bytes, in addition to the needs of the log and the next
-    /// snapshot. On a small volume, at most an eighth of its size is reserved. Below it, the member refuses
+    /// Free space on the volume to reserve, in bytes, in addition to the needs of the log and one copy of
+    /// the store. On a small volume, at most an eighth of its size is reserved. Below it, the member refuses
     /// writes that grow the store until there is space again. 0 disables the check.
     pub disk_reserve_bytes: u64,
     /// Automatic compaction by the leader. `None` disables it.

@@ -81,7 +81,7 @@ pub struct Store {
     lacks_room: AtomicBool,
     /// Whether the last attempt to make a snapshot met damage.
     met_damage: AtomicBool,
-    /// Whether the last transfer to this member was refused, because it found the disk full.
+    /// Whether a transfer to this member was refused since the newest snapshot, because it found the disk full.
     wants_room: AtomicBool,
     /// Whether the file of the newest snapshot is damaged.
     is_damaged: AtomicBool,
@@ -298,6 +298,7 @@ impl Store {
         let snapshot = Snapshot { meta, snapshot: SnapshotFile(Some(file)) };
         *self.newest.lock() = Some((snapshot.clone(), bytes));
         self.is_damaged.store(false, Ordering::Relaxed);
+        self.wants_room.store(false, Ordering::Relaxed);
         self.metrics.snapshot_bytes.set(bytes as i64);
         Ok(snapshot)
     }

@@ -292,7 +292,7 @@ pub(in crate::cli) const SETTINGS: [Setting; 70] = [
         "disk-reserve",
         "SETSTONE_DISK_RESERVE",
         "BYTES",
-        "Free space to keep on the volume in addition to what the log and the next snapshot need. 0 disables the check of the volume (default: 64 MiB)",
+        "Free space to keep on the volume in addition to what the log and one copy of the store need. 0 disables the check of the volume (default: 64 MiB)",
     ),
     setting(
         "auto-compaction-mode",
