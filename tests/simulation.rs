@@ -60,7 +60,7 @@ fn the_first_seeds() {
     for seed in [3000, 3001, 3004, 3005, 4002, 4006] {
         one_schedule(seed);
     }
-    // These have a client without a user, and flipped bits in the tree and in the pages.
+    // The first has a client without a user, the second flipped bits in the tree of pages.
     for seed in [125, 6006] {
         one_schedule(seed);
     }
@@ -221,7 +221,7 @@ fn a_member_that_serves_before_it_knows_its_users_is_found() {
 
 #[test]
 fn a_bad_frame_that_ends_the_tree_of_pages_is_found() {
-    must_find(["--revert", "WholeTree"], 6006, 6000, "the state of");
+    must_find(["--revert", "WholeTree"], 6027, 6000, "the state of");
 }
 
 /// Runs the listed seed first. A change in the members may move a fault to another seed, so the rest follow.
