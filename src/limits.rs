@@ -400,9 +400,6 @@ pub const DISK_LOOK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for which a member must be unreachable before the leader clears its alarm about a full volume. It is
 /// longer than a restart.
 pub const DISK_ALARM_OF_SILENT: Duration = Duration::from_mins(1);
-/// Time for which a volume may lack the room for a copy of the store before writes are refused. The room for the log has
-/// no such delay.
-pub(crate) const DISK_SHORT_PATIENCE: Duration = Duration::from_secs(2);
 /// Minimum time between two snapshots that are made only to truncate the log when space is low.
 pub const DISK_CUT_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum age of the store size that is compared with the quota. Determining the size costs a few system

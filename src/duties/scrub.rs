@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::env::run_blocking;
 use crate::limits;
+use crate::mvcc::State;
 use crate::raft::Consensus;
 use crate::raft::snapshot::Scrubbed;
 
@@ -40,7 +41,7 @@ pub(super) async fn run(consensus: Consensus) {
             () = tokio::time::sleep(pause(took, machine.is_damaged())) => machine.is_damaged(),
             () = machine.wait_suspected() => true,
         };
-        let started = Instant::now();
+        let (started, removed) = (Instant::now(), machine.with_state(State::physically_compacted));
         match (Round { consensus: &consensus, is_urgent }).run().await {
             Ok(()) => {
                 metrics.scrub_rounds.inc();
@@ -52,7 +53,7 @@ pub(super) async fn run(consensus: Consensus) {
                 drop(consensus.tell(&format!("the snapshot is damaged, and is made anew: {reason}")));
             }
             Err(Finding::State(reason)) => {
-                if report_and_repair(&consensus, &reason).await {
+                if report_and_repair(&consensus, &reason, removed).await {
                     return;
                 }
             }
@@ -71,7 +72,8 @@ fn note_sound(consensus: &Consensus) {
 }
 
 /// Reports damage once, and stops this member if its next start can repair it. Returns whether it stops.
-async fn report_and_repair(consensus: &Consensus, reason: &str) -> bool {
+/// `removed` is the revision up to which compaction had removed records when the round began.
+async fn report_and_repair(consensus: &Consensus, reason: &str, removed: i64) -> bool {
     let (machine, metrics) = (consensus.machine(), &consensus.metrics().damage);
     if !machine.set_damaged(true) {
         metrics.found.inc();
@@ -85,8 +87,8 @@ async fn report_and_repair(consensus: &Consensus, reason: &str) -> bool {
         // A stop would lose the event.
         let _ = tokio::time::timeout(limits::REQUEST_TIMEOUT, stored).await;
     }
-    // Compaction may be about to remove the damaged records.
-    let is_compacting = machine.with_state(|state| state.physically_compacted() < state.compacted());
+    // Compaction may remove the damaged records, or has just done so.
+    let is_compacting = removed < machine.with_state(State::compacted);
     let repairs = !is_compacting
         && consensus.has_sound_source().await
         && consensus.may_restart(limits::REQUEST_TIMEOUT).await;

@@ -136,7 +136,6 @@ pub(super) async fn monitor(consensus: Consensus, volume: Volume, reserve: u64, 
         reserve,
         segment,
         low: false,
-        short_since: None,
         last_snapshot: None,
         unreachable: Unreachable::default(),
     };
@@ -162,8 +161,6 @@ struct Monitor {
     reserve: u64,
     segment: u64,
     low: bool,
-    /// Since when the room for a copy of the store is lacking.
-    short_since: Option<Instant>,
     /// Time of the last snapshot that was made to free space.
     last_snapshot: Option<Instant>,
     unreachable: Unreachable,
@@ -172,7 +169,7 @@ struct Monitor {
 impl Monitor {
     async fn check(&mut self) -> Duration {
         let proposed = self.consensus.room().proposed();
-        let (space, usage) = match self.measure().await {
+        let (space, usage) = match self.measure_steadily().await {
             Ok(measured) => measured,
             Err(error) => {
                 // The state stays as it was, and no write waits for a check, because it is unknown whether
@@ -184,11 +181,7 @@ impl Monitor {
         };
         let floor = floor(space.total, self.reserve, self.segment);
         let needed = usage.needed(floor);
-        let is_short = is_low(space.free, needed, self.low);
-        self.short_since = is_short.then(|| self.short_since.unwrap_or_else(Instant::now));
-        // Files that are renamed or removed during a measurement are missing in `usage`, and still take space.
-        let has_lasted = self.short_since.is_some_and(|since| since.elapsed() >= limits::DISK_SHORT_PATIENCE);
-        let low = is_short && (self.low || has_lasted || space.free < floor);
+        let low = is_low(space.free, needed, self.low);
         self.consensus.metrics().disk_free_bytes.set(i64::try_from(space.free).unwrap_or(i64::MAX));
         if low != self.low {
             if low {
@@ -208,12 +201,26 @@ impl Monitor {
         room.note_check(if low {
             u64::MAX
         } else {
-            proposed.saturating_add(bytes_until_check(space.free, if is_short { floor } else { needed }))
+            proposed.saturating_add(bytes_until_check(space.free, needed))
         });
         if low || usage.is_tight(space.free, floor) || self.consensus.snapshots().wants_room() {
             self.reclaim(usage).await;
         }
         check_interval(space.free, needed)
+    }
+
+    /// Measures again if the room for a copy has just become short. Files that are renamed or removed during a
+    /// measurement are missing in the usage, and still take space. Writes beyond the last check wait meanwhile.
+    async fn measure_steadily(&self) -> Result<(Space, Usage), String> {
+        let deadline = Instant::now() + limits::DISK_SHORT_PATIENCE;
+        loop {
+            let (space, usage) = self.measure().await?;
+            let floor = floor(space.total, self.reserve, self.segment);
+            if self.low || !(floor..usage.needed(floor)).contains(&space.free) || Instant::now() >= deadline {
+                return Ok((space, usage));
+            }
+            tokio::time::sleep(limits::DISK_LOOK_INTERVAL_NEAR).await;
+        }
     }
 
     /// Returns size and free space of the volume, and what this member has on it.

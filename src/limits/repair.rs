@@ -17,3 +17,6 @@ pub(crate) const SCRUB_PAUSE_ROUNDS: u32 = 10;
 pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_mins(30);
 /// Time between two attempts of a starting member to get the state of another one.
 pub(crate) const REPAIR_RETRY: Duration = Duration::from_secs(1);
+/// Time for which a volume that has just lost the room for a copy of the store, such as a repair needs, is measured again
+/// before writes are refused. It covers the removal of the files that the copy replaces.
+pub(crate) const DISK_SHORT_PATIENCE: Duration = Duration::from_millis(500);

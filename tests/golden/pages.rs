@@ -53,6 +53,7 @@ async fn browsers_get_a_page_that_loads_and_embeds_nothing() {
 #[tokio::test]
 async fn pages_of_every_origin_may_call_by_default() {
     let node = Node::start(Config::in_memory("origins")).await.unwrap();
+    node.ready(tokio::time::Instant::now() + std::time::Duration::from_secs(40)).await.unwrap();
     let request = Request::post("/v3/kv/put").header("origin", "https://app.example");
     let request = request.body(web::whole(r#"{"key":"YQ=="}"#)).unwrap();
     let answer = web::send(node.addresses().client, Version::Http1, request).await;

@@ -252,7 +252,13 @@ impl Members {
         let before =
             until("a read", async || Kv::get(&store, "none").await.ok().map(|_| self.applied(at))).await;
         store.defragment().await.unwrap();
-        until("a snapshot", async || (self.newest_snapshot(at) >= before).then_some(())).await;
+        // Cleaning moves small files at any time. A larger one that the state lacks is from before the defragmentation.
+        let is_shared = |path: &PathBuf| {
+            path.metadata().is_ok_and(|about| about.nlink() > 1 || about.len() < MIB)
+                || path.ends_with("content")
+        };
+        let shares = || files_below(&self.volumes[at].root.join("snapshots")).iter().all(is_shared);
+        until("a snapshot", async || (self.newest_snapshot(at) >= before && shares()).then_some(())).await;
     }
 
     fn applied(&self, at: usize) -> u64 {

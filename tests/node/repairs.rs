@@ -125,7 +125,8 @@ async fn damage_to_overwritten_values_on_every_member_costs_nothing() {
     let revision = Kv::put(&members.store(0), "x", "1").await.unwrap();
     members.store(0).compact(Compact { revision, physical: false }).await.unwrap();
     for at in 0..3 {
-        eventually("a sound state", || members.metric(at, "setstone_state_damaged") == 0.0).await;
+        until("a sound state", async || (members.metric(at, "setstone_state_damaged") == 0.0).then_some(()))
+            .await;
         members.snapshot(at).await;
         assert!(members.failure(at).is_none());
     }

@@ -198,9 +198,17 @@ async fn a_survivor_serves_its_users_until_it_restarts_and_no_other_client_while
         (setstone::identity::ClusterId(header.cluster_id), setstone::identity::NodeId(header.member_id));
     let recovery = Request::Recover(Recovery { cluster, node, everyone: true, ..Recovery::default() });
     std::fs::write(survivor.directory.join(REQUEST_FILE), recovery.encode()).unwrap();
-    start_under_calls(survivor).await;
-    assert!(Kv::get(&survivor.node().client(), KEY).await.unwrap().is_some());
+    survivor.start().await;
+    let round = Round::send(survivor.address(), |_| true).await;
+    let ended = tokio::time::timeout(PATIENCE, survivor.node().failed()).await.unwrap();
+    assert!(ended.to_string().contains("recovered"), "{ended}");
     survivor.stop().await;
+    round.assert_refused().await;
+    // The only voter would wait a minute for an answer of the other pod.
+    members[1].start().await;
+    start_under_calls(&mut members[0]).await;
+    assert!(Kv::get(&members[0].node().client(), KEY).await.unwrap().is_some());
+    stop_all(&mut members).await;
 }
 
 /// The secret value, and its base64.
