@@ -24,7 +24,7 @@ use crate::limits;
 
 /// Directory that the file system creates at the root of a volume.
 const LOST_AND_FOUND: &str = "lost+found";
-const RETIRED_PREFIX: &str = "retired-";
+pub(super) const RETIRED_PREFIX: &str = "retired-";
 /// File in which an etcd keeps its store, in its data directory.
 const ETCD_STORE: &str = "member/snap/db";
 /// Directories that belong to an identity and are retired with it.

@@ -90,7 +90,7 @@ pub(super) async fn run(shared: &Shared, place: &Pod) {
         let calls = shared.addresses().into_iter().map(|address| call_at(shared, address, &options, &dice));
         futures::future::join_all(calls).await;
     }
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// Calls by address, because a name may lead to another pod.

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::{Result, SnapshotError, Snapshots, WRITING_SUFFIX, linked};
 use crate::env::files::{File, Open};
 use crate::limits;
+use crate::storage::directory::RETIRED_PREFIX;
+use crate::storage::parent_of;
 
 impl Snapshots {
     /// Creates an empty file without a name. It disappears when it is closed.
@@ -34,13 +36,28 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Returns the bytes of the copies that are being made: backups, transfers, and snapshots in one file. What cannot
+    /// Returns the bytes of the copies that are being made: backups, transfers, snapshots in one file, and the successor of
+    /// a lost disk. What cannot
     /// be measured counts as taken for good.
     pub(crate) fn copies_in_progress(&self) -> u64 {
         let is_written = |path: &Path| path.to_string_lossy().ends_with(WRITING_SUFFIX);
         self.unnamed_bytes.load(Ordering::Relaxed)
             + self.bytes_in(&self.incoming, |_| true)
             + self.bytes_in(&self.directory, is_written)
+            + self.retired_bytes()
+    }
+
+    /// Returns the bytes of the history in retired directories, which are removed when their successor serves.
+    fn retired_bytes(&self) -> u64 {
+        let history_in = |retired: PathBuf| {
+            // State and snapshot share their files, and either may be removed first.
+            let places = self.paths_in(&retired.join("snapshots")).chain([retired.join("state/pages")]);
+            places.map(|place| self.bytes_in(&place, |_| true)).max().unwrap_or(0)
+        };
+        let is_retired = |path: &PathBuf| {
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(RETIRED_PREFIX))
+        };
+        self.paths_in(parent_of(&self.directory)).filter(is_retired).map(history_in).sum()
     }
 
     /// Returns the bytes of the files that linked snapshots keep, and the state has removed. What cannot be measured
@@ -59,8 +76,9 @@ impl Snapshots {
         paths.flat_map(|path| self.files.about(&path)).map(|about| about.bytes).sum()
     }
 
-    fn paths_in(&self, directory: &Path) -> impl Iterator<Item = PathBuf> {
-        self.files.list(directory).into_iter().flatten().map(|name| directory.join(name))
+    fn paths_in(&self, directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+        let directory = directory.to_owned();
+        self.files.list(&directory).into_iter().flatten().map(move |name| directory.join(name))
     }
 }
 
