@@ -300,10 +300,10 @@ maintenance() {
   e snapshot save "$work/snapshot" --endpoints="${endpoints[0]}"
   [ -s "$work/snapshot" ] && echo "there is a snapshot"
   leader=$(control leader)
-  follower=$(etcdctl endpoint status --cluster | grep false, | head -1 | cut -d' ' -f2 | tr -d ,)
+  follower=$(etcdctl endpoint status --cluster | grep 'false, false, ' | head -1 | cut -d' ' -f2 | tr -d ,)
   e move-leader "$follower" --endpoints="$(printf '%s\n' "${endpoints[@]}" | grep -v "$leader" | head -1)" 2>&1 | sed -E "s/(move-leader) $follower/\1 FOLLOWER/; s/CLIENT[0-9]|[0-9.]+:2379/ENDPOINT/g"
   soon etcdctl move-leader "$follower"
-  soon sh -c "etcdctl endpoint status --endpoints='$leader' | grep -q false,"
+  soon sh -c "etcdctl endpoint status --endpoints='$leader' | grep -q 'false, false, '"
   status --endpoints="$leader" | tail -1
   # A downgrade to 3.6 is left out: etcd supports it, and Setstone has no such version.
   e downgrade validate 3.5
