@@ -1,7 +1,7 @@
 //! Authentication and permissions: who calls, and whether the caller may. Every method asks before it
 //! answers.
 //!
-//! A member that has not caught up since its start does not know the users ([`Authentication::Unknown`]). It
+//! A member that has not caught up since its start does not know the users (`Authentication::Unknown`). It
 //! admits no call: the call waits until the member has caught up, or fails.
 //!
 //! `rule` is the one table of what each unary method needs; it does not compile while a method is missing.
