@@ -48,9 +48,7 @@ impl<'a> Reader<'a> {
             return Ok(entry);
         }
         self.near = None;
-        let floor = self.history.floor(&layout::record_key(revision))?;
-        let (key, value) = floor.ok_or(Refusal::Compacted)?;
-        let Some((base, None)) = layout::parse_history_key(&key) else { return Err(Refusal::Compacted) };
+        let (base, value) = self.record_of(revision)?;
         match sealed::open_unchecked(&value)? {
             (Kind::Record, body) => {
                 let rest = body.len();
@@ -65,6 +63,24 @@ impl<'a> Reader<'a> {
             (Kind::LargeHead, _) => Err(Refusal::Compacted),
             (Kind::LargePart | Kind::Small, _) => Err(Refusal::Unreadable),
         }
+    }
+
+    /// Returns the entry of `revision`, and the other entries of its record.
+    ///
+    /// # Errors
+    /// As for [`Self::read`], except that a large entry without one of its parts is [`Refusal::Unreadable`].
+    pub(super) fn read_with_neighbours(&self, revision: Revision) -> Result<(Entry, Vec<Entry>), Refusal> {
+        let (base, value) = self.record_of(revision)?;
+        let mut entries = entries(self.history, base, &value)?;
+        let place = entries.iter().position(|entry| entry.revision == revision).ok_or(Refusal::Compacted)?;
+        Ok((entries.swap_remove(place), entries))
+    }
+
+    /// Returns the first revision and the content of the only record that can hold `revision`.
+    fn record_of(&self, revision: Revision) -> Result<(Revision, Bytes), Refusal> {
+        let (key, value) = self.history.floor(&layout::record_key(revision))?.ok_or(Refusal::Compacted)?;
+        let Some((base, None)) = layout::parse_history_key(&key) else { return Err(Refusal::Compacted) };
+        Ok((base, value))
     }
 }
 
@@ -84,21 +100,6 @@ impl Near {
         }
         Ok(None)
     }
-}
-
-/// Returns the entry of `revision`, and the other entries of its record.
-///
-/// # Errors
-/// As for [`Reader::read`], except that a large entry without one of its parts is [`Refusal::Unreadable`].
-pub(super) fn with_neighbours(
-    history: &dyn History,
-    revision: Revision,
-) -> Result<(Entry, Vec<Entry>), Refusal> {
-    let (key, value) = history.floor(&layout::record_key(revision))?.ok_or(Refusal::Compacted)?;
-    let Some((base, None)) = layout::parse_history_key(&key) else { return Err(Refusal::Compacted) };
-    let mut entries = entries(history, base, &value)?;
-    let place = entries.iter().position(|entry| entry.revision == revision).ok_or(Refusal::Compacted)?;
-    Ok((entries.swap_remove(place), entries))
 }
 
 /// Assembles a large entry. `body` is that of its head.

@@ -16,7 +16,7 @@ use super::history::History;
 use super::index::Span;
 use super::range::{has_filter, key_only, order, passes};
 use super::ranking::Ranking;
-use super::read::{self, Reader};
+use super::read::Reader;
 use super::refusal::Refusal;
 use super::reply::RangeResult;
 use super::versions::Found;
@@ -36,7 +36,7 @@ pub(crate) trait RecentPairs {
 /// it offers to `bytes`.
 fn read_through(
     recent: &dyn RecentPairs,
-    (history, reader): (&dyn History, &mut Reader<'_>),
+    reader: &mut Reader<'_>,
     revision: Revision,
     bytes: &mut usize,
 ) -> Result<KeyValue, Refusal> {
@@ -44,7 +44,7 @@ fn read_through(
         return Ok(pair);
     }
     let (entry, others) = if recent.wants_neighbours() {
-        read::with_neighbours(history, revision)?
+        reader.read_with_neighbours(revision)?
     } else {
         (reader.read(revision)?, Vec::new())
     };
@@ -277,7 +277,7 @@ impl Scan {
         for _ in 0..limits::STEP_PAIRS {
             let Some((revision, position)) = self.queue.pop_front() else { break };
             let pair = match recent {
-                Some(recent) => read_through(recent, (&history, &mut reader), revision, &mut bytes)?,
+                Some(recent) => read_through(recent, &mut reader, revision, &mut bytes)?,
                 None => reader.read(revision)?.into_kv(),
             };
             bytes += pair.key.len() + pair.value.len();

@@ -38,6 +38,7 @@ pub(super) struct Sent {
     end: Option<LogId>,
     /// The same, or the end of an earlier request that it has replaced.
     lowest_end: Option<LogId>,
+    /// Size of its entries.
     bytes: usize,
 }
 
@@ -54,8 +55,6 @@ pub(super) struct Pipeline<S> {
     input: Option<S>,
     delayed: Option<Delayed>,
     sent: VecDeque<Sent>,
-    /// Size of the entries in `sent`, in bytes.
-    bytes: usize,
     /// Since when the first of `sent` is the next to be answered.
     since: Instant,
     appended: watch::Receiver<u64>,
@@ -68,7 +67,6 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
             input: Some(input),
             delayed: None,
             sent: VecDeque::new(),
-            bytes: 0,
             since: Instant::now(),
             appended: state.appended.subscribe(),
             awaited: state.awaited.subscribe(),
@@ -79,7 +77,8 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
     pub(super) async fn next_request(&mut self) -> Option<Append> {
         while let Some(input) = &mut self.input {
             let has_room = self.sent.len() < limits::APPENDS_IN_FLIGHT
-                && self.bytes < limits::PEER_STREAM_WINDOW as usize;
+                && self.sent.iter().map(|sent| sent.bytes).sum::<usize>()
+                    < limits::PEER_STREAM_WINDOW as usize;
             let last = self.sent.back().filter(|_| !variation::reverted(Cure::LateAnswers));
             let next = async {
                 if !has_room {
@@ -123,7 +122,6 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
         if self.sent.is_empty() {
             self.restart_deadline();
         }
-        self.bytes += bytes;
         self.sent.push_back(Sent { prev, end, lowest_end, bytes });
         request
     }
@@ -131,7 +129,6 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
     /// Notes an answer, and returns its request; `None` if there is none.
     pub(super) fn answered(&mut self) -> Option<Sent> {
         let sent = self.sent.pop_front()?;
-        self.bytes -= sent.bytes;
         self.restart_deadline();
         Some(sent)
     }
