@@ -117,7 +117,9 @@ impl ReplyTo {
 
 impl Drop for ReplyTo {
     fn drop(&mut self) {
-        self.send(Err(Error::OutcomeUnknown("the member stopped before the outcome was known".into())));
+        self.send(Err(Error::OutcomeUnknown(
+            "a member stopped, or its connection broke, before the answer came".into(),
+        )));
     }
 }
 

@@ -13,6 +13,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::harness::*;
+use crate::error::Error;
+use crate::identity::Level;
 use crate::limits;
 use crate::mvcc::auth::Principal;
 use crate::raft::Lane;
@@ -161,5 +163,32 @@ async fn late_answers_to_an_earlier_write_confirm_no_read() {
     answers[followers[1]].is_held.send_replace(false);
     let read = tokio::time::timeout(2 * limits::ELECTION_MAX, read).await;
     assert!(!matches!(read, Ok(Ok(_))), "no peer has heard of the leader since the read began");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_that_is_lost_on_its_way_to_a_leader_that_stays_fails_before_its_deadline() {
+    let (mut setup, requests) = (Setup::default(), Way::default());
+    setup.tuning.level_delay = Duration::ZERO;
+    let cluster = Cluster::with(3, setup).await;
+    let place = cluster.leader().await;
+    let link = link(&cluster, place, Lane::Data, &requests, &Way::default()).await;
+    let (leader, follower) = (&cluster.members[place], &cluster.members[(place + 1) % 3]);
+    wait_for("level 3", || (follower.consensus.level() >= Level::STAMPS).then_some(())).await;
+    follower.consensus.propose(put("k", "first")).await.unwrap();
+
+    requests.is_held.send_replace(true);
+    let (sent, large) = (follower.metrics.peer_traffic(leader.id.0).sent, "v".repeat(100_000));
+    let (writer, request, with_it) = (follower.consensus.clone(), put("k", &large), sent.get() + 100_000);
+    let deadline = tokio::time::Instant::now() + 100 * PATIENCE;
+    let write = tokio::spawn(async move { writer.propose_until(request, deadline).await });
+    wait_for("the write", || (sent.get() >= with_it || write.is_finished()).then_some(())).await;
+    cluster.net.reroute(follower.id, leader.id, Lane::Data, leader.address);
+    drop(link);
+
+    // On a busy machine another member may lead by now, and gets the write.
+    let written = tokio::time::timeout(PATIENCE, write).await.expect("an answer").unwrap();
+    assert!(matches!(written, Err(Error::OutcomeUnknown(_)) | Ok(_)), "{written:?}");
+    assert_eq!(cluster.converge().await, 2 + i64::from(written.is_ok()));
     cluster.stop().await;
 }

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -38,6 +39,7 @@ pub(in crate::raft) type Written = (Applied, Option<Box<Reading>>);
 
 /// Waits for the leader's answer to a write, or for what this member's own log shows of it.
 async fn outcome(
+    consensus: &Consensus,
     mut answer: oneshot::Receiver<Proposed>,
     expected: Option<Expected<'_>>,
 ) -> Result<Written, Error> {
@@ -57,7 +59,9 @@ async fn outcome(
     tokio::select! {
         biased;
         answer = &mut answer => match answered(answer) {
-            Err(error) if error.is_outcome_unknown() => known(expected.fate().await).unwrap_or(Err(error)),
+            Err(error) if error.is_outcome_unknown() => {
+                known(Box::pin(consensus.fate_without_answer(&mut expected)).await).unwrap_or(Err(error))
+            }
             result => result,
         },
         fate = expected.fate() => match known(fate) {
@@ -162,6 +166,20 @@ impl Consensus {
         }
     }
 
+    /// Waits for the fate of a write whose answer is lost. If only the stream broke and the leader stays, the log
+    /// may never show it. So this gives up when the leader has had time for the write, and all that is committed by
+    /// then is applied here.
+    async fn fate_without_answer(&self, expected: &mut Expected<'_>) -> Fate {
+        if let Ok(fate) = tokio::time::timeout(self.inner.election_max, expected.fate()).await {
+            return fate;
+        }
+        tokio::select! {
+            fate = expected.fate() => fate,
+            // The barrier outlasts an election. Whether it passes or fails, there is nothing more to wait for.
+            _ = self.read_barrier() => expected.fate().now_or_never().unwrap_or(Fate::Unknown),
+        }
+    }
+
     /// Refuses a transaction that a member could not decode: once in the log, it would stop that member.
     fn check_nesting(&self, command: &Command) -> Result<(), Error> {
         let Command::Txn(txn) = command else { return Ok(()) };
@@ -220,7 +238,7 @@ impl Consensus {
             queues.forwards.try_send(forwarded).map_err(|error| full_or_closed(&error))?;
         }
         let waiting = WaitingWrite::new(self, is_mine);
-        let Ok(written) = tokio::time::timeout_at(deadline, outcome(answer, expected)).await else {
+        let Ok(written) = tokio::time::timeout_at(deadline, outcome(self, answer, expected)).await else {
             return Err(Error::OutcomeUnknown("the deadline passed before the answer came".into()));
         };
         waiting.answered(written.as_ref().map(|(applied, _)| applied.times).unwrap_or_default());
