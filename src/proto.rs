@@ -62,6 +62,13 @@ pub mod setstone {
             tonic::include_proto!("setstone.digests.v1");
         }
     }
+    /// Streams of heartbeats and read indexes.
+    pub(crate) mod confirmations {
+        /// Package `setstone.confirmations.v1`.
+        pub mod v1 {
+            tonic::include_proto!("setstone.confirmations.v1");
+        }
+    }
     /// Condition of the members' disks.
     pub(crate) mod disks {
         /// Package `setstone.disks.v1`.
@@ -93,6 +100,7 @@ pub mod setstone {
 }
 
 pub(crate) use setstone::changes::v1 as changes;
+pub(crate) use setstone::confirmations::v1 as confirmations;
 pub use setstone::content::v1 as content;
 pub(crate) use setstone::digests::v1 as digests;
 pub(crate) use setstone::disks::v1 as disks;

@@ -1,9 +1,10 @@
 //! The gRPC service `Raft`, which receives the messages of peers. It refuses messages for another member
 //! before openraft sees them, and all messages before consensus runs.
 //!
-//! The services `digests`, `disks` and `repairs` admit messages in the same way. Programs may implement `Raft` and name every
-//! field of its messages, so new calls belong to such services.
+//! The services `confirmations`, `digests`, `disks` and `repairs` admit messages in the same way. Programs may implement
+//! `Raft` and name every field of its messages, so new calls belong to such services.
 
+mod confirmations;
 mod digests;
 mod disks;
 mod repairs;
@@ -13,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use openraft::raft::{AppendEntriesResponse, StreamAppendError};
+use openraft::raft::StreamAppendError;
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::{mpsc, watch};
@@ -70,6 +71,7 @@ impl Service {
     /// Returns this service and the others that need consensus.
     pub(crate) fn into_routes(self) -> Routes {
         Routes::new(self.digests_server())
+            .add_service(self.confirmations_server())
             .add_service(self.disks_server())
             .add_service(self.repairs_server())
             .add_service(self.into_server())
@@ -176,22 +178,7 @@ impl Raft for Service {
 
     async fn heartbeat(&self, request: Request<AppendRequest>) -> Result<Response<AppendResponse>, Status> {
         let (speaker, message) = split_request(request);
-        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
-        let from = message.envelope.map_or(0, |envelope| envelope.from);
-        let traffic = consensus.metrics().peer_traffic(from);
-        traffic.received.inc_by(message.encoded_len() as u64);
-        let cut_off = consensus.is_cut_off_from(NodeId(from));
-        let request = wire::append_from_wire(message).map_err(|error| malformed(&error))?;
-        let (prev, last) = (request.prev_log_id, wire::last_of(&request));
-        let response = consensus.raft().append_entries(request).await.map_err(stopped)?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            consensus.note_leader();
-        }
-        let answer = wire::appended_to_wire(&wire::appended_of(&response, prev, last));
-        let (boot, boot_random) = consensus.boot();
-        let answer = AppendResponse { boot, boot_random, cut_off, ..answer };
-        traffic.sent.inc_by(answer.encoded_len() as u64);
-        Ok(Response::new(answer))
+        self.clone().answer_heartbeat(speaker, message).await.map(Response::new)
     }
 
     async fn vote(&self, request: Request<VoteRequest>) -> Result<Response<VoteResponse>, Status> {
@@ -344,14 +331,7 @@ impl Raft for Service {
         request: Request<ReadIndexRequest>,
     ) -> Result<Response<ReadIndexResponse>, Status> {
         let (speaker, message) = split_request(request);
-        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
-        if !consensus.raft().is_leader() {
-            return Err(Status::unavailable("this member does not lead"));
-        }
-        let index = consensus.read_index().await.map_err(stopped)?;
-        consensus.note_awaited(index);
-        let id = crate::proto::peer::LogId { term: 0, index };
-        Ok(Response::new(ReadIndexResponse { id: Some(id) }))
+        self.clone().answer_read_index(speaker, message).await.map(Response::new)
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver;
 use tonic::transport::Channel;
 
+use super::dialogue::Dialogue;
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;
@@ -54,6 +55,9 @@ pub(in crate::raft) fn with_deadline<T>(message: T, deadline: Duration) -> tonic
     request.set_timeout(deadline);
     request
 }
+
+/// The leader that gave the last read index, and the dialogue with it.
+pub(in crate::raft) type LeaderDialogue = Option<(NodeId, Dialogue<peer::ReadIndexRequest>)>;
 
 /// Connections to members by node id. The addresses come from the membership.
 #[derive(Clone)]
@@ -163,13 +167,17 @@ impl PeerChannels {
         }
     }
 
-    /// Asks a leader for its read index.
-    pub(crate) async fn read_index(&self, leader: NodeId) -> Result<LogId, Error> {
-        let (mut client, envelope) = self.connect(leader, Lane::Heartbeat)?;
-        let request =
-            with_deadline(peer::ReadIndexRequest { envelope: Some(envelope) }, limits::REQUEST_TIMEOUT);
-        let response = client
-            .read_index(request)
+    /// Asks a leader for its read index. `last` keeps the dialogue with it for the next time.
+    pub(in crate::raft) async fn read_index(
+        &self,
+        leader: NodeId,
+        last: &mut LeaderDialogue,
+    ) -> Result<LogId, Error> {
+        let dialogue =
+            last.take().and_then(|(with, open)| (with == leader).then_some(open)).unwrap_or_default();
+        let (channel, envelope) = self.channel_in(leader, Lane::Heartbeat)?;
+        let (response, dialogue) = dialogue
+            .ask(channel, peer::ReadIndexRequest { envelope: Some(envelope) })
             .await
             // The caller asks again after any failure; another member may lead by then.
             .map_err(|status| {
@@ -177,7 +185,8 @@ impl PeerChannels {
                 self.note_refusal(leader, &status);
                 Error::NoLeader
             })?;
-        let id = response.into_inner().id.ok_or(Error::NoLeader)?;
+        *last = Some((leader, dialogue));
+        let id = response.id.ok_or(Error::NoLeader)?;
         Ok(wire::log_id_from_wire(&id))
     }
 }

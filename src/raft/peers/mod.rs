@@ -2,11 +2,13 @@
 //!
 //! * `connections`: the connections, and the calls that openraft does not make
 //! * `network`: openraft's messages
+//! * `dialogue`: the streams of heartbeats and read indexes
 //! * `pipeline`: the appends that are on their way to a peer
 //! * `peer_state`: what a leader learns from its peers' answers
 //! * `leader`: what a member knows about its leader
 
 pub(super) mod connections;
+pub(super) mod dialogue;
 pub(super) mod leader;
 pub mod network;
 pub(super) mod peer_state;

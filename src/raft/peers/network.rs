@@ -29,6 +29,7 @@ use tonic::transport::Channel;
 #[doc(hidden)]
 pub use super::connections::{Dial, Lane, PeerChannels};
 use super::connections::{client, with_deadline};
+use super::dialogue::Dialogue;
 use super::peer_state::{PeerState, Silence};
 use super::pipeline::Pipeline;
 use crate::identity::{Level, NodeId};
@@ -93,7 +94,8 @@ impl Factory {
             state: self.state.clone(),
             dial: self.dial.clone(),
             address: node.peer_address.clone(),
-            client: client(self.dial.channel(target, &node.peer_address, lane)),
+            channel: self.dial.channel(target, &node.peer_address, lane),
+            heartbeats: Dialogue::Closed,
             silence: Silence::new(target),
             metrics: PeerMetrics::new(&self.metrics, target),
         }
@@ -127,7 +129,8 @@ pub struct Peer {
     state: PeerState,
     dial: Arc<dyn Dial>,
     address: String,
-    client: RaftClient<Channel>,
+    channel: Channel,
+    heartbeats: Dialogue<peer::AppendRequest>,
     silence: Silence,
     metrics: PeerMetrics,
 }
@@ -194,8 +197,8 @@ impl Peer {
         &self,
         action: RPCTypes,
         deadline: Duration,
-        call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
-    ) -> Result<tonic::Response<T>, RpcError> {
+        call: impl Future<Output = Result<T, tonic::Status>>,
+    ) -> Result<T, RpcError> {
         match tokio::time::timeout(deadline, call).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(status)) => {
@@ -216,10 +219,10 @@ impl Peer {
     ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
         let message = wire::append_to_wire(self.envelope(), &request);
         self.metrics.traffic.sent.inc_by(message.encoded_len() as u64);
-        let mut client = self.client.clone();
-        let call = client.heartbeat(with_deadline(message, deadline));
+        let call = std::mem::take(&mut self.heartbeats).ask(self.channel.clone(), message);
         let sent = Instant::now();
-        let response = self.within(RPCTypes::AppendEntries, deadline, call).await?.into_inner();
+        let (response, heartbeats) = self.within(RPCTypes::AppendEntries, deadline, call).await?;
+        self.heartbeats = heartbeats;
         self.metrics.round_trip_seconds.observe(sent.elapsed().as_secs_f64());
         self.state.round_trips.note(self.target, sent.elapsed());
         self.metrics.traffic.received.inc_by(response.encoded_len() as u64);
@@ -356,7 +359,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             let mut appends = Appends { peer: self, pipeline, outgoing: Some(sender), patience: deadline };
             appends.send(&first);
             let outgoing = UnboundedReceiverStream::new(outgoing);
-            let mut client = self.client.clone();
+            let mut client = client(self.channel.clone());
             // Every member reads the first level, so in such a cluster no entry waits until the peer has
             // named its level.
             let cluster = self.machine.level();
@@ -420,7 +423,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let transfer = self.snapshots.metrics().sending_snapshot(self.target.0);
         let send = snapshot::send(
             &self.snapshots,
-            self.client.clone(),
+            client(self.channel.clone()),
             self.envelope(),
             vote,
             snapshot,
@@ -454,7 +457,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             last: request.last_log_id().map(wire::log_id_to_wire),
         };
         let deadline = option.soft_ttl();
-        let mut client = self.client.clone();
+        let mut client = client(self.channel.clone());
         let call = client.transfer_leader(with_deadline(message, deadline));
         // The target refuses if it has voted in the meantime, or did not get the last entry in time.
         let answer = self.within(RPCTypes::TransferLeader, deadline, call).await;

@@ -20,7 +20,7 @@ use crate::error::Error;
 use crate::identity::NodeId;
 use crate::metrics::Metrics;
 use crate::raft::handle::Waiter;
-use crate::raft::peers::connections::PeerChannels;
+use crate::raft::peers::connections::{LeaderDialogue, PeerChannels};
 use crate::raft::peers::leader::wait_for_leader;
 use crate::raft::types::{LogId, Raft, TypeConfig};
 
@@ -44,7 +44,7 @@ pub(in crate::raft) async fn run(
     (metrics, slow): (Metrics, Duration),
     cancel: CancellationToken,
 ) {
-    let mut waiting = Vec::new();
+    let (mut waiting, mut dialogue) = (Vec::new(), None);
     loop {
         let count = tokio::select! {
             count = queue.recv_many(&mut waiting, ROUND_READERS) => count,
@@ -56,8 +56,9 @@ pub(in crate::raft) async fn run(
         more_readers(&mut queue, &mut waiting).await;
         rounds.fetch_add(1, Ordering::Relaxed);
         let started = Instant::now();
+        let round = read_index(&raft, mine, &peers, &mut dialogue);
         let round = tokio::select! {
-            round = tokio::time::timeout(ROUND_TIMEOUT, read_index(&raft, mine, &peers)) => round,
+            round = tokio::time::timeout(ROUND_TIMEOUT, round) => round,
             () = cancel.cancelled() => Ok(Err(Error::Stopped)),
         };
         let result = round.unwrap_or(Err(Error::TimedOut)).map(|id| id.index);
@@ -88,12 +89,17 @@ async fn more_readers(queue: &mut mpsc::Receiver<Waiter>, waiting: &mut Vec<Wait
     }
 }
 
-async fn read_index(raft: &Raft, mine: NodeId, peers: &PeerChannels) -> Result<LogId, Error> {
+async fn read_index(
+    raft: &Raft,
+    mine: NodeId,
+    peers: &PeerChannels,
+    dialogue: &mut LeaderDialogue,
+) -> Result<LogId, Error> {
     loop {
         match raft.current_leader().await {
             Some(leader) if leader == mine => return leader_read_index(raft).await,
             Some(leader) => tokio::select! {
-                index = peers.read_index(leader) => return index,
+                index = peers.read_index(leader, dialogue) => return index,
                 // A deposed leader may not answer before the deadline, so the new one is asked.
                 changed = wait_for_leader(raft, |now| now != Some(leader)) => {
                     if !changed {

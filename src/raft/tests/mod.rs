@@ -8,6 +8,7 @@ mod cluster;
 mod codecs;
 mod corruption_tests;
 mod crashes;
+mod dialogues;
 mod digests;
 mod disks;
 mod harness;

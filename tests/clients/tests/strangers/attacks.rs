@@ -18,7 +18,7 @@ const PACE: Duration = Duration::from_millis(10);
 
 /// Paths of calls whose bodies are invalid. Even if a body were valid by chance, none of these calls could
 /// harm the cluster.
-const PATHS: [&str; 24] = [
+const PATHS: [&str; 26] = [
     "/etcdserverpb.KV/Range",
     "/etcdserverpb.KV/RangeStream",
     "/etcdserverpb.KV/Put",
@@ -37,6 +37,8 @@ const PATHS: [&str; 24] = [
     "/v3electionpb.Election/Observe",
     "/grpc.health.v1.Health/Watch",
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+    "/setstone.confirmations.v1.Confirmations/Heartbeats",
+    "/setstone.confirmations.v1.Confirmations/ReadIndexes",
     "/setstone.peer.v1.Raft/Append",
     "/setstone.peer.v1.Raft/Vote",
     "/setstone.peer.v1.Raft/InstallSnapshot",

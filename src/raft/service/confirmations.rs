@@ -1,0 +1,94 @@
+//! Heartbeats and read indexes: their answers, and the gRPC service `Confirmations`, which takes them on streams.
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use openraft::raft::AppendEntriesResponse;
+use prost::Message as _;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::{ResponseStream, Service, first_of, malformed, split_request, stopped};
+use crate::discovery::Speaker;
+use crate::identity::NodeId;
+use crate::limits;
+use crate::proto::confirmations::confirmations_server::{Confirmations, ConfirmationsServer};
+use crate::proto::peer::{AppendRequest, AppendResponse, LogId, ReadIndexRequest, ReadIndexResponse};
+use crate::raft::messages::wire;
+
+impl Service {
+    pub(super) fn confirmations_server(&self) -> ConfirmationsServer<Self> {
+        ConfirmationsServer::new(self.clone()).max_decoding_message_size(limits::HELLO_BYTES)
+    }
+
+    pub(super) async fn answer_heartbeat(
+        self,
+        speaker: Speaker,
+        message: AppendRequest,
+    ) -> Result<AppendResponse, Status> {
+        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
+        let from = message.envelope.map_or(0, |envelope| envelope.from);
+        let traffic = consensus.metrics().peer_traffic(from);
+        traffic.received.inc_by(message.encoded_len() as u64);
+        let cut_off = consensus.is_cut_off_from(NodeId(from));
+        let request = wire::append_from_wire(message).map_err(|error| malformed(&error))?;
+        let (prev, last) = (request.prev_log_id, wire::last_of(&request));
+        let response = consensus.raft().append_entries(request).await.map_err(stopped)?;
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            consensus.note_leader();
+        }
+        let answer = wire::appended_to_wire(&wire::appended_of(&response, prev, last));
+        let (boot, boot_random) = consensus.boot();
+        let answer = AppendResponse { boot, boot_random, cut_off, ..answer };
+        traffic.sent.inc_by(answer.encoded_len() as u64);
+        Ok(answer)
+    }
+
+    pub(super) async fn answer_read_index(
+        self,
+        speaker: Speaker,
+        message: ReadIndexRequest,
+    ) -> Result<ReadIndexResponse, Status> {
+        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
+        if !consensus.raft().is_leader() {
+            return Err(Status::unavailable("this member does not lead"));
+        }
+        let index = consensus.read_index().await.map_err(stopped)?;
+        consensus.note_awaited(index);
+        Ok(ReadIndexResponse { id: Some(LogId { term: 0, index }) })
+    }
+
+    /// Answers the questions of a stream, one after the other.
+    async fn answer_each<Q, A, F>(
+        &self,
+        request: Request<Streaming<Q>>,
+        answer: fn(Self, Speaker, Q) -> F,
+    ) -> Result<Response<ResponseStream<A>>, Status>
+    where
+        Q: Send + 'static,
+        F: Future<Output = Result<A, Status>> + Send + 'static,
+    {
+        let ((speaker, mut questions), service) = (split_request(request), self.clone());
+        let first = first_of(&mut questions, limits::PEER_CONNECT_TIMEOUT).await?;
+        let questions = futures::stream::iter([Ok(first)]).chain(questions);
+        let answers = questions.and_then(move |question| answer(service.clone(), speaker.clone(), question));
+        Ok(Response::new(Box::pin(answers)))
+    }
+}
+
+#[tonic::async_trait]
+impl Confirmations for Service {
+    type HeartbeatsStream = ResponseStream<AppendResponse>;
+    type ReadIndexesStream = ResponseStream<ReadIndexResponse>;
+
+    async fn heartbeats(
+        &self,
+        request: Request<Streaming<AppendRequest>>,
+    ) -> Result<Response<Self::HeartbeatsStream>, Status> {
+        self.answer_each(request, Self::answer_heartbeat).await
+    }
+
+    async fn read_indexes(
+        &self,
+        request: Request<Streaming<ReadIndexRequest>>,
+    ) -> Result<Response<Self::ReadIndexesStream>, Status> {
+        self.answer_each(request, Self::answer_read_index).await
+    }
+}
