@@ -169,7 +169,7 @@ impl State {
     }
 
     /// Returns the keys `[from, to)` that must be removed, without being read, together with the changes of the last
-    /// [`State::compaction_step`].
+    /// [`State::compaction_step`] or [`State::sweep_step`].
     pub(crate) fn take_dropped(&mut self) -> Option<(Bytes, Bytes)> {
         self.dropped.take()
     }

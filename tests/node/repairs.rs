@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use setstone::client::{Client, Compact, Kv};
+use setstone::client::{Client, Compact, Connection, Endpoint, Kv, Options};
+use setstone::proto::content::item::Item as Kind;
+use setstone::proto::content::{Change, Head, Item};
 
 use crate::disks::{kept, not_ready};
 use crate::members::{Members, flip};
@@ -136,6 +138,33 @@ async fn damage_to_overwritten_values_on_every_member_costs_nothing() {
     members.start_all().await;
     members.all_serve().await;
     assert!(members.content(2).await == content, "the new snapshots rebuild the states");
+    members.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_heals_the_last_copy() {
+    let mut members = filled(1).await;
+    members.flip(0, "k000020");
+    assert!(members.store(0).snapshot().await.is_err());
+    let is_damaged = |members: &Members| members.metric(0, "setstone_state_damaged") == 1.0;
+    eventually("the report", || is_damaged(&members)).await;
+
+    let address = members.node(0).addresses().client.to_string();
+    let connection = Connection::new(Endpoint::list(&address).unwrap().remove(0), &Options::default());
+    let change =
+        Change { revision: 2, create_revision: 2, version: 1, key: "saved".into(), ..Change::default() };
+    let items = futures::stream::iter([Ok(vec![Item { item: Some(Kind::Change(change)) }])]);
+    connection.restore(Head { revision: 2, ..Head::default() }, None, items).await.unwrap();
+    until("a sound state", async || (!is_damaged(&members) || members.failure(0).is_some()).then_some(()))
+        .await;
+    assert!(members.failure(0).is_none(), "{:?}", members.failure(0));
+
+    members.snapshot(0).await;
+    members.stop_all().await;
+    std::fs::remove_dir_all(members.volumes[0].root.join("state")).unwrap();
+    members.start_all().await;
+    let keys: Vec<_> = members.content(0).await.into_iter().map(|pair| pair.key).collect();
+    assert_eq!(keys, ["saved"], "the new snapshot rebuilds the state");
     members.stop_all().await;
 }
 

@@ -3,6 +3,8 @@
 
 use std::ops::ControlFlow;
 
+use bytes::Bytes;
+
 use super::super::area::Area;
 use super::super::history::History;
 use super::super::refusal::Refusal;
@@ -18,7 +20,8 @@ impl State {
     }
 
     /// Removes up to `items` items of contents that no reader needs, and returns the changes to write. Returns
-    /// `None` if there are none. The rules of [`State::compaction_step`] apply.
+    /// `None` if there are none. The rules of [`State::compaction_step`] apply. A damaged page with only such items is
+    /// removed too.
     ///
     /// # Errors
     /// [`Refusal::Unreadable`] if the engine cannot be read.
@@ -28,16 +31,36 @@ impl State {
         }
         let mut changes = Changes::default();
         for (from, to) in self.unused_spans() {
-            history.scan(&from, &to, &mut |key, _| {
+            let scanned = history.scan(&from, &to, &mut |key, _| {
                 changes.deletes.push(key);
                 if changes.deletes.len() < items { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            })?;
+            });
+            if scanned.is_err() {
+                self.dropped = Some(self.unused_damage(history, &from, &to)?);
+                return Ok(Some(Changes::default()));
+            }
             if changes.deletes.len() >= items {
                 break;
             }
         }
         self.has_leftovers = !changes.is_empty();
         Ok(self.has_leftovers.then_some(changes))
+    }
+
+    /// Returns the keys of the first damaged page in `[from, to)`. No start reads such a page, so none would repair it.
+    ///
+    /// # Errors
+    /// [`Refusal::Unreadable`] if there is none, or if it may also hold records in use.
+    fn unused_damage(
+        &self,
+        history: &dyn History,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<(Bytes, Bytes), Refusal> {
+        let page = history.first_damaged(from, to)?;
+        let used = self.history_spans();
+        page.filter(|(first, next)| used.iter().all(|(begin, end)| next <= begin || end <= first))
+            .ok_or(Refusal::Unreadable)
     }
 
     /// Returns the spans of all keys outside of the areas in use.

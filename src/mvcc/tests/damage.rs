@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use super::digests::verify;
 use super::random::command;
 use super::*;
+use crate::mvcc::restore::RestoreMode;
 use crate::mvcc::{KeyValue, Revision, Salvage, layout, read};
 
 /// An engine in which the keys of some spans cannot be read.
@@ -193,6 +194,20 @@ fn a_page_that_only_a_later_compaction_makes_dead_is_removed_too() {
     assert_eq!(damaged, []);
     store.reload();
     assert_eq!(everything(&store).len(), 3);
+}
+
+#[test]
+fn a_damaged_page_of_a_replaced_content_is_removed_unless_it_reaches_into_the_new_one() {
+    let ((mut store, dead), (source, _)) = (with_dead_page(), with_dead_page());
+    let last = history_keys(&store.engine).pop().unwrap();
+    super::restores::restore_all(&mut store, &source, RestoreMode::Rewrite).unwrap();
+    let shared = [(last, Bytes::from_static(&[layout::RAFT]))];
+    for (damaged, is_removed) in [(&shared[..], false), (&dead[..], true)] {
+        let swept = store.state.sweep_step(&Pages { engine: &store.engine, damaged }, 100);
+        assert_eq!(swept.is_ok(), is_removed);
+        assert_eq!(store.state.take_dropped(), is_removed.then(|| damaged[0].clone()));
+        assert!(store.state.has_leftovers());
+    }
 }
 
 #[test]
