@@ -163,6 +163,10 @@ impl<'a> Driver<'a> {
             if !fault.tampers_with().iter().all(is_member) {
                 continue;
             }
+            // Exchanged volumes stay refused. The level then never rises, and no content to follow can be loaded.
+            if matches!(fault, Fault::Replace { volume: Volume::Of(_), .. }) && !self.shared.may_call.get() {
+                continue;
+            }
             self.shared.count(fault.name());
             self.shared.trace.add(&format!("FAULT {fault:?}"));
             self.begin(millis, fault);

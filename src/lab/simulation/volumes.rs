@@ -18,13 +18,21 @@ const ENGINE: &str = "/data/state/sled/journal";
 /// Directory of the history.
 const PAGES: &str = "/data/state/pages";
 
-/// Changes the state in which a closed engine comes back.
-pub(super) fn change_engine(pod: &Pod, back: EngineBack, dice: &Dice) {
+/// Changes the state in which a closed engine comes back. A pod that `is_alone` could not repair a page that its
+/// snapshot shares, so such pages are spared.
+pub(super) fn change_engine(pod: &Pod, back: EngineBack, is_alone: bool, dice: &Dice) {
+    let snapshots = snapshot::list(&pod.files, &Path::new(DATA).join("snapshots")).unwrap_or_default();
+    let spares_pages = is_alone && snapshots.iter().any(snapshot::SnapshotFile::shares_files);
     // This fails only if the engine does not exist yet.
-    let _ = try_change_engine(&pod.files, back, dice);
+    let _ = try_change_engine(&pod.files, back, spares_pages, dice);
 }
 
-fn try_change_engine(files: &SimulatedFiles, back: EngineBack, dice: &Dice) -> io::Result<()> {
+fn try_change_engine(
+    files: &SimulatedFiles,
+    back: EngineBack,
+    spares_pages: bool,
+    dice: &Dice,
+) -> io::Result<()> {
     let path = Path::new(ENGINE);
     let file = files.open(path, Open::Write)?;
     let length = file.length()?;
@@ -34,7 +42,7 @@ fn try_change_engine(files: &SimulatedFiles, back: EngineBack, dice: &Dice) -> i
         EngineBack::Damaged => {
             let place = dice.below(length);
             // Half of the flips are in the history.
-            match largest_of_history(files)?.filter(|_| place.is_multiple_of(2)) {
+            match largest_of_history(files)?.filter(|_| place.is_multiple_of(2) && !spares_pages) {
                 Some((history, length)) => files.corrupt(&history, place % length)?,
                 None => files.corrupt(path, place)?,
             }
