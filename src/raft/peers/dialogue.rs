@@ -6,8 +6,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status, Streaming};
 
-use super::connections::client;
 use crate::proto::confirmations::confirmations_client::ConfirmationsClient;
+use crate::proto::peer::raft_client::RaftClient;
 use crate::proto::peer::{AppendRequest, AppendResponse, ReadIndexRequest, ReadIndexResponse};
 
 type Answered<T> = Result<Response<T>, Status>;
@@ -31,7 +31,7 @@ impl Question for AppendRequest {
     }
 
     async fn call(self, channel: Channel) -> Answered<Self::Answer> {
-        client(channel).heartbeat(self).await
+        RaftClient::new(channel).heartbeat(self).await
     }
 }
 
@@ -43,7 +43,7 @@ impl Question for ReadIndexRequest {
     }
 
     async fn call(self, channel: Channel) -> Answered<Self::Answer> {
-        client(channel).read_index(self).await
+        RaftClient::new(channel).read_index(self).await
     }
 }
 
