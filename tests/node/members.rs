@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use futures::FutureExt as _;
-use setstone::client::{Client, Embedded, KeyValue, Kv};
+use setstone::client::{Client, Connection, Embedded, Endpoint, KeyValue, Kv, Options};
 use setstone::config::{Cluster, Data, Maintenance, Tuning};
 use setstone::env::files::{About, File, Lock, Open, Space};
 use setstone::env::real_files::RealFiles;
@@ -290,6 +290,12 @@ impl Members {
         flipped.iter().for_each(|(path, offset)| flip(path, *offset));
         flipped
     }
+}
+
+/// Returns a connection to the client port of a node.
+pub fn connection_to(node: &Node) -> Connection {
+    let address = node.addresses().client.to_string();
+    Connection::new(Endpoint::list(&address).unwrap().remove(0), &Options::default())
 }
 
 /// Flips one bit of a file.

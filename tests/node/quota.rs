@@ -2,8 +2,7 @@
 
 use futures::future::join_all;
 use setstone::client::{
-    Alarm, AlarmKind, Client, Connection, Consistency, Embedded, Endpoint, Kv, NodeId, Options, Range,
-    Refusal, Remote,
+    Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Options, Range, Refusal, Remote,
 };
 use setstone::config::Data;
 use setstone::proto::content::item::Item as Kind;
@@ -11,7 +10,7 @@ use setstone::proto::content::{Change, Head, Item, Repeat};
 use setstone::{Config, Error, Node};
 use tokio::time::Instant;
 
-use crate::members::Members;
+use crate::members::{Members, connection_to};
 use crate::waiting::{DEADLINE, until};
 
 const KIB: usize = 1 << 10;
@@ -214,7 +213,7 @@ async fn a_store_that_follows_an_etcd_keeps_its_history_until_the_cut_over() {
     let item = |revision| Item { item: Some(Kind::Change(change(revision))) };
     let nodes = start(&[Config::in_memory("alone")], 2 * MIB, true).await;
     let (store, address) = (nodes[0].client(), nodes[0].addresses().client.to_string());
-    let connection = Connection::new(Endpoint::list(&address).unwrap().remove(0), &Options::default());
+    let connection = connection_to(&nodes[0]);
     let items = futures::stream::iter([Ok(vec![item(2)])]);
     let head = Head { revision: 2, bytes: 64 * KIB as u64, ..Head::default() };
     connection.restore(head, Some(SOURCE), items).await.unwrap();

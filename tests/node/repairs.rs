@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use setstone::client::{Client, Compact, Connection, Endpoint, Kv, Options};
+use setstone::client::{Client, Compact, Kv};
 use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item};
 
 use crate::disks::{kept, not_ready};
-use crate::members::{Members, flip};
+use crate::members::{Members, connection_to, flip};
 use crate::waiting::{eventually, until};
 
 /// Returns members that have cut their logs behind a snapshot of 1,000 keys `k…`.
@@ -149,8 +149,7 @@ async fn a_restore_heals_the_last_copy() {
     let is_damaged = |members: &Members| members.metric(0, "setstone_state_damaged") == 1.0;
     eventually("the report", || is_damaged(&members)).await;
 
-    let address = members.node(0).addresses().client.to_string();
-    let connection = Connection::new(Endpoint::list(&address).unwrap().remove(0), &Options::default());
+    let connection = connection_to(members.node(0));
     let change =
         Change { revision: 2, create_revision: 2, version: 1, key: "saved".into(), ..Change::default() };
     let items = futures::stream::iter([Ok(vec![Item { item: Some(Kind::Change(change)) }])]);

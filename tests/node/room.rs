@@ -2,12 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use setstone::client::{Client, Compact, Connection, Endpoint, Kv, Options};
+use setstone::client::{Client, Compact, Kv};
 use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item};
 
 use crate::disks::kept;
-use crate::members::{MIB, Members};
+use crate::members::{MIB, Members, connection_to};
 use crate::process::Process;
 use crate::waiting::{eventually, until};
 
@@ -135,8 +135,7 @@ async fn a_member_at_its_quota_is_defragmented_saved_and_restored() {
         Ok(vec![Item { item: Some(Kind::Change(change)) }])
     };
     let head = Head { revision: KEYS as i64 + 1, bytes: (KEYS * VALUE_BYTES) as u64, ..Head::default() };
-    let address = members.node(0).addresses().client.to_string();
-    let connection = Connection::new(Endpoint::list(&address).unwrap().remove(0), &Options::default());
+    let connection = connection_to(members.node(0));
     let restore = async {
         connection.restore(head, None, futures::stream::iter((0..KEYS).map(change))).await.unwrap();
     };
