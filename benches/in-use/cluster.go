@@ -43,6 +43,8 @@ type clusterConfig struct {
 	secure bool
 	// Whether the peers reach each other through relays.
 	relayed bool
+	// Whether the cluster has one member.
+	alone bool
 }
 
 type member struct {
@@ -57,7 +59,7 @@ type member struct {
 	exit  string
 }
 
-// cluster is three members on loopback.
+// cluster is three members on loopback, or one.
 type cluster struct {
 	clusterConfig
 	folder  string
@@ -92,7 +94,11 @@ func startCluster(ctx context.Context, config clusterConfig) (*cluster, error) {
 }
 
 func (c *cluster) chooseAddresses() error {
-	for ordinal := range memberCount {
+	count := memberCount
+	if c.alone {
+		count = 1
+	}
+	for ordinal := range count {
 		var listeners [4]net.Listener
 		for index := range listeners {
 			listener, err := net.Listen("tcp", "127.0.0.1:0")

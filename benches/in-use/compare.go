@@ -21,7 +21,7 @@ const (
 type benchmark struct {
 	setup
 	etcd, rustLoad, cgroup string
-	quick                  bool
+	quick, floor           bool
 	duration               time.Duration
 	modestRate             int
 	results                results
@@ -34,6 +34,7 @@ func compare(ctx context.Context, arguments []string) error {
 	flags.StringVar(&b.rustLoad, "rust-load", "", "`binary` of the example load in tests/clients")
 	flags.StringVar(&b.cgroup, "cgroup", "", "`folder` of a cgroup whose children can have a memory limit (default: the caller's)")
 	flags.BoolVar(&b.quick, "quick", false, "use tiny stores, short rows and one round, to test the benchmark")
+	flags.BoolVar(&b.floor, "floor", false, "give Setstone one member, to measure what a call costs without replication")
 	flags.IntVar(&b.modestRate, "modest-rate", 400, "`calls` per second of the client that measures latency")
 	rounds := flags.Int("rounds", 0, "`number` of rounds (default 3)")
 	seconds := flags.Float64("seconds", 0, "least `time` for which a row measures (default 5)")
@@ -64,6 +65,9 @@ func compare(ctx context.Context, arguments []string) error {
 	}
 	b.runRounds(ctx, rows, cmp.Or(*rounds, 3))
 	fmt.Print(b.results.tables(rows))
+	if b.floor {
+		fmt.Println("\nThese are floors: Setstone has one member, and etcd three.")
+	}
 	return errors.Join(context.Cause(ctx), b.results.failures(rows))
 }
 
@@ -136,6 +140,9 @@ func (b *benchmark) snapshotDueBytes() int {
 
 // clusterConfig returns the settings for a stage. README.md lists where they differ from the defaults.
 func (b *benchmark) clusterConfig(system system, on stage) (config clusterConfig, err error) {
+	if b.floor && (on.forJoining || on.roundTrip > 0) {
+		return config, fmt.Errorf("%w: the row needs several members", errNotMeasured)
+	}
 	var flags []string
 	switch system {
 	case etcdSystem:
@@ -156,6 +163,7 @@ func (b *benchmark) clusterConfig(system system, on stage) (config clusterConfig
 			flags = append(flags, "--log-entries-kept", "10")
 		}
 		config, err = b.setstoneConfig(flags...)
+		config.alone = b.floor
 	}
 	config.secure, config.relayed = on.secure, on.forJoining || on.roundTrip > 0
 	return config, err

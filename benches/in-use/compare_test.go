@@ -98,6 +98,20 @@ func TestRowsAreChosenByID(t *testing.T) {
 	}
 }
 
+func TestAFloorTakesMembersFromSetstoneAlone(t *testing.T) {
+	b := benchmark{floor: true, setup: setup{setstone: os.Args[0]}}
+	for system, members := range map[system]int{etcdSystem: 3, setstoneSystem: 1} {
+		config, err := b.clusterConfig(system, stage{})
+		c := cluster{clusterConfig: config}
+		if err = errors.Join(err, c.chooseAddresses()); err != nil || len(c.members) != members {
+			t.Errorf("%s has %d members: %v", system, len(c.members), err)
+		}
+		if _, err := b.clusterConfig(system, stage{forJoining: true}); !errors.Is(err, errNotMeasured) {
+			t.Errorf("a join of %s: %v", system, err)
+		}
+	}
+}
+
 func TestTheTableShowsMediansAndFailures(t *testing.T) {
 	rows, all := []row{{id: "good"}, {id: "bad"}, {id: "skipped"}}, results{}
 	for _, rate := range []float64{1000, 9000, 2000} {
