@@ -1,4 +1,4 @@
-//! Sorted map below the key index: entries in blocks of 64, each block one allocation.
+//! Sorted map below the key index: entries in blocks of 64 ([`super::block`]), each block one allocation.
 //!
 //! A `BTreeMap` alone takes two thirds more memory for each key, because keys that arrive in order leave its
 //! nodes 6/11 full. Here a block that fills up at its end stays full.
@@ -12,41 +12,16 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 
-use super::key::Key;
+use super::block::{Block, Counted, FULL};
+use super::key::BlockBound;
 use super::sections::{Section, Sections};
 
-/// Number of entries in a full block. With entries of 40 bytes, a block is exactly one size class of the
-/// allocator.
-const FULL: usize = 64;
 /// A block with fewer entries is merged into the one before it, if both fit.
 const FEW: usize = 16;
 
-/// A value that may count or not. Each block knows how many of its values do.
-pub(super) trait Counted {
-    /// Returns whether the value counts.
-    fn counts(&self) -> bool;
-}
-
-struct Block<V> {
-    entries: Vec<(Key, V)>,
-    /// Number of values that count.
-    counted: usize,
-}
-
-impl<V: Counted> Block<V> {
-    fn new(entries: Vec<(Key, V)>) -> Self {
-        let counted = count(&entries);
-        Self { entries, counted }
-    }
-}
-
-fn count<V: Counted>(entries: &[(Key, V)]) -> usize {
-    entries.iter().filter(|(_, value)| value.counts()).count()
-}
-
 /// A map from keys to `V`, ordered by key.
 pub(super) struct Blocks<V> {
-    blocks: BTreeMap<Key, Block<V>>,
+    blocks: BTreeMap<BlockBound, Block<V>>,
     sections: Sections,
 }
 
@@ -75,21 +50,16 @@ impl<V: Counted> Blocks<V> {
     /// Returns the value of `key`.
     pub(super) fn get(&self, key: &[u8]) -> Option<&V> {
         let (_, block) = self.blocks.range::<[u8], _>(up_to(key)).next_back()?;
-        let place = search(&block.entries, key).ok()?;
-        block.entries.get(place).map(|(_, value)| value)
+        block.get(key)
     }
 
     /// Changes the value of `key`, if there is one, and returns what `change` returns.
     pub(super) fn update<T>(&mut self, key: &[u8], change: impl FnOnce(&mut V) -> T) -> Option<T> {
         let (bound, block) = self.blocks.range_mut::<[u8], _>(up_to(key)).next_back()?;
-        let place = search(&block.entries, key).ok()?;
-        let (_, value) = block.entries.get_mut(place)?;
-        let before = block.counted;
-        block.counted -= usize::from(value.counts());
-        let returned = change(value);
-        block.counted += usize::from(value.counts());
-        self.sections.change(bound, before, block.counted);
-        Some(returned)
+        let before = block.counted();
+        let returned = block.update(key, change);
+        self.sections.change(bound, before, block.counted());
+        returned
     }
 
     /// Changes the values of the entries that [`Self::range`] returns, in order.
@@ -104,94 +74,82 @@ impl<V: Counted> Blocks<V> {
         else {
             return;
         };
-        let is_below_end = |key: &Key| to.is_none_or(|to| key.as_slice() < to);
+        let is_below_end = |bound: &BlockBound| to.is_none_or(|to| bound.as_slice() < to);
         for (bound, block) in self.blocks.range_mut(first..).take_while(|(bound, _)| is_below_end(bound)) {
-            let (before, begin) =
-                (block.counted, block.entries.partition_point(|(key, _)| key.as_slice() < from));
-            let end = block.entries.partition_point(|(key, _)| is_below_end(key));
-            for (key, value) in block.entries.iter_mut().take(end).skip(begin) {
-                change(key.as_slice(), value);
-            }
-            block.counted = count(&block.entries);
-            self.sections.change(bound, before, block.counted);
+            let before = block.counted();
+            block.update_part(from, to, &mut change);
+            self.sections.change(bound, before, block.counted());
         }
     }
 
     /// Sets the value of `key` and returns the previous one.
     pub(super) fn insert(&mut self, key: &[u8], value: V) -> Option<V> {
         let Some((bound, block)) = self.blocks.range_mut::<[u8], _>(up_to(key)).next_back() else {
-            self.add(Key::from(&[][..]), vec![(Key::from(key), value)]);
+            self.add(&[], Block::of(key, value));
             return None;
         };
-        let Err(place) = search(&block.entries, key) else {
+        if block.get(key).is_some() {
             return self.update(key, |old| std::mem::replace(old, value));
-        };
-        let entry = (Key::from(key), value);
-        let before = block.counted;
-        if block.entries.len() < FULL {
-            block.counted += usize::from(entry.1.counts());
-            block.entries.insert(place, entry);
-            self.sections.change(bound, before, block.counted);
+        }
+        let (before, place) = (block.counted(), block.below(key));
+        if block.len() < FULL {
+            block.insert(place, key, value);
+            self.sections.change(bound, before, block.counted());
             return None;
         }
-        let mut upper = block.entries.split_off(if place == FULL { FULL } else { FULL / 2 });
-        match place.checked_sub(block.entries.len()) {
-            Some(place) => upper.insert(place, entry),
-            None => block.entries.insert(place, entry),
+        let mut upper = block.split_off(if place == FULL { FULL } else { FULL / 2 });
+        match place.checked_sub(block.len()) {
+            Some(place) => upper.insert(place, key, value),
+            None => block.insert(place, key, value),
         }
-        block.counted = count(&block.entries);
-        self.sections.change(bound, before, block.counted);
-        if let Some(bound) = upper.first().map(|(key, _)| key.clone()) {
-            self.add(bound, upper);
+        self.sections.change(bound, before, block.counted());
+        if let Some(first) = upper.entries().first().map(|(first, _)| first.clone()) {
+            self.add(first.as_slice(), upper);
         }
         None
     }
 
     /// Adds a block.
-    fn add(&mut self, bound: Key, entries: Vec<(Key, V)>) {
-        let block = Block::new(entries);
-        let long = self.sections.add(&bound, block.counted);
+    fn add(&mut self, bound: &[u8], block: Block<V>) {
+        let bound = BlockBound::from(bound);
+        let long = self.sections.add(&bound, block.counted());
         self.blocks.insert(bound, block);
         let Some((first, stay, blocks)) = long else { return };
         let mut last = self.blocks.range(first..).skip(stay).take(blocks).peekable();
         if let Some(bound) = last.peek().map(|(bound, _)| (*bound).clone()) {
-            let counted = last.map(|(_, block)| block.counted).sum();
+            let counted = last.map(|(_, block)| block.counted()).sum();
             self.sections.divide(bound, Section { blocks, counted });
         }
     }
 
     /// Adds a key above all others, quicker than [`Self::insert`]. Returns false if there is a higher one.
     pub(super) fn append(&mut self, key: &[u8], value: V) -> bool {
-        let entry = (Key::from(key), value);
-        let mut bound = Key::from(&[][..]);
+        let mut bound = &[][..];
         if let Some(mut last) = self.blocks.last_entry() {
             let block = last.get_mut();
-            if block.entries.last().is_some_and(|(last, _)| last.as_slice() >= key) {
+            if block.entries().last().is_some_and(|(last, _)| last.as_slice() >= key) {
                 return false;
             }
-            if block.entries.len() < FULL {
-                let before = block.counted;
-                block.counted += usize::from(entry.1.counts());
-                block.entries.push(entry);
-                let now = block.counted;
+            if block.len() < FULL {
+                let before = block.counted();
+                block.insert(block.len(), key, value);
+                let now = block.counted();
                 self.sections.change(last.key(), before, now);
                 return true;
             }
-            bound = entry.0.clone();
+            bound = key;
         }
-        self.add(bound, vec![entry]);
+        self.add(bound, Block::of(key, value));
         true
     }
 
     /// Removes `key` and returns its value.
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<V> {
         let (bound, block) = self.blocks.range_mut::<[u8], _>(up_to(key)).next_back()?;
-        let place = search(&block.entries, key).ok()?;
-        let (_, value) = block.entries.remove(place);
-        let before = block.counted;
-        block.counted -= usize::from(value.counts());
-        self.sections.change(bound, before, block.counted);
-        if block.entries.len() < FEW {
+        let before = block.counted();
+        let value = block.remove(key)?;
+        self.sections.change(bound, before, block.counted());
+        if block.len() < FEW {
             let bound = bound.clone();
             self.join(&bound);
         }
@@ -199,18 +157,17 @@ impl<V: Counted> Blocks<V> {
     }
 
     /// Merges the block at `bound` into the one before it, if both fit. An empty block is removed.
-    fn join(&mut self, bound: &Key) {
-        let few = self.blocks.get(bound).map_or(0, |block| block.entries.len());
-        let before = self.blocks.range::<Key, _>(..bound).next_back();
-        if few == 0 || before.is_some_and(|(_, before)| before.entries.len() + few <= FULL - FEW) {
+    fn join(&mut self, bound: &BlockBound) {
+        let few = self.blocks.get(bound).map_or(0, Block::len);
+        let before = self.blocks.range::<BlockBound, _>(..bound).next_back();
+        if few == 0 || before.is_some_and(|(_, before)| before.len() + few <= FULL - FEW) {
             let Some(moved) = self.blocks.remove(bound) else { return };
-            let next = self.blocks.range::<Key, _>(bound..).next().map(|(next, _)| next);
-            self.sections.remove(bound, moved.counted, next);
-            if let Some((bound, block)) = self.blocks.range_mut::<Key, _>(..bound).next_back() {
-                let before = block.counted;
-                block.entries.extend(moved.entries);
-                block.counted += moved.counted;
-                self.sections.change(bound, before, block.counted);
+            let next = self.blocks.range::<BlockBound, _>(bound..).next().map(|(next, _)| next);
+            self.sections.remove(bound, moved.counted(), next);
+            if let Some((bound, block)) = self.blocks.range_mut::<BlockBound, _>(..bound).next_back() {
+                let before = block.counted();
+                block.extend(moved);
+                self.sections.change(bound, before, block.counted());
             }
         }
     }
@@ -227,7 +184,7 @@ impl<V: Counted> Blocks<V> {
         from: &'a [u8],
         to: Option<&'a [u8]>,
     ) -> impl Iterator<Item = (&'a [u8], &'a V)> {
-        let parts = self.touched(from, to).flat_map(move |block| part(&block.entries, from, to));
+        let parts = self.touched(from, to).flat_map(move |block| block.part(from, to));
         parts.map(|(key, value)| (key.as_slice(), value))
     }
 
@@ -242,11 +199,7 @@ impl<V: Counted> Blocks<V> {
 
     /// Does the same, and looks at each block.
     fn count_blocks(&self, from: &[u8], to: Option<&[u8]>) -> usize {
-        let counts = self.touched(from, to).map(|block| {
-            let part = part(&block.entries, from, to);
-            if part.len() == block.entries.len() { block.counted } else { count(part) }
-        });
-        counts.sum()
+        self.touched(from, to).map(|block| block.count(from, to)).sum()
     }
 
     /// Returns the blocks that may hold keys of a range.
@@ -268,24 +221,6 @@ impl<V: Counted> Blocks<V> {
 /// Returns the range of all bounds that are not above `key`.
 fn up_to(key: &[u8]) -> (Bound<&[u8]>, Bound<&[u8]>) {
     (Bound::Unbounded, Bound::Included(key))
-}
-
-/// Returns the position of `key` in `block`, or the position at which it would be inserted.
-fn search<V>(block: &[(Key, V)], key: &[u8]) -> Result<usize, usize> {
-    block.binary_search_by(|(other, _)| other.as_slice().cmp(key))
-}
-
-/// Returns the entries of `block` from `from` up to but excluding `to`. Most blocks of a long range lie in it
-/// completely.
-fn part<'a, V>(block: &'a [(Key, V)], from: &[u8], to: Option<&[u8]>) -> &'a [(Key, V)] {
-    let below = |bound: &[u8]| block.partition_point(|(key, _)| key.as_slice() < bound);
-    let begins = block.first().is_some_and(|(key, _)| key.as_slice() >= from);
-    let begin = if begins { 0 } else { below(from) };
-    let end = match to {
-        Some(to) if block.last().is_some_and(|(key, _)| key.as_slice() >= to) => below(to),
-        _ => block.len(),
-    };
-    block.get(begin..end).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -335,18 +270,20 @@ mod tests {
     fn well_formed<V: Counted>(blocks: &Blocks<V>) {
         let bounds: Vec<_> = blocks.blocks.keys().cloned().collect();
         for (at, (bound, block)) in blocks.blocks.iter().enumerate() {
-            let entries = &block.entries;
+            let entries = block.entries();
             assert!(!entries.is_empty() && entries.len() <= FULL);
-            assert!(entries.first().unwrap().0 >= *bound);
-            assert!(bounds.get(at + 1).is_none_or(|next| entries.last().unwrap().0 < *next));
-            assert_eq!(block.counted, count(entries));
+            assert!(entries.first().unwrap().0.as_slice() >= bound.as_slice());
+            let last = entries.last().unwrap().0.as_slice();
+            assert!(bounds.get(at + 1).is_none_or(|next| last < next.as_slice()));
+            assert_eq!(block.counted(), entries.iter().filter(|(_, value)| value.counts()).count());
         }
         let sections: Vec<_> = blocks.sections.iter().collect();
         for (at, (bound, section)) in sections.iter().enumerate() {
             let next = sections.get(at + 1).map_or(Bound::Unbounded, |(next, _)| Bound::Excluded(*next));
-            let inner =
-                || blocks.blocks.range::<Key, _>((Bound::Included(*bound), next)).map(|(_, block)| block);
-            let counted = inner().map(|block| block.counted).sum();
+            let inner = || {
+                blocks.blocks.range::<BlockBound, _>((Bound::Included(*bound), next)).map(|(_, block)| block)
+            };
+            let counted = inner().map(Block::counted).sum();
             assert_eq!(**section, Section { blocks: inner().count(), counted });
             assert!(section.blocks > 0 && blocks.blocks.contains_key(*bound));
         }
@@ -382,6 +319,8 @@ mod tests {
                 }
                 well_formed(&blocks);
             }
+            // Splits and merges have moved the tags with their keys.
+            prop_assert!(model.iter().all(|(key, value)| blocks.get(key) == Some(value)));
             prop_assert!(blocks.iter().eq(model.iter().map(|(key, value)| (key.as_slice(), value))));
         }
     }
@@ -397,7 +336,7 @@ mod tests {
         assert_eq!(appended, blocks);
         for blocks in [blocks, appended] {
             well_formed(&blocks);
-            assert!(blocks.blocks.values().all(|block| block.entries.len() == FULL));
+            assert!(blocks.blocks.values().all(|block| block.len() == FULL));
         }
     }
 }

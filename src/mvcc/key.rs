@@ -5,17 +5,19 @@
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 
-/// Number of bytes that fit without an allocation. It makes the type three words long.
-const INLINE: usize = 22;
+/// Bound of a block. There are few of them, and each lookup compares a dozen, so even keys of Kubernetes fit
+/// without an allocation.
+pub(super) type BlockBound = Key<62>;
 
-/// An owned key, ordered by its bytes.
+/// An owned key, ordered by its bytes. `INLINE` bytes fit without an allocation; the default makes the type three
+/// words long.
 #[derive(Clone, Debug)]
-pub(super) enum Key {
+pub(super) enum Key<const INLINE: usize = 22> {
     Inline { length: u8, bytes: [u8; INLINE] },
     Heap(Box<[u8]>),
 }
 
-impl Key {
+impl<const INLINE: usize> Key<INLINE> {
     pub(super) fn as_slice(&self) -> &[u8] {
         match self {
             Self::Inline { length, bytes } => bytes.get(..usize::from(*length)).unwrap_or_default(),
@@ -24,7 +26,7 @@ impl Key {
     }
 }
 
-impl From<&[u8]> for Key {
+impl<const INLINE: usize> From<&[u8]> for Key<INLINE> {
     fn from(key: &[u8]) -> Self {
         let mut bytes = [0; INLINE];
         match bytes.get_mut(..key.len()) {
@@ -37,27 +39,27 @@ impl From<&[u8]> for Key {
     }
 }
 
-impl Borrow<[u8]> for Key {
+impl<const INLINE: usize> Borrow<[u8]> for Key<INLINE> {
     fn borrow(&self) -> &[u8] {
         self.as_slice()
     }
 }
 
-impl PartialEq for Key {
+impl<const INLINE: usize> PartialEq for Key<INLINE> {
     fn eq(&self, other: &Self) -> bool {
         self.as_slice() == other.as_slice()
     }
 }
 
-impl Eq for Key {}
+impl<const INLINE: usize> Eq for Key<INLINE> {}
 
-impl PartialOrd for Key {
+impl<const INLINE: usize> PartialOrd for Key<INLINE> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Key {
+impl<const INLINE: usize> Ord for Key<INLINE> {
     fn cmp(&self, other: &Self) -> Ordering {
         self.as_slice().cmp(other.as_slice())
     }
@@ -70,9 +72,11 @@ mod tests {
     #[test]
     fn keys_are_three_words_and_keep_their_bytes() {
         assert_eq!(size_of::<Key>(), 24);
-        for length in [0, 1, 21, 22, 23, 5_000] {
+        assert_eq!(size_of::<BlockBound>(), 64);
+        for length in [0, 1, 21, 22, 23, 61, 62, 63, 5_000] {
             let bytes = vec![7; length];
-            assert_eq!(Key::from(bytes.as_slice()).as_slice(), bytes);
+            assert_eq!(<Key>::from(bytes.as_slice()).as_slice(), bytes);
+            assert_eq!(BlockBound::from(bytes.as_slice()).as_slice(), bytes);
         }
     }
 }

@@ -59,6 +59,7 @@ mod answers;
 mod apply;
 mod area;
 pub mod auth;
+mod block;
 mod blocks;
 mod by_hand;
 pub mod check;

@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::key::Key;
+use super::key::BlockBound;
 
 /// Number of blocks in a section, about. Small in tests, so that they see many.
 const BLOCKS: usize = if cfg!(test) { 4 } else { 256 };
 
 /// The sections.
 #[derive(Default)]
-pub(super) struct Sections(BTreeMap<Key, Section>);
+pub(super) struct Sections(BTreeMap<BlockBound, Section>);
 
 /// A section.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,12 +24,12 @@ pub(super) struct Section {
 
 impl Sections {
     /// Returns the section with the block at `bound`.
-    fn of(&mut self, bound: &Key) -> Option<(&Key, &mut Section)> {
-        self.0.range_mut::<Key, _>(..=bound).next_back()
+    fn of(&mut self, bound: &BlockBound) -> Option<(&BlockBound, &mut Section)> {
+        self.0.range_mut::<BlockBound, _>(..=bound).next_back()
     }
 
     /// Notes that the block at `bound` had `before` values that count, and has `now`.
-    pub(super) fn change(&mut self, bound: &Key, before: usize, now: usize) {
+    pub(super) fn change(&mut self, bound: &BlockBound, before: usize, now: usize) {
         if before != now
             && let Some((_, section)) = self.of(bound)
         {
@@ -39,7 +39,7 @@ impl Sections {
 
     /// Adds a block. If the section is too long then, returns its bound, the number of blocks that stay, and the number of
     /// those after them, for which the caller calls [`Self::divide`].
-    pub(super) fn add(&mut self, bound: &Key, counted: usize) -> Option<(Key, usize, usize)> {
+    pub(super) fn add(&mut self, bound: &BlockBound, counted: usize) -> Option<(BlockBound, usize, usize)> {
         let Some((first, section)) = self.of(bound) else {
             self.0.insert(bound.clone(), Section { blocks: 1, counted });
             return None;
@@ -50,7 +50,7 @@ impl Sections {
     }
 
     /// Makes the last blocks of a section, from `bound` on, one of their own.
-    pub(super) fn divide(&mut self, bound: Key, last: Section) {
+    pub(super) fn divide(&mut self, bound: BlockBound, last: Section) {
         if let Some((_, section)) = self.of(&bound) {
             section.blocks -= last.blocks;
             section.counted -= last.counted;
@@ -59,12 +59,12 @@ impl Sections {
     }
 
     /// Removes the block at `bound`, in which `counted` values counted. `next` is the bound of the block after it.
-    pub(super) fn remove(&mut self, bound: &Key, counted: usize, next: Option<&Key>) {
+    pub(super) fn remove(&mut self, bound: &BlockBound, counted: usize, next: Option<&BlockBound>) {
         let Some((first, section)) = self.of(bound) else { return };
         section.blocks -= 1;
         section.counted -= counted;
         let (first, section) = (first.clone(), *section);
-        let before = self.0.range_mut::<Key, _>(..&first).next_back().map(|(_, before)| before);
+        let before = self.0.range_mut::<BlockBound, _>(..&first).next_back().map(|(_, before)| before);
         let joined = before.filter(|before| before.blocks + section.blocks <= BLOCKS);
         if let Some(before) = joined {
             before.blocks += section.blocks;
@@ -80,7 +80,11 @@ impl Sections {
 
     /// Returns where the first and the last section begin that begin in a range, and what the sections between the two
     /// points count. Without `to` the range has no end, and there is no last point. Returns `None` if none begins in it.
-    pub(super) fn within(&self, from: &[u8], to: Option<&[u8]>) -> Option<(&Key, Option<&Key>, usize)> {
+    pub(super) fn within(
+        &self,
+        from: &[u8],
+        to: Option<&[u8]>,
+    ) -> Option<(&BlockBound, Option<&BlockBound>, usize)> {
         let end = to.map_or(Bound::Unbounded, Bound::Included);
         let mut inner = self.0.range::<[u8], _>((Bound::Excluded(from), end));
         let first = inner.clone().next()?.0;
@@ -91,7 +95,7 @@ impl Sections {
 
     /// Returns all sections in order.
     #[cfg(test)]
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Section)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&BlockBound, &Section)> {
         self.0.iter()
     }
 }

@@ -7,7 +7,7 @@
 mod copied;
 
 use super::Revision;
-use super::blocks::Counted;
+use super::block::Counted;
 
 /// Version of a key at some revision, as known to the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
