@@ -45,6 +45,15 @@ async fn has_event(members: &Members, at: usize, words: &str) {
     until(words, is_there).await;
 }
 
+/// Replaces the content by the key `saved`.
+async fn restore_one_key(members: &Members) {
+    let change =
+        Change { revision: 2, create_revision: 2, version: 1, key: "saved".into(), ..Change::default() };
+    let items = futures::stream::iter([Ok(vec![Item { item: Some(Kind::Change(change)) }])]);
+    let head = Head { revision: 2, ..Head::default() };
+    connection_to(members.node(0)).restore(head, None, items).await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_sound_member_heals_two_without_a_leader_and_all_keep_their_votes() {
     let mut members = filled(3).await;
@@ -149,11 +158,7 @@ async fn a_restore_heals_the_last_copy() {
     let is_damaged = |members: &Members| members.metric(0, "setstone_state_damaged") == 1.0;
     eventually("the report", || is_damaged(&members)).await;
 
-    let connection = connection_to(members.node(0));
-    let change =
-        Change { revision: 2, create_revision: 2, version: 1, key: "saved".into(), ..Change::default() };
-    let items = futures::stream::iter([Ok(vec![Item { item: Some(Kind::Change(change)) }])]);
-    connection.restore(Head { revision: 2, ..Head::default() }, None, items).await.unwrap();
+    restore_one_key(&members).await;
     until("a sound state", async || (!is_damaged(&members) || members.failure(0).is_some()).then_some(()))
         .await;
     assert!(members.failure(0).is_none(), "{:?}", members.failure(0));
@@ -164,6 +169,29 @@ async fn a_restore_heals_the_last_copy() {
     members.start_all().await;
     let keys: Vec<_> = members.content(0).await.into_iter().map(|pair| pair.key).collect();
     assert_eq!(keys, ["saved"], "the new snapshot rebuilds the state");
+    members.stop_all().await;
+}
+
+/// The last page of the replaced content may also hold records of the new one, so it cannot simply be removed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_at_the_end_of_a_replaced_content_costs_one_restart() {
+    let mut members = filled(3).await;
+    let before = ids(&members).await;
+    members.fill(0, "z", 1, 4_000).await;
+    members.snapshot(1).await;
+    members.flip(1, "z000000");
+    restore_one_key(&members).await;
+    until("the stop", async || members.failure(1)).await;
+    members.stop(1).await;
+    members.start(1).await.unwrap();
+    members.all_serve().await;
+
+    // A physical compaction ends only after the replaced content is removed.
+    let revision = Kv::put(&members.store(1), "saved", "again").await.unwrap();
+    members.store(1).compact(Compact { revision, physical: true }).await.unwrap();
+    assert!(members.failure(1).is_none(), "{:?}", members.failure(1));
+    assert!(members.content(1).await == members.content(0).await);
+    assert_eq!(ids(&members).await, before);
     members.stop_all().await;
 }
 
