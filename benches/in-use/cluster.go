@@ -43,6 +43,8 @@ type clusterConfig struct {
 	secure bool
 	// Whether the peers reach each other through relays.
 	relayed bool
+	// Delay of the relays from the start on, so that the members never meet each other nearer.
+	distance time.Duration
 	// Whether the cluster has one member.
 	alone bool
 }
@@ -78,6 +80,7 @@ func startCluster(ctx context.Context, config clusterConfig) (*cluster, error) {
 		return nil, err
 	}
 	c := &cluster{clusterConfig: config, folder: folder}
+	c.roundTrip.Store(int64(config.distance))
 	err = c.chooseAddresses()
 	if err == nil && c.secure {
 		c.access.Authority = filepath.Join(folder, authorityFile)

@@ -166,6 +166,7 @@ func (b *benchmark) clusterConfig(system system, on stage) (config clusterConfig
 		config.alone = b.floor
 	}
 	config.secure, config.relayed = on.secure, on.forJoining || on.roundTrip > 0
+	config.distance = on.roundTrip
 	return config, err
 }
 
@@ -187,7 +188,6 @@ func (b *benchmark) withStore(ctx context.Context, system system, on stage, use 
 		return err
 	}
 	defer c.close()
-	c.roundTrip.Store(int64(on.roundTrip))
 	s, err := fill(ctx, c, on.keys, on.valueBytes)
 	switch {
 	case err != nil:
