@@ -49,15 +49,35 @@ impl AwaitedEntry {
     }
 }
 
-/// The shortest round trip of a heartbeat to each peer that answers. Load only makes a round trip longer, so the
-/// shortest one is that of the network. Shared.
+/// A round trip counts for one to two such periods. A period has 50 heartbeats or more, and even with busy processors
+/// about every tenth one waits for nothing.
+const ROUND_TRIP_PERIOD: Duration = Duration::from_secs(5);
+
+/// The shortest recent round trip of a heartbeat to each peer that answers. Load only makes a round trip longer, so the
+/// shortest one is that of the network. Old ones do not count, because a route can change under an open connection.
+/// Shared.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RoundTrips(Arc<Mutex<BTreeMap<NodeId, Duration>>>);
+pub(crate) struct RoundTrips(Arc<Mutex<BTreeMap<NodeId, Shortest>>>);
+
+/// The shortest round trips to one peer: in the current period, and in the one before it.
+#[derive(Debug)]
+struct Shortest {
+    current: Duration,
+    before: Duration,
+    /// Start of the current period.
+    since: Instant,
+}
 
 impl RoundTrips {
     /// Notes the round trip of a heartbeat.
     pub(crate) fn note(&self, peer: NodeId, time: Duration) {
-        self.0.lock().entry(peer).and_modify(|shortest| *shortest = time.min(*shortest)).or_insert(time);
+        let (mut peers, now) = (self.0.lock(), Instant::now());
+        let shortest = peers.entry(peer).or_insert(Shortest { current: time, before: time, since: now });
+        if now < shortest.since + ROUND_TRIP_PERIOD {
+            shortest.current = shortest.current.min(time);
+        } else {
+            *shortest = Shortest { current: time, before: shortest.current, since: now };
+        }
     }
 
     /// Forgets a peer that has failed or left. It may come back elsewhere.
@@ -67,7 +87,8 @@ impl RoundTrips {
 
     /// Returns the round trip to the nearest majority; zero without peers.
     pub(crate) fn to_majority(&self) -> Duration {
-        let mut times: Vec<Duration> = self.0.lock().values().copied().collect();
+        let mut times: Vec<Duration> =
+            self.0.lock().values().map(|shortest| shortest.current.min(shortest.before)).collect();
         times.sort_unstable();
         times.get(times.len().saturating_sub(1) / 2).copied().unwrap_or_default()
     }
@@ -171,6 +192,26 @@ mod tests {
             assert_eq!(round_trips.to_majority(), Duration::from_millis(expected), "{times:?}");
             (0..4).for_each(|peer| round_trips.forget(NodeId(peer)));
             assert_eq!(round_trips.to_majority(), Duration::ZERO);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_longer_route_counts_after_two_periods_and_a_shorter_one_at_once() {
+        let [near, far] = [1, 20].map(Duration::from_millis);
+        let round_trips = RoundTrips::default();
+        let answer_for_a_period = async |time| {
+            for _ in 0..ROUND_TRIP_PERIOD.div_duration_f64(limits::HEARTBEAT) as u32 {
+                tokio::time::advance(limits::HEARTBEAT).await;
+                round_trips.note(NodeId(7), time);
+            }
+        };
+        for _ in 0..3 {
+            round_trips.note(NodeId(7), near);
+            assert_eq!(round_trips.to_majority(), near);
+            answer_for_a_period(far).await;
+            assert_eq!(round_trips.to_majority(), near, "load may last for a period");
+            answer_for_a_period(far).await;
+            assert_eq!(round_trips.to_majority(), far);
         }
     }
 
