@@ -2,19 +2,15 @@
 //!
 //! If a majority is near, an entry waits for the one before it: more requests then share it, and each entry costs
 //! every member a write to the disk. If a majority is far, that would add up to a round trip to every write. Entries then
-//! follow each other at a short distance.
+//! follow each other at a short distance, but only as many as the link holds: more would wait for processors or disks.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Round trip to a majority from which on entries do not wait for each other. Inside a zone it is shorter.
-const FAR: Duration = Duration::from_millis(1);
 /// Number of entries in one round trip, if [`ENTRY_INTERVAL`] allows as many.
 const ENTRIES_PER_ROUND_TRIP: u32 = 16;
-/// Maximum number of entries on their way. An entry also waits for disks, so it takes more than a round trip.
-const ENTRIES_IN_FLIGHT: u32 = 2 * ENTRIES_PER_ROUND_TRIP;
 /// Minimum number of requests in a large batch.
 const LARGE_BATCH_REQUESTS: usize = 16;
 /// Minimum time between a large batch, or an entry that is on its way, and the next entry. A write to the disk takes
@@ -50,12 +46,13 @@ impl Pace {
         let beside_others = async {
             let distance = (round_trip / ENTRIES_PER_ROUND_TRIP).max(ENTRY_INTERVAL);
             self.wait_after_last(distance).await;
-            self.wait_for_fewer_than(ENTRIES_IN_FLIGHT).await;
+            let on_the_link = (round_trip.as_micros() / distance.as_micros()) as u32;
+            self.wait_for_fewer_than(1 + on_the_link).await;
         };
         tokio::select! {
             biased;
             () = self.wait_for_fewer_than(1) => {}
-            () = beside_others, if round_trip >= FAR => {}
+            () = beside_others, if round_trip >= ENTRY_INTERVAL => {}
         }
         if self.was_large {
             self.wait_after_last(ENTRY_INTERVAL).await;
@@ -97,7 +94,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn without_an_entry_on_its_way_only_large_batches_keep_a_distance() {
         let mut pace = Pace::new();
-        for round_trip in [Duration::ZERO, 100 * FAR] {
+        for round_trip in [Duration::ZERO, 100 * ENTRY_INTERVAL] {
             for (requests, distance) in [
                 (1, Duration::ZERO),
                 (LARGE_BATCH_REQUESTS - 1, Duration::ZERO),
@@ -113,12 +110,12 @@ mod tests {
     async fn entries_to_a_near_majority_wait_for_each_other() {
         let mut pace = Pace::new();
         let _entry = pace.note(1);
-        assert_eq!(delay(&pace, FAR / 2).await, None);
+        assert_eq!(delay(&pace, ENTRY_INTERVAL / 2).await, None);
     }
 
     #[tokio::test(start_paused = true)]
     async fn entries_to_a_far_majority_are_spread_over_the_round_trip() {
-        for (round_trip, distance) in [(2, 1), (16, 1), (160, 10)] {
+        for (round_trip, distance, most) in [(1, 1, 2), (2, 1, 3), (16, 1, 17), (160, 10, 17)] {
             let [round_trip, distance] = [round_trip, distance].map(Duration::from_millis);
             let mut pace = Pace::new();
             let mut entries = vec![pace.note(1)];
@@ -126,7 +123,7 @@ mod tests {
                 assert_eq!(delay, distance);
                 entries.push(pace.note(1));
             }
-            assert_eq!(entries.len(), ENTRIES_IN_FLIGHT as usize);
+            assert_eq!(entries.len(), most);
             entries.pop();
             assert_eq!(delay(&pace, round_trip).await, Some(Duration::ZERO));
         }
