@@ -225,7 +225,13 @@ async fn what_was_compacted_or_defragmented_gives_its_space_back() {
     let node = Node::start(Config { tuning, ..alone(directory.path()) }).await.unwrap();
     let store = node.client();
     let shared = || taken(&directory.path().join("snapshots"));
-    assert!(shared() > 16 << 20);
+    // How much of the volume its last snapshot covers depends on how long the earlier ones took.
+    let (deadline, mut number) = (Instant::now() + Duration::from_secs(30), 0);
+    while shared() <= 16 << 20 {
+        assert!(Instant::now() < deadline, "no larger snapshot than one of {} bytes", shared());
+        Kv::put(&store, format!("more{number}"), vec![b'v'; 256 << 10]).await.unwrap();
+        number += 1;
+    }
     let compact = async || {
         let revision = store.status().await.unwrap().header.revision;
         store.compact(Compact { revision, physical: true }).await.unwrap();
