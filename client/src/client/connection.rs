@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -31,7 +32,8 @@ use super::starting::Starting;
 use super::{
     Answer, Consistency, Endpoint, EventInfo, LeaseGranted, LeaseLife, MemberInfo, Status, StoreHash, wire,
 };
-use crate::env::Env;
+use crate::env::random::SystemRandom;
+use crate::env::{Env, Random};
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::KeyValue;
@@ -95,6 +97,16 @@ pub enum Dial {
     Env(Env),
 }
 
+impl Dial {
+    /// Returns the source of the pauses between attempts. A simulation must be able to repeat them.
+    pub(super) fn random(&self) -> Arc<dyn Random> {
+        match self {
+            Self::System => Arc::new(SystemRandom),
+            Self::Env(env) => Arc::clone(&env.random),
+        }
+    }
+}
+
 impl fmt::Debug for Dial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -118,6 +130,7 @@ pub struct Connection {
     credentials: Option<Credentials>,
     starting: Starting,
     pub(super) queues: KeyQueues,
+    pub(super) random: Arc<dyn Random>,
     channel: Authorized,
     kv: KvClient<Authorized>,
     lease: LeaseClient<Authorized>,
@@ -171,6 +184,7 @@ impl Connection {
             credentials,
             starting,
             queues: KeyQueues::default(),
+            random: options.dial.random(),
             channel: channel.clone(),
             kv: KvClient::new(channel.clone()).max_decoding_message_size(limits::CALLER_ANSWER_BYTES),
             lease: LeaseClient::new(channel.clone()).max_decoding_message_size(limits::CALLER_ANSWER_BYTES),

@@ -15,7 +15,6 @@ use super::key_queues::KeyQueues;
 use super::starting::Starting;
 use super::{Answer, Call, Connection, Consistency, Endpoint, MemberInfo, Options, retry};
 use crate::env::Random;
-use crate::env::random::SystemRandom;
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;
@@ -72,7 +71,7 @@ impl Remote {
     /// [`Error::Invalid`] if the list is empty, too long or malformed.
     pub fn new(endpoints: &str, options: &Options) -> Result<Self, Error> {
         let endpoints = Endpoint::list(endpoints).map_err(|error| Error::Invalid(error.to_string()))?;
-        Self::with_random(endpoints, options, Arc::new(SystemRandom))
+        Self::with_random(endpoints, options, options.dial.random())
     }
 
     /// Creates a client like [`Remote::new`], with a given source of randomness. It determines the first
@@ -113,11 +112,11 @@ impl Remote {
         Self(Arc::new(Shared {
             starting: connection.starting().clone(),
             queues: connection.queues.clone(),
+            random: Arc::clone(&connection.random),
             connections: vec![connection],
             blamed_until: Mutex::new(vec![None]),
             next: AtomicUsize::new(0),
             timeout,
-            random: Arc::new(SystemRandom),
         }))
     }
 
