@@ -90,12 +90,31 @@ fn what_was_found_once_is_found_no_more() {
 }
 
 #[test]
+fn the_simulator_does_not_blame_sound_members() {
+    // Another cluster's volume would keep the level too low to load the content of a store to follow.
+    one_schedule(49_000_562);
+    // The only member is down for long, and its callers could use up their ports.
+    one_schedule(49_000_613);
+}
+
+#[test]
+fn the_history_is_read_although_every_member_is_late() {
+    let report = run(49_000_980, Options::default());
+    assert!(report.wrong.is_empty(), "{:#?}", report.wrong);
+    assert_eq!(report.counts.get("clusters in which every member was late"), Some(&1));
+}
+
+#[test]
 fn the_same_seed_does_the_same() {
-    let (one, other) = (run(2, Options::default()), run(2, Options::default()));
-    let first = one.trace.iter().zip(&other.trace).find(|(one, other)| one != other);
-    assert_eq!(first, None, "the runs differ");
-    assert_eq!((one.hash, one.trace.len()), (other.hash, other.trace.len()));
-    assert_ne!(one.hash, run(3, Options::default()).hash);
+    // The second has a client without a user, whose watches repeat their attempts.
+    let hashes = [2, 125].map(|seed| {
+        let (one, other) = (run(seed, Options::default()), run(seed, Options::default()));
+        let first = one.trace.iter().zip(&other.trace).find(|(one, other)| one != other);
+        assert_eq!(first, None, "the runs of seed {seed} differ");
+        assert_eq!((one.hash, one.trace.len()), (other.hash, other.trace.len()));
+        one.hash
+    });
+    assert_ne!(hashes[0], hashes[1]);
 }
 
 #[test]

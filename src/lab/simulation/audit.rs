@@ -23,7 +23,12 @@ pub(super) async fn run(mut caller: Caller, shared: Shared) {
     while shared.calling.get() > 0 || shared.now.millis() < shared.plan.heal {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let serving = settle(&mut caller, &shared).await;
+    let mut serving = settle(&mut caller, &shared).await;
+    // All pods may wait for a lower one whose disk was replaced. The history can only be read once one serves.
+    if serving.is_empty() && any_serves_soon(&shared).await {
+        shared.count("clusters in which every member was late");
+        serving = settle(&mut caller, &shared).await;
+    }
     tokio::time::sleep(MARKED).await;
     end_of_leases(&caller, &shared, &serving).await;
     shared.phase.set(Phase::Settled);
@@ -138,6 +143,12 @@ async fn settle(caller: &mut Caller, shared: &Shared) -> Vec<u16> {
         }
     }
     serving
+}
+
+/// Returns whether a pod serves within [`FIND_OUT`].
+async fn any_serves_soon(shared: &Shared) -> bool {
+    let serves = async || shared.reports.borrow().values().any(|report| report.serving).then_some(());
+    tokio::time::timeout(FIND_OUT, again(serves)).await.is_ok()
 }
 
 /// Returns whether a pod has a reason not to serve: its disk was replaced, or that of a pod which must be

@@ -163,8 +163,9 @@ impl<'a> Driver<'a> {
             if !fault.tampers_with().iter().all(is_member) {
                 continue;
             }
-            // Exchanged volumes stay refused. The level then never rises, and no content to follow can be loaded.
-            if matches!(fault, Fault::Replace { volume: Volume::Of(_), .. }) && !self.shared.may_call.get() {
+            // A foreign volume stays refused. The level then never rises, and no content to follow can be loaded.
+            let is_foreign = matches!(fault, Fault::Replace { volume, .. } if volume != Volume::Nothing);
+            if is_foreign && !self.shared.may_call.get() {
                 continue;
             }
             self.shared.count(fault.name());

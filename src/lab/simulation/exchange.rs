@@ -37,6 +37,9 @@ const AGAIN: Duration = Duration::from_millis(100);
 const LOOK: Duration = Duration::from_millis(50);
 /// Time that one restore may take. Members try for up to a minute.
 const LONGEST: Duration = Duration::from_secs(100);
+/// Pause of a caller after a failed call. The callers share the 16,384 ports of one address, and turmoil never frees
+/// the port of a refused connection (`TcpStream::connect` in 0.7.2).
+const AFTER_FAILURE: Duration = Duration::from_millis(20);
 /// Number of keys that clients write.
 const KEYS: u64 = 9;
 
@@ -243,6 +246,7 @@ impl Act<'_> {
             };
             if !is_answered {
                 caller.forget(member);
+                sleep(AFTER_FAILURE).await;
             }
             sleep(Duration::from_millis(dice.within(0, self.shared.plan.pause))).await;
         }
