@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+use crate::bad_day::Store;
 use crate::cluster::System;
 use crate::load::PUT;
 use crate::table::Results;
-use crate::{Arguments, Failure, load, start};
+use crate::{Arguments, Failure, start};
 
 /// Length of one measurement.
 const STEP: Duration = Duration::from_secs(1);
@@ -23,7 +24,7 @@ pub fn run(arguments: &Arguments, results: &mut Results) -> Result<(), Failure> 
     eprintln!("a member joins that lacks {keys} keys");
     let _ = std::fs::remove_dir_all(&arguments.data);
     let mut cluster = start(arguments, System::Setstone, 3)?;
-    load::fill(&cluster, arguments)?;
+    Store { keys: keys as usize, value_bytes: arguments.large_value as usize }.write_to(&cluster)?;
     let new = (cluster.leader_ordinal()? + 1) % 3;
     let endpoints = cluster.endpoints_without(new);
     let client = &arguments.setstone;
@@ -49,11 +50,11 @@ pub fn run(arguments: &Arguments, results: &mut Results) -> Result<(), Failure> 
     eprintln!("  puts/s meanwhile: {meanwhile:.0?}, before and after: {others:.0?}");
     let mean = |rates: &[f64]| rates.iter().sum::<f64>() / rates.len() as f64;
     let of = |what: &str| format!("{what} while a member joins that lacks {keys} keys");
-    results.add_figure(
-        &of("puts, % of those before and after,"),
-        System::Setstone,
-        100.0 * mean(&meanwhile) / mean(&others),
-    );
+    let worst = meanwhile.iter().copied().fold(f64::INFINITY, f64::min);
+    for (what, rate) in [("puts", mean(&meanwhile)), ("puts of the worst second", worst)] {
+        let name = of(&format!("{what}, % of those before and after,"));
+        results.add_figure(&name, System::Setstone, 100.0 * rate / mean(&others));
+    }
     results.add_figure(&of("time, ms,"), System::Setstone, took?.as_secs_f64() * 1e3);
     cluster.stop()
 }

@@ -19,7 +19,7 @@ pub fn run(arguments: &Arguments, system: System, results: &mut Results) -> Resu
     eprintln!("{}: one member with {keys} keys", system.name());
     let _ = std::fs::remove_dir_all(&arguments.data);
     let mut cluster = start(arguments, system, 1)?;
-    load::fill(&cluster, arguments)?;
+    load::put_all(&cluster, &arguments.setstone, keys, &arguments.large_value.to_string())?;
     let length = Duration::from_secs(arguments.seconds.into());
     let key_space = ["--key-space", &keys.to_string()];
     for _ in 0..arguments.rounds {

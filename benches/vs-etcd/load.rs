@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::Failure;
 use crate::cluster::Cluster;
 use crate::cost::Cost;
 use crate::sample_of;
-use crate::{Arguments, Failure};
 
 /// Size of each value in bytes.
 const VALUE_BYTES: &str = "256";
@@ -138,11 +138,6 @@ impl Load {
         let load = [self.operation, &["--clients", &clients, "--duration", &time], more].concat();
         bench(client, endpoints, &load)
     }
-}
-
-/// Writes the keys of a large store.
-pub fn fill(cluster: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
-    put_all(cluster, &arguments.setstone, arguments.large_keys, &arguments.large_value.to_string())
 }
 
 /// Writes `puts` different keys.

@@ -8,7 +8,7 @@
 //! This section runs only by name. Each scenario has a new cluster, and only one cluster runs at a time. The
 //! scenarios with a sick disk need `strace`, and the permission to trace the members.
 //!
-//! * `scenarios`: the list, and the heavy clients
+//! * `scenarios`: the list, and the heavy clients; `store`: fills the store
 //! * `disk`: delays the syncs of a member
 //! * `modest`: the client whose calls are measured
 //! * `client`: chooses a member and repeats calls as etcd's Go client does; `calls`: its requests
@@ -22,6 +22,7 @@ mod gateway;
 mod modest;
 mod report;
 mod scenarios;
+mod store;
 
 use std::time::Duration;
 
@@ -34,6 +35,7 @@ use client::Client;
 use modest::Modest;
 use report::{Outcome, Report};
 use scenarios::{SCENARIOS, Scale, Scenario};
+pub use store::Store;
 
 /// Name of this section for `--only`.
 const SECTION: &str = "bad-day";

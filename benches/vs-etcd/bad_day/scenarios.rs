@@ -5,32 +5,24 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, stream};
 use h2::SendStream;
-use rand::seq::SliceRandom as _;
 use setstone::proto::etcdserverpb as pb;
 use setstone::proto::etcdserverpb::request_op::Request;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
 use super::client::{CALL_TIMEOUT, Call, Client, Messages, timed_out};
+use super::store::{OBJECTS, Store, fill, key, random_value, write_surely};
 use super::{calls, disk, gateway};
 use crate::Failure;
 use crate::cluster::Cluster;
 
-/// Prefix of the keys that fill the store.
-const OBJECTS: &str = "/cluster/objects/";
-/// Number of groups over which these keys are spread, and the prefix of one group.
-const GROUPS: usize = 200;
+/// Prefix of one group of the store's keys.
 const WATCHED_GROUP: &str = "/cluster/objects/group-001/";
 /// A key that is written once, after all others.
 const QUIET_KEY: &str = "/quiet";
 
-/// Number of puts in one transaction of the fill; both stores accept 128.
-const FILL_BATCH: usize = 100;
-const FILL_CALLERS: usize = 4;
-/// Maximum number of attempts of one such transaction. It may time out on a busy machine.
-const FILL_ATTEMPTS: usize = 5;
 /// Time of the lease that holds the keys, in seconds. It outlasts the fill without a renewal.
 const LONG_LEASE_SECONDS: i64 = 3_600;
 
@@ -56,13 +48,6 @@ pub struct Scenario {
     pub name: &'static str,
     store: Store,
     disturbance: Disturbance,
-}
-
-/// Content of the store before the disturbance.
-#[derive(Clone, Copy)]
-struct Store {
-    keys: usize,
-    value_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -345,39 +330,4 @@ impl Watcher {
 /// Returns clients with one connection each, spread evenly over the members.
 fn spread(members: &[SocketAddr], clients: usize) -> Vec<Client> {
     members.iter().cycle().take(clients).map(|member| Client::new(&[*member])).collect()
-}
-
-fn key(number: usize) -> String {
-    format!("{OBJECTS}group-{:03}/{number:08}", number % GROUPS)
-}
-
-fn random_value(bytes: usize) -> Bytes {
-    let mut value = vec![0; bytes];
-    rand::fill(&mut value[..]);
-    value.into()
-}
-
-/// Writes the keys in random order, so that the order of the keys is not the order on the disk.
-async fn fill(client: &Client, store: Store, lease: i64) -> Result<(), Status> {
-    let mut numbers: Vec<usize> = (0..store.keys).collect();
-    numbers.shuffle(&mut rand::rng());
-    let put = |number: &usize| {
-        let put = calls::put_request(key(*number), random_value(store.value_bytes));
-        Request::RequestPut(pb::PutRequest { lease, ..put })
-    };
-    stream::iter(numbers.chunks(FILL_BATCH))
-        .map(|batch| Ok(calls::txn(batch.iter().map(put))))
-        .try_for_each_concurrent(FILL_CALLERS, |call| async move { write_surely(client, &call).await })
-        .await
-}
-
-/// Makes a write of the preparation, which does no harm if it is applied twice.
-async fn write_surely(client: &Client, call: &Call) -> Result<(), Status> {
-    for _ in 1..FILL_ATTEMPTS {
-        if client.call(call).await.is_ok() {
-            return Ok(());
-        }
-        sleep(Duration::from_secs(1)).await;
-    }
-    client.call(call).await.map(drop)
 }
