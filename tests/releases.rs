@@ -13,3 +13,9 @@ mod d0b9095_items;
 mod ffebf6a;
 #[path = "releases/ffebf6a_items.rs"]
 mod ffebf6a_items;
+
+/// Programs of d0b9095 may move a reader of messages into `catch_unwind`.
+const _: () = {
+    const fn is_unwind_safe<T: std::panic::UnwindSafe>() {}
+    is_unwind_safe::<setstone::transport::messages::Messages<()>>();
+};

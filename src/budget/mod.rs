@@ -35,6 +35,7 @@ impl UnwindSafe for Budget {}
 impl RefUnwindSafe for Budget {}
 impl UnwindSafe for Share {}
 impl RefUnwindSafe for Share {}
+impl UnwindSafe for Held {}
 impl RefUnwindSafe for Held {}
 
 impl Default for Budget {
