@@ -7,7 +7,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rand::seq::SliceRandom as _;
 use setstone::proto::etcdserverpb as pb;
 use setstone::proto::etcdserverpb::request_op::Request;
-use tokio::time::sleep;
+use tokio::time::sleep; // Between attempts: no event announces that a busy store accepts writes again.
 use tonic::Status;
 
 use super::calls;
