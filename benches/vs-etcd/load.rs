@@ -120,6 +120,9 @@ impl Load {
     /// Returns the requests per second at some endpoints.
     pub fn rate(&self, endpoints: &str, client: &Path, length: Duration) -> Result<f64, Failure> {
         let report = self.bench(endpoints, client, length, &[])?;
+        if is_without_success(&report) {
+            return Ok(0.0);
+        }
         Ok(sample_of(&report, Cost::default())?.per_second)
     }
 
@@ -165,8 +168,14 @@ fn bench(client: &Path, endpoints: &str, arguments: &[&str]) -> Result<Value, Fa
         .stdin(Stdio::null())
         .stderr(Stdio::inherit())
         .output()?;
-    if !output.status.success() {
+    let report = serde_json::from_slice(&output.stdout);
+    if !output.status.success() && !report.as_ref().is_ok_and(is_without_success) {
         return Err(format!("setstone bench {arguments:?} ended with {}", output.status).into());
     }
-    Ok(serde_json::from_slice(&output.stdout)?)
+    Ok(report?)
+}
+
+/// Returns whether no request succeeded in time. The client then exits with a failure, but a stall is a result.
+fn is_without_success(report: &Value) -> bool {
+    report.pointer("/requests").and_then(Value::as_u64) == Some(0)
 }
