@@ -317,6 +317,7 @@ impl Health {
             "consensus": {
                 "leader": position.leader.map(|id| id.to_string()),
                 "term": position.term,
+                "purgedIndex": self.gate.consensus().and_then(|consensus| Some(consensus.log().purged()?.index)),
                 "lastIndex": position.last_index,
                 "committedIndex": position.committed_index,
                 "appliedIndex": position.applied_index,

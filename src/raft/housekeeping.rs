@@ -3,10 +3,14 @@
 
 use std::time::Duration;
 
+use openraft::LogIdOptionExt;
+use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::handle::Consensus;
 use super::machine::When;
+use super::membership::change::heard_within;
+use super::snapshot;
 use crate::config::Tuning;
 use crate::env::run_blocking;
 use crate::metrics::Metrics;
@@ -25,9 +29,6 @@ const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 /// Makes a snapshot when the log after the previous one has outgrown both `log_bytes_before_snapshot` and
 /// that snapshot. Also replaces a damaged snapshot, and one that wastes space.
 ///
-/// Cuts the log behind the snapshot. The last `log_entries_kept` entries before it stay for followers that
-/// lag, up to the same number of bytes, because entries can be large.
-///
 /// Only this task cuts the log, and `duties::space` does when the volume is nearly full. openraft could do it
 /// after each snapshot, but it reports a bug if it is to cut less than what already waits to be cut.
 pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
@@ -35,11 +36,9 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let most = tuning.log_bytes_before_snapshot.max(consensus.snapshots().bytes());
+        let most = consensus.log_bytes_between_snapshots(&tuning);
         let newest = consensus.snapshots().newest_index();
-        let too_many = newest.and_then(|newest| newest.checked_sub(tuning.log_entries_kept));
-        let too_large = newest.and_then(|newest| consensus.log().excess(newest, most));
-        if let Some(upto) = too_many.max(too_large) {
+        if let Some(upto) = consensus.last_needless_entry(&tuning) {
             consensus.cut_log(upto).await;
         }
         let outgrown = consensus.log().bytes_from(newest.map_or(0, |newest| newest + 1)) > most;
@@ -57,6 +56,37 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
 }
 
 impl Consensus {
+    fn log_bytes_between_snapshots(&self, tuning: &Tuning) -> u64 {
+        tuning.log_bytes_before_snapshot.max(self.snapshots().bytes())
+    }
+
+    /// Returns the entry up to which the log should be cut.
+    ///
+    /// The last `log_entries_kept` entries of the snapshot stay. They take no more bytes than lie between two
+    /// snapshots, because entries can be large.
+    ///
+    /// A leader also keeps what a peer lacks, while the whole log is at most twice that size. Otherwise a peer that
+    /// receives one snapshot while the leader makes the next would need that one too, and so on.
+    pub(super) fn last_needless_entry(&self, tuning: &Tuning) -> Option<u64> {
+        let (log, newest) = (self.log(), self.snapshots().newest_index()?);
+        let most = self.log_bytes_between_snapshots(tuning);
+        let old = newest.checked_sub(tuning.log_entries_kept).max(log.excess(newest, most));
+        let Some(lacked) = self.first_entry_that_a_peer_lacks() else { return old };
+        let too_large = log.last().and_then(|last| log.excess(last.index, most.saturating_mul(2)));
+        old.min(lacked.checked_sub(1).max(too_large))
+    }
+
+    /// Returns `None` if this member does not lead, or has no peer to wait for. A silent peer counts for as long as it
+    /// may need to load the snapshot.
+    fn first_entry_that_a_peer_lacks(&self) -> Option<u64> {
+        let patience = self.inner.election_max + snapshot::slowest_pass(self.snapshots().bytes());
+        let metrics = self.raft().metrics();
+        let metrics = metrics.borrow_watched();
+        let matched = metrics.replication.as_ref()?;
+        let peers = heard_within(&metrics, patience).filter(|id| *id != self.id());
+        peers.filter_map(|id| matched.get(&id)).map(LogIdOptionExt::next_index).min()
+    }
+
     /// Whether this member has applied an entry since its newest snapshot.
     pub(crate) fn has_newer_than_snapshot(&self) -> bool {
         self.machine().applied().map(|id| id.index) > self.snapshots().newest_index()

@@ -41,7 +41,7 @@ pub use build::Builder;
 pub(super) use build::is_full;
 pub(super) use fetching::{Chunks, fetch, offer, stream};
 pub(crate) use scrubbing::Scrubbed;
-pub(crate) use sending::send;
+pub(crate) use sending::{send, slowest_pass};
 
 /// A snapshot in openraft's form.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;

@@ -261,7 +261,7 @@ impl Members {
         until("a snapshot", async || (self.newest_snapshot(at) >= before && shares()).then_some(())).await;
     }
 
-    fn applied(&self, at: usize) -> u64 {
+    pub fn applied(&self, at: usize) -> u64 {
         self.node(at).health().status["consensus"]["appliedIndex"].as_u64().unwrap()
     }
 

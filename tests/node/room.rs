@@ -84,14 +84,16 @@ async fn a_member_at_its_quota_catches_up_is_repaired_and_joins_anew() {
         members.stop(2).await;
         match what {
             "catch-up" => {
+                members.fill(0, "missed", 1, 20).await;
+                let missed = members.applied(0);
                 for number in 0..20 {
                     members.fill(0, &format!("small{number}"), 1, 20).await;
                 }
-                members.snapshot(0).await;
-                members.snapshot(1).await;
-                // The log is cut in the same look that follows the snapshot.
-                members.snapshot(0).await;
-                members.snapshot(1).await;
+                for at in [0, 1] {
+                    members.snapshot(at).await;
+                    let purged = || members.node(at).health().status["consensus"]["purgedIndex"].as_u64();
+                    eventually("the log is cut", || purged() > Some(missed)).await;
+                }
             }
             "repair" => {
                 members.flip(2, "k000020");

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -67,10 +68,7 @@ impl Consensus {
         &'a self,
         metrics: &'a Metrics,
     ) -> impl Iterator<Item = NodeId> + 'a {
-        let heard = metrics.heartbeat.iter().flatten();
-        let recent =
-            heard.filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < self.inner.election_max));
-        recent.map(|(id, _)| *id)
+        heard_within(metrics, self.inner.election_max)
     }
 
     /// Starts the first election of a cluster whose first state only this member holds (`seed`).
@@ -148,6 +146,12 @@ impl Consensus {
             Err(RaftError::Fatal(_)) => Err(Error::Stopped),
         }
     }
+}
+
+/// The peers that have answered this leader within `time`.
+pub(in crate::raft) fn heard_within(metrics: &Metrics, time: Duration) -> impl Iterator<Item = NodeId> + '_ {
+    let heard = metrics.heartbeat.iter().flatten();
+    heard.filter(move |(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < time)).map(|(id, _)| *id)
 }
 
 /// The peers that lack at most [`limits::CAUGHT_UP_ENTRIES`] entries, each with the index of its last entry.

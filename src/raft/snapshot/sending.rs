@@ -29,6 +29,11 @@ pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_mins(10);
 /// snapshots, because a receiver reads its part before it resumes a transfer, and the whole before it answers.
 const SLOWEST_PASS: u64 = 16 << 20;
 
+/// Returns the time in which a slow receiver reads a snapshot of `length` bytes.
+pub(crate) fn slowest_pass(length: u64) -> Duration {
+    Duration::from_secs(length / SLOWEST_PASS)
+}
+
 /// Sends a snapshot: asks the receiver how much it already has, and sends the rest. Returns the receiver's
 /// vote and its boot. `level` is that of the cluster, and `may_read` refuses a receiver that reads too low a one.
 pub(crate) async fn send(
@@ -47,7 +52,7 @@ pub(crate) async fn send(
     let (snapshots, opened) = (store.snapshots.clone(), file.clone());
     let outgoing = reading(store, file, move || snapshots.send(&opened)).await?;
     let (id, length) = (file.id, outgoing.length());
-    let pass = Duration::from_secs(length / SLOWEST_PASS);
+    let pass = slowest_pass(length);
     let snapshot_id = name_of(envelope.from, file, length);
     let question = SnapshotOffsetRequest { envelope: Some(envelope), snapshot_id: snapshot_id.clone() };
     let SnapshotOffsetResponse { offset, level: reads } =

@@ -13,6 +13,7 @@ mod digests;
 mod disks;
 mod harness;
 mod index_copies;
+mod kept_log;
 mod lanes;
 mod levels;
 mod misdirected;

@@ -66,19 +66,19 @@ async fn only_in_snapshot(consensus: &Consensus) {
     tokio::time::timeout(PATIENCE, all).await.expect("a snapshot of everything");
 }
 
-fn compact_all(consensus: &Consensus) -> Request {
+pub(super) fn compact_all(consensus: &Consensus) -> Request {
     let revision = consensus.position().revision;
     Request::anonymous(Command::Compact(Compact { revision, physical: false }))
 }
 
 /// Waits until a member has counted a received snapshot. It does that some time after the installation.
-async fn received(member: &Member) {
+pub(super) async fn received(member: &Member) {
     wait_for("the snapshot", || (member.metrics.snapshots_received.get() >= 1).then_some(())).await;
 }
 
 /// Starts a cluster, and returns also the index of an isolated member that needs a snapshot, because no log
 /// holds its next entry.
-async fn one_lags() -> (Cluster, usize) {
+pub(super) async fn one_lags() -> (Cluster, usize) {
     let cluster = Cluster::with(3, small_logs()).await;
     let leader = cluster.leader().await;
     let away = (leader + 1) % 3;
