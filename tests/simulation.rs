@@ -95,6 +95,10 @@ fn the_simulator_does_not_blame_sound_members() {
     one_schedule(49_000_562);
     // The only member is down for long, and its callers could use up their ports.
     one_schedule(49_000_613);
+    // A process is suspended between its stop and the end of its last tasks.
+    one_schedule(50_000_358);
+    // The plan damages all three disks, which could leave no sound state to repair from.
+    one_schedule(50_000_714);
 }
 
 #[test]
@@ -155,11 +159,11 @@ const FOUND: [(Bug, u64, &str); 52] = [
     (Bug::LinkUnsynced, 5028, "is lost"),
     (Bug::InstallHalf, 11, "is lost"),
     (Bug::ApplyBeforeSync, 0, "its own disk does not have it"),
-    (Bug::LoseApplied, 1, "the state of"),
+    (Bug::LoseApplied, 0, "the state of"),
     (Bug::IgnoreMarks, 0, "a disk that is not its own"),
     (Bug::LeaveFileOpen, 0, "open files"),
     (Bug::KeepState, 0, "holders of its state"),
-    (Bug::ReadWithoutQuorum, 103, "STALE"),
+    (Bug::ReadWithoutQuorum, 149, "STALE"),
     (Bug::ApplyTwice, 1, "nobody can have done that"),
     (Bug::UnequalApply, 0, "with digest"),
     (Bug::SkipApply, 0, "the state of"),
@@ -172,7 +176,7 @@ const FOUND: [(Bug, u64, &str); 52] = [
     (Bug::ForgetBoot, 20, "is lost"),
     (Bug::UnknownIsRefused, 3, "nobody can have done that"),
     (Bug::IgnoreOrdinal, 57, "a disk that is not its own"),
-    (Bug::AcceptForeignMessage, 18, "follower log reversion"),
+    (Bug::AcceptForeignMessage, 67, "follower log reversion"),
     (Bug::RemoveSilent, 0, "not damaged or replaced"),
     (Bug::WatchForgetLost, 3, "WATCH: "),
     (Bug::WatchTellTwice, 4, "after everything up to"),
@@ -186,7 +190,7 @@ const FOUND: [(Bug, u64, &str); 52] = [
     (Bug::WatchQueueEndless, 3, "LIMIT: "),
     (Bug::LockAfterAnyEnd, 3, "TWICE"),
     (Bug::ReadersWrite, 120, "FORBIDDEN"),
-    (Bug::AskOnlyAtTheDoor, 109, "REVOKED"),
+    (Bug::AskOnlyAtTheDoor, 101, "REVOKED"),
     (Bug::CompactYoung, 203, "YOUNG"),
     (Bug::NeverCompact, 205, "owes automatic compaction"),
     (Bug::FillUnnoticed, 200, "owes a refusal"),

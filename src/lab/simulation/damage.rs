@@ -8,7 +8,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::fault::Fault;
+use super::fault::{EngineBack, Fault};
 use super::later::Basics;
 use super::plan::Plan;
 use super::shared::{DATA, Simulation};
@@ -90,6 +90,16 @@ impl Damage {
             || !plan.lost.is_empty()
             || plan.faults.iter().any(|(_, fault)| !fault.tampers_with().is_empty());
         Self { dice, victim: (!needs_all_disks).then(|| victim(plan.seed, plan.size)) }
+    }
+
+    /// Returns whether the plan leaves the disk of another pod sound, from which `ordinal` can repair its state.
+    pub(super) fn leaves_source_for(&self, plan: &Plan, ordinal: u16) -> bool {
+        let damages = |fault: &Fault, other: u16| {
+            matches!(fault, Fault::Engine { pod, back: EngineBack::Damaged } if *pod == other)
+                || fault.tampers_with().contains(&other)
+        };
+        let mut others = (0..plan.size).filter(|other| *other != ordinal && Some(*other) != self.victim);
+        others.any(|other| !plan.faults.iter().any(|(_, fault)| damages(fault, other)))
     }
 
     /// May flip a bit in a page of the state or of a linked snapshot, before a process starts.

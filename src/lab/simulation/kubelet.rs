@@ -190,7 +190,8 @@ impl Kubelet {
         if let (Some(back), Some(pod)) =
             (self.engines.remove(&ordinal), self.shared.pods.get(usize::from(ordinal)))
         {
-            volumes::change_engine(pod, back, self.shared.plan.size == 1, &self.dice);
+            let has_source = self.shared.damage.leaves_source_for(&self.shared.plan, ordinal);
+            volumes::change_engine(pod, back, has_source, &self.dice);
         }
         self.shared.trace.add(&format!("process {container} starts"));
         let (stop, started) = (CancellationToken::new(), self.shared.now.millis());

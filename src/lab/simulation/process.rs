@@ -27,6 +27,8 @@ const TASKS: u64 = 300;
 const OPEN_FILES: u64 = 200;
 /// Time after a stop within which the last tasks end and the last files are closed.
 const TIDY: Duration = Duration::from_secs(5);
+/// Pause between two checks of that.
+const TIDY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Runs the process that belongs at an address, if there is one. It ends with its machine.
 pub(super) async fn run(shared: Shared, address: IpAddr) -> turmoil::Result {
@@ -161,9 +163,10 @@ fn summary_of(report: &crate::api::Report) -> Report {
 /// Checks that no task, open file or reference to the state is left after a clean stop.
 async fn check_nothing_is_left(shared: &Shared, pod: &Pod, state: &Weak<dyn Any + Send + Sync>) {
     let tasks = tokio::runtime::Handle::current().metrics();
-    let deadline = Instant::now() + TIDY;
+    // Counts the pauses, because the clock also runs while the process is suspended.
+    let mut waited = Duration::ZERO;
     while tasks.num_alive_tasks() > 0 || pod.files.open_files() > 0 || state.strong_count() > 0 {
-        if Instant::now() > deadline {
+        if waited > TIDY {
             shared.complain(format!(
                 "pod {} has left {} tasks, {} open files and {} holders of its state after its stop",
                 pod.ordinal,
@@ -173,6 +176,7 @@ async fn check_nothing_is_left(shared: &Shared, pod: &Pod, state: &Weak<dyn Any 
             ));
             return;
         }
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(TIDY_PAUSE).await;
+        waited += TIDY_PAUSE;
     }
 }

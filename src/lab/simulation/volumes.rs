@@ -18,11 +18,11 @@ const ENGINE: &str = "/data/state/sled/journal";
 /// Directory of the history.
 const PAGES: &str = "/data/state/pages";
 
-/// Changes the state in which a closed engine comes back. A pod that `is_alone` could not repair a page that its
-/// snapshot shares, so such pages are spared.
-pub(super) fn change_engine(pod: &Pod, back: EngineBack, is_alone: bool, dice: &Dice) {
+/// Changes the state in which a closed engine comes back. Only a sound peer can repair a page that the snapshot
+/// shares, so such pages are spared unless the pod `has_source`.
+pub(super) fn change_engine(pod: &Pod, back: EngineBack, has_source: bool, dice: &Dice) {
     let snapshots = snapshot::list(&pod.files, &Path::new(DATA).join("snapshots")).unwrap_or_default();
-    let spares_pages = is_alone && snapshots.iter().any(snapshot::SnapshotFile::shares_files);
+    let spares_pages = !has_source && snapshots.iter().any(snapshot::SnapshotFile::shares_files);
     // This fails only if the engine does not exist yet.
     let _ = try_change_engine(&pod.files, back, spares_pages, dice);
 }
