@@ -18,7 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::upgrade::at_level;
 use super::waiting::{DEADLINE, until};
-use super::world::{World, signal_to, status_of};
+use super::world::{World, range, signal_to, status_of};
 
 /// Number of keys in each restored content: six pieces.
 const KEYS: usize = 3_000;
@@ -113,7 +113,11 @@ impl Load {
                 seen
             }));
         }
-        let watch = Watch { key: "k/".into(), range_end: prefix_end(b"k/"), ..Watch::default() };
+        // Without a revision, a member that lags would report earlier writes.
+        let read = async || world.remote.get(range(b"k/", None), Consistency::Linearizable).await.ok();
+        let start_revision = until("a read succeeds", read).await.header.revision + 1;
+        let watch =
+            Watch { key: "k/".into(), range_end: prefix_end(b"k/"), start_revision, ..Watch::default() };
         let mut watch = world.remote.watch(watch);
         assert!(matches!(watch.next().await, Some(Ok(Watched::Began(_)))));
         let watcher = tokio::spawn(async move {
@@ -142,7 +146,7 @@ impl Load {
         }
         if contents.len() > 1 {
             let told = tokio::time::timeout(DEADLINE, self.watcher).await.expect("the watcher hears nothing");
-            assert!(matches!(told.unwrap(), Watched::Compacted(at) if at > 1_000_000_000));
+            assert!(matches!(told, Ok(Watched::Compacted(at)) if at > 1_000_000_000), "{told:?}");
         } else {
             self.watcher.abort();
             let told = self.watcher.await;

@@ -54,11 +54,15 @@ async fn a_stuck_disk_does_not_hold_requests_for_ever() {
     assert!(started.elapsed() < limits::REQUEST_TIMEOUT + Duration::from_secs(3), "{:?}", started.elapsed());
     assert!(refused >= 200 - (limits::PROPOSER_BYTES >> 20), "only {refused} were refused");
     stuck.send_replace(false);
-    wait_for("the disk's backlog", || {
-        (consensus.position().applied_index == consensus.position().last_index).then_some(())
-    })
-    .await;
-    consensus.propose(put("k", "after")).await.unwrap();
+    // The queue stays full until the disk has written the backlog.
+    let deadline = Instant::now() + PATIENCE;
+    while let Err(error) = consensus.propose(put("k", "after")).await {
+        assert!(
+            matches!(error, crate::error::Error::TooManyRequests) && Instant::now() < deadline,
+            "{error}"
+        );
+        tokio::task::yield_now().await;
+    }
     cluster.stop().await;
 }
 
