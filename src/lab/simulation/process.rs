@@ -176,7 +176,7 @@ async fn check_nothing_is_left(shared: &Shared, pod: &Pod, state: &Weak<dyn Any 
             ));
             return;
         }
-        tokio::time::sleep(TIDY_PAUSE).await;
+        tokio::time::sleep(TIDY_PAUSE).await; // Simulated time. No event tells when these counts fall.
         waited += TIDY_PAUSE;
     }
 }
