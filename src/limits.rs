@@ -145,17 +145,17 @@ pub(crate) const PEER_STREAM_WINDOW: u32 = 4 << 20;
 pub(crate) const PEER_CONNECTION_WINDOW: u32 = 2 * PEER_STREAM_WINDOW;
 /// Size of a snapshot chunk between members, in bytes.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 << 10;
-/// Time to connect to a peer.
-pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time for the TLS handshake with a peer.
-pub const PEER_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time to connect to a peer: a long round trip, and one lost packet, which TCP repeats after a second.
+pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for the TLS handshake with a peer: two long round trips and one lost packet.
+pub const PEER_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time between the refusal of a peer that claims the identity of another one, and the end of its connection.
 /// The peer can read the reason in that time.
 pub const PEER_HANG_UP: Duration = Duration::from_secs(1);
-/// Interval of keep-alive probes on peer connections, and time for their answer. A dead peer is detected
-/// within the sum.
+/// Silence on a connection between members after which a ping is sent.
 pub const PEER_KEEPALIVE: Duration = Duration::from_secs(1);
-/// Time for one request between members that is not part of consensus, such as "describe" and "prepare".
+/// Time for one request between members that is not part of consensus, such as "describe". The first one takes
+/// three round trips with TLS. If it is late, the next one finds the connection open.
 pub const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Size of the newest log entries kept in memory for replication and apply, in bytes.
@@ -213,8 +213,8 @@ pub const TOKENS: usize = 100_000;
 /// Time after its last use at which a simple token expires: etcd's default `--auth-token-ttl`.
 pub const TOKEN_TTL: Duration = Duration::from_mins(5);
 /// Time for which a lagging member waits for the log entry that created a token. The token names the entry.
-/// After this time the token counts as invalid.
-pub const TOKEN_WAIT: Duration = Duration::from_secs(1);
+/// After this time the token counts as invalid. A sound member lags by a round trip and two flushes at most.
+pub const TOKEN_WAIT: Duration = Duration::from_secs(2);
 /// Cost of hashing a password, as a power of two: the default of bcrypt and etcd. Hashing takes about 60 ms.
 pub const BCRYPT_COST: u32 = 10;
 /// Maximum cost of a password hash. Hashing takes about 20 s. A hash with a higher cost is invalid.
@@ -356,7 +356,8 @@ pub const REACH_PAUSE: Duration = Duration::from_secs(10);
 /// rolled back during this time.
 pub const LEVEL_DELAY: Duration = Duration::from_mins(10);
 
-/// Time for a stopping leader to transfer leadership: several attempts of one election timeout each.
+/// Time for a stopping leader to transfer leadership: several attempts of one election timeout each. On slow ground the
+/// election may end later, and does not need the old leader.
 pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Part of the grace period that remains when the client port closes. It is for requests in flight, consensus
@@ -462,7 +463,7 @@ pub const SERVICE_INTERVAL: Duration = Duration::from_secs(2);
 pub const HELLO_BYTES: usize = 1 << 20;
 /// Time for another pod to report its state for the web page, which asks again every two seconds.
 pub const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The same for a pod that did not answer the last time, so that one broken pod does not hold up the page. A healthy
+/// The same for a pod that did not answer the last time, so that one broken pod does not hold up the page. A near
 /// pod answers within some milliseconds.
 pub const REPORT_OF_SILENT_TIMEOUT: Duration = Duration::from_millis(100);
 /// Age up to which the reports of the pods are used again, so that many open pages ask the pods as often as one.
@@ -471,7 +472,7 @@ pub const REPORT_AGE: Duration = Duration::from_secs(1);
 pub const PREPARE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two attempts at a first bootstrap.
 pub const BOOTSTRAP_RETRY: Duration = Duration::from_secs(1);
-/// Time for a leader to admit a disk: one log entry for the ID, and one for the learner.
+/// Time for a leader to admit a disk: one log entry for the ID, and one for the learner, each up to 2 s on slow ground.
 pub const ADMIT_TIMEOUT: Duration = Duration::from_secs(7);
 /// Pause between two requests for admission.
 pub const ADMIT_RETRY: Duration = Duration::from_millis(500);

@@ -124,6 +124,9 @@ fn print(status: &Value, out: &mut dyn Write) -> Result<(), Failure> {
             text("/consensus/revision")
         ),
     )?;
+    for (place, said) in times(status).into_iter().enumerate() {
+        line(if place == 0 { "times" } else { "" }, said)?;
+    }
     line("failure", text("/consensus/failure"))?;
     if let Some(reason) = status["levelHeldBack"].as_str() {
         line("level", format!("held back: {}", super::text::name(reason)))?;
@@ -141,6 +144,28 @@ fn print(status: &Value, out: &mut dyn Write) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Returns the lines about a member's measurements and timeouts; none if it reports none.
+fn times(status: &Value) -> Vec<String> {
+    let Some(times) = status.get("times").filter(|times| times.is_object()) else { return Vec::new() };
+    let millis = |of: &Value, field: &str| {
+        of[field].as_f64().map_or_else(|| "unknown".into(), |time| format!("{time} ms"))
+    };
+    let own = format!(
+        "flush {}, timeout of an election's step {}",
+        millis(times, "flushMillis"),
+        millis(times, "electionStepMillis")
+    );
+    let peers = times["peers"].as_array().into_iter().flatten().map(|peer| {
+        let name = named(status, super::text::name(peer["id"].as_str().unwrap_or_default()));
+        format!(
+            "{name}: round trip {}, timeout {}",
+            millis(peer, "roundTripMillis"),
+            millis(peer, "timeoutMillis")
+        )
+    });
+    std::iter::once(own).chain(peers).collect()
 }
 
 /// Returns a node id with the name of its member in front, as in `setstone-2 (2#47)`, if the status has that name.
@@ -226,6 +251,10 @@ mod tests {
             "lastStop": { "start": 4, "decided": "the pod comes back" },
             "disk": { "is": "a member", "cluster": "0000000000000abc", "node": "2#1841", "boot": 5 },
             "consensus": { "leader": null, "term": 3, "appliedIndex": 40, "lastIndex": 41, "revision": 17 },
+            "times": { "flushMillis": 600.5, "electionStepMillis": 2401.0, "peers": [
+                { "id": "0#1", "roundTripMillis": 400.0, "timeoutMillis": 2801.0 },
+                { "id": "1#1", "roundTripMillis": null, "timeoutMillis": 2001.0 },
+            ] },
             "unreached": ["setstone-0.peers:2380 at 10.0.0.7:2380: invalid peer certificate: UnknownIssuer"],
             "levelHeldBack": "setstone-0 does not answer",
             "alarms": ["NOSPACE of 1#3: writes that grow the store are refused"],
@@ -240,6 +269,9 @@ mod tests {
         last stop  of start 4: the pod comes back
         disk       a member; cluster 0000000000000abc, node 2#1841, start 5
         consensus  no leader, term 3, applied 40 of 41, revision 17
+        times      flush 600.5 ms, timeout of an election's step 2401 ms
+                   0#1: round trip 400 ms, timeout 2801 ms
+                   1#1: round trip unknown, timeout 2001 ms
         level      held back: setstone-0 does not answer
         no answer  setstone-0.peers:2380 at 10.0.0.7:2380: invalid peer certificate: UnknownIssuer
         alarm      NOSPACE of 1#3: writes that grow the store are refused

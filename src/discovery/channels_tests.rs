@@ -188,7 +188,7 @@ async fn a_peer_that_falls_silent_is_noticed_by_keep_alive() {
     let silent = TcpListener::bind(anywhere()).await.unwrap();
     let (channels, directory) = channels(&[silent.local_addr().unwrap().to_string()]);
     let channel = channels.channel(&directory.peer(0).unwrap(), Path::Data);
-    let failed = timeout(limits::PEER_KEEPALIVE * 6, call(channel)).await;
+    let failed = timeout(limits::PEER_PING_TIMEOUT * 4, call(channel)).await;
     assert!(failed.is_ok_and(|answer| answer.is_err()), "the call hangs, or is answered");
 }
 

@@ -29,6 +29,9 @@ impl Network for Tcp {
             }
             let stream = socket.connect(to).await?;
             stream.set_nodelay(true)?;
+            // A sandbox may lack the option. Pings then wait behind more data.
+            #[cfg(target_os = "linux")]
+            let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(limits::PEER_UNSENT_BYTES);
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
     }
@@ -132,6 +135,23 @@ mod tests {
             let stream = std::net::TcpStream::connect_timeout(&to, Duration::from_millis(500));
             connected.push(stream.unwrap_or_else(|error| panic!("client {client}: {error}")));
         }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_ping_waits_behind_little_unsent_data() {
+        use futures::FutureExt as _;
+        use tokio::io::AsyncWriteExt as _;
+
+        let listener = listen(([127, 0, 0, 1], 0).into()).unwrap();
+        socket2::SockRef::from(&listener).set_recv_buffer_size(4_096).unwrap();
+        let mut stream = Tcp::default().connect(listener.local_addr().unwrap()).await.unwrap();
+        let (block, mut held) = (vec![0; 16 << 10], 0);
+        // The peer reads nothing.
+        while let Some(count) = tokio::task::unconstrained(stream.write(&block)).now_or_never() {
+            held += count.unwrap();
+        }
+        assert!((1..3 * limits::PEER_UNSENT_BYTES as usize).contains(&held), "{held}");
     }
 
     #[tokio::test]

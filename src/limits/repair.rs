@@ -18,7 +18,7 @@ pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_mins(30);
 /// Time between two attempts of a starting member to get the state of another one.
 pub(crate) const REPAIR_RETRY: Duration = Duration::from_secs(1);
 /// Time by which a damaged member tries for its turn later than the member before it. It covers two round trips between
-/// regions.
+/// regions. With longer ones the members collide more often, and try again.
 pub(crate) const REPAIR_STAGGER: Duration = Duration::from_millis(200);
 /// Time for which a volume that has just lost the room for a copy of the store, such as a repair needs, is measured again
 /// before writes are refused. It covers the removal of the files that the copy replaces.

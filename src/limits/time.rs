@@ -1,10 +1,34 @@
-//! Bounds of the timeouts that follow measurements (`docs/design/time.md`).
+//! Times on slow links and disks (`docs/design/time.md`).
 
 use std::time::Duration;
 
 /// Time for a peer to answer a message of consensus, unless four maximum election timeouts are longer. The slowest is a
-/// new leader's first one: a round trip and three flushes, which are 2.2 s with 400 and 600 ms. A peer that has ended
-/// shows sooner, by its connection ([`PEER_KEEPALIVE`](super::PEER_KEEPALIVE)).
+/// new leader's first one: a round trip and three flushes, which are 2.2 s with 400 and 600 ms.
 pub(crate) const PEER_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum time that a timeout gains by slow links and disks: twice a round trip and a flush of 2 s in all.
 pub(crate) const SLACK_MAX: Duration = Duration::from_secs(4);
+/// Time for which the answer to a heartbeat waits for the follower's disk. A good disk needs far less.
+pub(crate) const HEARTBEAT_FLUSH_WAIT: Duration = Duration::from_millis(50);
+
+/// Size of the data that the system holds for a connection to a peer and has not sent yet, in bytes. A ping overtakes all
+/// other data, so its answer shows that the connection makes progress, whatever the size of the transfer.
+#[cfg(target_os = "linux")]
+pub(crate) const PEER_UNSENT_BYTES: u32 = 128 << 10;
+/// Time for a peer to answer a ping, after which the connection ends. Four peers that share 4 Mbit/s need 1 s for their
+/// unsent data; the rest covers the round trip, the link's queue and lost packets.
+pub(crate) const PEER_PING_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for which a transfer may wait for a peer that answers pings. It only ends the wait for a peer that hangs.
+pub(crate) const TRANSFER_PATIENCE: Duration = Duration::from_mins(10);
+
+/// Interval at which a follower checks that large packets reach its leader.
+pub(crate) const LARGE_REACH_INTERVAL: Duration = Duration::from_secs(5);
+/// Size of that check, in bytes. It fills a jumbo frame.
+pub(crate) const LARGE_REACH_BYTES: usize = 9_000;
+/// Time without a commit, besides the slack, after which a leader that hears its peers hands over. The writes that wait
+/// have failed by then.
+pub(crate) const STALL_TIME: Duration = Duration::from_secs(10);
+/// Minimum time between two such hand-overs of one member. So leadership does not circle if all members stall.
+pub(crate) const STALL_PAUSE: Duration = Duration::from_mins(10);
+
+/// Number of rounds after which a pod that did not report its state gets the full time again. It may be far away.
+pub(crate) const REPORT_OF_SILENT_ROUNDS: u32 = 5;

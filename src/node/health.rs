@@ -327,12 +327,28 @@ impl Health {
                 "compactedRevision": position.compacted,
                 "failure": position.failure,
             },
+            "times": self.gate.consensus().map(times),
             "alarms": self.gate.alarms().iter().map(ToString::to_string).collect::<Vec<_>>(),
             "members": members,
             "backupFailures": Uploads::failures(&texts),
             "levelHeldBack": position.leader.and_then(|_| level_held_back(texts, position.term)),
         })
     }
+}
+
+/// Returns the measurements and timeouts of a member, in milliseconds.
+fn times(consensus: &crate::raft::Consensus) -> serde_json::Value {
+    let times = consensus.times();
+    let millis = |time: Duration| (time.as_secs_f64() * 1e4).round() / 10.0;
+    serde_json::json!({
+        "flushMillis": millis(times.flush),
+        "electionStepMillis": millis(times.election_step),
+        "peers": times.peers.iter().map(|peer| serde_json::json!({
+            "id": peer.id.to_string(),
+            "roundTripMillis": (!peer.round_trip.is_zero()).then(|| millis(peer.round_trip)),
+            "timeoutMillis": millis(peer.timeout),
+        })).collect::<Vec<_>>(),
+    })
 }
 
 impl Probe for Health {

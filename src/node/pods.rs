@@ -1,7 +1,7 @@
 //! The reports of all pods, for the web page of the admin port. Every pod reports about itself. This one asks
 //! the others at their peer ports, which needs neither a leader nor a quorum.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,8 +35,14 @@ pub(super) struct Pods {
 #[derive(Default)]
 struct Newest {
     reports: Option<(Instant, Value)>,
-    /// Pods that did not answer. The page does not wait for them again.
-    silent: BTreeSet<Ordinal>,
+    /// Pods that did not answer, each with the number of such rounds in a row.
+    silent: BTreeMap<Ordinal, u32>,
+}
+
+/// Returns the time for a pod that has been silent in this many rounds. The page seldom waits for it again.
+fn patience(silent_rounds: u32) -> Duration {
+    let is_due = silent_rounds.is_multiple_of(limits::REPORT_OF_SILENT_ROUNDS);
+    if is_due { limits::REPORT_TIMEOUT } else { limits::REPORT_OF_SILENT_TIMEOUT }
 }
 
 impl Pods {
@@ -66,21 +72,18 @@ impl Pods {
         reports
     }
 
-    async fn ask(&self, own: Value, silent: &mut BTreeSet<Ordinal>) -> Value {
+    async fn ask(&self, own: Value, silent: &mut BTreeMap<Ordinal, u32>) -> Value {
         let Some(channels) = &self.channels else {
             return json!({ "pods": [{ "ordinal": 0, "isAnswering": true, "status": own }] });
         };
         let directory = channels.book().directory();
         let (membership, desired) = (self.disk.disk().membership, self.disk.recorded());
         let others = others(directory, &membership, desired, &self.start.borrow().answers);
-        let asked = others.values().map(|peer| {
-            let was_silent = silent.contains(&peer.ordinal);
-            let limit = if was_silent { limits::REPORT_OF_SILENT_TIMEOUT } else { limits::REPORT_TIMEOUT };
-            report(channels, peer, limit)
-        });
+        let rounds = |ordinal| silent.get(&ordinal).copied().unwrap_or(0);
+        let asked = others.values().map(|peer| report(channels, peer, patience(rounds(peer.ordinal))));
         let answers = join_all(asked).await;
         let failed = others.keys().zip(&answers).filter(|(_, answer)| answer.is_err());
-        *silent = failed.map(|(ordinal, _)| *ordinal).collect();
+        *silent = failed.map(|(ordinal, _)| (*ordinal, rounds(*ordinal).wrapping_add(1))).collect();
         let this = directory.own().ordinal;
         let mut pods =
             BTreeMap::from([(this, json!({ "ordinal": this, "isAnswering": true, "status": own }))]);
@@ -195,6 +198,13 @@ mod tests {
 
     fn member(ordinal: Ordinal, address: &str) -> Member {
         Member { node_id: NodeId::new(ordinal, 7), peer_address: address.into(), ..Member::default() }
+    }
+
+    #[test]
+    fn a_distant_pod_that_was_silent_gets_its_full_time_again() {
+        let in_full: Vec<u32> =
+            (0..12).filter(|rounds| patience(*rounds) == limits::REPORT_TIMEOUT).collect();
+        assert_eq!(in_full, [0, 5, 10]);
     }
 
     #[test]

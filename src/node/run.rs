@@ -343,7 +343,8 @@ pub(super) async fn serve_peers(
     });
     let served = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(limits::PEER_KEEPALIVE))
-        .http2_keepalive_timeout(Some(limits::PEER_KEEPALIVE))
+        // This ping only frees the connection of a peer that is gone. It may wait behind a large answer.
+        .http2_keepalive_timeout(Some(limits::UNREAD_TIMEOUT))
         .initial_stream_window_size(limits::PEER_STREAM_WINDOW)
         .initial_connection_window_size(limits::PEER_CONNECTION_WINDOW)
         .http2_max_pending_accept_reset_streams(Some(limits::CANCELLED_CALLS))

@@ -18,7 +18,7 @@ use super::machine::Machine;
 use super::messages::boots::{Boots, Sender, WrongMessage};
 use super::peers::connections::{Dial, PeerChannels};
 use super::peers::leader::{CutOff, wait_for_leader};
-use super::peers::liveness::Liveness;
+use super::peers::liveness::{Liveness, Times};
 use super::peers::peer_state::PeerState;
 use super::queues::forward::{Followers, Forwarded};
 use super::queues::lease_book::{LeaseBook, Tenure};
@@ -82,6 +82,8 @@ pub(super) struct Inner {
     pub(super) boots: Boots,
     pub(super) liveness: Arc<Liveness>,
     pub(super) cut_off: CutOff,
+    /// The same for large packets.
+    pub(super) cut_off_for_large: CutOff,
     pub(super) peer_state: PeerState,
     pub(super) newest_level: Level,
     /// Held while a member is admitted, and while the level is raised.
@@ -266,7 +268,12 @@ impl Consensus {
 
     /// Whether this member cannot open a connection to `leader`.
     pub(crate) fn is_cut_off_from(&self, leader: NodeId) -> bool {
-        self.inner.cut_off.is_from(leader)
+        self.inner.cut_off.is_from(leader) || self.inner.cut_off_for_large.is_from(leader)
+    }
+
+    /// Returns the round trips and the flush time, and the timeouts in effect.
+    pub(crate) fn times(&self) -> Times {
+        self.inner.liveness.times()
     }
 
     /// Waits until the leader is not `leader` any more: another member leads, or none. Returns false if

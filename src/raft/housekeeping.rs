@@ -80,7 +80,8 @@ impl Consensus {
     /// Returns `None` if this member does not lead, or has no peer to wait for. A silent peer counts for as long as it
     /// may need to load the snapshot.
     fn first_entry_that_a_peer_lacks(&self) -> Option<u64> {
-        let patience = self.inner.liveness.election_max + snapshot::slowest_pass(self.snapshots().bytes());
+        let patience =
+            self.inner.liveness.longest_timeout() + snapshot::slowest_pass(self.snapshots().bytes());
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
         let matched = metrics.replication.as_ref()?;
@@ -123,12 +124,16 @@ impl Consensus {
         }
     }
 
-    /// Cuts the log up to an entry in the newest snapshot. openraft waits for entries that are on their way
-    /// to a peer.
+    /// Cuts the log up to an entry in the newest snapshot, and ends the streams to the peers that still need it. openraft
+    /// would postpone the whole cut for them, for ever if they cannot keep up.
     async fn cut_log(&self, upto: u64) {
-        if Some(upto) > self.log().purged().map(|id| id.index) {
-            // Fails only if openraft has ended.
-            let _ = self.raft().trigger().purge_log(upto).await;
+        let cut = &self.inner.peer_state.cut;
+        let upto = upto.max(cut.borrow().unwrap_or(0));
+        // Fails only if openraft has ended.
+        if Some(upto) > self.log().purged().map(|id| id.index)
+            && self.raft().trigger().purge_log(upto).await.is_ok()
+        {
+            cut.send_modify(|cut| *cut = Some(upto).max(*cut));
         }
     }
 }

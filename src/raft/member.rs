@@ -23,7 +23,7 @@ use super::backups::restore;
 use super::disk::mark_writer;
 use super::handle::{Consensus, Inner, Parts, Queues};
 use super::housekeeping;
-use super::leadership::{disk_watch, reach, timers};
+use super::leadership::{disk_watch, reach, stall, timers};
 use super::leases::lease_keeper;
 use super::machine::{again_if, is_replaced};
 use super::membership::levels;
@@ -213,6 +213,7 @@ impl Consensus {
             boots: parts.boots,
             liveness,
             cut_off: CutOff::default(),
+            cut_off_for_large: CutOff::default(),
             peer_state,
             newest_level: parts.newest_level,
             admitting: tokio::sync::Mutex::default(),
@@ -250,7 +251,9 @@ impl Consensus {
         self.spawn(disk_watch::hand_over_while_sick(self.clone()));
         self.spawn(mark_writer::run(self.clone()));
         self.spawn(reach::watch_leader(self.clone()));
+        self.spawn(reach::watch_large_packets(self.clone()));
         self.spawn(reach::hand_over_if_cut_off(self.clone()));
+        self.spawn(stall::hand_over_if_stalled(self.clone()));
         self.spawn(levels::run(self.clone(), tuning.level_delay));
         self.spawn(restore::abandon_idle(self.clone()));
         self.spawn(timers::watch_votes(self.clone()));

@@ -256,7 +256,7 @@ impl Raft for Service {
         request: Request<Streaming<ForwardRequest>>,
     ) -> Result<Response<Self::ForwardStream>, Status> {
         let (speaker, mut messages) = split_request(request);
-        let first = first_of(&mut messages, limits::PEER_CONNECT_TIMEOUT).await?;
+        let first = first_of(&mut messages, limits::PEER_ANSWER_TIMEOUT).await?;
         let consensus = self.admit(&speaker, first.envelope.as_ref())?.clone();
         let from = first.envelope.map_or(0, |envelope| envelope.from);
         let traffic = consensus.metrics().peer_traffic(from);

@@ -46,8 +46,8 @@ pub(crate) use sending::{send, slowest_pass};
 /// A snapshot in openraft's form.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
 
-/// Maximum time between two chunks of a transfer.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time between two chunks of a transfer. A link that needs longer carries less than 70 kbit/s.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A complete, verified snapshot on disk; `None` if it could not be made.
 #[derive(Clone, Debug)]

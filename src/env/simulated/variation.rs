@@ -30,6 +30,12 @@ pub(crate) enum Cure {
     SendAgain,
     /// openraft gets no answer of a peer that it would take for one to a later request.
     LateAnswers,
+    /// A heartbeat and a vote have time for slow links and disks, and not only 75 and 300 ms.
+    FixedDeadlines,
+    /// A transfer lasts as long as its connection makes progress, and not for a time that assumes a rate.
+    AssumedRate,
+    /// A stream of entries that is behind the cut of the log ends, so that openraft does not postpone the cut.
+    PostponedPurge,
 }
 
 /// The differences of one run.

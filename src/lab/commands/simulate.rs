@@ -82,7 +82,10 @@ fn parse_cure(text: &str) -> Result<Cure, String> {
         "SickDisks" => Ok(Cure::SickDisks),
         "SendAgain" => Ok(Cure::SendAgain),
         "LateAnswers" => Ok(Cure::LateAnswers),
-        _ => Err("not one of KnownUsers, WholeTree, SickDisks, SendAgain, LateAnswers".into()),
+        "FixedDeadlines" => Ok(Cure::FixedDeadlines),
+        "AssumedRate" => Ok(Cure::AssumedRate),
+        "PostponedPurge" => Ok(Cure::PostponedPurge),
+        _ => Err("not one of KnownUsers, WholeTree, SickDisks, SendAgain, LateAnswers, FixedDeadlines, AssumedRate, PostponedPurge".into()),
     }
 }
 

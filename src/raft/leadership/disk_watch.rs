@@ -93,12 +93,9 @@ impl Consensus {
 
     /// Returns the answer to a member that suspects its own disk.
     pub(in crate::raft) fn condition(&self) -> ConditionResponse {
+        let liveness = &self.inner.liveness;
         let is_led = self.leader_is_alive()
-            || self
-                .inner
-                .liveness
-                .last_contact
-                .within(self.inner.liveness.election_max * LEADERLESS_ELECTIONS);
+            || liveness.last_contact.within(liveness.election_max * LEADERLESS_ELECTIONS);
         let delay_micros = sickness::reported_delay(&self.disk_times()).as_micros() as u64;
         ConditionResponse {
             delay_micros,
@@ -109,7 +106,7 @@ impl Consensus {
     /// Returns `None` if the member does not answer in time, or runs a version that does not know the call.
     async fn ask_condition(&self, member: NodeId) -> Option<ConditionResponse> {
         let (channel, envelope) = self.inner.peers.channel_in(member, Lane::Heartbeat).ok()?;
-        let (mut client, limit) = (DisksClient::new(channel), self.inner.liveness.election_max / 2);
+        let (mut client, limit) = (DisksClient::new(channel), self.inner.liveness.election_max);
         let request = with_deadline(ConditionRequest { envelope: Some(envelope) }, limit);
         Some(tokio::time::timeout(limit, client.condition(request)).await.ok()?.ok()?.into_inner())
     }

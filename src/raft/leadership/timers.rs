@@ -99,8 +99,7 @@ impl Consensus {
         if effective.voter_ids().eq([mine]) && !state.is_candidate() {
             return Some(Duration::ZERO);
         }
-        let farthest = effective.voter_ids().map(|id| liveness.delays.of(id)).max().unwrap_or_default();
-        let turn = turn(effective.voter_ids(), mine, leader) * (TURN + farthest);
+        let turn = turn(effective.voter_ids(), mine, leader) * (TURN + liveness.longest_delay());
         let after_vote = liveness.last_vote.left_of(liveness.election_step() + turn);
         let after_contact = leader.map_or(Duration::ZERO, |leader| {
             // A leader that refuses connections has ended. One that is only silent may be slow.

@@ -49,12 +49,7 @@ pub(in crate::raft) fn start(
     tuning: &Tuning,
 ) {
     let book = Arc::clone(&consensus.inner.lease_book);
-    let keeper = Keeper {
-        consensus: consensus.clone(),
-        book,
-        checkpoint: tuning.lease_checkpoint,
-        election_min: tuning.election_min,
-    };
+    let keeper = Keeper { consensus: consensus.clone(), book, checkpoint: tuning.lease_checkpoint };
     consensus.spawn(keeper.clone().answer(questions));
     consensus.spawn(keeper.lead());
 }
@@ -65,7 +60,6 @@ struct Keeper {
     /// Timers while this member leads, and the tenure of the leases. This lock is taken before that of the state.
     book: Arc<Mutex<Option<(Tenure, LeaseBook)>>>,
     checkpoint: Option<Duration>,
-    election_min: Duration,
 }
 
 /// A renewal that waits until the checkpoint of its lease is cleared.
@@ -93,7 +87,7 @@ impl Keeper {
 
     /// Returns the interval at which a leader with leases checks that it could accept a renewal.
     fn check_interval(&self) -> Duration {
-        self.election_min / 2
+        self.consensus.inner.liveness.election_min / 2
     }
 
     /// Notes that this member has just confirmed its lead. A confirmation may usually take an election time-out.

@@ -72,6 +72,11 @@ async fn measured<T>(
     Ok(answer)
 }
 
+/// Returns whether a peer has answered `Reach`. Setstone 0.1 does not know the call, but its refusal is an answer.
+fn is_answer<T>(result: &Result<T, tonic::Status>) -> bool {
+    result.as_ref().err().is_none_or(|status| status.code() == tonic::Code::Unimplemented)
+}
+
 /// The leader that gave the last read index, and the dialogue with it.
 pub(in crate::raft) type LeaderDialogue = Option<(NodeId, Dialogue<peer::ReadIndexRequest>)>;
 
@@ -148,11 +153,21 @@ impl PeerChannels {
     pub(crate) async fn reach(&self, member: NodeId, delays: &Delays) -> bool {
         let Ok((mut client, envelope)) = self.connect(member, Lane::Heartbeat) else { return false };
         let call = client.reach(peer::ReachRequest { envelope: Some(envelope) });
-        match measured(member, delays, call).await {
-            Ok(_) => true,
-            // Setstone 0.1 does not know the call, but this is an answer.
-            Err(status) => status.code() == tonic::Code::Unimplemented,
+        is_answer(&measured(member, delays, call).await)
+    }
+
+    /// Whether a large packet reaches a member on the connection of writes, in the time that a write has.
+    pub(in crate::raft) async fn reach_with_large(&self, member: NodeId) -> bool {
+        // HPACK keeps the size of this letter, and every version ignores the header.
+        static PADDING: [u8; limits::LARGE_REACH_BYTES] = [b'X'; _];
+        let Ok((mut client, envelope)) = self.connect(member, Lane::Data) else { return false };
+        let mut request = tonic::Request::new(peer::ReachRequest { envelope: Some(envelope) });
+        if let Ok(padding) = PADDING.as_slice().try_into() {
+            request.metadata_mut().insert("padding", padding);
         }
+        tokio::time::timeout(limits::REQUEST_TIMEOUT, client.reach(request))
+            .await
+            .is_ok_and(|answer| is_answer(&answer))
     }
 
     /// Asks whether a voter would elect this member in `term`, if its log ends at `last`. Notes the time in `delays`.

@@ -29,6 +29,23 @@ pub(in crate::raft) struct Liveness {
     pub(in crate::raft) last_vote: LastContact,
 }
 
+/// The measurements of a member, and the timeouts that follow from them.
+pub(crate) struct Times {
+    pub(crate) flush: Duration,
+    /// Time that an election gets after each of its steps.
+    pub(crate) election_step: Duration,
+    pub(crate) peers: Vec<PeerTimes>,
+}
+
+/// The same for one peer.
+pub(crate) struct PeerTimes {
+    pub(crate) id: NodeId,
+    /// Zero before the first answer.
+    pub(crate) round_trip: Duration,
+    /// Silence after which the peer counts as gone.
+    pub(crate) timeout: Duration,
+}
+
 /// Returns the time that a timeout gains if a peer answers after `delay`, and this member's disk after `flush`.
 ///
 /// A heartbeat follows the answer to the one before, and each may wait for a flush. So a sign of life can be two such
@@ -39,7 +56,7 @@ fn slack(delay: Duration, flush: Duration) -> Duration {
 
 impl Liveness {
     /// Returns the time of the running flush of the log, or of the last one if that took longer.
-    fn flush(&self) -> Duration {
+    pub(in crate::raft) fn flush(&self) -> Duration {
         let times = self.log.disk_times();
         times.pending.max(times.recent[0])
     }
@@ -49,11 +66,35 @@ impl Liveness {
         self.election_max + slack(self.delays.of(peer), self.flush())
     }
 
-    /// Returns the slack for a step that may need any voter.
-    pub(in crate::raft) fn slack(&self) -> Duration {
+    /// Returns the longest timeout that a peer can have.
+    pub(in crate::raft) fn longest_timeout(&self) -> Duration {
+        self.election_max + limits::SLACK_MAX
+    }
+
+    /// Returns the delay of the slowest voter.
+    pub(in crate::raft) fn longest_delay(&self) -> Duration {
         let membership = self.raft.server_metrics().borrow_watched().membership_config.clone();
         let others = membership.voter_ids().filter(|id| *id != self.mine);
-        slack(others.map(|id| self.delays.of(id)).max().unwrap_or_default(), self.flush())
+        others.map(|id| self.delays.of(id)).max().unwrap_or_default()
+    }
+
+    /// Returns the slack for a step that may need any voter.
+    pub(in crate::raft) fn slack(&self) -> Duration {
+        slack(self.longest_delay(), self.flush())
+    }
+
+    /// Returns what this member measures now: a leader all its peers, and a follower its leader.
+    pub(in crate::raft) fn times(&self) -> Times {
+        let (leader, membership) = {
+            let metrics = self.raft.server_metrics();
+            let now = metrics.borrow_watched();
+            (now.current_leader, now.membership_config.clone())
+        };
+        let others = membership.nodes().map(|(id, _)| *id).filter(|id| *id != self.mine);
+        let measured = others.filter(|id| leader == Some(self.mine) || leader == Some(*id));
+        let peers =
+            measured.map(|id| PeerTimes { id, round_trip: self.delays.of(id), timeout: self.timeout(id) });
+        Times { flush: self.flush(), election_step: self.election_step(), peers: peers.collect() }
     }
 
     /// Returns whether a peer has answered this leader within its timeout.

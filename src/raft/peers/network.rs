@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::OptionFuture;
-use futures::{Stream, StreamExt};
+use futures::{FutureExt as _, Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::RPCOption;
@@ -21,7 +21,7 @@ use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use prost::Message as _;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
@@ -32,7 +32,9 @@ use super::connections::{client, with_deadline};
 use super::dialogue::Dialogue;
 use super::peer_state::{PeerState, Silence};
 use super::pipeline::Pipeline;
+use crate::env::simulated::variation::{self, Cure};
 use crate::identity::{Level, NodeId};
+use crate::limits;
 use crate::metrics::{Metrics, PeerLabel, PeerTraffic};
 use crate::proto::peer;
 use crate::proto::peer::raft_client::RaftClient;
@@ -54,6 +56,15 @@ fn unreachable(error: &(dyn std::error::Error + 'static)) -> RpcError {
         cause = error.source();
     }
     RPCError::Unreachable(Unreachable::from_string(text))
+}
+
+/// Returns the time for a call. `reverted_millis` is what the simulator gives it without the cure.
+fn deadline_of(option: &RPCOption, reverted_millis: u64) -> Duration {
+    if variation::reverted(Cure::FixedDeadlines) {
+        Duration::from_millis(reverted_millis)
+    } else {
+        option.soft_ttl()
+    }
 }
 
 /// Makes the clients that openraft sends with.
@@ -169,7 +180,8 @@ impl Peer {
         self.mine.envelope(self.target)
     }
 
-    /// Returns a client for votes. openraft asks for them on the connection of entries, where they could wait behind data.
+    /// Returns a client for votes and hand-overs. openraft sends them on the connection of entries, where they could wait
+    /// behind data.
     fn voter(&self) -> RaftClient<Channel> {
         client(self.dial.channel(self.target, &self.address, Lane::Heartbeat))
     }
@@ -253,8 +265,10 @@ struct Appends<'a, S> {
     pipeline: Pipeline<S>,
     /// The pipeline bounds what waits here. `None` after the last request.
     outgoing: Option<mpsc::UnboundedSender<peer::AppendRequest>>,
-    /// Time for the answer to an ordinary request.
-    patience: Duration,
+    /// Up to which entry openraft knows that the peer has the log. It does not cut the log beyond that while this stream
+    /// lasts (`try_purge_log`).
+    reported: Option<LogId>,
+    cut: watch::Receiver<Option<u64>>,
     /// The level that the peer has named, until the first answer shows which of its processes did so.
     reads: Option<Level>,
 }
@@ -275,11 +289,21 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> 
         responses: &mut tonic::Streaming<peer::AppendResponse>,
     ) -> Option<Result<StreamAppendResult<TypeConfig>, RpcError>> {
         loop {
-            let deadline = self.pipeline.deadline(self.patience);
+            let (deadline, reported) = (self.pipeline.deadline(), self.reported);
+            let is_behind = |cut: &Option<u64>| {
+                *cut > reported.map(|id| id.index) && !variation::reverted(Cure::PostponedPurge)
+            };
             tokio::select! {
                 biased;
+                true = self.cut.wait_for(is_behind).map(|cut| cut.is_ok()) => {
+                    return Some(Err(unreachable(&CutEntries(reported))));
+                }
                 response = responses.next() => match self.take(response?) {
                     Ok(Ok(matching)) if !self.pipeline.may_report(matching) => {}
+                    Ok(Ok(matching)) => {
+                        self.reported = matching;
+                        return Some(Ok(Ok(matching)));
+                    }
                     answer => return Some(answer),
                 },
                 request = self.pipeline.next_request(), if self.outgoing.is_some() => match request {
@@ -288,7 +312,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> 
                 },
                 // A peer that hangs sends nothing. Without an unanswered request there is no deadline.
                 Some(()) = OptionFuture::from(deadline.map(tokio::time::sleep_until)) => {
-                    return Some(Err(self.peer.timeout(RPCTypes::AppendEntries, self.patience)));
+                    return Some(Err(self.peer.timeout(RPCTypes::AppendEntries, limits::TRANSFER_PATIENCE)));
                 }
             }
         }
@@ -319,7 +343,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
         let last = wire::last_of(&request);
-        let answer = self.send_heartbeat(request, option.soft_ttl()).await;
+        let answer = self.send_heartbeat(request, deadline_of(&option, 75)).await;
         match &answer {
             Ok(_) => self.silence.ended(),
             Err(error) => {
@@ -361,8 +385,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             let first = pipeline.send(first);
             let (sender, outgoing) = mpsc::unbounded_channel();
             let deadline = option.soft_ttl();
+            let (reported, cut) = (first.prev_log_id, self.state.cut.subscribe());
             let mut appends =
-                Appends { peer: self, pipeline, outgoing: Some(sender), patience: deadline, reads: None };
+                Appends { peer: self, pipeline, outgoing: Some(sender), reported, cut, reads: None };
             appends.send(&first);
             let outgoing = UnboundedReceiverStream::new(outgoing);
             let mut client = client(self.channel.clone());
@@ -377,7 +402,6 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             appends.reads = Some(reads);
             // Fails in a cluster of the first level, where nothing waits for it.
             let _ = admit.send(());
-            appends.pipeline.restart_deadline();
             let answers = futures::stream::unfold(Some((appends, response.into_inner())), |open| async {
                 let (mut appends, mut responses) = open?;
                 let answer = appends.next_answer(&mut responses).await?;
@@ -394,7 +418,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let message = wire::vote_request_to_wire(self.envelope(), &request);
-        let deadline = option.soft_ttl();
+        let deadline = deadline_of(&option, 300);
         let mut client = self.voter();
         let response = self
             .within(RPCTypes::Vote, deadline, client.vote(with_deadline(message, deadline)))
@@ -449,7 +473,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             last: request.last_log_id().map(wire::log_id_to_wire),
         };
         let deadline = option.soft_ttl();
-        let mut client = client(self.channel.clone());
+        let mut client = self.voter();
         let call = client.transfer_leader(with_deadline(message, deadline));
         // The target refuses if it has voted in the meantime, or did not get the last entry in time.
         let answer = self.within(RPCTypes::TransferLeader, deadline, call).await;

@@ -17,6 +17,8 @@ use crate::raft::messages::peer_levels::PeerLevels;
 pub(crate) struct PeerState {
     /// Index of the last entry that was appended to this member's log.
     pub(crate) appended: watch::Sender<u64>,
+    /// Index of the last entry that `housekeeping` has decided to cut off the log. It only rises.
+    pub(crate) cut: watch::Sender<Option<u64>>,
     /// How far away the peers are.
     pub(crate) round_trips: RoundTrips,
     /// How long the peers take to answer.
@@ -97,7 +99,7 @@ impl RoundTrips {
 }
 
 /// The time that each peer takes to answer, by ordinal. It rises at once and sinks slowly, because only some answers wait
-/// for a flush. It outlasts the peer, because the timeout for a leader that has ended depends on it. Shared.
+/// behind data or for a flush. It outlasts the peer, because the timeout for a leader that has ended depends on it. Shared.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Delays(Arc<Mutex<BTreeMap<Ordinal, Duration>>>);
 

@@ -14,7 +14,6 @@
 
 use std::collections::VecDeque;
 use std::future::pending;
-use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
@@ -120,7 +119,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
         });
         let bytes = sizes.sum();
         if self.sent.is_empty() {
-            self.restart_deadline();
+            self.since = Instant::now();
         }
         self.sent.push_back(Sent { prev, end, lowest_end, bytes });
         request
@@ -129,13 +128,8 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
     /// Notes an answer, and returns its request; `None` if there is none.
     pub(super) fn answered(&mut self) -> Option<Sent> {
         let sent = self.sent.pop_front()?;
-        self.restart_deadline();
-        Some(sent)
-    }
-
-    /// Gives the peer its full time for the next answer, from now on.
-    pub(super) fn restart_deadline(&mut self) {
         self.since = Instant::now();
+        Some(sent)
     }
 
     /// Returns whether openraft may learn that the peer has the entries up to `matching`. If not, it learns that from
@@ -146,10 +140,11 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
         unanswered.is_none_or(|end| end > matching) || variation::reverted(Cure::LateAnswers)
     }
 
-    /// Returns when the next answer is late, if a peer has `patience` for an ordinary request.
-    pub(super) fn deadline(&self, patience: Duration) -> Option<Instant> {
-        let bytes = self.sent.front()?.bytes.saturating_sub(limits::APPEND_BYTES) as u64;
-        Some(self.since + patience + Duration::from_millis(bytes * 1_000 / limits::PEER_BYTES_PER_SECOND))
+    /// Returns when the peer counts as hanging. The pings of the connection find a transfer that makes no progress.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let is_old = variation::reverted(Cure::AssumedRate);
+        let patience = if is_old { limits::PEER_ANSWER_TIMEOUT } else { limits::TRANSFER_PATIENCE };
+        self.sent.front().map(|_| self.since + patience)
     }
 }
 

@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
+use std::time::Duration;
+
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -98,19 +100,19 @@ async fn the_number_and_the_size_of_unanswered_requests_are_bounded() {
 
 #[tokio::test(start_paused = true)]
 async fn each_answer_has_its_own_time() {
-    let (mut leader, patience) = (Leader::new(), Duration::from_secs(1));
-    assert_eq!(leader.pipeline.deadline(patience), None);
+    let (mut leader, patience) = (Leader::new(), limits::TRANSFER_PATIENCE);
+    assert_eq!(leader.pipeline.deadline(), None);
     tokio::time::advance(10 * patience).await;
     for index in 1..=2 {
         leader.offer((index..index + 1, 0));
         leader.now().unwrap();
     }
     for _ in 0..2 {
-        assert_eq!(leader.pipeline.deadline(patience), Some(Instant::now() + patience));
+        assert_eq!(leader.pipeline.deadline(), Some(Instant::now() + patience));
         tokio::time::advance(patience / 2).await;
         leader.pipeline.answered().unwrap();
     }
-    assert_eq!(leader.pipeline.deadline(patience), None);
+    assert_eq!(leader.pipeline.deadline(), None);
 }
 
 #[tokio::test(start_paused = true)]

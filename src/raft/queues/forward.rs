@@ -222,7 +222,7 @@ async fn open(peers: &PeerChannels, lane: Lane, leader: NodeId) -> Option<Leader
     let (outgoing, messages) = mpsc::channel(MESSAGES_IN_FLIGHT);
     outgoing.try_send(ForwardRequest { envelope: Some(envelope), requests: Vec::new() }).ok()?;
     let call = client.forward(ReceiverStream::new(messages));
-    let answers = match tokio::time::timeout(limits::PEER_CONNECT_TIMEOUT, call).await {
+    let answers = match tokio::time::timeout(limits::PEER_ANSWER_TIMEOUT, call).await {
         Ok(Ok(response)) => response.into_inner(),
         Ok(Err(status)) => {
             tracing::debug!(%leader, text = status.message(), "the leader does not take requests");

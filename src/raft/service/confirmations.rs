@@ -1,7 +1,9 @@
 //! Heartbeats and read indexes: their answers, and the gRPC service `Confirmations`, which takes them on streams.
 
+use std::time::Duration;
+
 use futures::{StreamExt as _, TryStreamExt as _};
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use prost::Message as _;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -11,7 +13,34 @@ use crate::identity::NodeId;
 use crate::limits;
 use crate::proto::confirmations::confirmations_server::{Confirmations, ConfirmationsServer};
 use crate::proto::peer::{AppendRequest, AppendResponse, LogId, ReadIndexRequest, ReadIndexResponse};
+use crate::raft::handle::Consensus;
 use crate::raft::messages::wire;
+use crate::raft::types::{self, TypeConfig};
+
+/// Hands a heartbeat to openraft, which answers after the flush of all entries before it. A read needs up to eight
+/// heartbeats in a row, so a slow disk is not awaited. One that hangs is, so that the leader learns of it.
+///
+/// The answer only says that this member has granted no later vote. openraft hands a vote to the log before it grants it.
+async fn take_heartbeat(
+    consensus: &Consensus,
+    request: AppendEntriesRequest<TypeConfig>,
+) -> Result<AppendEntriesResponse<TypeConfig>, Status> {
+    let (log, vote, is_empty) =
+        (consensus.log(), types::stored_vote(&request.vote), request.entries.is_empty());
+    let mut answer = std::pin::pin!(consensus.raft().append_entries(request));
+    match tokio::time::timeout(limits::HEARTBEAT_FLUSH_WAIT, &mut answer).await {
+        Ok(answer) => answer.map_err(stopped),
+        Err(_) if is_empty && log.vote() == Some(vote) && is_flushing(log.disk_times().pending) => {
+            Ok(AppendEntriesResponse::Success)
+        }
+        Err(_) => answer.await.map_err(stopped),
+    }
+}
+
+/// Returns whether a write that has waited this long is on its way to a disk that works.
+fn is_flushing(pending: Duration) -> bool {
+    !pending.is_zero() && pending < limits::SLACK_MAX / 2
+}
 
 impl Service {
     pub(super) fn confirmations_server(&self) -> ConfirmationsServer<Self> {
@@ -30,7 +59,7 @@ impl Service {
         let cut_off = consensus.is_cut_off_from(NodeId(from));
         let request = wire::append_from_wire(message).map_err(|error| malformed(&error))?;
         let (prev, last) = (request.prev_log_id, wire::last_of(&request));
-        let response = consensus.raft().append_entries(request).await.map_err(stopped)?;
+        let response = take_heartbeat(consensus, request).await?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             consensus.note_leader();
         }
@@ -66,7 +95,7 @@ impl Service {
         F: Future<Output = Result<A, Status>> + Send + 'static,
     {
         let ((speaker, mut questions), service) = (split_request(request), self.clone());
-        let first = first_of(&mut questions, limits::PEER_CONNECT_TIMEOUT).await?;
+        let first = first_of(&mut questions, limits::PEER_ANSWER_TIMEOUT).await?;
         let questions = futures::stream::iter([Ok(first)]).chain(questions);
         let answers = questions.and_then(move |question| answer(service.clone(), speaker.clone(), question));
         Ok(Response::new(Box::pin(answers)))

@@ -8,10 +8,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use super::sending::{INSTALL_TIMEOUT, chunks, reading, skip};
+use super::sending::{chunks, reading, skip, slowest_pass};
 use super::{Store, check_cluster, fill, length_in, name_of, unavailable};
 use crate::env::run_blocking;
 use crate::identity::{Level, NodeId};
+use crate::limits;
 use crate::proto::peer::{Envelope, SnapshotChunk};
 use crate::proto::repairs::repairs_client::RepairsClient;
 use crate::proto::repairs::{FetchStateRequest, StateOffer};
@@ -66,7 +67,9 @@ pub(in crate::raft) async fn fetch(
     let length = length_in(&snapshot_id).ok_or_else(|| unavailable("its offer has no length"))?;
     let incoming = store.begin(&snapshot_id, length).await.map_err(unavailable)?;
     let request = FetchStateRequest { envelope: Some(envelope), snapshot_id, offset: incoming.offset() };
-    let answer = tokio::time::timeout(INSTALL_TIMEOUT, client.fetch_state(request)).await;
+    let answer =
+        tokio::time::timeout(limits::TRANSFER_PATIENCE + slowest_pass(length), client.fetch_state(request))
+            .await;
     let mut chunks = answer.map_err(|_| unavailable("it did not begin the transfer in time"))??.into_inner();
     let received = store.metrics.peer_traffic(envelope.to).received;
     let incoming = fill(&*store.tasks, incoming, &mut chunks, &received, &CancellationToken::new()).await?;

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use tokio::sync::watch;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::{CHUNK_TIMEOUT, Snapshot, Store, io_error, name_of, unavailable};
+use super::{Snapshot, Store, io_error, name_of, unavailable};
 use crate::env::{Tasks, run_blocking};
 use crate::identity::Level;
 use crate::limits;
@@ -23,8 +24,6 @@ use crate::raft::messages::wire;
 use crate::raft::types::Vote;
 use crate::storage::snapshot::{Outgoing, SnapshotError, SnapshotFile};
 
-/// Time for one attempt at a transfer, including the receiver's time to verify and install the snapshot.
-pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_mins(10);
 /// Slowest expected pass of a receiver over a snapshot, in bytes per second. It extends the deadlines of large
 /// snapshots, because a receiver reads its part before it resumes a transfer, and the whole before it answers.
 const SLOWEST_PASS: u64 = 16 << 20;
@@ -52,11 +51,11 @@ pub(crate) async fn send(
     let (snapshots, opened) = (store.snapshots.clone(), file.clone());
     let outgoing = reading(store, file, move || snapshots.send(&opened)).await?;
     let (id, length) = (file.id, outgoing.length());
-    let pass = slowest_pass(length);
+    let patience = limits::TRANSFER_PATIENCE + slowest_pass(length);
     let snapshot_id = name_of(envelope.from, file, length);
     let question = SnapshotOffsetRequest { envelope: Some(envelope), snapshot_id: snapshot_id.clone() };
     let SnapshotOffsetResponse { offset, level: reads } =
-        tokio::time::timeout(CHUNK_TIMEOUT + pass, client.snapshot_offset(question))
+        tokio::time::timeout(patience, client.snapshot_offset(question))
             .await
             .map_err(|_| {
                 Status::deadline_exceeded("the receiver did not answer how much of the snapshot it has")
@@ -77,14 +76,16 @@ pub(crate) async fn send(
     let first =
         SnapshotChunk { head: Some(head), offset: outgoing.offset(), data: Bytes::new(), last: false };
     let chunks = futures::stream::iter([first]).chain(chunks(store.tasks.clone(), outgoing));
+    let (progress, progressed) = watch::channel(());
     let mut request = tonic::Request::new(chunks.inspect(move |chunk| {
+        progress.send_replace(());
         sent.inc_by(chunk.data.len() as u64);
     }));
     crate::raft::messages::peer_levels::set_level(request.metadata_mut(), level);
-    let call = client.install_snapshot(request);
-    let answer = tokio::time::timeout(INSTALL_TIMEOUT + pass, call)
-        .await
-        .map_err(|_| Status::deadline_exceeded("the receiver did not install the snapshot in time"))?;
+    let answer = tokio::select! {
+        answer = client.install_snapshot(request) => answer,
+        () = standstill(progressed, patience) => Err(Status::deadline_exceeded("the receiver hangs")),
+    };
     if answer.as_ref().is_err_and(|status| status.code() == Code::DataLoss) {
         verify_reported(store, file).await;
     }
@@ -92,6 +93,15 @@ pub(crate) async fn send(
     store.metrics.snapshots_sent.inc();
     let vote = vote.ok_or_else(|| Status::internal("the receiver's answer has no vote"))?;
     Ok((wire::vote_from_wire(&vote), (boot, boot_random)))
+}
+
+/// Returns when `progress` has not changed for `patience`. The sender is dropped after the last chunk.
+async fn standstill(mut progress: watch::Receiver<()>, patience: Duration) {
+    while let Ok(changed) = tokio::time::timeout(patience, progress.changed()).await {
+        if changed.is_err() {
+            return tokio::time::sleep(patience).await;
+        }
+    }
 }
 
 /// Runs a job that reads `file`, and notes the damage that it finds.
@@ -148,4 +158,26 @@ pub(super) fn chunks(tasks: Arc<dyn Tasks>, outgoing: Outgoing) -> impl Stream<I
         let last = outgoing.offset() >= outgoing.length();
         Some((SnapshotChunk { head: None, offset, data, last }, (tasks, outgoing)))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_transfer_is_late_only_without_progress() {
+        let ((progress, progressed), patience) = (watch::channel(()), Duration::from_secs(10));
+        let mut late = std::pin::pin!(standstill(progressed, patience));
+        for _ in 0..100 {
+            assert_eq!((&mut late).now_or_never(), None);
+            tokio::time::advance(patience / 2).await;
+            progress.send_replace(());
+        }
+        drop(progress);
+        let last = tokio::time::Instant::now();
+        late.await;
+        assert!((patience..2 * patience).contains(&last.elapsed()));
+    }
 }

@@ -23,15 +23,21 @@ use crate::raft::store::{LeaseQuestion, Store};
 
 /// One direction of a link.
 #[derive(Clone, Default)]
-struct Way {
-    delay: Duration,
-    is_held: watch::Sender<bool>,
+pub(super) struct Way {
+    /// Time for each 64 KiB, or less.
+    pub(super) delay: Duration,
+    pub(super) is_held: watch::Sender<bool>,
+    /// A larger packet is lost, and nothing passes after it, as with TCP.
+    pub(super) largest_packet: Option<usize>,
 }
 
 impl Way {
     async fn pass(&self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> io::Result<()> {
         let mut bytes = vec![0; 64 << 10];
         while let count @ 1.. = from.read(&mut bytes).await? {
+            if self.largest_packet.is_some_and(|largest| count > largest) {
+                return std::future::pending().await;
+            }
             // The latency of the link. No test waits for a result by it.
             tokio::time::sleep(self.delay).await;
             self.is_held.subscribe().wait_for(|is_held| !is_held).await.unwrap();
@@ -42,7 +48,13 @@ impl Way {
 }
 
 /// Leads one lane to `member` over a link, until the result is dropped.
-async fn link(cluster: &Cluster, member: usize, lane: Lane, requests: &Way, answers: &Way) -> JoinSet<()> {
+pub(super) async fn link(
+    cluster: &Cluster,
+    member: usize,
+    lane: Lane,
+    requests: &Way,
+    answers: &Way,
+) -> JoinSet<()> {
     let (listener, to) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), cluster.members[member].address);
     reroute(cluster, member, lane, listener.local_addr().unwrap());
     let (ways, mut task) = ((requests.clone(), answers.clone()), JoinSet::new());

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod appends;
+mod bad_links;
 mod cluster;
 mod codecs;
 mod corruption_tests;

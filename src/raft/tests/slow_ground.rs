@@ -116,6 +116,12 @@ async fn serves_and_replaces_its_leader(size: u16, round_trip: u64, flush: u64) 
     join_all(cluster.members.iter().map(call)).await;
     wait_for("the end of the lease", || leader.leases().is_empty().then_some(())).await;
     assert_eq!(leader.position().term, term, "an election without a cause");
+    let times = leader.times();
+    assert!(times.flush >= Duration::from_millis(flush) && times.peers.len() == usize::from(size) - 1);
+    for peer in times.peers {
+        assert!(peer.round_trip >= Duration::from_millis(round_trip), "{:?}", peer.round_trip);
+        assert!(peer.timeout > Duration::from_millis(2 * (round_trip + flush)));
+    }
 
     cluster.members[old].stop().await;
     write_eventually(&cluster.members[(old + 1) % usize::from(size)]).await;
@@ -136,4 +142,22 @@ async fn members_on_slow_disks_serve_and_replace_their_leader() {
 #[tokio::test(flavor = "multi_thread")]
 async fn five_members_far_apart_on_slow_disks_serve_and_replace_their_leader() {
     serves_and_replaces_its_leader(5, 300, 400).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_does_not_wait_for_the_flush_of_a_later_write() {
+    let (cluster, _links) = start(3, 0, 600).await;
+    let leader = &cluster.members[cluster.leader().await].consensus;
+    let logs = || cluster.members.iter().map(|member| member.consensus.log());
+    let read_overtakes = async || {
+        let next = leader.log().last().unwrap().index + 1;
+        wait_for("the entry", || logs().all(|log| log.last().unwrap().index >= next).then_some(())).await;
+        leader.read_index().await.is_ok() && logs().all(|log| *log.durable().borrow() < next)
+    };
+    // On a busy machine the flush may be quicker than the read.
+    let deadline = Instant::now() + PATIENCE;
+    while !tokio::join!(biased; read_overtakes(), leader.propose(put("k", "v"))).0 {
+        assert!(Instant::now() < deadline, "each read has waited for a flush");
+    }
+    cluster.stop().await;
 }

@@ -170,7 +170,8 @@ impl Consensus {
     /// may never show it. So this gives up when the leader has had time for the write, and all that is committed by
     /// then is applied here.
     async fn fate_without_answer(&self, expected: &mut Expected<'_>) -> Fate {
-        if let Ok(fate) = tokio::time::timeout(self.inner.liveness.election_max, expected.fate()).await {
+        let patience = self.inner.liveness.election_max + self.inner.liveness.slack();
+        if let Ok(fate) = tokio::time::timeout(patience, expected.fate()).await {
             return fate;
         }
         tokio::select! {
