@@ -12,7 +12,7 @@ use prost::encoding::{WireType, encode_key, encode_varint, message};
 use tonic::Code;
 
 use super::{convert, texts};
-use crate::budget::{Turn, Use};
+use crate::budget::{Turn, Use, Window};
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::KeyValue;
@@ -141,7 +141,7 @@ impl Answer {
             }
             return grpc::with_gzip(grpc::success(answers.count(compressor.finish()).into()));
         };
-        let mut held = share.charge(Use::Lists, 0);
+        let mut held = share.charge(Use::Passing(Window::Reads), 0);
         loop {
             match long.piece().await {
                 Ok(Some(piece)) => compress(&mut compressor, &piece, answers).await,

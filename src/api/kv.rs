@@ -200,7 +200,7 @@ async fn complete(
     // Boxed, because it would enlarge the future of every call.
     let measured = Box::pin(lists.measure(answers.share(), answer::pair_size)).await;
     measured.map_err(|error| answer::unread(&error, written.is_some()))?;
-    let answers = if lists.is_reserved() { answers.of_lists() } else { answers.clone() };
+    let answers = answers.in_window(lists.window());
     let bytes: usize = lists.each().iter().map(|list| list.bytes).sum();
     let is_short = lists.is_kept() && bytes <= limits::SHORT_ANSWER_BYTES;
     lists.complete(&mut outcome, is_short);

@@ -22,7 +22,7 @@ use super::{
     alarm, auth, cluster, deadline, election, follow, kv, leader, lease, lock, maintenance, permission,
     range_stream, refusals, restore, server_streaming, snapshot, texts, watch,
 };
-use crate::budget::{Held, Share, Use};
+use crate::budget::{Held, Share, Use, Window};
 use crate::limits;
 use crate::metrics::MethodMetrics;
 use crate::proto::nested::Deep;
@@ -151,12 +151,16 @@ async fn call_unary(
     permission::admit(api, permission::rule(method), caller).await?;
     let (share, writes) = (answers.share(), matches!(method, Unary::Put | Unary::DeleteRange | Unary::Txn));
     // The message stays in the connection meanwhile, so flow control holds the client back.
-    if writes && !share.wait_for_room(Use::Writes).await {
+    if writes && !share.wait_for_room(Window::Writes).await {
         return Err(texts::TOO_MANY_REQUESTS.into());
     }
     let mut held = None;
-    let body =
-        Arriving { body, share, usage: if writes { Use::Writes } else { Use::Calls }, held: &mut held };
+    let body = Arriving {
+        body,
+        share,
+        window: if writes { Window::Writes } else { Window::Calls },
+        held: &mut held,
+    };
     match method {
         Unary::Range => kv::range(api, caller, answers, receive(api, body).await?.0).await,
         Unary::Put => {
@@ -182,7 +186,7 @@ struct Arriving<'a> {
     body: RequestBody,
     share: &'a Share,
     /// What a large message counts as once it is there.
-    usage: Use,
+    window: Window,
     /// Keeps it counted until the call ends.
     held: &'a mut Option<Held>,
 }
@@ -345,9 +349,9 @@ async fn receive_within<M: Message + Default>(
     body: Arriving<'_>,
     inbound: &Inbound,
 ) -> Result<(M, usize), Failure> {
-    let Arriving { body, share, usage, held } = body;
+    let Arriving { body, share, window, held } = body;
     let (message, size) = grpc::receive_in(body, inbound, Some(share)).await?;
-    *held = (size >= limits::CALL_BYTES).then(|| share.charge(usage, size));
+    *held = (size >= limits::CALL_BYTES).then(|| share.charge(Use::Passing(window), size));
     api.metrics.client_bytes_received.inc_by(size as u64);
     Ok((message, size))
 }

@@ -97,7 +97,7 @@ use self::queue::Queues;
 use self::slow::SlowLog;
 pub use self::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
 pub(crate) use self::watch_encoding::ENCODE as WATCH_ENCODE;
-use crate::budget::Use;
+use crate::budget::Window;
 use crate::config::{RequestLimits, SlowRequests};
 use crate::env::{Clock, Listener};
 use crate::error::Error;
@@ -383,7 +383,7 @@ impl Connection {
             api.metrics.refused(RefusedRequest::Rate);
             return refuse(&request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS);
         }
-        if !self.answers.share().has_room(Use::Calls) {
+        if !self.answers.share().has_room(Window::Calls) {
             api.metrics.refused(RefusedRequest::Busy);
             return refuse(&request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS);
         }

@@ -12,16 +12,16 @@ use futures::Stream;
 use prost::Message as _;
 use tonic::Code;
 
-use super::answer::turn_with_room;
 use super::context::Context;
 use super::permission::{self, Caller};
 use super::{convert, texts};
+use crate::budget::Read;
 use crate::limits;
 use crate::mvcc;
 use crate::mvcc::auth::{By, Principal};
 use crate::mvcc::command::{Range, RangeResult, SortOrder, SortTarget};
 use crate::proto::etcdserverpb as pb;
-use crate::transport::answers::Answers;
+use crate::transport::answers::{Answers, counted};
 use crate::transport::{Failure, grpc};
 
 /// Streams a range in parts.
@@ -84,7 +84,7 @@ impl Reading {
         let may_read =
             |state: &mvcc::State, by: By<'_>| state.auth().may_read(by, &range.key, &range.range_end);
         let by = permission::check(&api, caller, may_read).await?;
-        Ok(Self { api, by, answers: answers.of_lists(), range, wanted, sent: 0, revision: 0 })
+        Ok(Self { api, by, answers, range, wanted, sent: 0, revision: 0 })
     }
 
     /// Reads the next part. Returns it, and whether it is the last.
@@ -99,7 +99,9 @@ impl Reading {
     }
 
     async fn part(&mut self) -> Result<(Bytes, bool), Failure> {
-        let _turn = turn_with_room(&self.answers, limits::STEP_PAIRS).await?;
+        let held = self.answers.share().read(Read::List, limits::RANGE_PART_BYTES).await;
+        let held = held.ok_or(texts::TOO_MANY_REQUESTS)?;
+        let _turn = self.answers.share().step(limits::STEP_PAIRS).await;
         let range = self.range.clone();
         let part = self.api.store.range_part(range, limits::RANGE_PART_BYTES).await;
         let (part, revision) = part.map_err(|error| texts::failure(&error))?;
@@ -133,7 +135,7 @@ impl Reading {
             self.range.limit =
                 mvcc::next_part_pairs(self.range.limit, response.encoded_len()).min(self.wanted);
         }
-        Ok((self.encode(response), is_last))
+        Ok((counted(encode(response), held), is_last))
     }
 
     async fn count(&mut self) -> Result<(Bytes, bool), Failure> {
@@ -141,13 +143,12 @@ impl Reading {
         let (result, revision) = counted.map_err(|error| texts::failure(&error))?;
         let header = Some(self.api.header(revision, 0));
         let response = pb::RangeResponse { header, count: result.count, ..pb::RangeResponse::default() };
-        Ok((self.encode(response), true))
+        Ok((encode(response), true))
     }
+}
 
-    fn encode(&self, response: pb::RangeResponse) -> Bytes {
-        let message = pb::RangeStreamResponse { range_response: Some(response) };
-        self.answers.count(grpc::encode(&message))
-    }
+fn encode(response: pb::RangeResponse) -> Bytes {
+    grpc::encode(&pb::RangeStreamResponse { range_response: Some(response) })
 }
 
 /// Refuses ranges that etcd does not read in parts. Its clients then ask for the whole range.

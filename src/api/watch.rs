@@ -242,6 +242,9 @@ impl WatchCall {
 
     /// Queues the response for an update, or starts to send events.
     fn respond(&mut self, update: Update) {
+        if matches!(update, Update::Refused { reason: Refused::TooMany, .. }) {
+            refusals::count(&self.api, &texts::TOO_MANY_REQUESTS.into(), false);
+        }
         let header = |revision| Some(self.api.header(revision, 0));
         let response = match update {
             Update::Events(delivery) => {

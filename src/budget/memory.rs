@@ -1,73 +1,86 @@
-//! The memory budget. A client may hold, for each use, as much as is still free. So one client gets at most half, and
-//! however many take all they can, room remains for a client that holds little.
+//! The memory budget. A client may hold, in each of its accounts, as much as is still free. So one client gets at most
+//! half, and however many take all they can, room remains for a client that holds little.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Weak};
 
-use tokio::sync::{Mutex, Notify};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
 
 use crate::limits;
 
-/// What a client holds memory for. The uses are counted apart, so that its watchers do not stop its reads.
+/// What a client holds memory for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Use {
-    /// Open calls and streams, with the messages that they must hold in one piece.
-    Calls,
-    /// Messages that are being received.
-    Arriving,
-    /// Writes that were received and are not answered yet.
-    Writes,
-    /// Answers that the client has not read.
-    Answers,
-    /// Long answers that are being read and sent.
-    Lists,
-    /// Watchers.
-    Watchers,
-    /// Events that wait for the client's streams.
-    Events,
+    /// Watchers, which may be idle for ever. Those of all clients have a cap.
+    Lasting,
+    /// The data of calls.
+    Passing(Window),
 }
 
-const USES: usize = Use::Events as usize + 1;
+/// Where the data of a call is. A call holds memory in one window while it waits for the next, so each has an account.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Window {
+    /// Open calls, with the messages that arrive or must be held in one piece.
+    Calls,
+    /// Writes that were received and are not answered yet.
+    Writes,
+    /// Lists and events, which can wait or be read again.
+    Reads,
+    /// Answers that the client has not read.
+    Answers,
+}
 
-/// Returns whether a client that holds `held` bytes for a use may take `bytes` more.
-fn admits(usage: Use, held: usize, bytes: usize, (used, capacity): (usize, usize)) -> bool {
+/// The reads of which a client gets one of each, whatever others hold.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Read {
+    List,
+    HistoryStep,
+}
+
+/// Returns whether a client that holds `held` bytes in an account may take `bytes` more.
+fn admits(usage: Use, held: usize, bytes: usize, [capacity, used, lasting]: [usize; 3]) -> bool {
     let free = capacity.saturating_sub(used);
     let ordinary = free.max(limits::SHARE_MIN_BYTES);
-    // Lists can wait, and events can be read again. They leave a quarter to the other uses.
-    let spare = free.saturating_sub(capacity / 4);
     let most = match usage {
-        Use::Calls | Use::Arriving | Use::Watchers => ordinary,
-        Use::Writes => ordinary.min(limits::WAITING_WRITE_BYTES),
-        Use::Answers => ordinary.min(limits::UNREAD_ANSWER_BYTES),
-        Use::Lists => spare.min(limits::LIST_BYTES_PER_CONNECTION),
-        Use::Events => spare,
+        Use::Lasting => ordinary.min((capacity / 2).saturating_sub(lasting).max(limits::LASTING_MIN_BYTES)),
+        Use::Passing(Window::Calls) => ordinary,
+        Use::Passing(Window::Writes) => ordinary.min(limits::WAITING_WRITE_BYTES),
+        Use::Passing(Window::Reads) => {
+            free.saturating_sub(capacity / 4).min(limits::READ_BYTES_PER_CONNECTION)
+        }
+        Use::Passing(Window::Answers) => ordinary.min(limits::UNREAD_ANSWER_BYTES),
     };
     // A message that is larger than the budget passes while half of the budget is free.
-    let bytes = if usage == Use::Arriving { bytes.min(capacity / 2) } else { bytes };
+    let bytes = if usage == Use::Passing(Window::Calls) { bytes.min(capacity / 2) } else { bytes };
     held.saturating_add(bytes) <= most
 }
 
 /// The memory of all clients.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Memory {
-    capacity: usize,
-    used: AtomicUsize,
+    pub(super) capacity: AtomicUsize,
+    pub(super) used: AtomicUsize,
+    /// The part of `used` that lasts.
+    lasting: AtomicUsize,
+    /// The last read that was admitted without room, and when.
+    overdraft: Mutex<Option<(Weak<()>, Instant)>>,
     /// Number of tasks that wait for `released`. Notifying takes a lock, so it is done only for them.
     waiting: AtomicUsize,
     released: Notify,
 }
 
 impl Memory {
-    pub(super) fn new(capacity: usize) -> Self {
-        Self { capacity, used: AtomicUsize::new(0), waiting: AtomicUsize::new(0), released: Notify::new() }
-    }
-
-    pub(super) fn capacity(&self) -> usize {
-        self.capacity
-    }
-
-    pub(super) fn used(&self) -> usize {
-        self.used.load(Ordering::SeqCst)
+    /// Returns whether a read may begin without room: after the previous one, or beside it at a fixed rate of bytes.
+    fn overdraw(&self, read: &Arc<()>, bytes: usize) -> bool {
+        let patience = limits::OVERDRAFT_TIME_PER_KIB * u32::try_from(bytes >> 10).unwrap_or(u32::MAX);
+        let mut last = self.overdraft.lock();
+        let may = last.as_ref().is_none_or(|(last, at)| last.strong_count() == 0 || at.elapsed() >= patience);
+        if may {
+            *last = Some((Arc::downgrade(read), Instant::now()));
+        }
+        may
     }
 }
 
@@ -75,14 +88,17 @@ impl Memory {
 #[derive(Debug)]
 pub(super) struct Accounts {
     memory: Arc<Memory>,
-    uses: [Account; USES],
+    /// That of lasting memory, then one for each window.
+    each: [Account; Window::Answers as usize + 2],
+    /// For each kind of [`Read`]: alive while the client has any.
+    reads: [Mutex<Weak<()>>; 2],
 }
 
 #[derive(Debug, Default)]
 struct Account {
     held: AtomicUsize,
     /// Held by the first of the tasks that wait, so that a release wakes only that one.
-    first: Mutex<()>,
+    first: tokio::sync::Mutex<()>,
 }
 
 /// Counts a waiting task until it is dropped.
@@ -90,42 +106,61 @@ struct Waiting<'a>(&'a AtomicUsize);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::SeqCst);
+        self.0.fetch_sub(1, SeqCst);
     }
 }
 
 impl Accounts {
     pub(super) fn new(memory: Arc<Memory>) -> Self {
-        Self { memory, uses: Default::default() }
+        Self { memory, each: Default::default(), reads: Default::default() }
     }
 
-    #[allow(clippy::indexing_slicing)] // There is an account for each use.
+    #[allow(clippy::indexing_slicing)] // There is an account for each window.
     fn of(&self, usage: Use) -> &Account {
-        &self.uses[usage as usize]
+        &self.each[if let Use::Passing(window) = usage { window as usize + 1 } else { 0 }]
     }
 
     pub(super) fn held(&self, usage: Use) -> usize {
-        self.of(usage).held.load(Ordering::SeqCst)
+        self.of(usage).held.load(SeqCst)
     }
 
     pub(super) fn admits(&self, usage: Use, bytes: usize) -> bool {
-        admits(usage, self.held(usage), bytes, (self.memory.used(), self.memory.capacity))
+        let Memory { capacity, used, lasting, .. } = &*self.memory;
+        admits(usage, self.held(usage), bytes, [capacity, used, lasting].map(|bytes| bytes.load(SeqCst)))
     }
 
-    pub(super) async fn wait_for_room(&self, usage: Use) -> bool {
+    /// Takes memory for a read, if there is room. Otherwise a client that has no such read, and reads its answers, may
+    /// overdraw.
+    pub(super) fn try_read(self: &Arc<Self>, read: Read, bytes: usize) -> Option<Held> {
+        let mut own = self.reads.get(read as usize)?.lock();
+        let running = own.upgrade();
+        let may_overdraw = running.is_none() && self.admits(Use::Passing(Window::Answers), 1);
+        let (running, is_overdraft) =
+            (running.unwrap_or_default(), !self.admits(Use::Passing(Window::Reads), 1));
+        if is_overdraft && !(may_overdraw && self.memory.overdraw(&running, bytes)) {
+            return None;
+        }
+        *own = Arc::downgrade(&running);
+        let mut held = Held::new(self.clone(), Use::Passing(Window::Reads), bytes);
+        (held.read, held.is_overdraft) = (Some(running), is_overdraft);
+        Some(held)
+    }
+
+    /// Repeats `attempt` until it succeeds, for at most [`limits::UNREAD_TIMEOUT`].
+    pub(super) async fn wait<T>(&self, window: Window, attempt: impl Fn() -> Option<T>) -> Option<T> {
         let room = async {
-            let _first = self.of(usage).first.lock().await;
-            self.memory.waiting.fetch_add(1, Ordering::SeqCst);
+            let _first = self.of(Use::Passing(window)).first.lock().await;
+            self.memory.waiting.fetch_add(1, SeqCst);
             let _waiting = Waiting(&self.memory.waiting);
             loop {
                 let released = self.memory.released.notified();
-                if self.admits(usage, 1) {
-                    return;
+                if let Some(result) = attempt() {
+                    return result;
                 }
-                released.await;
+                let _ = timeout(limits::ROOM_INTERVAL, released).await;
             }
         };
-        tokio::time::timeout(limits::UNREAD_TIMEOUT, room).await.is_ok()
+        timeout(limits::UNREAD_TIMEOUT, room).await.ok()
     }
 }
 
@@ -136,11 +171,14 @@ pub(crate) struct Held {
     accounts: Arc<Accounts>,
     usage: Use,
     bytes: usize,
+    /// Shows that the client has a [`Read`].
+    read: Option<Arc<()>>,
+    is_overdraft: bool,
 }
 
 impl Held {
     pub(super) fn new(accounts: Arc<Accounts>, usage: Use, bytes: usize) -> Self {
-        let mut held = Self { accounts, usage, bytes: 0 };
+        let mut held = Self { accounts, usage, bytes: 0, read: None, is_overdraft: false };
         held.resize(bytes);
         held
     }
@@ -150,19 +188,22 @@ impl Held {
         self.bytes
     }
 
+    /// Returns the window for the unread result of this read. That of an overdraft is an ordinary answer, so a client
+    /// that does not read cannot overdraw again and again.
+    pub(crate) fn window_of_result(&self) -> Window {
+        if self.is_overdraft { Window::Answers } else { Window::Reads }
+    }
+
     /// Changes the size, even if the client may not take that much.
     pub(crate) fn resize(&mut self, bytes: usize) {
-        let (memory, held) = (&self.accounts.memory, &self.accounts.of(self.usage).held);
-        let before = std::mem::replace(&mut self.bytes, bytes);
-        if bytes > before {
-            held.fetch_add(bytes - before, Ordering::SeqCst);
-            memory.used.fetch_add(bytes - before, Ordering::SeqCst);
-        } else if bytes < before {
-            held.fetch_sub(before - bytes, Ordering::SeqCst);
-            memory.used.fetch_sub(before - bytes, Ordering::SeqCst);
-            if memory.waiting.load(Ordering::SeqCst) > 0 {
-                memory.released.notify_waiters();
-            }
+        let (memory, before) = (&self.accounts.memory, std::mem::replace(&mut self.bytes, bytes));
+        let lasting = (self.usage == Use::Lasting).then_some(&memory.lasting);
+        let counts = [&self.accounts.of(self.usage).held, &memory.used].into_iter().chain(lasting);
+        for count in counts.filter(|_| bytes != before) {
+            count.fetch_add(bytes.wrapping_sub(before), SeqCst);
+        }
+        if bytes < before && memory.waiting.load(SeqCst) > 0 {
+            memory.released.notify_waiters();
         }
     }
 
@@ -177,75 +218,18 @@ impl Held {
 
     /// Moves all of the memory to the result.
     pub(crate) fn take(&mut self) -> Self {
-        Self { accounts: self.accounts.clone(), usage: self.usage, bytes: std::mem::take(&mut self.bytes) }
+        std::mem::replace(self, Self::new(self.accounts.clone(), self.usage, 0))
     }
 }
 
 impl Drop for Held {
     fn drop(&mut self) {
+        // First, so that the tasks which are woken see it.
+        self.read = None;
         self.resize(0);
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use futures::FutureExt as _;
-
-    use super::*;
-
-    const MIB: usize = 1 << 20;
-
-    fn clients(capacity: usize) -> impl Iterator<Item = Arc<Accounts>> {
-        let memory = Arc::new(Memory::new(capacity));
-        std::iter::repeat_with(move || Arc::new(Accounts::new(memory.clone())))
-    }
-
-    fn all_it_can(client: Arc<Accounts>, usage: Use) -> Held {
-        let mut held = Held::new(client, usage, 0);
-        while held.try_resize(held.bytes() + (64 << 10)) {}
-        held
-    }
-
-    #[test]
-    fn one_client_gets_half_and_lists_leave_a_quarter() {
-        assert_eq!(all_it_can(clients(64 * MIB).next().unwrap(), Use::Watchers).bytes(), 32 * MIB);
-        let mut clients = clients(64 * MIB);
-        let lists: Vec<_> =
-            clients.by_ref().take(1_000).map(|client| all_it_can(client, Use::Lists)).collect();
-        assert_eq!(lists.iter().map(Held::bytes).sum::<usize>(), 48 * MIB);
-        let modest = clients.next().unwrap();
-        assert!(!modest.admits(Use::Lists, 1) && modest.admits(Use::Arriving, 2 * MIB));
-        drop(lists);
-        assert_eq!(modest.memory.used(), 0);
-    }
-
-    #[test]
-    fn a_client_that_holds_little_is_served_by_an_exhausted_budget() {
-        let mut clients = clients(16 * MIB);
-        let (heavy, modest) = (clients.next().unwrap(), clients.next().unwrap());
-        let _all = Held::new(heavy.clone(), Use::Answers, 20 * MIB);
-        assert!(!heavy.admits(Use::Answers, 1) && heavy.admits(Use::Calls, limits::CALL_BYTES));
-        assert!(modest.admits(Use::Answers, 1) && !modest.admits(Use::Arriving, MIB));
-    }
-
-    #[test]
-    fn a_message_above_the_budget_passes_alone() {
-        let mut clients = clients(16 * MIB);
-        let mut first = Held::new(clients.next().unwrap(), Use::Arriving, 0);
-        assert!(first.try_resize(64 * MIB));
-        assert!(!clients.next().unwrap().admits(Use::Arriving, 64 * MIB));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_wait_ends_with_a_release_of_any_client_or_at_its_deadline() {
-        let mut clients = clients(16 * MIB);
-        let mut all = Held::new(clients.next().unwrap(), Use::Lists, 12 * MIB);
-        let other = clients.next().unwrap();
-        assert!(!other.wait_for_room(Use::Lists).await);
-        let mut waiting = Box::pin(other.wait_for_room(Use::Lists));
-        assert_eq!((&mut waiting).now_or_never(), None);
-        all.resize(MIB);
-        assert_eq!(waiting.now_or_never(), Some(true));
-        assert_eq!(other.memory.waiting.load(Ordering::SeqCst), 0);
-    }
-}
+#[path = "memory_tests.rs"]
+mod tests;

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use self::fair_queue::FairQueue;
 pub(crate) use self::fair_queue::Turn;
 use self::memory::{Accounts, Memory};
-pub(crate) use self::memory::{Held, Use};
+pub(crate) use self::memory::{Held, Read, Use, Window};
 use crate::limits;
 
 /// The resources of one member. Cheap to clone.
@@ -49,12 +49,19 @@ impl Budget {
     pub(crate) fn new(memory_bytes: usize) -> Self {
         let runtime = tokio::runtime::Handle::try_current();
         let workers = runtime.map_or(1, |runtime| runtime.metrics().num_workers());
-        Self(Arc::new(Resources {
-            memory: Arc::new(Memory::new(memory_bytes)),
+        let budget = Self(Arc::new(Resources {
+            memory: Arc::default(),
             steps: FairQueue::new(workers * limits::STEPS_PER_WORKER * limits::STEP_PAIRS),
             writes: FairQueue::new(limits::WRITE_WINDOW_BYTES),
             clients: AtomicU64::new(0),
-        }))
+        }));
+        budget.resize(memory_bytes);
+        budget
+    }
+
+    /// Changes the size of the memory budget. Clients keep what they hold.
+    pub(crate) fn resize(&self, memory_bytes: usize) {
+        self.0.memory.capacity.store(memory_bytes, Ordering::SeqCst);
     }
 
     /// Returns the default size of the memory budget for a process with this memory limit, in bytes.
@@ -72,12 +79,12 @@ impl Budget {
 
     /// Returns the size of the memory budget, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.0.memory.capacity()
+        self.0.memory.capacity.load(Ordering::SeqCst)
     }
 
     /// Returns the memory that all clients hold, in bytes.
     pub(crate) fn used_bytes(&self) -> usize {
-        self.0.memory.used()
+        self.0.memory.used.load(Ordering::SeqCst)
     }
 }
 
@@ -95,14 +102,14 @@ impl Share {
         &self.budget
     }
 
-    /// Returns the memory that this client holds for a use, in bytes.
-    pub(crate) fn held(&self, usage: Use) -> usize {
-        self.accounts.held(usage)
+    /// Returns the memory that this client holds in a window, in bytes.
+    pub(crate) fn held(&self, window: Window) -> usize {
+        self.accounts.held(Use::Passing(window))
     }
 
-    /// Returns whether this client may take more memory for a use.
-    pub(crate) fn has_room(&self, usage: Use) -> bool {
-        self.accounts.admits(usage, 1)
+    /// Returns whether this client may take more memory in a window.
+    pub(crate) fn has_room(&self, window: Window) -> bool {
+        self.accounts.admits(Use::Passing(window), 1)
     }
 
     /// Counts memory that exists already, until the result is dropped.
@@ -110,10 +117,24 @@ impl Share {
         Held::new(self.accounts.clone(), usage, bytes)
     }
 
-    /// Waits until this client may take more memory for a use. Returns false after [`limits::UNREAD_TIMEOUT`].
-    pub(crate) async fn wait_for_room(&self, usage: Use) -> bool {
+    /// Waits until this client may take more memory in a window. Returns false after [`limits::UNREAD_TIMEOUT`].
+    pub(crate) async fn wait_for_room(&self, window: Window) -> bool {
+        let room = || self.has_room(window).then_some(());
         // Boxed, because a wait is rare and would enlarge the future of every call.
-        self.has_room(usage) || Box::pin(self.accounts.wait_for_room(usage)).await
+        self.has_room(window) || Box::pin(self.accounts.wait(window, room)).await.is_some()
+    }
+
+    /// Takes the memory of a read, if this client may have it now.
+    pub(crate) fn try_read(&self, read: Read, bytes: usize) -> Option<Held> {
+        self.accounts.try_read(read, bytes)
+    }
+
+    /// Waits for the memory of a read. Returns `None` after [`limits::UNREAD_TIMEOUT`].
+    pub(crate) async fn read(&self, read: Read, bytes: usize) -> Option<Held> {
+        match self.try_read(read, bytes) {
+            None => Box::pin(self.accounts.wait(Window::Reads, || self.try_read(read, bytes))).await,
+            held => held,
+        }
     }
 
     /// Waits for this client's turn to run a step of a read. `cost` is at most [`limits::STEP_PAIRS`]. The tasks that

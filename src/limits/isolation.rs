@@ -9,18 +9,32 @@ pub(crate) const MEMORY_BUDGET_BYTES: usize = 1 << 30;
 pub(crate) const MEMORY_LIMIT_PER_BUDGET: usize = 4;
 /// Minimum memory budget, in bytes. One connection can then receive several requests of etcd's maximum size at once.
 pub(crate) const MEMORY_BUDGET_MIN_BYTES: usize = 16 << 20;
-/// Memory that a connection may take for each use even if the budget is exhausted, in bytes. It is enough for some
+/// Memory that a connection may take in each window even if the budget is exhausted, in bytes. It is enough for some
 /// ordinary calls.
 pub(crate) const SHARE_MIN_BYTES: usize = 256 << 10;
+/// Memory that a connection may take for watchers even if those of all clients are at their cap, in bytes: about 140
+/// watchers. kube-apiserver has a connection for each kind of object, with one watcher for its cache.
+pub(crate) const LASTING_MIN_BYTES: usize = 64 << 10;
+/// Time for which a read without room waits for the previous one to end, for each KiB of its own size. So reads that
+/// never end exceed the budget by 1 MiB a second at most, and hold up a list for half a second each.
+pub(crate) const OVERDRAFT_TIME_PER_KIB: Duration = Duration::from_millis(1);
+/// Interval at which a call that waits for memory checks again, because time and a larger budget also admit it.
+pub(crate) const ROOM_INTERVAL: Duration = Duration::from_millis(100);
+/// Interval at which the memory limit of the cgroup is read. The kernel does not announce a change.
+pub(crate) const MEMORY_LIMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// Memory that an open call counts for beside its messages, in bytes: its future, its task, and its HTTP/2 stream.
 pub(crate) const CALL_BYTES: usize = 4 << 10;
 /// Size of the received writes of one connection, in bytes, above which the member reads no further ones.
 pub(crate) const WAITING_WRITE_BYTES: usize = 16 << 20;
-/// Memory of the lists of one connection, in bytes, above which further ones wait.
-pub(crate) const LIST_BYTES_PER_CONNECTION: usize = 64 << 20;
+/// Memory of the lists and events of one connection, in bytes, above which further lists wait, and watchers read the
+/// history.
+pub(crate) const READ_BYTES_PER_CONNECTION: usize = 64 << 20;
 /// Memory that a list counts for while it is sent, in bytes: a piece that is read, one that waits, and what HTTP/2
 /// buffers.
 pub(crate) const LIST_BYTES: usize = 512 << 10;
+/// Size up to which the JSON gateway assembles a message of a stream without asking for room, in bytes. A step of history
+/// and a part of a range fit, and were admitted already.
+pub(crate) const ADMITTED_MESSAGE_BYTES: usize = 5 << 20;
 /// Size up to which an answer is read once and kept in memory, in bytes. A larger one is read twice: for its length,
 /// and while it is sent. 10,000 objects of 3 KB fit, if the budget has room.
 pub(crate) const KEPT_ANSWER_BYTES: usize = 48 << 20;

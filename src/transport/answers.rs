@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::budget::{Budget, Held, Share, Use};
+use crate::budget::{Budget, Held, Share, Use, Window};
 use crate::limits;
 
 /// The memory of all connections of a port. Cheap to clone.
@@ -21,7 +21,7 @@ pub struct AllAnswers(Budget);
 #[derive(Clone, Debug)]
 pub struct Answers {
     share: Share,
-    usage: Use,
+    window: Window,
 }
 
 /// Bytes that count until they are dropped.
@@ -36,6 +36,12 @@ impl AsRef<[u8]> for Counted {
     }
 }
 
+/// Returns the same bytes, which `held` counts until they are dropped.
+pub(crate) fn counted(bytes: Bytes, mut held: Held) -> Bytes {
+    held.resize(bytes.len());
+    Bytes::from_owner(Counted { bytes, _held: held })
+}
+
 impl Answers {
     /// Creates the count of a new connection.
     pub fn new(all: &AllAnswers) -> Self {
@@ -44,12 +50,12 @@ impl Answers {
 
     /// Counts the answers of the client that has `share`.
     pub(crate) fn of(share: Share) -> Self {
-        Self { share, usage: Use::Answers }
+        Self { share, window: Window::Answers }
     }
 
-    /// Returns the count of the same connection for long lists.
-    pub(crate) fn of_lists(&self) -> Self {
-        Self { share: self.share.clone(), usage: Use::Lists }
+    /// Returns the count of the same connection in another window.
+    pub(crate) fn in_window(&self, window: Window) -> Self {
+        Self { share: self.share.clone(), window }
     }
 
     /// Returns the connection's share of the budget.
@@ -59,12 +65,12 @@ impl Answers {
 
     /// Returns the number of unread bytes.
     pub fn unread_bytes(&self) -> usize {
-        self.share.held(self.usage)
+        self.share.held(self.window)
     }
 
     /// Returns whether further responses with values on this connection must wait.
     pub fn is_exhausted(&self) -> bool {
-        !self.share.has_room(self.usage)
+        !self.share.has_room(self.window)
     }
 
     /// Returns the same bytes, which count until they are dropped. Small responses are not counted.
@@ -72,13 +78,13 @@ impl Answers {
         if bytes.len() < limits::UNCOUNTED_ANSWER_BYTES {
             return bytes;
         }
-        Bytes::from_owner(Counted { _held: self.share.charge(self.usage, bytes.len()), bytes })
+        counted(bytes, self.share.charge(Use::Passing(self.window), 0))
     }
 
     /// Waits until the client has read enough of the earlier responses. Returns false if it has not within
     /// [`limits::UNREAD_TIMEOUT`].
     pub(crate) async fn wait_for_room(&self) -> bool {
-        self.share.wait_for_room(self.usage).await
+        self.share.wait_for_room(self.window).await
     }
 
     /// Waits until the client has read enough of the earlier responses. Returns `None` if it has not within
@@ -130,8 +136,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_list_waits_until_the_client_has_read_and_single_keys_do_not() {
         let answers = Answers::new(&AllAnswers::default());
-        let lists = answers.of_lists();
-        let unread = lists.count(Bytes::from(vec![1; limits::LIST_BYTES_PER_CONNECTION]));
+        let lists = answers.in_window(Window::Reads);
+        let unread = lists.count(Bytes::from(vec![1; limits::READ_BYTES_PER_CONNECTION]));
         assert_eq!(answers.wait_for_room().now_or_never(), Some(true));
         assert!(!lists.wait_for_room().await, "the wait has a deadline");
         let mut waiting = Box::pin(lists.wait_for_room());

@@ -15,7 +15,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use futures::task::AtomicWaker;
 use tokio_util::task::TaskTracker;
 
-use crate::budget::{Share, Use};
+use crate::budget::{Share, Use, Window};
 use crate::env::simulated;
 use crate::limits;
 
@@ -44,7 +44,10 @@ where
         let mut call = Box::pin(simulated::stoppable(future));
         // The task polls the call again, and is woken from then on.
         if call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
-            let waits = (Waits::new(&self.waiting), self.share.charge(Use::Calls, limits::CALL_BYTES));
+            let waits = (
+                Waits::new(&self.waiting),
+                self.share.charge(Use::Passing(Window::Calls), limits::CALL_BYTES),
+            );
             self.tasks.spawn(async move {
                 call.await;
                 drop(waits);

@@ -28,7 +28,7 @@ use super::inbound::{Inbound, reserve};
 #[doc(hidden)]
 pub use super::status::{Failure, MESSAGE, STATUS, trailers};
 use super::{AnswerBody, gzip};
-use crate::budget::{Share, Use};
+use crate::budget::{Share, Use, Window};
 use crate::limits;
 use crate::metrics::running;
 
@@ -102,7 +102,7 @@ where
     let (is_compressed, length) = message_length(&first, inbound.most())?;
     let mut message = first.split_off(PREFIX_BYTES);
     let grows = is_compressed || message.len() < length;
-    let mut held = share.filter(|_| grows).map(|share| share.charge(Use::Arriving, 0));
+    let mut held = share.filter(|_| grows).map(|share| share.charge(Use::Passing(Window::Calls), 0));
     if message.len() < length {
         // Not reserved at once: the client has only announced this length so far.
         let mut whole = Vec::new();

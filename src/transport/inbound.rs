@@ -59,7 +59,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
     use super::*;
-    use crate::budget::{Budget, Use};
+    use crate::budget::{Budget, Use, Window};
     use crate::transport::encoded::PREFIX_BYTES;
 
     #[test]
@@ -69,9 +69,9 @@ mod tests {
         let compressed = gzip::compress(&Bytes::from([&[0][..], &length, &zeros].concat()).into()).unwrap();
         let (inbound, compressed) = (Inbound::new(zeros.len()), &compressed[PREFIX_BYTES..]);
         let share = Budget::new(24 << 20).share();
-        let mut first = Some(share.charge(Use::Arriving, 0));
+        let mut first = Some(share.charge(Use::Passing(Window::Calls), 0));
         assert_eq!(inbound.decompress(compressed, &mut first).unwrap().len(), zeros.len());
-        let mut second = Some(share.charge(Use::Arriving, 0));
+        let mut second = Some(share.charge(Use::Passing(Window::Calls), 0));
         assert_eq!(inbound.decompress(compressed, &mut second).unwrap_err().text, BUSY);
         let failure = Inbound::default().decompress(compressed, &mut None).unwrap_err();
         assert!(failure.text.starts_with(gzip::TOO_LARGE), "{failure}");

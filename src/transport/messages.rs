@@ -11,7 +11,7 @@ use tonic::Code;
 use super::inbound::reserve;
 use super::request::BodyError;
 use super::{Failure, RequestBody, grpc, gzip};
-use crate::budget::{Held, Share, Use};
+use crate::budget::{Held, Share, Use, Window};
 use crate::limits;
 
 /// Reads messages from the body of a request. Buffers at most one message and the data that arrived with it.
@@ -37,7 +37,7 @@ where
     /// Creates a reader of messages that carry values of any size. A large one counts towards `share` until the next
     /// one begins.
     pub(crate) fn with_values(body: B, share: &Share) -> Self {
-        Self { large: Some(share.charge(Use::Arriving, 0)), ..Self::new(body) }
+        Self { large: Some(share.charge(Use::Passing(Window::Calls), 0)), ..Self::new(body) }
     }
 
     /// Returns the next message and its size in bytes, or `None` if the client sends no more. Cancel safe.

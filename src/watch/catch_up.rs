@@ -11,7 +11,7 @@ use super::event::SharedEvent;
 use super::session::{Session, Update};
 use super::source::{Earlier, ReadFailure};
 use super::table::Feed;
-use crate::budget::Use;
+use crate::budget::{Read::HistoryStep, Use, Window};
 use crate::env::simulated::{self, Bug};
 use crate::env::workers;
 use crate::limits;
@@ -73,10 +73,12 @@ impl Session {
 
     /// Reads one step of the history for the lagging watchers. Returns `None` if there is no memory for it.
     async fn read_history(&mut self, from: i64, to: i64) -> Result<Option<Read>, ReadFailure> {
-        if self.lacks_room && !self.share.has_room(Use::Events) {
+        let mut held = None;
+        if let Some(bytes) = self.lacks {
             // Only briefly, because delivering the queued events may make the room.
-            let _ = tokio::time::timeout(BUSY, self.share.wait_for_room(Use::Events)).await;
-            return Ok(None);
+            let room = tokio::time::timeout(BUSY, self.share.read(HistoryStep, bytes)).await;
+            let Ok(Some(room)) = room else { return Ok(None) };
+            held = Some(room);
         }
         let turn = self.share.step(limits::STEP_PAIRS).await;
         let (table, source, encode) = (&mut self.table, &self.source, self.handle.encode());
@@ -93,11 +95,14 @@ impl Session {
         })?;
         drop(turn);
         let bytes = events.iter().map(|event| event.encoded().len() + EVENT_BYTES).sum::<usize>();
-        self.lacks_room = bytes > limits::SHARE_MIN_BYTES && !self.share.has_room(Use::Events);
-        if self.lacks_room {
-            return Ok(None);
-        }
-        Ok(Some(Read { events, up_to, held: Arc::new(self.share.charge(Use::Events, bytes)) }))
+        let held = held.or_else(|| match bytes {
+            ..=limits::SHARE_MIN_BYTES => Some(self.share.charge(Use::Passing(Window::Reads), bytes)),
+            _ => self.share.try_read(HistoryStep, bytes),
+        });
+        self.lacks = held.is_none().then_some(bytes);
+        let Some(mut held) = held else { return Ok(None) };
+        held.resize(bytes);
+        Ok(Some(Read { events, up_to, held: Arc::new(held) }))
     }
 
     /// Returns the first of `events`, including all of the first revision, with the previous pairs that watchers want.

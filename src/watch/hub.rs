@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 
 use super::event::{Encode, SharedEvent};
 use super::source::Source;
-use crate::budget::{self, Held, Use};
+use crate::budget::{self, Held, Use, Window};
 use crate::env::simulated::{self, Bug, Seen};
 use crate::env::{Random, workers};
 use crate::limits;
@@ -250,7 +250,7 @@ impl Hub {
         let wake = Arc::new(Notify::new());
         let (stream, published) = {
             let mut inner = self.lock();
-            (inner.streams.add(wake.clone(), share.charge(Use::Events, 0)), inner.published)
+            (inner.streams.add(wake.clone(), share.charge(Use::Passing(Window::Reads), 0)), inner.published)
         };
         self.0.metrics.watch_streams.inc();
         Some((StreamHandle { hub: self.clone(), stream, wake }, source, published))

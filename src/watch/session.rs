@@ -123,8 +123,8 @@ pub struct Session {
     live_held: Option<Held>,
     /// Events from the history whose previous pairs are being read.
     pub(super) read: Option<Read>,
-    /// Whether the next step through the history has proved too large for the free memory.
-    pub(super) lacks_room: bool,
+    /// Size of the next step through the history, in bytes, if it has proved too large for the free memory.
+    pub(super) lacks: Option<usize>,
     pub(super) ready: VecDeque<Update>,
     connection: Budget,
     pub(super) share: Share,
@@ -167,10 +167,10 @@ impl Hub {
             live: VecDeque::new(),
             live_held: None,
             read: None,
-            lacks_room: false,
+            lacks: None,
             ready: VecDeque::new(),
             connection,
-            held: share.charge(Use::Watchers, 0),
+            held: share.charge(Use::Lasting, 0),
             share,
             leaves_unread: false,
             next_id: 0,

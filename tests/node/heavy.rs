@@ -9,7 +9,7 @@ use setstone::proto::etcdserverpb::watch_client::WatchClient;
 use setstone::proto::etcdserverpb::{self as pb, request_op, response_op, watch_request};
 use setstone::proto::mvccpb::KeyValue;
 use setstone::{Config, Node};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tonic::Streaming;
@@ -309,6 +309,108 @@ async fn thousands_of_streams_and_watchers_leave_room_for_other_calls() {
     drop((streams, responses));
     eventually("the watchers have ended", || node.metrics().watchers.get() == 0).await;
     node.shutdown().await;
+}
+
+/// Watches the keys of [`fill`] from the start, until this many events have arrived.
+async fn resume_as_json(node: &Node, keys: usize) {
+    let body = r#"{"create_request":{"key":"aw==","range_end":"bA==","start_revision":1}}"#;
+    let mut stream = TcpStream::connect(node.addresses().client).await.unwrap();
+    let request =
+        format!("POST /v3/watch HTTP/1.0\r\nhost: a\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let (mut lines, mut events) = (BufReader::new(stream).lines(), 0);
+    while events < keys {
+        let line = lines.next_line().await.unwrap().unwrap();
+        assert!(!line.starts_with(r#"{"error""#), "{line}");
+        events += line.matches(r#""kv":"#).count();
+    }
+}
+
+/// Asserts that a new client gets the keys of [`fill`] as a list, in parts, and from the history.
+async fn assert_reads_are_served(node: &Node, keys: usize) {
+    let reads = async {
+        let mut client = kv(node).await;
+        assert_filled(&client.range(keys_below(keys)).await.unwrap().into_inner().kvs, keys);
+        let (mut parts, mut pairs) =
+            (client.range_stream(keys_below(keys)).await.unwrap().into_inner(), vec![]);
+        while let Some(part) = parts.message().await.unwrap() {
+            pairs.extend(part.range_response.unwrap().kvs);
+        }
+        assert_filled(&pairs, keys);
+        let from_start = pb::WatchCreateRequest { start_revision: 1, ..Default::default() };
+        let events = events(&mut watch(&channel(node).await, from_start).await, keys).await;
+        assert_filled(events.iter().rev().filter_map(|event| event.kv.as_ref()), keys);
+        resume_as_json(node, keys).await;
+    };
+    tokio::time::timeout(DEADLINE, reads).await.expect("the reads are starved");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_watchers_are_refused_at_half_of_the_budget() {
+    let node = member(16 * MIB).await;
+    fill(&node, 64).await;
+    let mut idle = Vec::new();
+    for _ in 0..12 {
+        let request =
+            create(pb::WatchCreateRequest { key: vec![b'i'; 16 << 10].into(), ..Default::default() });
+        let mut client = WatchClient::new(channel(&node).await);
+        let mut responses = client.watch(stream::iter(vec![request; 600])).await.unwrap().into_inner();
+        let mut reasons = Vec::new();
+        for _ in 0..600 {
+            reasons.push(responses.message().await.unwrap().unwrap().cancel_reason);
+        }
+        assert_eq!((&*reasons[0], &*reasons[599]), ("", "etcdserver: too many requests"));
+        idle.push(responses);
+    }
+    assert!(used_bytes(&node).await < 9 * MIB);
+    let metrics = http(&node, "GET /metrics", "").await;
+    let refused =
+        |line: &str| line.strip_prefix("setstone_refused_requests_total{reason=\"busy\"} ")?.parse().ok();
+    assert_eq!(metrics.lines().find_map(refused), Some(12 * 600 - node.metrics().watchers.get()));
+    assert_reads_are_served(&node, 64).await;
+    kv(&node)
+        .await
+        .put(pb::PutRequest { key: "large".into(), value: vec![7; MIB].into(), ..Default::default() })
+        .await
+        .unwrap();
+    drop(idle);
+    node.shutdown().await;
+}
+
+/// Sends the frames of `open` on each of `streams` streams of 8 connections, and reads nothing. Reads must be served
+/// after these clients have taken all memory that reads may have.
+async fn assert_cannot_starve_reads(streams: u32, open: impl Fn(u32) -> Vec<u8>) {
+    let node = member(16 * MIB).await;
+    fill(&node, 200).await;
+    let frames: Vec<u8> = (0..streams).flat_map(|number| open(2 * number + 1)).collect();
+    let mut deaf = Vec::new();
+    for _ in 0..8 {
+        let mut stream = TcpStream::connect(node.addresses().client).await.unwrap();
+        stream.write_all(&[PREFACE, SETTINGS, &frames].concat()).await.unwrap();
+        deaf.push(stream);
+    }
+    let is_full = async || (used_bytes(&node).await >= 12 * MIB).then_some(());
+    crate::waiting::until("the memory of reads is taken", is_full).await;
+    assert_reads_are_served(&node, 200).await;
+    drop(deaf);
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unread_lists_starve_no_read() {
+    assert_cannot_starve_reads(20, |stream| call(stream, "/etcdserverpb.KV/Range", &keys_below(200))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unread_answers_starve_no_read() {
+    let get = pb::RangeRequest { key: key(0).into(), ..Default::default() };
+    assert_cannot_starve_reads(100, |stream| call(stream, "/etcdserverpb.KV/Range", &get)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_streams_starve_no_read() {
+    let idle = create(pb::WatchCreateRequest { key: "idle".into(), ..Default::default() });
+    assert_cannot_starve_reads(600, |stream| call(stream, "/etcdserverpb.Watch/Watch", &idle)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

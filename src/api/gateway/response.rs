@@ -6,7 +6,8 @@ use http_body_util::BodyExt;
 use tonic::{Code, Status};
 
 use crate::api::texts;
-use crate::budget::{Held, Share, Use};
+use crate::budget::{Held, Share, Use, Window};
+use crate::limits;
 use crate::transport::{AnswerBody, Failure, grpc};
 
 /// A gRPC response that is being read.
@@ -24,7 +25,7 @@ pub(super) struct ResponseReader {
 impl ResponseReader {
     /// A message that arrives in pieces counts towards `share`.
     pub(super) fn new(response: Response<AnswerBody>, share: &Share) -> Self {
-        let (failure, held) = (failure_in(response.headers()), share.charge(Use::Calls, 0));
+        let (failure, held) = (failure_in(response.headers()), share.charge(Use::Passing(Window::Calls), 0));
         Self { body: response.into_body(), buffer: BytesMut::new(), held, failure, has_ended: false }
     }
 
@@ -41,7 +42,9 @@ impl ResponseReader {
             if let Some(message) = self.take(data) {
                 return Some(Ok(message));
             }
-            if !self.held.try_resize(self.buffer.len()) {
+            if self.buffer.len() <= limits::ADMITTED_MESSAGE_BYTES {
+                self.held.resize(self.buffer.len());
+            } else if !self.held.try_resize(self.buffer.len()) {
                 (self.has_ended, self.buffer) = (true, BytesMut::new());
                 return Some(Err(texts::TOO_MANY_REQUESTS.into()));
             }

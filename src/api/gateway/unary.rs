@@ -14,7 +14,7 @@ use super::response::{self, ResponseReader};
 use super::status::{Form, JSON};
 use super::{Call, metadata, read, status, streamed, write};
 use crate::api::{deadline, texts};
-use crate::budget::Use;
+use crate::budget::{Use, Window};
 use crate::limits;
 use crate::transport::answers::Answers;
 use crate::transport::{AnswerBody, Failure, RequestBody, grpc};
@@ -64,7 +64,7 @@ where
     let converter = Converter::new(call.method.output(), length);
     let mut long = Long { answered, unread: first, converter, answers: call.answers.clone() };
     if length <= limits::SHORT_ANSWER_BYTES || head.extensions.get::<InOnePiece>().is_some() {
-        let (mut text, mut held) = (Vec::new(), call.answers.share().charge(Use::Calls, 0));
+        let (mut text, mut held) = (Vec::new(), call.answers.share().charge(Use::Passing(Window::Calls), 0));
         while let Some(more) = long.next().await? {
             text.extend_from_slice(&more);
             if text.len() > 2 * limits::SHORT_ANSWER_BYTES && !held.try_resize(text.len()) {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use super::super::texts;
-use crate::budget::{Held, Share, Use};
+use crate::budget::{Held, Share, Use, Window};
 use crate::limits;
 use crate::transport::{Failure, grpc};
 
@@ -47,7 +47,7 @@ where
     /// Creates a reader of values for messages of at most `message_bytes`. It does not limit the time until
     /// the first value begins.
     pub(super) fn new(body: B, share: &Share, message_bytes: usize) -> Self {
-        let held = share.charge(Use::Arriving, 0);
+        let held = share.charge(Use::Passing(Window::Calls), 0);
         let most = limits::GATEWAY_VALUE_SHARE * message_bytes;
         Self { body, buffer: BytesMut::new(), scanner: Scanner::default(), held, most, deadline: None }
     }

@@ -162,7 +162,7 @@ mod tests {
         let most = BUDGET / limits::BUDGET_PER_PAIR_CACHE;
         assert!((most / 2..=most).contains(&bytes()), "{}", bytes());
 
-        let _held = budget.share().charge(Use::Writes, BUDGET - most / 4);
+        let _held = budget.share().charge(Use::Lasting, BUDGET - most / 4);
         tokio::time::advance(limits::PAIR_CACHE_IDLE / 2).await;
         cache.trim(&budget);
         assert!((1..=most / 4).contains(&bytes()), "{}", bytes());

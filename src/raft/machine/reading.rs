@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use super::Machine;
 use super::views::View;
-use crate::budget::{Held, Share, Use};
+use crate::budget::{Held, Read, Share, Window};
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::command::{Compare, Outcome, RangeResult};
@@ -84,14 +84,9 @@ async fn step(
 
 /// Reserves the memory of one list.
 async fn reserve(share: &Share) -> Result<Held, Error> {
-    if share.wait_for_room(Use::Lists).await {
-        let held = share.charge(Use::Lists, limits::LIST_BYTES);
-        // As JSON or compressed, a list becomes an ordinary answer.
-        if share.wait_for_room(Use::Answers).await {
-            return Ok(held);
-        }
-    }
-    Err(Error::TooManyRequests)
+    let held = share.read(Read::List, limits::LIST_BYTES).await.ok_or(Error::TooManyRequests)?;
+    // As JSON or compressed, a list becomes an ordinary answer.
+    share.wait_for_room(Window::Answers).await.then_some(held).ok_or(Error::TooManyRequests)
 }
 
 /// Returns whether a condition holds for all keys that `scan` finds.
@@ -127,9 +122,9 @@ impl Reading {
         &self.lists
     }
 
-    /// Returns whether the memory of this read was reserved as that of lists.
-    pub(crate) fn is_reserved(&self) -> bool {
-        self.held.is_some()
+    /// Returns the window in which the unread answer counts.
+    pub(crate) fn window(&self) -> Window {
+        self.held.as_ref().map_or(Window::Answers, Held::window_of_result)
     }
 
     /// Returns whether the lists, which were measured, are in memory.
@@ -176,7 +171,7 @@ impl Reading {
         share: &Share,
         size: PairSize,
     ) -> Result<(), Error> {
-        if !share.has_room(Use::Lists) && self.measure_short(machine, share, size).await? {
+        if !share.has_room(Window::Reads) && self.measure_short(machine, share, size).await? {
             return Ok(());
         }
         let mut held = reserve(share).await?;
@@ -233,12 +228,12 @@ impl Reading {
         size: PairSize,
     ) -> Result<bool, Error> {
         let [list] = &mut self.lists[..] else { return Ok(false) };
-        if list.scan.most_pairs() > limits::STEP_PAIRS || !share.has_room(Use::Answers) {
+        if list.scan.most_pairs() > limits::STEP_PAIRS || !share.has_room(Window::Answers) {
             return Ok(false);
         }
         let mut scan = list.scan.clone();
         let pairs = step(machine, &self.view, &mut scan, share).await?;
-        if !scan.is_done() || !share.has_room(Use::Answers) {
+        if !scan.is_done() || !share.has_room(Window::Answers) {
             return Ok(false);
         }
         list.scan = scan;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::budget::Share;
+use crate::budget::{Share, Window};
 use crate::error::Error;
 use crate::mvcc::KeyValue;
 use crate::mvcc::command::Outcome;
@@ -50,9 +50,9 @@ impl Lists {
         self.reading.is_kept()
     }
 
-    /// See [`Reading::is_reserved`].
-    pub(crate) fn is_reserved(&self) -> bool {
-        self.reading.is_reserved()
+    /// See [`Reading::window`].
+    pub(crate) fn window(&self) -> Window {
+        self.reading.window()
     }
 }
 
