@@ -1,14 +1,30 @@
 //! The memory limit of this process's control group. Known on Linux only.
 
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 /// Version 1 writes a number just below 2^63 for "no limit".
 const UNLIMITED_BYTES: u64 = 1 << 60;
 
-/// Returns the lowest memory limit of this process's control group and those above it, in bytes.
+/// Returns the lowest memory limit of this process's control group and those above it, in bytes; `None` if there is
+/// none that this process may read.
+///
+/// # Errors
+/// If the limit is unknown, for example because the process has no file descriptor left.
 #[allow(clippy::disallowed_methods)] // /sys exists nowhere else.
-pub(crate) fn memory_limit() -> Option<u64> {
-    limit_in(&|path| std::fs::read_to_string(path).ok())
+pub(crate) fn memory_limit() -> io::Result<Option<u64>> {
+    known_limit_in(&|path| std::fs::read_to_string(path))
+}
+
+fn known_limit_in(read: &dyn Fn(&Path) -> io::Result<String>) -> io::Result<Option<u64>> {
+    let failure = std::cell::Cell::new(None);
+    let note = |error: io::Error| {
+        if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) {
+            failure.set(Some(error));
+        }
+    };
+    let limit = limit_in(&|path| read(path).map_err(note).ok());
+    failure.take().map_or(Ok(limit), Err)
 }
 
 fn limit_in(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
@@ -51,5 +67,15 @@ mod tests {
         assert_eq!(limit(first, &[(file, "900")]), Some(900));
         assert_eq!(limit(first, &[(file, "9223372036854771712")]), None);
         assert_eq!(limit_in(&|_| None), None);
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_read_now_does_not_lift_the_limit() {
+        let failing = |kind: ErrorKind| {
+            let read =
+                |path: &Path| if path.starts_with("/proc") { Ok("0::/".into()) } else { Err(kind.into()) };
+            known_limit_in(&read).ok()
+        };
+        assert_eq!([ErrorKind::NotFound, ErrorKind::OutOfMemory].map(failing), [Some(None), None]);
     }
 }

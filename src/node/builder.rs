@@ -7,7 +7,6 @@ use super::handle::Node;
 use super::life::Plan;
 use super::real_world;
 use super::threads::{self, Home};
-use crate::budget::Budget;
 use crate::config::{Config, Data};
 use crate::env::{cgroup, process, real_files, run_blocking};
 use crate::error::Error;
@@ -161,7 +160,8 @@ impl Builder {
     /// Sets the memory for the calls of all clients, in bytes, at least 16 MiB. It covers requests, answers, watchers and
     /// their events. A client that would exceed its share waits.
     ///
-    /// The default is a quarter of the memory limit of the process's cgroup, or 1 GiB if it has none.
+    /// The default is a quarter of the memory limit of the process's cgroup, or 1 GiB if it has none. It follows a
+    /// change of that limit.
     pub fn memory_budget(self, bytes: usize) -> Self {
         self.set("memory-budget", bytes.to_string())
     }
@@ -267,7 +267,9 @@ fn within_process(mut extras: Extras) -> Result<Extras, String> {
     }
     let of_process = process::max_open_files().and_then(|count| usize::try_from(count).ok());
     extras.max_open_files = extras.max_open_files.into_iter().chain(of_process).min();
-    extras.memory_budget.get_or_insert_with(|| Budget::memory_for(cgroup::memory_limit()));
+    if extras.memory_budget.is_none() {
+        extras.memory_limit = Some(cgroup::memory_limit);
+    }
     Ok(extras)
 }
 

@@ -22,6 +22,7 @@
 //! * `initial`: the place of this process in an initial cluster
 //! * `lead`: consensus, as `membership` needs it on the leader
 //! * `members`: changes of the members, and password hashes, for the embedded client
+//! * `memory`: the size of the memory budget
 //! * `tls`: certificates of the ports
 //! * `health`: readiness and liveness, with reasons
 //! * `pods`: the reports of all pods, for the web page
@@ -44,6 +45,7 @@ mod initial;
 mod lead;
 mod life;
 mod members;
+mod memory;
 mod pods;
 mod ports;
 mod quiet;
@@ -80,7 +82,6 @@ use self::health::Health;
 use self::ports::Ports;
 use self::tls::Secure;
 use crate::api::{Api, Authenticator};
-use crate::budget::Budget;
 use crate::client::{Local, Starting};
 use crate::config::{Cluster, Config, Data, RequestLimits, SizeFrom, reachable};
 use crate::discovery::{AddressBook, Directory, PeerChannels};
@@ -208,7 +209,7 @@ impl Instance {
         let health = Health::new(gate.clone(), disk.clone(), started, scale, pods, name, ready);
         let health = Arc::new(health.serving_when_slow(settings.serve_when_slow));
         let (failure, failed) = watch::channel(None);
-        let budget = settings.memory_budget.map_or_else(Budget::default, Budget::new);
+        let budget = memory::budget(&settings);
         let hub = watched::hub(budget, &config.tuning, env.random.clone(), metrics.clone());
         let runner = run::Runner {
             disk: disk.clone(),
@@ -280,6 +281,9 @@ impl Instance {
             node.closing.clone(),
         ));
         node.tasks.spawn(simulated::stoppable(keeper.run(node.closing.clone())));
+        if let Some(limit) = settings.memory_limit {
+            node.tasks.spawn(memory::follow(node.hub.budget().clone(), limit, node.closing.clone()));
+        }
         if rules.is_some() {
             let (publishing, closing) =
                 (membership::publish(operator, node.disk.clone(), place.own), node.closing.clone());

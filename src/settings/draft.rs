@@ -14,6 +14,8 @@ pub(crate) struct Extras {
     pub(crate) max_open_files: Option<usize>,
     /// Size of the memory budget in bytes; `None` for that of a process without a memory limit.
     pub(crate) memory_budget: Option<usize>,
+    /// Reads the memory limit that the budget follows; `None` if the budget is fixed.
+    pub(crate) memory_limit: Option<fn() -> std::io::Result<Option<u64>>>,
     pub(crate) serve_when_slow: bool,
     pub(crate) compact_near_quota: bool,
     pub(crate) keeping: Keeping,
