@@ -336,7 +336,7 @@ async fn a_request_that_cannot_be_applied_does_not_reach_the_log() {
 }
 
 /// The leader's plan completes a joint change that looks abandoned, and keeps the removed voters as learners.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn a_joint_change_looks_abandoned_only_when_its_caller_has_gone() {
     let cluster = Cluster::start(3).await;
     let at = cluster.leader().await;
@@ -344,7 +344,8 @@ async fn a_joint_change_looks_abandoned_only_when_its_caller_has_gone() {
     let seen =
         wait_for("a committed membership", || leader.members_seen().filter(|seen| seen.committed)).await;
     let voters = [at, (at + 1) % 3].map(|member| cluster.members[member].id).into();
-    // The future is polled once, so it proposes the first step and never the second.
+    // The future is polled once, so it proposes the first step and never the second. With more threads, the first step
+    // could be committed within that poll.
     let mut change = Box::pin(leader.set_voters(voters, &seen));
     assert!(futures::poll!(&mut change).is_pending());
     let is_joint = || leader.machine().membership().membership().get_joint_config().len() == 2;
