@@ -27,6 +27,8 @@ pub(crate) const LARGE_REACH_BYTES: usize = 9_000;
 /// Time without a commit, besides the slack, after which a leader that hears its peers hands over. The writes that wait
 /// have failed by then.
 pub(crate) const STALL_TIME: Duration = Duration::from_secs(10);
+/// Rate of the narrowest link, 4 Mbit/s, over which large entries still get their time before that hand-over.
+pub(crate) const NARROW_LINK_BYTES_PER_SECOND: u64 = 500_000;
 /// Minimum time between two such hand-overs of one member. So leadership does not circle if all members stall.
 pub(crate) const STALL_PAUSE: Duration = Duration::from_mins(10);
 

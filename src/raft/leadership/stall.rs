@@ -33,14 +33,22 @@ impl Stall {
     }
 }
 
+/// Returns the time that the first message with waiting entries may take to all peers, over a link that they share.
+/// `first` is the size of the first entry, and `all` that of all, in bytes.
+fn time_on_link(first: u64, all: u64, peers: u64) -> Duration {
+    let message = first.max(all.min(limits::APPEND_BYTES as u64));
+    Duration::from_secs(message * peers / limits::NARROW_LINK_BYTES_PER_SECOND)
+}
+
 /// Hands leadership to another voter when this member leads and stalls.
 pub(in crate::raft) async fn hand_over_if_stalled(consensus: Consensus) {
     let mut stall = Stall::default();
     while consensus.wait_until_leader().await {
         // The symptom is that nothing happens.
         tokio::time::sleep(INTERVAL).await;
-        let time = stall.next(consensus.waiting_entry());
-        if time < limits::STALL_TIME + consensus.inner.liveness.slack() {
+        let waiting = consensus.waiting_entry();
+        let time = stall.next(waiting);
+        if waiting.is_none_or(|(_, index)| time < consensus.patience_for(index)) {
             continue;
         }
         tracing::warn!(
@@ -55,6 +63,14 @@ pub(in crate::raft) async fn hand_over_if_stalled(consensus: Consensus) {
 }
 
 impl Consensus {
+    /// Returns for how long the entry with this index may wait for its commit.
+    fn patience_for(&self, index: u64) -> Duration {
+        let members = self.raft().metrics().borrow_watched().membership_config.nodes().count() as u64;
+        let (all, later) = (self.log().bytes_from(index), self.log().bytes_from(index + 1));
+        let transfer = time_on_link(all.saturating_sub(later), all, members.saturating_sub(1));
+        limits::STALL_TIME + self.inner.liveness.slack() + transfer
+    }
+
     /// Returns `None` unless this member leads, and an entry waits for its commit. The peers that answer must be a majority,
     /// because they cannot elect a successor otherwise.
     fn waiting_entry(&self) -> Option<Waiting> {
@@ -72,6 +88,12 @@ impl Consensus {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_entry_has_time_for_a_narrow_link() {
+        let of = |first, all| time_on_link(first, all, 4).as_secs();
+        assert_eq!([of(100, 20_000), of(100, 50 << 20), of(1_500_000, 50 << 20)], [0, 8, 12]);
+    }
 
     #[test]
     fn a_stall_lasts_while_the_same_entry_of_the_same_term_waits() {
