@@ -56,9 +56,8 @@ pub(in crate::raft) async fn run(consensus: Consensus) {
         // The symptom is taken after the answers: a process that was paused finds its write done by now.
         let verdict = judge.next(symptom(), &Peers { voters, delays }, Instant::now());
         consensus.note_verdict(before, verdict);
-        if verdict.is_some() && consensus.disk_times().pending.is_zero() {
-            // An idle cluster writes nothing that would show a recovery.
-            consensus.log().probe();
+        if verdict.is_some() {
+            consensus.probe_idle_disk();
         }
     }
 }
@@ -96,10 +95,20 @@ impl Consensus {
         let liveness = &self.inner.liveness;
         let is_led = self.leader_is_alive()
             || liveness.last_contact.within(liveness.election_max * LEADERLESS_ELECTIONS);
-        let delay_micros = sickness::reported_delay(&self.disk_times()).as_micros() as u64;
+        let delay = sickness::reported_delay(&self.disk_times());
+        if delay.is_none() {
+            self.probe_idle_disk();
+        }
         ConditionResponse {
-            delay_micros,
-            is_able: is_led && !self.is_sick() && self.log().failed().is_none(),
+            delay_micros: delay.unwrap_or_default().as_micros() as u64,
+            is_able: delay.is_some() && is_led && !self.is_sick() && self.log().failed().is_none(),
+        }
+    }
+
+    /// Measures the disk with a write, unless one is running. An idle cluster writes nothing by itself.
+    fn probe_idle_disk(&self) {
+        if self.disk_times().pending.is_zero() {
+            self.log().probe();
         }
     }
 

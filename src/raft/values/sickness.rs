@@ -39,11 +39,11 @@ impl Symptom {
 }
 
 /// Returns the time that a disk takes for a write, as its member reports it. The newest write counts too, because it
-/// is most likely the one that the asking member waits for.
-pub(in crate::raft) fn reported_delay(times: &DiskTimes) -> Duration {
+/// is most likely the one that the asking member waits for. `None` before the first write.
+pub(in crate::raft) fn reported_delay(times: &DiskTimes) -> Option<Duration> {
     let mut sorted = times.recent;
     sorted.sort_unstable();
-    times.pending.max(times.recent[0]).max(sorted[limits::SYNCS_JUDGED / 2])
+    times.is_measured.then(|| times.pending.max(times.recent[0]).max(sorted[limits::SYNCS_JUDGED / 2]))
 }
 
 /// The other members, as far as they answer.
@@ -155,12 +155,21 @@ mod tests {
     #[test]
     fn one_slow_write_is_no_symptom() {
         let of = |pending, recent: [u64; 5]| {
-            Symptom::of(&DiskTimes { pending: ms(pending), recent: recent.map(ms) }, ms(800))
+            Symptom::of(
+                &DiskTimes { pending: ms(pending), recent: recent.map(ms), is_measured: true },
+                ms(800),
+            )
         };
         assert_eq!(of(700, [700, 300, 300, 300, 1]), None);
         assert_eq!(of(0, [99; 5]), None);
         assert_eq!(of(0, [700, 300, 300, 300, 200]), Some(Symptom::Slow(ms(200))));
         assert_eq!(of(801, [1; 5]), Some(Symptom::Hangs(ms(801))));
+    }
+
+    #[test]
+    fn a_disk_that_has_not_written_yet_does_not_count_as_fast() {
+        assert_eq!(reported_delay(&DiskTimes::default()), None);
+        assert_eq!(reported_delay(&DiskTimes { is_measured: true, ..DiskTimes::default() }), Some(ms(0)));
     }
 
     #[test]

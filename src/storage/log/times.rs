@@ -13,6 +13,8 @@ pub(crate) struct DiskTimes {
     pub(crate) pending: Duration,
     /// Durations of the last writes with their syncs, the newest first.
     pub(crate) recent: [Duration; limits::SYNCS_JUDGED],
+    /// Whether a write has ended since the start. Until then, `recent` says nothing.
+    pub(crate) is_measured: bool,
 }
 
 /// Measures the writer.
@@ -21,6 +23,7 @@ pub(super) struct Stopwatch {
     /// When the writer last made progress; `None` while it has nothing to do.
     since: Option<Instant>,
     recent: [Duration; limits::SYNCS_JUDGED],
+    is_measured: bool,
 }
 
 impl Stopwatch {
@@ -36,6 +39,7 @@ impl Stopwatch {
     pub(super) fn synced(&mut self) {
         self.recent.rotate_right(1);
         self.recent[0] = self.times().pending;
+        self.is_measured = true;
     }
 
     /// Notes that the writer has nothing to do.
@@ -47,6 +51,7 @@ impl Stopwatch {
         DiskTimes {
             pending: self.since.map(|since| since.elapsed()).unwrap_or_default(),
             recent: self.recent,
+            is_measured: self.is_measured,
         }
     }
 }
@@ -58,6 +63,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_large_entry_has_time_for_its_size() {
         let mut watch = Stopwatch::default();
+        assert!(!watch.times().is_measured);
         for (bytes, counted) in [(100, Duration::from_secs(2)), (64 << 20, Duration::ZERO)] {
             watch.start(bytes);
             tokio::time::advance(Duration::from_secs(2)).await;
@@ -65,6 +71,7 @@ mod tests {
             watch.synced();
             watch.stop();
             assert_eq!((watch.times().pending, watch.times().recent[0]), (Duration::ZERO, counted));
+            assert!(watch.times().is_measured);
         }
     }
 }
