@@ -107,7 +107,10 @@ fn allowed() -> Allowed {
         // Test tools look into everything. No other folder may name them.
         (
             "lab",
-            vec!["api", "backups", "cli", "client", "config", "mvcc", "node", "proto", "raft", "storage"],
+            vec![
+                "api", "backups", "cli", "client", "config", "mvcc", "node", "proto", "raft", "settings",
+                "storage",
+            ],
         ),
         ("seams", vec!["cli", "lab", "raft"]),
     ])

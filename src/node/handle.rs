@@ -44,7 +44,12 @@ impl Node {
     /// The same as [`Node::start`].
     #[doc(hidden)]
     pub async fn start_in(config: Config, env: Env) -> Result<Self, Error> {
-        let life = Life::begin(Plan { config, extras: Extras::default(), env, restarts: false }).await?;
+        Self::start_in_with(config, Extras::default(), env).await
+    }
+
+    /// The same, with the settings that [`Config`] does not have.
+    pub(crate) async fn start_in_with(config: Config, extras: Extras, env: Env) -> Result<Self, Error> {
+        let life = Life::begin(Plan { config, extras, env, restarts: false }).await?;
         Ok(Self::new(life, None))
     }
 

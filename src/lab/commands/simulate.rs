@@ -13,7 +13,7 @@ use tracing_subscriber::prelude::*;
 use crate::cli::exit::{Exit, Failure};
 use crate::env::simulated::Bug;
 use crate::env::simulated::variation::Cure;
-use crate::lab::simulation::{self, Options, Report, retired};
+use crate::lab::simulation::{self, Changes, Options, Report, retired};
 
 /// Number of seeds, from a bug's first seed on, within which the simulator must find the planted bug.
 const BUG_SEEDS: u64 = 100;
@@ -48,6 +48,9 @@ pub(super) struct Arguments {
     /// Run without the cure of a known fault, to test whether the simulator finds the fault
     #[arg(long, value_name = "CURE", value_parser = parse_cure, conflicts_with = "bugs")]
     pub revert: Option<Cure>,
+    /// Run on fast ground, whatever ground the seed draws
+    #[arg(long, conflicts_with = "bugs")]
+    pub fast_ground: bool,
     /// Plant every bug, one after the other, until a seed finds it
     #[arg(long, conflicts_with_all = ["seed", "seeds", "bug", "ledger"])]
     pub bugs: bool,
@@ -57,6 +60,12 @@ pub(super) struct Arguments {
     /// Append the result of each seed to this file, and skip the seeds that it already contains
     #[arg(long, value_name = "FILE")]
     pub ledger: Option<PathBuf>,
+}
+
+impl Arguments {
+    fn changes(&self) -> Changes {
+        Changes { reverted: self.revert, fast_ground: self.fast_ground }
+    }
 }
 
 fn parse_range(text: &str) -> Result<(u64, u64), String> {
@@ -107,10 +116,10 @@ fn one(seed: u64, arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Fa
         // This fails only if the log was already started.
         let _ = tracing_subscriber::registry().with(filter).with(log).try_init();
     }
-    let report = simulation::run_without(
+    let report = simulation::run_with(
         seed,
         Options { echo: arguments.trace, bug: arguments.bug },
-        arguments.revert,
+        arguments.changes(),
     );
     writeln!(out, "{}", line(&report))?;
     for wrong in &report.wrong {
@@ -201,7 +210,7 @@ fn sweep((first, end): (u64, u64), arguments: &Arguments, out: &mut dyn Write) -
     let known = totals.seeds.clone();
     let todo: Vec<u64> = (first..end).filter(|seed| !known.contains(seed)).collect();
     let options = Options { echo: false, bug: arguments.bug };
-    let run = |seed: &u64| simulation::run_without(*seed, options, arguments.revert);
+    let run = |seed: &u64| simulation::run_with(*seed, options, arguments.changes());
     in_parallel(arguments.jobs, &todo, run, &mut |report| {
         let line = line(&report);
         if let Some(directory) = &arguments.traces {

@@ -85,7 +85,7 @@ impl Call {
 pub(super) async fn run(shared: &Shared, place: &Pod) {
     if shared.plan.has_users {
         let dial = Dial::Env(place.env(&shared.now, &shared.zone));
-        let options = Options { timeout: PATIENCE, dial, ..Options::default() };
+        let options = Options { timeout: shared.ground.stretched(PATIENCE), dial, ..Options::default() };
         let dice = Dice::new(mix(shared.plan.seed) ^ 0x616e_6f6e);
         let calls = shared.addresses().into_iter().map(|address| call_at(shared, address, &options, &dice));
         futures::future::join_all(calls).await;
@@ -106,7 +106,7 @@ async fn call_at(shared: &Shared, address: IpAddr, options: &Options, dice: &Dic
         let calls: &[Call] =
             if before.is_some() && dice.chance(40) { &Call::HARMFUL } else { &Call::HARMLESS };
         let Some(&call) = dice.pick(calls) else { return };
-        let revision = match tokio::time::timeout(PATIENCE, call.make(&member)).await {
+        let revision = match tokio::time::timeout(options.timeout, call.make(&member)).await {
             Ok(Ok(revision)) => revision,
             Ok(Err(error))
                 if ["future revision", "member not found"]

@@ -29,7 +29,7 @@ pub(super) async fn run(mut caller: Caller, shared: Shared) {
         shared.count("clusters in which every member was late");
         serving = settle(&mut caller, &shared).await;
     }
-    tokio::time::sleep(MARKED).await;
+    tokio::time::sleep(shared.ground.stretched(MARKED)).await;
     end_of_leases(&caller, &shared, &serving).await;
     shared.phase.set(Phase::Settled);
     while shared.phase.get() < Phase::RolledBack {
@@ -69,7 +69,7 @@ pub(super) async fn run(mut caller: Caller, shared: Shared) {
 async fn end_of_leases(caller: &Caller, shared: &Shared, serving: &[u16]) {
     let Some(member) = serving.first() else { return };
     shared.waiting_for.replace("the end of all leases".into());
-    let deadline = tokio::time::Instant::now() + LEASES_END;
+    let deadline = tokio::time::Instant::now() + shared.ground.stretched(LEASES_END);
     loop {
         match caller.leases(usize::from(*member)).await {
             Ok(left) if left.is_empty() => return,
@@ -99,7 +99,7 @@ async fn write_on(caller: &mut Caller, shared: &Shared) {
 /// Checks a pod whose volume was rolled back to a young copy. If it serves, it must hold the same data as the
 /// rest. It may instead report its disk as lost.
 async fn serves_the_same(caller: &mut Caller, shared: &Shared, member: u16, serving: &[u16]) -> bool {
-    let deadline = tokio::time::Instant::now() + FIND_OUT;
+    let deadline = tokio::time::Instant::now() + shared.ground.stretched(FIND_OUT);
     while tokio::time::Instant::now() < deadline && !has_given_up(shared, member) {
         caller.forget(usize::from(member));
         if caller.newest(usize::from(member)).await.is_ok() {
@@ -123,7 +123,7 @@ async fn settle(caller: &mut Caller, shared: &Shared) -> Vec<u16> {
             continue;
         }
         shared.waiting_for.replace(format!("a write through member {member}"));
-        let patience = tokio::time::Instant::now() + FIND_OUT;
+        let patience = tokio::time::Instant::now() + shared.ground.stretched(FIND_OUT);
         let mut attempt = 0;
         loop {
             attempt += 1;
@@ -148,7 +148,7 @@ async fn settle(caller: &mut Caller, shared: &Shared) -> Vec<u16> {
 /// Returns whether a pod serves within [`FIND_OUT`].
 async fn any_serves_soon(shared: &Shared) -> bool {
     let serves = async || shared.reports.borrow().values().any(|report| report.serving).then_some(());
-    tokio::time::timeout(FIND_OUT, again(serves)).await.is_ok()
+    tokio::time::timeout(shared.ground.stretched(FIND_OUT), again(serves)).await.is_ok()
 }
 
 /// Returns whether a pod has a reason not to serve: its disk was replaced, or that of a pod which must be
@@ -243,7 +243,7 @@ async fn read_history(caller: &Caller, shared: &Shared, serving: &[u16], newest:
 /// one if its disk lost nothing or the pod only started late. It may also have to wait, or to refuse its
 /// disk.
 pub(super) async fn rejoins(shared: &Shared, member: u16) -> bool {
-    let deadline = tokio::time::Instant::now() + FIND_OUT;
+    let deadline = tokio::time::Instant::now() + shared.ground.stretched(FIND_OUT);
     while tokio::time::Instant::now() < deadline {
         if let Some(report) = shared.reports.borrow().get(&member) {
             let successor = report.node.is_some_and(|node| shared.invariants.borrow().is_successor(node));
@@ -261,7 +261,7 @@ pub(super) async fn rejoins(shared: &Shared, member: u16) -> bool {
 
 /// Checks that a pod with a replaced disk does not serve, and says why, until it has joined with a new id.
 async fn waits(caller: &mut Caller, shared: &Shared, member: u16) {
-    let deadline = tokio::time::Instant::now() + FIND_OUT;
+    let deadline = tokio::time::Instant::now() + shared.ground.stretched(FIND_OUT);
     loop {
         let report = shared.reports.borrow().get(&member).cloned();
         let says = |text: &str| {

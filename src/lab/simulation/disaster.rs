@@ -110,7 +110,7 @@ async fn recover(caller: &mut Caller, shared: &Shared, advice: &Advice, before: 
 /// Waits until all pods of the set exist again and the outcome is clear.
 async fn end(shared: &Shared) -> End {
     shared.waiting_for.replace("what becomes of the set".into());
-    let deadline = tokio::time::Instant::now() + DECIDED;
+    let deadline = tokio::time::Instant::now() + shared.ground.stretched(DECIDED);
     let mut advised: Option<(Advice, tokio::time::Instant)> = None;
     loop {
         let now = tokio::time::Instant::now();
@@ -126,7 +126,7 @@ async fn end(shared: &Shared) -> End {
             (advice, _) => advice.map(|advice| (advice, now)),
         };
         if let Some((advice, since)) = &advised
-            && now > *since + SAID_FOR
+            && now > *since + shared.ground.stretched(SAID_FOR)
         {
             return End::Advice(advice.clone());
         }

@@ -119,7 +119,7 @@ impl<'a> Driver<'a> {
             if millis > self.owed_from + self.patience() {
                 return self.complain_of_liveness();
             }
-            millis += 1;
+            millis += self.shared.ground.tick();
         }
     }
 
@@ -132,7 +132,7 @@ impl<'a> Driver<'a> {
         // Twice as long if the set is scaled while volumes are lost: an operator first has to see the
         // outcome.
         let times = 1 + u64::from(plan.resized.is_some());
-        times * LIVENESS_MILLIS + u64::from(plan.size) * plan.names_cached * 3 / 2
+        self.shared.ground.stretch(times * LIVENESS_MILLIS) + u64::from(plan.size) * plan.names_cached * 3 / 2
     }
 
     fn complain_of_liveness(&self) {
@@ -382,6 +382,9 @@ impl<'a> Driver<'a> {
                     self.owed_from = now + exchange.millis;
                     self.later(self.owed_from, Step::Heal);
                 }
+                Treatment::Calm => {}
+                Treatment::PowerOff(pod) => self.kubelet.power_loss(&mut self.sim, pod, u64::MAX),
+                Treatment::PowerOn => self.kubelet.power_all(&mut self.sim),
                 Treatment::Replace(pod) => {
                     simulated::spoil(None);
                     self.shared.invariants.borrow_mut().spoil(None);

@@ -14,6 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::ground::Ground;
 use crate::env::simulated::{EntryId, Seen, VoteSeen};
 use crate::identity::NodeId;
 
@@ -45,6 +46,8 @@ pub struct Invariants {
     kept: BTreeMap<u64, u64>,
     /// Time of the last sign of life of each member, in milliseconds, to within the probe interval.
     there: BTreeMap<u64, u64>,
+    /// What slow ground adds to [`THERE_MILLIS`].
+    slack: u64,
     /// Time of the last sign of life of any member.
     now: u64,
     /// Ordinal of the member whose state is corrupted on purpose.
@@ -67,6 +70,11 @@ impl Invariants {
     /// Returns the invariants for a cluster with this number of voters.
     pub fn of(voters: u16) -> Self {
         Self { voters: usize::from(voters), ..Self::default() }
+    }
+
+    /// Returns these invariants for a cluster on `ground`.
+    pub(super) fn on(self, ground: &Ground) -> Self {
+        Self { slack: ground.stretch(THERE_MILLIS) - THERE_MILLIS, ..self }
     }
 
     /// Returns the ordinal of the leader in the newest term that has one.
@@ -313,8 +321,9 @@ impl Invariants {
     fn votes(&mut self, node: u64, voters: &[u64]) {
         // A member that reports is alive, even if it was paused until now.
         self.there.insert(node, self.now);
-        let is_there =
-            |voter: &&u64| self.there.get(voter).is_some_and(|seen| seen + THERE_MILLIS >= self.now);
+        let is_there = |voter: &&u64| {
+            self.there.get(voter).is_some_and(|seen| seen + THERE_MILLIS + self.slack >= self.now)
+        };
         let there = voters.iter().filter(is_there).count();
         if there * 2 <= voters.len() {
             let voters: Vec<String> = voters.iter().map(|voter| NodeId(*voter).to_string()).collect();

@@ -78,21 +78,32 @@ pub(super) fn plan(plan: Plan) -> Plan {
 pub(super) async fn witness(shared: &Shared, place: &Pod) {
     let (size, fault, faulty) = choose(shared.plan.seed);
     let sound: Vec<usize> = (0..size).filter(|pod| !faulty.contains(pod)).map(usize::from).collect();
-    // Simulated time: the calls begin two seconds before the fault.
-    tokio::time::sleep(Duration::from_millis((BEGIN - 2_000).saturating_sub(shared.now.millis()))).await;
+    // Simulated time: the calls begin two seconds, on fast ground, before the fault.
+    tokio::time::sleep(Duration::from_millis(
+        shared.ground.moment(BEGIN - 2_000).saturating_sub(shared.now.millis()),
+    ))
+    .await;
     // These take a member out at one stroke, so a write that was on its way can be sent again.
     let is_clean =
         matches!(fault, Fault::StuckDisk { .. } | Fault::PowerLoss { .. } | Fault::Partition { .. });
-    let writers = sound.iter().map(|member| write(shared, place, *member, is_clean));
+    // On slow ground a call may reach its deadline before the next leader serves.
+    let must_know = is_clean && allowance(shared) < limits::REQUEST_TIMEOUT / 2;
+    let writers = sound.iter().map(|member| write(shared, place, *member, must_know));
     futures::future::join(futures::future::join_all(writers), renew(shared, place, &sound)).await;
     shared.calling.set(shared.calling.get().saturating_sub(1));
+}
+
+/// Returns what slow ground adds to the time without service.
+fn allowance(shared: &Shared) -> Duration {
+    let bounds = shared.ground.bounds(&shared.plan);
+    Duration::from_millis(if shared.ground.is_fast() { 0 } else { bounds.hang + bounds.failover })
 }
 
 /// Checks that a member never goes without a successful write for long. `must_know`: it learns every outcome.
 async fn write(shared: &Shared, place: &Pod, member: usize, must_know: bool) {
     let mut caller =
         Caller::new(&format!("sound{member}"), shared.clone(), place, 2 * limits::REQUEST_TIMEOUT);
-    let bound = 4 * shared.plan.tuning.election_max + limits::REQUEST_TIMEOUT / 2;
+    let bound = 4 * shared.plan.tuning.election_max + limits::REQUEST_TIMEOUT / 2 + allowance(shared);
     let (mut served, mut number) = (shared.now.millis(), 0);
     while shared.now.millis() < shared.plan.heal {
         number += 1;
@@ -115,7 +126,7 @@ async fn write(shared: &Shared, place: &Pod, member: usize, must_know: bool) {
             _ => {}
         }
         // Writes are paced, except around the begin of the fault, so that one is on its way then.
-        if now.abs_diff(BEGIN) > PAUSE || served < now {
+        if now.abs_diff(shared.ground.moment(BEGIN)) > PAUSE || served < now {
             tokio::time::sleep(Duration::from_millis(PAUSE)).await;
         }
     }
@@ -125,7 +136,8 @@ async fn write(shared: &Shared, place: &Pod, member: usize, must_know: bool) {
 async fn renew(shared: &Shared, place: &Pod, sound: &[usize]) {
     let caller = Caller::new("renewer", shared.clone(), place, Duration::from_secs(1));
     let Some(Ok(first)) = sound.first().map(|member| caller.member(*member)) else { return };
-    if let Err(error) = first.grant(LEASE, TTL).await {
+    let ttl = TTL + i64::try_from(allowance(shared).as_secs()).unwrap_or_default();
+    if let Err(error) = first.grant(LEASE, ttl).await {
         return shared.complain(format!("UNAVAILABLE: no lease was granted before the fault: {error}"));
     }
     for member in sound.iter().cycle().take_while(|_| shared.now.millis() < shared.plan.heal) {

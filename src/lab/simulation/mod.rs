@@ -6,7 +6,8 @@
 //! and a crash may leave it in any state), the sizes of the state engine, and openraft's source of randomness.
 //!
 //! * `plan`, `later`, `fault`: the cluster, the settings and the faults that a seed chooses in advance (pure)
-//! * `world`, `network`: the implementations of `env`
+//! * `ground`: the round trips, flush times and bandwidths of a run, and the bounds that follow from them (pure)
+//! * `world`, `network`, `links`: the implementations of `env`
 //! * `driver`, `calamity`: advance time, inject faults and heal them
 //! * `kubelet`, `process`: run pods as the playground's StatefulSet controller demands
 //! * `volumes`: damages and replaces the disks of machines without power
@@ -16,6 +17,7 @@
 //! * `watching`, `locking`: clients that watch, and clients that take locks
 //! * `lasting`: a fault on a minority that lasts, and the check that the other members serve meanwhile
 //! * `audit`: checks every member once the faults are healed
+//! * `calm`: last phases of a run, in which the cluster must keep the bounds of its ground
 //! * `permissions`, `permission_check`: users with few rights, and the check that they can use these and no
 //!   others
 //! * `anonymous`: a client without a user, which must get nothing
@@ -41,6 +43,7 @@
 mod anonymous;
 mod audit;
 mod calamity;
+mod calm;
 pub mod check;
 pub(crate) mod consensus;
 mod damage;
@@ -49,6 +52,7 @@ mod driver;
 mod exchange;
 pub mod exchange_check;
 pub mod fault;
+mod ground;
 pub mod history;
 pub mod invariants;
 mod kubelet;
@@ -56,6 +60,7 @@ mod lasting;
 pub mod later;
 mod lease_ends;
 pub mod leases;
+mod links;
 pub mod lock_check;
 mod locking;
 mod moving;
@@ -95,10 +100,12 @@ use crate::env::simulated::variation::{Cure, Variation};
 use crate::env::simulated::{Bug, Seen, Simulating, mix};
 use damage::Damage;
 use driver::Driver;
+use ground::Ground;
 use history::Outcome;
 use invariants::Invariants;
 use later::Backup;
 use leases::{End, Ledger};
+use links::Links;
 use network::Zone;
 use plan::Plan;
 use shared::{Phase, Shared, Simulation};
@@ -120,6 +127,15 @@ pub struct Options {
     pub echo: bool,
     /// Bug to plant. A retired bug changes nothing (`docs/simulation.md`).
     pub bug: Option<Bug>,
+}
+
+/// Options of the command line that [`Options`] does not have.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Changes {
+    /// Cure to revert.
+    pub(crate) reverted: Option<Cure>,
+    /// Runs on fast ground and without calm phases, as the seeds that draw no ground do.
+    pub(crate) fast_ground: bool,
 }
 
 /// Result of a run.
@@ -146,34 +162,38 @@ pub struct Report {
 /// Each seed has a thread of its own. Crates keep values for each thread, such as hyper's last `date` header,
 /// and these would make a run depend on the seeds before it.
 pub fn run(seed: u64, options: Options) -> Report {
-    run_without(seed, options, None)
+    run_with(seed, options, Changes::default())
 }
 
-/// Runs a seed as [`run`] does, with a cure reverted.
-pub(crate) fn run_without(seed: u64, options: Options, reverted: Option<Cure>) -> Report {
+/// Runs a seed as [`run`] does, with some changes.
+pub(crate) fn run_with(seed: u64, options: Options, changes: Changes) -> Report {
     if options.echo {
         // The caller holds the lock of the standard output and runs no other seed, so no thread of its own is
         // needed.
-        return run_here(seed, options, reverted);
+        return run_here(seed, options, changes);
     }
-    let run = std::thread::scope(|threads| threads.spawn(|| run_here(seed, options, reverted)).join());
+    let run = std::thread::scope(|threads| threads.spawn(|| run_here(seed, options, changes)).join());
     run.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-fn run_here(seed: u64, options: Options, reverted: Option<Cure>) -> Report {
+fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
     let _clocks = os_clock::Simulated::begin();
     let now = Now::default();
     let trace = Rc::new(Trace::new(now.clone(), options.echo));
     let plan = Plan::of(seed);
-    let invariants = Rc::new(RefCell::new(Invariants::of(if plan.follows { 1 } else { plan.size })));
+    let ground = if changes.fast_ground { Ground::default() } else { Ground::of(seed, plan.size) };
+    let plan = ground.fit(plan);
+    let invariants =
+        Rc::new(RefCell::new(Invariants::of(if plan.follows { 1 } else { plan.size }).on(&ground)));
     let leases = Rc::new(RefCell::new(Ledger::default()));
     let book = Rc::new(RefCell::new(Book::default()));
     let sink = sink(trace.clone(), invariants.clone(), leases.clone(), book.clone(), now.clone());
     let _simulating = Simulating::begin(mix(seed), options.bug, sink);
     let sizes = damage::sizes(seed);
-    Variation { sizes, reverted }.set();
+    Variation { sizes, reverted: changes.reverted }.set();
     let zone = Zone::new(now.clone(), plan.names_cached);
-    let pods = (0..plan.size).map(|ordinal| Pod::new(ordinal, seed)).collect();
+    let links = Arc::new(Links::new(ground.clone(), now.clone()));
+    let pods = (0..plan.size).map(|ordinal| Pod::new(ordinal, seed).on(&ground, &links)).collect();
     let shared = Rc::new(Simulation {
         now: now.clone(),
         zone,
@@ -211,25 +231,36 @@ fn run_here(seed: u64, options: Options, reverted: Option<Cure>) -> Report {
         wrong: RefCell::default(),
         waiting_for: RefCell::new("the end of the calls".into()),
         plan,
+        ground,
+        links,
     });
     trace.add(&format!("plan {:?} {sizes:?}", shared.plan));
+    drive(&shared);
+    report(seed, &shared)
+}
+
+/// Builds the world and runs it to its end.
+fn drive(shared: &Shared) {
+    if shared.ground.is_drawn {
+        shared.trace.add(&format!("ground {:?}", shared.ground));
+        shared.count(if shared.ground.is_fast() { "fast ground" } else { "slow ground" });
+    }
     if shared.plan.backup == Some(Backup::Seed) {
-        seeded::prepare(&shared);
+        seeded::prepare(shared);
     }
     shared.publish_all();
     panics::listen();
-    let mut driver = Driver::new(build(&shared), shared.clone());
+    let mut driver = Driver::new(build(shared), shared.clone());
     if std::panic::catch_unwind(AssertUnwindSafe(|| driver.run())).is_err() {
         // A simulation that panicked cannot be dropped in order.
         std::mem::forget(driver);
     } else if std::panic::catch_unwind(AssertUnwindSafe(|| drop(driver))).is_err() {
-        trace.add("the world could not be taken down");
+        shared.trace.add("the world could not be taken down");
     }
     // The first panic is the cause; the rest follow from it.
     if let Some(text) = panics::take().into_iter().next() {
         shared.complain(format!("panic: {text}"));
     }
-    report(seed, &shared)
 }
 
 /// Returns the receiver of the events inside the members.
@@ -314,8 +345,8 @@ fn build<'a>(shared: &Shared) -> turmoil::Sim<'a> {
     let plan = &shared.plan;
     let mut sim = turmoil::Builder::new()
         .rng_seed(mix(plan.seed) ^ 0x6e65_7477)
-        .simulation_duration(Duration::from_mins(10))
-        .tick_duration(Duration::from_millis(1))
+        .simulation_duration(Duration::from_hours(2))
+        .tick_duration(Duration::from_millis(shared.ground.tick()))
         .min_message_latency(Duration::from_millis(1))
         .max_message_latency(Duration::from_millis(plan.latency))
         .tcp_capacity(64 << 10)
@@ -351,6 +382,7 @@ fn build<'a>(shared: &Shared) -> turmoil::Sim<'a> {
                         () = anonymous::run(&shared, &place) => {}
                     }
                     exchange::run(&shared, &place).await;
+                    calm::run(&shared, &place).await;
                 }
                 Some(_) if lasting::has(shared.plan.seed) => lasting::witness(&shared, &place).await,
                 Some(_) if moves => moving::run(&shared, &place).await?,

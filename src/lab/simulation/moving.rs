@@ -111,7 +111,11 @@ impl Move<'_> {
         for member in (0..usize::from(self.shared.plan.size)).cycle() {
             let Ok(connection) = caller.member(member) else { return };
             let items = futures::stream::iter(items.chunks(3).map(|some| Ok(some.to_vec())));
-            let loaded = timeout(LONGEST, connection.restore(head, Some(SOURCE), items.boxed_local())).await;
+            let loaded = timeout(
+                self.shared.ground.stretched(LONGEST),
+                connection.restore(head, Some(SOURCE), items.boxed_local()),
+            )
+            .await;
             match loaded.unwrap_or(Err(Error::TimedOut)) {
                 Ok(_) => return self.note_reached(revision),
                 Err(error) => self.shared.trace.add(&format!("move@{member} loads nothing: {error}")),

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::TcpStream;
 
+use super::links::Links;
 use super::world::{Dice, Now};
 use crate::env::{Listener, Lookup, Names, Network, Stream};
 
@@ -101,19 +102,37 @@ pub struct SimulatedNetwork {
     /// Number of writes in 1,000 that arrive but break the connection for the writer only.
     pub repeats: Arc<AtomicU64>,
     ending: Arc<Ending>,
+    /// On slow ground: the links, and the ordinal of the pod.
+    links: Option<(Arc<Links>, u16)>,
     dice: Dice,
 }
 
 impl SimulatedNetwork {
     /// Returns a network without faults.
     pub fn new(dice: Dice) -> Self {
-        Self { breaks: Arc::default(), repeats: Arc::default(), ending: Arc::default(), dice }
+        Self { breaks: Arc::default(), repeats: Arc::default(), ending: Arc::default(), links: None, dice }
+    }
+
+    /// Returns this network for the member `ordinal` on slow ground.
+    pub(super) fn over(self, links: &Arc<Links>, ordinal: u16) -> Self {
+        Self { links: Some((links.clone(), ordinal)), ..self }
+    }
+
+    async fn travel(&self, to: SocketAddr) {
+        if let Some((links, ordinal)) = &self.links {
+            links.travel(*ordinal, to.ip()).await;
+        }
     }
 
     fn stream(&self, stream: TcpStream) -> Box<dyn Stream> {
+        let ends = stream.local_addr().ok().zip(stream.peer_addr().ok());
         let number = self.ending.made.fetch_add(1, Ordering::Relaxed);
         let connection = Connection { stream: Some(stream), number, ending: Arc::clone(&self.ending) };
-        Box::new(Fragile { connection: Some(connection), network: self.clone(), broken: false })
+        let stream = Box::new(Fragile { connection: Some(connection), network: self.clone(), broken: false });
+        match self.links.as_ref().zip(ends) {
+            Some(((links, ordinal), ends)) => links.shape(*ordinal, ends, stream),
+            None => stream,
+        }
     }
 
     /// Announces that the process is about to end. From now on its connections are kept open.
@@ -131,7 +150,12 @@ impl SimulatedNetwork {
 
 impl Network for SimulatedNetwork {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
-        Box::pin(async move { Ok(self.stream(TcpStream::connect(to).await?)) })
+        Box::pin(async move {
+            self.travel(to).await;
+            let stream = TcpStream::connect(to).await.map(|stream| self.stream(stream));
+            self.travel(to).await;
+            stream
+        })
     }
 
     fn bind(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {

@@ -74,7 +74,7 @@ impl Warden {
         let env = place.env(&shared.now, &shared.zone);
         let dice = Dice::new(mix(shared.plan.seed ^ 0x7573_6572));
         let options = Options {
-            timeout: PATIENCE,
+            timeout: shared.ground.stretched(PATIENCE),
             dial: Dial::Env(env),
             credentials: shared.credentials(),
             ..Options::default()

@@ -16,6 +16,7 @@ use crate::env::simulated::{Seen, stoppable};
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::node::Node;
+use crate::settings::Extras;
 
 /// Maximum delay of a start, so that the processes of a set do not start together.
 const BEGIN_MILLIS: u64 = 300;
@@ -35,6 +36,7 @@ pub(super) async fn run(shared: Shared, address: IpAddr) -> turmoil::Result {
     if let Some(process) = shared.process_at(address) {
         let ordinal = process.container.pod.ordinal;
         if let Some(pod) = shared.pods.get(usize::from(ordinal)) {
+            shared.links.place(ordinal, address);
             shared.runtimes.borrow_mut().insert(ordinal, tokio::runtime::Handle::current().id());
             let how = stoppable(live(&shared, pod, &process)).await;
             shared.trace.add(&format!("process {} ends: {how}", process.container));
@@ -52,7 +54,9 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
     shared.invariants.borrow_mut().started(ordinal);
     check_membership_is_known(shared, pod);
     shared.damage.before_start(shared, pod);
-    let node = match Node::start_in(shared.config(ordinal), env).await {
+    // Each client knows one member, and a disk that is always slow would send it away for ever.
+    let extras = Extras { serve_when_slow: shared.ground.has_unequal_disks(), ..Extras::default() };
+    let node = match Node::start_in_with(shared.config(ordinal), extras, env).await {
         Ok(node) => node,
         Err(error) => {
             check_disk_is_recognised(shared, ordinal, &error.to_string());
@@ -149,13 +153,14 @@ fn summary_of(report: &crate::api::Report) -> Report {
     let decided = report.status.pointer("/start/decided").and_then(|text| text.as_str()).unwrap_or_default();
     let node = report.status.pointer("/disk/node").and_then(|text| text.as_str()).and_then(node_of);
     let cluster = report.status.pointer("/disk/cluster").and_then(|text| text.as_str()).unwrap_or_default();
-    let snapshot_bytes = report.status.pointer("/disk/snapshotBytes").and_then(serde_json::Value::as_u64);
+    let bytes = |pointer| report.status.pointer(pointer).and_then(serde_json::Value::as_u64).unwrap_or(0);
     Report {
         serving: report.serving,
         cluster: cluster.to_owned(),
         node,
         decided: decided.to_owned(),
-        snapshot_bytes: snapshot_bytes.unwrap_or(0),
+        snapshot_bytes: bytes("/disk/snapshotBytes"),
+        log_bytes: bytes("/disk/logBytes"),
         status: report.status.to_string(),
     }
 }
@@ -166,7 +171,7 @@ async fn check_nothing_is_left(shared: &Shared, pod: &Pod, state: &Weak<dyn Any 
     // Counts the pauses, because the clock also runs while the process is suspended.
     let mut waited = Duration::ZERO;
     while tasks.num_alive_tasks() > 0 || pod.files.open_files() > 0 || state.strong_count() > 0 {
-        if waited > TIDY {
+        if waited > shared.ground.stretched(TIDY) {
             shared.complain(format!(
                 "pod {} has left {} tasks, {} open files and {} holders of its state after its stop",
                 pod.ordinal,

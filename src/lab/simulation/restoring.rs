@@ -72,7 +72,7 @@ async fn pass(shared: &Shared, ask: Phase, done: Phase) {
 /// the newer copies hold, and its revision.
 async fn copied_apart(caller: &mut Caller, shared: &Shared) -> (State, i64) {
     pass(shared, Phase::CopyOlder, Phase::CopiedOlder).await;
-    let until = Instant::now() + MARKED;
+    let until = Instant::now() + shared.ground.stretched(MARKED);
     let mut member = 0;
     while Instant::now() < until {
         if caller.touch(member).await.is_err() {

@@ -12,10 +12,12 @@ use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
 use super::damage::Damage;
+use super::ground::Ground;
 use super::history::{Action, Operation, Outcome, State};
 use super::invariants::Invariants;
 use super::later::{self, Backup};
 use super::leases::Ledger;
+use super::links::Links;
 use super::lock_check::Holding;
 use super::network::Zone;
 use super::permission_check::Round;
@@ -72,6 +74,8 @@ pub(super) struct Report {
     pub(super) decided: String,
     /// Size of its snapshots in bytes.
     pub(super) snapshot_bytes: u64,
+    /// Size of its log in bytes.
+    pub(super) log_bytes: u64,
     /// Full status, for messages.
     pub(super) status: String,
 }
@@ -87,6 +91,8 @@ pub(super) struct Enabled {
 /// State of one running simulation.
 pub(super) struct Simulation {
     pub(super) plan: Plan,
+    pub(super) ground: Ground,
+    pub(super) links: Arc<Links>,
     pub(super) now: Now,
     pub(super) zone: Zone,
     pub(super) pods: Vec<Pod>,
@@ -217,7 +223,7 @@ impl Simulation {
             listen_peer: ([0, 0, 0, 0], 2380).into(),
             advertise_client: vec![format!("http://{}:2379", facts.fqdn())],
             tuning: self.tuning(),
-            auth: if self.plan.has_users { later::auth(self.plan.seed) } else { AuthConfig::default() },
+            auth: self.auth(),
             size_from: if self.plan.follows { SizeFrom::StatefulSet } else { SizeFrom::Fixed },
             // SIGKILL follows a little later.
             grace_period: self.plan.spec.grace.saturating_sub(Duration::from_millis(100)),
@@ -225,6 +231,14 @@ impl Simulation {
             max_voters: usize::from(self.plan.size).max(limits::MAX_VOTERS),
             ..Config::in_memory(&facts.pod_name)
         }
+    }
+
+    fn auth(&self) -> AuthConfig {
+        if !self.plan.has_users {
+            return AuthConfig::default();
+        }
+        let auth = later::auth(self.plan.seed);
+        AuthConfig { token_ttl: self.ground.stretched(auth.token_ttl), ..auth }
     }
 
     /// Returns the plan's settings, unless a planted bug disables a duty of the members.

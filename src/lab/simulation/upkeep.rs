@@ -32,6 +32,12 @@ pub(super) enum Treatment {
     Replace(u16),
     /// Begins the faults that the plan has for restores.
     Trouble,
+    /// Begins a calm phase, for which the liveness deadline counts anew.
+    Calm,
+    /// Cuts the power of the pod's machine, until [`Treatment::PowerOn`].
+    PowerOff(u16),
+    /// Gives every machine power.
+    PowerOn,
 }
 
 /// Runs the tests if the plan has them. The driver limits the time.

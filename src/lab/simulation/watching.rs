@@ -34,7 +34,12 @@ impl Observer {
         let random = env.random.clone();
         let dice = Dice::new(random.next_u64());
         let credentials = shared.credentials();
-        let options = Options { timeout: PATIENCE, dial: Dial::Env(env), credentials, ..Options::default() };
+        let options = Options {
+            timeout: shared.ground.stretched(PATIENCE),
+            dial: Dial::Env(env),
+            credentials,
+            ..Options::default()
+        };
         let at = |ordinal| format!("{}:2379", shared.facts(ordinal).fqdn()).parse::<Endpoint>();
         let endpoints = (0..shared.plan.size)
             .map(at)

@@ -41,12 +41,13 @@ impl Caller {
     /// Key that the audit writes.
     pub(super) const TOUCHED: &str = "audit";
 
-    /// Returns a client that connects from `place`.
+    /// Returns a client that connects from `place`. `patience` is its timeout on fast ground.
     pub(super) fn new(name: &str, shared: Shared, place: &Pod, patience: Duration) -> Self {
         let env = place.env(&shared.now, &shared.zone);
         let dice = Dice::new(env.random.next_u64());
         let credentials = shared.credentials();
-        let options = Options { timeout: patience, dial: Dial::Env(env), credentials, ..Options::default() };
+        let timeout = shared.ground.stretched(patience);
+        let options = Options { timeout, dial: Dial::Env(env), credentials, ..Options::default() };
         let members = (0..shared.plan.size)
             .filter_map(|ordinal| {
                 let at = format!("{}:2379", shared.facts(ordinal).fqdn());

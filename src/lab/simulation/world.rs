@@ -9,6 +9,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
+use super::ground::Ground;
+use super::links::Links;
 use super::network::{SimulatedNetwork, Zone};
 use crate::env::files::{File, Files, Lock, Open, Space};
 use crate::env::owner::{Owner, Seen};
@@ -21,6 +23,10 @@ pub const BEGIN_UNIX_MILLIS: u64 = 1_767_225_600_000;
 
 /// Maximum duration of one operation on a healthy disk, in microseconds.
 pub const STEP_MICROS: u64 = 500;
+
+/// Maximum number of flushes that a step waits for on slow ground. Simulated files are so small that a step syncs many
+/// where production syncs one.
+const STEP_FLUSHES: u64 = 3;
 
 /// Random number generator with a seed (splitmix64). Clones share one sequence.
 #[derive(Clone, Debug)]
@@ -99,13 +105,33 @@ pub struct SimulatedTasks {
     pub latency: Arc<AtomicU64>,
     /// Blocks all work.
     pub stuck: Arc<AtomicBool>,
+    /// Longest time of a flush on this pod's ground, in milliseconds.
+    flush: u64,
+    /// Number of syncs so far.
+    syncs: Arc<AtomicU64>,
     dice: Dice,
 }
 
 impl SimulatedTasks {
     /// Returns the tasks of one pod.
     pub fn new(dice: Dice) -> Self {
-        Self { latency: Arc::new(AtomicU64::new(STEP_MICROS)), stuck: Arc::default(), dice }
+        let latency = Arc::new(AtomicU64::new(STEP_MICROS));
+        Self { latency, stuck: Arc::default(), flush: 0, syncs: Arc::default(), dice }
+    }
+
+    async fn wait_for_flushes(&self, count: u64) {
+        let longest = self.flush * count.min(STEP_FLUSHES);
+        if longest > 0 {
+            tokio::time::sleep(Duration::from_millis(self.dice.within(longest * 3 / 4, longest))).await;
+        }
+    }
+
+    /// Runs a step, and then waits for what it has synced. A step cannot wait in its middle.
+    async fn run(&self, step: impl FnOnce()) {
+        self.take_time().await;
+        let before = self.syncs.load(Ordering::Relaxed);
+        step();
+        self.wait_for_flushes(self.syncs.load(Ordering::Relaxed) - before).await;
     }
 
     async fn take_time(&self) {
@@ -118,12 +144,18 @@ impl SimulatedTasks {
 }
 
 impl Tasks for SimulatedTasks {
-    fn drive(&self, _name: &'static str, mut work: Box<dyn Work>) -> BoxFuture<'static, ()> {
+    fn drive(&self, name: &'static str, mut work: Box<dyn Work>) -> BoxFuture<'static, ()> {
         let pace = self.clone();
         let task = tokio::spawn(async move {
             while work.wait().await {
-                pace.take_time().await;
-                work.step();
+                if name == "log" {
+                    // The log acknowledges within its step, so its flush comes first.
+                    pace.wait_for_flushes(1).await;
+                    pace.take_time().await;
+                    work.step();
+                } else {
+                    pace.run(|| work.step()).await;
+                }
             }
         });
         Box::pin(async move {
@@ -134,24 +166,22 @@ impl Tasks for SimulatedTasks {
 
     fn blocking(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         let pace = self.clone();
-        let task = tokio::spawn(async move {
-            pace.take_time().await;
-            job();
-        });
+        let task = tokio::spawn(async move { pace.run(job).await });
         Box::pin(async move {
             let _ = task.await;
         })
     }
 }
 
-/// Disk whose planted bugs make it lie about durability.
+/// Disk that counts its syncs, and whose planted bugs make it lie about durability.
 #[derive(Debug)]
-struct Disk(SimulatedFiles, Dice);
+struct Disk(SimulatedFiles, Dice, Arc<AtomicU64>);
 
 #[derive(Debug)]
 struct DiskFile {
     file: Box<dyn File>,
     dice: Dice,
+    syncs: Arc<AtomicU64>,
     is_snapshot: bool,
 }
 
@@ -163,6 +193,7 @@ impl File for DiskFile {
         self.file.write_at(bytes, offset)
     }
     fn sync_data(&self) -> io::Result<()> {
+        self.syncs.fetch_add(1, Ordering::Relaxed);
         let lies = simulated::planted(Bug::AcknowledgeBeforeSync) && self.dice.below(8) != 0
             || self.is_snapshot && simulated::planted(Bug::UnsyncedSnapshot);
         if lies { Ok(()) } else { self.file.sync_data() }
@@ -187,7 +218,7 @@ impl Files for Disk {
         }
         let file = self.0.open(path, how)?;
         let is_snapshot = path.ancestors().any(|directory| directory.ends_with("snapshots"));
-        Ok(Box::new(DiskFile { file, dice: self.1.clone(), is_snapshot }))
+        Ok(Box::new(DiskFile { file, dice: self.1.clone(), syncs: self.2.clone(), is_snapshot }))
     }
     fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
         self.0.list(directory)
@@ -214,6 +245,7 @@ impl Files for Disk {
         if simulated::planted(Bug::NoDirectorySync) {
             return Ok(());
         }
+        self.2.fetch_add(1, Ordering::Relaxed);
         self.0.sync_dir(directory)
     }
     fn space(&self, path: &Path) -> io::Result<Space> {
@@ -300,12 +332,21 @@ impl Pod {
         }
     }
 
+    /// Returns this pod with the disk and the link that it has on `ground`.
+    pub(super) fn on(self, ground: &Ground, links: &Arc<Links>) -> Self {
+        if ground.is_fast() {
+            return self;
+        }
+        let tasks = SimulatedTasks { flush: ground.site(self.ordinal).flush, ..self.tasks };
+        Self { tasks, network: self.network.over(links, self.ordinal), ..self }
+    }
+
     /// Returns the environment for a process in this pod.
     pub fn env(&self, now: &Now, zone: &Zone) -> Env {
         Env {
             clock: Arc::new(PodClock(now.clone(), self.clock_error.clone())),
             random: Arc::new(Dice::new(self.dice.next())),
-            files: Arc::new(Disk(self.files.clone(), self.dice.clone())),
+            files: Arc::new(Disk(self.files.clone(), self.dice.clone(), self.tasks.syncs.clone())),
             network: Arc::new(self.network.clone()),
             names: Arc::new(zone.clone()),
             tasks: Arc::new(self.tasks.clone()),
