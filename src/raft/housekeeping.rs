@@ -126,9 +126,11 @@ impl Consensus {
 
     /// Cuts the log up to an entry in the newest snapshot, and ends the streams to the peers that still need it. openraft
     /// would postpone the whole cut for them, for ever if they cannot keep up.
-    async fn cut_log(&self, upto: u64) {
-        let cut = &self.inner.peer_state.cut;
-        let upto = upto.max(cut.borrow().unwrap_or(0));
+    pub(super) async fn cut_log(&self, upto: u64) {
+        // openraft learns of a new snapshot a little later, and silently cuts no further than the one that it knows. Streams
+        // that ended for more than that would begin at the same entry, again and again.
+        let Some(known) = self.raft().metrics().borrow_watched().snapshot.map(|id| id.index) else { return };
+        let (cut, upto) = (&self.inner.peer_state.cut, upto.min(known));
         // Fails only if openraft has ended.
         if Some(upto) > self.log().purged().map(|id| id.index)
             && self.raft().trigger().purge_log(upto).await.is_ok()

@@ -67,6 +67,16 @@ async fn the_log_is_bounded_although_a_stream_of_entries_cannot_keep_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_cut_that_openraft_does_not_make_ends_no_stream() {
+    let (cluster, leader, _) = start(Setup::default()).await;
+    let leader = &cluster.members[leader].consensus;
+    leader.cut_log(1_000).await;
+    leader.propose(put("k", "w")).await.unwrap();
+    cluster.converge().await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_receives_only_small_packets_hands_over() {
     let (cluster, leader, followers) = start(Setup::default()).await;
     let _link = wrong_mtu(&cluster, leader).await;
