@@ -243,7 +243,9 @@ impl Book<'_> {
                 Watched::Events(events) => {
                     for event in events {
                         let at = event.kv.mod_revision;
-                        if at <= complete || !self.wrote(&event.kv.value, &event.kv.key, at) {
+                        // A watch at a member that lags may begin before the backup was made.
+                        let is_saved = self.backup.values().any(|saved| saved.mod_revision >= at);
+                        if at <= complete || !(is_saved || self.wrote(&event.kv.value, &event.kv.key, at)) {
                             return Err(format!("saw {event:?} after {complete}"));
                         }
                         self.saw_all(complete, at - 1)?;
