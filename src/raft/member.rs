@@ -201,6 +201,7 @@ impl Consensus {
             election_max: parts.tuning.election_max,
             last_contact: LastContact::default(),
             last_vote: LastContact::default(),
+            last_yield: LastContact::default(),
         });
         let (queues, lease_questions) =
             start_queues(&parts, &liveness, &peers, &room, times, &tasks, &cancel);

@@ -18,6 +18,8 @@ use crate::raft::values::majority::is_majority;
 
 /// Time for one follower to be elected on a fast network, before the next one tries.
 const TURN: Duration = Duration::from_millis(100);
+/// Number of election steps in which a member lets another candidate go first only once. That one may never win.
+const STEPS_PER_YIELD: u32 = 3;
 
 /// Sends heartbeats whenever this member leads.
 pub(in crate::raft) async fn send_heartbeats(consensus: Consensus, interval: Duration) {
@@ -79,7 +81,7 @@ fn turn(voters: impl Iterator<Item = NodeId>, mine: NodeId, leader: Option<NodeI
 impl Consensus {
     /// Returns the time until this member campaigns if it hears nothing; `None` if it does not. The voters take turns,
     /// because those that start at the same time split the votes.
-    fn until_campaign(&self) -> Option<Duration> {
+    pub(in crate::raft) fn until_campaign(&self) -> Option<Duration> {
         let (liveness, mine) = (&self.inner.liveness, self.id());
         let (leader, state, effective, committed) = {
             let metrics = self.raft().metrics();
@@ -106,7 +108,7 @@ impl Consensus {
             let doubt = if self.is_cut_off_from(leader) { Duration::ZERO } else { liveness.election_min };
             liveness.last_contact.left_of(liveness.timeout(leader) + doubt + turn)
         });
-        Some(after_vote.max(after_contact))
+        Some(after_vote.max(after_contact).max(liveness.last_yield.left_of(liveness.election_step())))
     }
 
     /// Asks the voters again and again, and returns when a majority would vote for this member.
@@ -149,7 +151,13 @@ impl Consensus {
         request: &VoteRequest<TypeConfig>,
     ) -> VoteResponse<TypeConfig> {
         let last = self.log().last().map(types::log_id);
-        let grants = self.inner.liveness.wants_election() && request.last_log_id >= last;
+        let liveness = &self.inner.liveness;
+        let grants = liveness.wants_election() && request.last_log_id >= last;
+        // On a slow network a candidate may still ask when the next turn begins. Both would win their pre-votes.
+        let goes_first = grants && request.vote.leader_id.voted_for < self.id();
+        if goes_first && !liveness.last_yield.within(STEPS_PER_YIELD * liveness.election_step()) {
+            liveness.last_yield.note();
+        }
         VoteResponse::new(self.raft().server_metrics().borrow_watched().vote, last, grants)
     }
 

@@ -27,6 +27,8 @@ pub(in crate::raft) struct Liveness {
     pub(in crate::raft) last_contact: LastContact,
     /// The last step of an election that this member took part in, or its start.
     pub(in crate::raft) last_vote: LastContact,
+    /// When this member last let another candidate go first.
+    pub(in crate::raft) last_yield: LastContact,
 }
 
 /// The measurements of a member, and the timeouts that follow from them.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use futures::future::{BoxFuture, join_all};
+use openraft::raft::VoteRequest;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -16,6 +17,7 @@ use crate::env::{Tasks, Work, tasks};
 use crate::mvcc::auth::Principal;
 use crate::raft::peers::connections::Lane;
 use crate::raft::store::Store;
+use crate::raft::types::{self, Vote};
 
 /// Threads whose log writer takes this long for each step.
 #[derive(Debug)]
@@ -158,6 +160,28 @@ async fn a_read_does_not_wait_for_the_flush_of_a_later_write() {
     let deadline = Instant::now() + PATIENCE;
     while !tokio::join!(biased; read_overtakes(), leader.propose(put("k", "v"))).0 {
         assert!(Instant::now() < deadline, "each read has waited for a flush");
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_voter_lets_an_earlier_candidate_go_first_but_not_for_ever() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let [first, second] = [usize::from(leader == 0), 2 - usize::from(leader == 2)];
+    for member in [first, leader] {
+        cluster.members[member].stop().await;
+    }
+    let voter = &cluster.members[second].consensus;
+    let request =
+        VoteRequest::new(Vote::new(99, cluster.members[first].id), voter.log().last().map(types::log_id));
+    let is_due = || voter.until_campaign() == Some(Duration::ZERO);
+    let grants = || voter.answer_pre_vote(&request).vote_granted;
+    wait_for("its turn", || is_due().then_some(())).await;
+    wait_for("it to yield", || (is_due() && grants() && !is_due()).then_some(())).await;
+    wait_for("its turn, although the other still asks", || (grants() && is_due()).then_some(())).await;
+    for member in [first, leader] {
+        cluster.members[member].restart().await;
     }
     cluster.stop().await;
 }
