@@ -41,7 +41,9 @@ pub(crate) enum Read {
 
 /// Returns whether a client that holds `held` bytes in an account may take `bytes` more.
 fn admits(usage: Use, held: usize, bytes: usize, [capacity, used, lasting]: [usize; 3]) -> bool {
-    let free = capacity.saturating_sub(used);
+    // Watchers exceed their cap after the budget has shrunk. They may stay for ever, so that must not stop calls.
+    let excess = lasting.saturating_sub(capacity / 2);
+    let free = capacity.saturating_sub(used.saturating_sub(excess));
     let ordinary = free.max(limits::SHARE_MIN_BYTES);
     let most = match usage {
         Use::Lasting => ordinary.min((capacity / 2).saturating_sub(lasting).max(limits::LASTING_MIN_BYTES)),

@@ -50,6 +50,15 @@ fn lasting_memory_ends_at_half_but_for_a_few_watchers_of_each_client() {
 }
 
 #[test]
+fn watchers_that_fill_a_shrunk_budget_leave_half_to_calls() {
+    let budget = Budget::new(16 * MIB);
+    let _from_before = budget.share().charge(Lasting, 32 * MIB);
+    let modest = budget.share();
+    assert!(modest.has_room(Reads) && modest.accounts.admits(Passing(Calls), 2 * MIB));
+    assert_eq!(all_it_can(&modest, Lasting).bytes(), limits::LASTING_MIN_BYTES);
+}
+
+#[test]
 fn a_client_that_holds_little_is_served_by_an_exhausted_budget() {
     let budget = Budget::new(16 * MIB);
     let (heavy, modest) = (budget.share(), budget.share());
