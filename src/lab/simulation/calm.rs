@@ -299,7 +299,7 @@ impl Calm<'_> {
             match self.fill_log(leader).await {
                 Ok(()) => acknowledged.borrow_mut().push(self.now()),
                 Err(error) => {
-                    *failure.borrow_mut() = Some(format!("SERVICE: a write at the leader failed: {error}"))
+                    *failure.borrow_mut() = Some(format!("SERVICE: a write at the leader failed: {error}"));
                 }
             }
             let old = acknowledged.borrow().partition_point(|at| at + cut < self.now()) as u64;
@@ -336,7 +336,7 @@ impl Calm<'_> {
     /// Large values pass narrow links, and a follower that has missed them gets them about once.
     async fn catch_up(&self, before: &Standing) -> Checked {
         let (ground, leader) = (&self.shared.ground, before.leader);
-        let Some((_, away)) = self.narrowest(leader) else { return Ok(()) };
+        let Some((rate, away)) = self.narrowest(leader) else { return Ok(()) };
         let others = without(&self.members, away);
         let mut missed = self.shared.reports.borrow().get(&leader).map_or(0, |report| report.snapshot_bytes);
         self.shared.treat(Treatment::PowerOff(away));
@@ -365,7 +365,8 @@ impl Calm<'_> {
         self.within(
             "TRANSFER: bytes for a member that catches up",
             self.shared.links.sent_to(away) - sent,
-            COPIES * missed,
+            // While it starts, it refuses what arrives.
+            COPIES * missed + rate,
         )?;
         self.elections(before, &others, 0).await?;
         self.shared.count("members that caught up behind a narrow link");

@@ -251,14 +251,18 @@ fn drive(shared: &Shared) {
     shared.publish_all();
     panics::listen();
     let mut driver = Driver::new(build(shared), shared.clone());
-    if std::panic::catch_unwind(AssertUnwindSafe(|| driver.run())).is_err() {
+    let has_panicked = std::panic::catch_unwind(AssertUnwindSafe(|| driver.run())).is_err();
+    let during_run = panics::take();
+    if has_panicked {
         // A simulation that panicked cannot be dropped in order.
         std::mem::forget(driver);
     } else if std::panic::catch_unwind(AssertUnwindSafe(|| drop(driver))).is_err() {
         shared.trace.add("the world could not be taken down");
     }
+    // A debug build of h2 may object when the tasks of an open connection are dropped (`Counts::drop`).
+    let afterwards = panics::take().into_iter().filter(|text| !text.contains("!self.has_streams()"));
     // The first panic is the cause; the rest follow from it.
-    if let Some(text) = panics::take().into_iter().next() {
+    if let Some(text) = during_run.into_iter().chain(afterwards).next() {
         shared.complain(format!("panic: {text}"));
     }
 }
