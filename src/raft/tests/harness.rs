@@ -455,6 +455,16 @@ impl Cluster {
         let follower = (leader + 1) % 3;
         cluster.members[follower].restart_with(setup).await;
         cluster.converge().await;
+        // Empty stores converge at once. A follower that sticks before it has saved the vote, or answered the leader's
+        // search of its log, gets no entry.
+        let (metrics, id) =
+            (cluster.members[leader].consensus.raft().metrics(), cluster.members[follower].id);
+        let is_matched = || {
+            let now = openraft::async_runtime::watch::WatchReceiver::borrow_watched(&metrics);
+            let matched = now.replication.as_ref()?.get(&id).copied()??;
+            (Some(matched.index) == now.last_log_index).then_some(())
+        };
+        wait_for("the follower to answer", is_matched).await;
         (stuck, cluster, leader, follower)
     }
 
