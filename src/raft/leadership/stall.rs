@@ -1,8 +1,10 @@
 //! Hand-over by a leader that hears its peers, but commits nothing (`docs/design/time.md`). Its heartbeats would keep the
 //! followers from electing another one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use openraft::LogIdOptionExt as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 
@@ -13,8 +15,9 @@ use crate::raft::values::majority::is_majority;
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The term of a leader, and the index of its first entry that is not committed.
-type Waiting = (u64, u64);
+/// The term of a leader, the index of its first entry that is not committed, and how many entries before that one its
+/// peers lack. A peer that the commit needs may still be catching up.
+type Waiting = (u64, u64, u64);
 
 /// For how long the same entry has waited.
 #[derive(Debug, Default)]
@@ -48,7 +51,7 @@ pub(in crate::raft) async fn hand_over_if_stalled(consensus: Consensus) {
         tokio::time::sleep(INTERVAL).await;
         let waiting = consensus.waiting_entry();
         let time = stall.next(waiting);
-        if waiting.is_none_or(|(_, index)| time < consensus.patience_for(index)) {
+        if waiting.is_none_or(|(_, index, _)| time < consensus.patience_for(index)) {
             continue;
         }
         tracing::warn!(
@@ -81,7 +84,9 @@ impl Consensus {
             return None;
         }
         let next = now.local_committed.map_or(0, |id| id.index + 1);
-        (now.last_log_index >= Some(next)).then_some((now.current_term, next))
+        let matched = now.replication.iter().flat_map(BTreeMap::values);
+        let lacked = matched.map(|last| next.saturating_sub(last.next_index())).sum();
+        (now.last_log_index >= Some(next)).then_some((now.current_term, next, lacked))
     }
 }
 
@@ -101,17 +106,18 @@ mod tests {
         let checks = [
             None,
             None,
-            Some((1, 7)),
-            Some((1, 7)),
-            Some((1, 7)),
-            Some((1, 8)),
-            Some((2, 8)),
+            Some((1, 7, 5)),
+            Some((1, 7, 5)),
+            Some((1, 7, 5)),
+            Some((1, 7, 4)),
+            Some((1, 8, 4)),
+            Some((2, 8, 4)),
             None,
-            Some((2, 8)),
+            Some((2, 8, 4)),
         ];
         assert_eq!(
             checks.map(|waiting| stall.next(waiting)),
-            [0, 0, 0, 1, 2, 0, 0, 0, 0].map(|count| count * INTERVAL)
+            [0, 0, 0, 1, 2, 0, 0, 0, 0, 0].map(|count| count * INTERVAL)
         );
     }
 }

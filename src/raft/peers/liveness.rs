@@ -42,7 +42,7 @@ pub(crate) struct Times {
 /// The same for one peer.
 pub(crate) struct PeerTimes {
     pub(crate) id: NodeId,
-    /// Zero before the first answer.
+    /// Zero without a recent answer.
     pub(crate) round_trip: Duration,
     /// Silence after which the peer counts as gone.
     pub(crate) timeout: Duration,

@@ -4,6 +4,7 @@
 //! * `network`: openraft's messages
 //! * `dialogue`: the streams of heartbeats and read indexes
 //! * `pipeline`: the appends that are on their way to a peer
+//! * `probes`: where a new leader begins in the log of each voter
 //! * `peer_state`: what a leader learns from its peers' answers
 //! * `leader`: what a member knows about its leader
 //! * `liveness`: whether leader and peers are alive, by timeouts that follow measurements
@@ -15,3 +16,4 @@ pub(super) mod liveness;
 pub mod network;
 pub(super) mod peer_state;
 mod pipeline;
+mod probes;

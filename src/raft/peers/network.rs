@@ -43,7 +43,7 @@ use crate::raft::messages::boots::{Boots, Sender};
 use crate::raft::messages::peer_levels;
 use crate::raft::messages::wire;
 use crate::raft::snapshot::{self, SnapshotFile};
-use crate::raft::types::{LogId, PeerNode, TypeConfig, Vote};
+use crate::raft::types::{EntryPayload, LogId, PeerNode, TypeConfig, Vote};
 
 /// A call failed: the peer cannot be reached, is too slow, or sent an invalid answer.
 type RpcError = RPCError<TypeConfig>;
@@ -374,28 +374,35 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             // openraft pauses after a failure only when it hands out the first request. So this takes a
             // request before the call: otherwise openraft would repeat a call to an unreachable peer without
             // a pause.
-            let Some(first) = input.next().await else {
+            let Some(mut first) = input.next().await else {
                 return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
             };
             if lacks_entries(&first) {
                 return Err(unreachable(&CutEntries(first.prev_log_id)));
             }
+            if let Some(known) = self.state.probes.answer(self.target, &mut first) {
+                return Ok(Box::pin(futures::stream::iter([Ok(Ok(Some(known)))])) as BoxStream<'s, _>);
+            }
             let input = input.take_while(|request| futures::future::ready(!lacks_entries(request)));
             let mut pipeline = Pipeline::new(input, &self.state);
             let first = pipeline.send(first);
-            let (sender, outgoing) = mpsc::unbounded_channel();
+            let (sender, mut outgoing) = mpsc::unbounded_channel();
             let deadline = option.soft_ttl();
             let (reported, cut) = (first.prev_log_id, self.state.cut.subscribe());
             let mut appends =
                 Appends { peer: self, pipeline, outgoing: Some(sender), reported, cut, reads: None };
             appends.send(&first);
+            // Every level reads a new leader's blank entry, so that saves a round trip.
+            let is_blank = first.entries.iter().all(|entry| matches!(entry.payload, EntryPayload::Blank));
+            let ahead = is_blank.then(|| outgoing.try_recv().ok()).flatten();
             let outgoing = UnboundedReceiverStream::new(outgoing);
             let mut client = client(self.channel.clone());
             // Every member reads the first level, so in such a cluster no entry waits until the peer has
             // named its level.
             let cluster = self.machine.level();
             let (admit, checked) = tokio::sync::oneshot::channel();
-            let outgoing = peer_levels::hold_until((cluster > Level::FIRST).then_some(checked), outgoing);
+            let checked = (cluster > Level::FIRST).then_some(checked);
+            let outgoing = futures::stream::iter(ahead).chain(peer_levels::hold_until(checked, outgoing));
             let response = self.within(RPCTypes::AppendEntries, deadline, client.append(outgoing)).await?;
             let reads = peer_levels::level_in(response.metadata());
             self.state.levels.check(self.target, reads, cluster).map_err(|error| unreachable(&error))?;
@@ -424,7 +431,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             .within(RPCTypes::Vote, deadline, client.vote(with_deadline(message, deadline)))
             .await?
             .into_inner();
-        wire::vote_response_from_wire(&response).map_err(|error| unreachable(&error))
+        let answer = wire::vote_response_from_wire(&response).map_err(|error| unreachable(&error))?;
+        self.state.probes.note(self.target, &request, &answer);
+        Ok(answer)
     }
 
     async fn full_snapshot(

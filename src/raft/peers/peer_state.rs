@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::probes::Probes;
 use crate::identity::{NodeId, Ordinal};
 use crate::limits;
 use crate::raft::messages::peer_levels::PeerLevels;
@@ -23,6 +24,8 @@ pub(crate) struct PeerState {
     pub(crate) round_trips: RoundTrips,
     /// How long the peers take to answer.
     pub(crate) delays: Delays,
+    /// Where the logs of the voters ended when they elected this member.
+    pub(crate) probes: Probes,
     /// The highest entry that clients of followers wait for.
     pub(crate) awaited: AwaitedEntry,
     /// Followers that cannot reach this leader.
@@ -98,22 +101,25 @@ impl RoundTrips {
     }
 }
 
-/// The time that each peer takes to answer, by ordinal. It rises at once and sinks slowly, because only some answers wait
+/// Time for which a delay counts. A follower measures only its leader, so the delay of an earlier one would stay for ever.
+const DELAY_LIFETIME: Duration = Duration::from_secs(10);
+
+/// The time that each peer takes to answer, by ordinal, and when it last did. It rises at once and sinks slowly, because only some answers wait
 /// behind data or for a flush. It outlasts the peer, because the timeout for a leader that has ended depends on it. Shared.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Delays(Arc<Mutex<BTreeMap<Ordinal, Duration>>>);
+pub(crate) struct Delays(Arc<Mutex<BTreeMap<Ordinal, (Duration, Instant)>>>);
 
 impl Delays {
     /// Notes the time of an answer.
     pub(crate) fn note(&self, peer: NodeId, time: Duration) {
-        let mut peers = self.0.lock();
-        let delay = peers.entry(peer.ordinal()).or_default();
-        *delay = time.max(*delay * 3 / 4);
+        let delay = time.max(self.of(peer) * 3 / 4);
+        self.0.lock().insert(peer.ordinal(), (delay, Instant::now()));
     }
 
-    /// Returns the delay of a peer; zero before its first answer.
+    /// Returns the delay of a peer; zero without a recent answer.
     pub(crate) fn of(&self, peer: NodeId) -> Duration {
-        self.0.lock().get(&peer.ordinal()).copied().unwrap_or_default()
+        let last = self.0.lock().get(&peer.ordinal()).copied();
+        last.filter(|(_, at)| at.elapsed() < DELAY_LIFETIME).map_or(Duration::ZERO, |(delay, _)| delay)
     }
 }
 
@@ -236,6 +242,16 @@ mod tests {
             answer_for_a_period(far).await;
             assert_eq!(round_trips.to_majority(), far);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_delay_outlasts_the_timeout_of_its_peer_but_not_for_ever() {
+        let (delays, long) = (Delays::default(), Duration::from_secs(3));
+        delays.note(NodeId(7), long);
+        tokio::time::advance(limits::ELECTION_MAX + limits::SLACK_MAX).await;
+        assert_eq!(delays.of(NodeId(7)), long);
+        tokio::time::advance(DELAY_LIFETIME).await;
+        assert_eq!(delays.of(NodeId(7)), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]
