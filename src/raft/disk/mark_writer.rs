@@ -13,7 +13,7 @@ use crate::mvcc::cluster::{ClusterCommand, Mark};
 use crate::mvcc::command::{Command, Request};
 use crate::raft::codec;
 use crate::raft::handle::Consensus;
-use crate::raft::types::EntryPayload;
+use crate::raft::types::{EntryPayload, LogId};
 
 /// Shortest time between two entries with marks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -92,7 +92,9 @@ impl Consensus {
             .iter()
             .filter_map(|(id, matched)| {
                 let boot = if *id == mine.node { mine.boot } else { seen.get(id)?.0 };
-                let matched = matched.as_ref()?;
+                // An entry of an earlier term may be known from a vote (`peers::probes`), which names no boot.
+                let is_answered = |matched: &LogId| matched.leader_id.term == metrics.vote.leader_id.term;
+                let matched = matched.filter(|matched| *id == mine.node || is_answered(matched))?;
                 let mark = Mark {
                     boot,
                     vote_term: metrics.vote.leader_id.term,
