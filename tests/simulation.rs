@@ -71,6 +71,10 @@ fn the_first_seeds() {
     for seed in [3000, 3001, 3004, 3005, 4002, 4006] {
         one_schedule(seed);
     }
+    // These have slow ground: far apart, a narrow link, and slow disks behind narrow links.
+    for seed in [8003, 8008, 8010] {
+        one_schedule(seed);
+    }
     // The first has a client without a user, the second flipped bits in the tree of pages.
     for seed in [125, 6006] {
         one_schedule(seed);
@@ -98,6 +102,8 @@ fn what_was_found_once_is_found_no_more() {
     // A snapshot was made while more of the log waited to be purged than openraft allows, which it treats as
     // a bug.
     one_schedule(17);
+    // A leader marked a voter's new vote with its old boot, and the sound disk looked rolled back.
+    one_schedule(60_000_016);
 }
 
 #[test]
@@ -261,6 +267,21 @@ fn a_write_that_is_not_sent_again_is_found() {
 #[test]
 fn a_late_answer_that_confirms_a_read_is_found() {
     must_find(["--revert", "LateAnswers"], 0, 0, "no peer has confirmed");
+}
+
+#[test]
+fn a_heartbeat_and_a_vote_without_time_for_slow_ground_are_found() {
+    must_find(["--revert", "FixedDeadlines"], 8003, 8000, "LIVENESS");
+}
+
+#[test]
+fn a_transfer_that_assumes_a_rate_is_found() {
+    must_find(["--revert", "AssumedRate"], 8016, 8000, "TRANSFER");
+}
+
+#[test]
+fn a_log_that_a_slow_follower_keeps_long_is_found() {
+    must_find(["--revert", "PostponedPurge"], 8008, 8000, "LOG");
 }
 
 /// Runs the listed seed first. A change in the members may move a fault to another seed, so the rest follow.
