@@ -199,6 +199,8 @@ impl Ground {
         // The slowest call is a read at a follower. It waits for the read before it, and each takes a trip to the leader and
         // up to three heartbeats. A write takes fewer trips, but waits for the flushes of two entries on two members.
         let call = 100 + 8 * round - 4 * self.longest_flush();
+        // A client with a user may have to log in first, which is a read.
+        let call = if plan.has_users { 2 * call } else { call };
         // The silence with its slack of two rounds, a turn for each voter, and a pre-vote, a vote and a first entry,
         // twice if the votes split.
         let election = 3 * millis(plan.tuning.election_max) + (8 + u64::from(plan.size)) * round;
