@@ -104,6 +104,8 @@ fn what_was_found_once_is_found_no_more() {
     one_schedule(17);
     // A leader marked a voter's new vote with its old boot, and the sound disk looked rolled back.
     one_schedule(60_000_016);
+    // A founder was removed before its first entry, and waited for that entry for ever.
+    one_schedule(60_000_300);
 }
 
 #[test]

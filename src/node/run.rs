@@ -75,6 +75,7 @@ impl Runner {
 
     async fn follow(&mut self) -> Result<(), Error> {
         let mut repaired: Option<String> = None;
+        let mut is_settled = false;
         loop {
             let state = self.state.borrow_and_update().clone();
             let awaited = self.disk.awaited_repair();
@@ -116,6 +117,12 @@ impl Runner {
             let changed = self.state.changed();
             match self.gate.consensus() {
                 Some(consensus) => tokio::select! {
+                    biased;
+                    // A member that was removed before its first entry never gets one, so decisions count meanwhile.
+                    () = consensus.wait_for_first_entry(), if !is_settled => {
+                        self.disk.settle()?;
+                        is_settled = true;
+                    }
                     changed = changed => changed.map_err(|_| Error::Stopped)?,
                     reason = consensus.failed() => return Err(Error::Storage(reason)),
                 },
@@ -175,8 +182,7 @@ impl Runner {
         if founding.is_some() {
             consensus.campaign().await?;
         }
-        consensus.wait_for_first_entry().await;
-        self.disk.settle()
+        Ok(())
     }
 }
 
