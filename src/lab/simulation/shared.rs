@@ -238,7 +238,9 @@ impl Simulation {
             return AuthConfig::default();
         }
         let auth = later::auth(self.plan.seed);
-        AuthConfig { token_ttl: self.ground.stretched(auth.token_ttl), ..auth }
+        // A token must outlast the call for which a client has asked for it.
+        let call = if self.ground.is_fast() { 0 } else { self.ground.bounds(&self.plan).call };
+        AuthConfig { token_ttl: auth.token_ttl + Duration::from_millis(call), ..auth }
     }
 
     /// Returns the plan's settings, unless a planted bug disables a duty of the members.
