@@ -177,11 +177,11 @@ const FOUND: [(Bug, u64, &str); 52] = [
     (Bug::LinkUnsynced, 5028, "is lost"),
     (Bug::InstallHalf, 11, "is lost"),
     (Bug::ApplyBeforeSync, 0, "its own disk does not have it"),
-    (Bug::LoseApplied, 1, "the state of"),
+    (Bug::LoseApplied, 0, "the state of"),
     (Bug::IgnoreMarks, 0, "a disk that is not its own"),
     (Bug::LeaveFileOpen, 0, "open files"),
     (Bug::KeepState, 0, "holders of its state"),
-    (Bug::ReadWithoutQuorum, 149, "STALE"),
+    (Bug::ReadWithoutQuorum, 136, "STALE"),
     (Bug::ApplyTwice, 1, "nobody can have done that"),
     (Bug::UnequalApply, 0, "with digest"),
     (Bug::SkipApply, 0, "the state of"),
@@ -206,9 +206,9 @@ const FOUND: [(Bug, u64, &str); 52] = [
     (Bug::NeverExpire, 0, "LATE"),
     (Bug::KeepAllInMemory, 0, "LIMIT: "),
     (Bug::WatchQueueEndless, 3, "LIMIT: "),
-    (Bug::LockAfterAnyEnd, 3, "TWICE"),
+    (Bug::LockAfterAnyEnd, 4, "TWICE"),
     (Bug::ReadersWrite, 120, "FORBIDDEN"),
-    (Bug::AskOnlyAtTheDoor, 101, "REVOKED"),
+    (Bug::AskOnlyAtTheDoor, 140, "REVOKED"),
     (Bug::CompactYoung, 203, "YOUNG"),
     (Bug::NeverCompact, 205, "owes automatic compaction"),
     (Bug::FillUnnoticed, 200, "owes a refusal"),
@@ -243,7 +243,7 @@ fn must_be_found(bug: Bug, seed: u64, by: &str) {
 
 #[test]
 fn a_member_that_serves_before_it_knows_its_users_is_found() {
-    must_find(["--revert", "KnownUsers"], 125, FIRST_LATER_SEED, "NO USER");
+    must_find(["--revert", "KnownUsers"], 120, FIRST_LATER_SEED, "NO USER");
 }
 
 #[test]
