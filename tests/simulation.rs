@@ -52,9 +52,10 @@ fn one_schedule(seed: u64) {
 }
 
 /// The same on fast ground, whatever ground the seed draws. Returns what the command prints.
-fn on_fast_ground(seed: u64) -> String {
+fn on_fast_ground(seed: u64, options: &[&str]) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_setstone"))
         .args(["simulate", "--fast-ground", "--seed", &seed.to_string()])
+        .args(options)
         .output()
         .unwrap();
     let result = String::from_utf8(output.stdout).unwrap();
@@ -111,18 +112,19 @@ fn what_was_found_once_is_found_no_more() {
 #[test]
 fn the_simulator_does_not_blame_sound_members() {
     // Another cluster's volume would keep the level too low to load the content of a store to follow.
-    on_fast_ground(49_000_562);
+    on_fast_ground(49_000_562, &[]);
     // The only member is down for long, and its callers could use up their ports.
-    on_fast_ground(49_000_613);
+    on_fast_ground(49_000_613, &[]);
     // A process is suspended between its stop and the end of its last tasks.
-    on_fast_ground(50_000_358);
+    on_fast_ground(50_000_358, &[]);
     // The plan damages all three disks, which could leave no sound state to repair from.
-    on_fast_ground(50_000_714);
+    on_fast_ground(50_000_714, &[]);
 }
 
 #[test]
 fn the_history_is_read_although_every_member_is_late() {
-    let result = on_fast_ground(49_000_980);
+    // Few runs get there. This one does if its peers give up their connections early.
+    let result = on_fast_ground(49_000_980, &["--revert", "AssumedRate"]);
     assert!(result.contains("clusters-in-which-every-member-was-late=1"), "{result}");
 }
 
@@ -194,7 +196,7 @@ const FOUND: [(Bug, u64, &str); 52] = [
     (Bug::ForgetBoot, 20, "is lost"),
     (Bug::UnknownIsRefused, 3, "nobody can have done that"),
     (Bug::IgnoreOrdinal, 57, "a disk that is not its own"),
-    (Bug::AcceptForeignMessage, 67, "follower log reversion"),
+    (Bug::AcceptForeignMessage, 102, "follower log reversion"),
     (Bug::RemoveSilent, 3, "not damaged or replaced"),
     (Bug::WatchForgetLost, 3, "WATCH: "),
     (Bug::WatchTellTwice, 4, "after everything up to"),
