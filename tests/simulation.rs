@@ -119,6 +119,10 @@ fn the_simulator_does_not_blame_sound_members() {
     on_fast_ground(50_000_358, &[]);
     // The plan damages all three disks, which could leave no sound state to repair from.
     on_fast_ground(50_000_714, &[]);
+    // The end of a restore is repeated, and answered at a later revision.
+    one_schedule(60_000_489);
+    // Two pods have another cluster's volume, and the audit waits for each.
+    one_schedule(60_000_692);
 }
 
 #[test]

@@ -132,7 +132,11 @@ impl<'a> Driver<'a> {
         // Twice as long if the set is scaled while volumes are lost: an operator first has to see the
         // outcome.
         let times = 1 + u64::from(plan.resized.is_some());
-        self.shared.ground.stretch(times * LIVENESS_MILLIS) + u64::from(plan.size) * plan.names_cached * 3 / 2
+        // The audit waits up to a minute for each pod with a replaced disk, one after the other.
+        let invariants = self.shared.invariants.borrow();
+        let further = (0..plan.size).filter(|pod| invariants.is_tampered(*pod)).skip(1).count() as u64;
+        self.shared.ground.stretch(times * LIVENESS_MILLIS + further * 60_000)
+            + u64::from(plan.size) * plan.names_cached * 3 / 2
     }
 
     fn complain_of_liveness(&self) {

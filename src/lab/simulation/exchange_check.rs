@@ -107,6 +107,14 @@ pub fn check(backup: &State, calls: &[Call], watches: &[Vec<Watched>]) -> Vec<St
     wrong
 }
 
+/// Returns the revision and the attempt of the restore that a read shows.
+fn mark_in(call: &Call) -> Option<(i64, u64)> {
+    let Deed::Read { state, .. } = &call.deed else { return None };
+    let mark = state.get(MARK.as_bytes())?;
+    let attempt = std::str::from_utf8(&mark.value).ok().and_then(|text| text.parse().ok());
+    Some((mark.mod_revision, attempt.unwrap_or(0)))
+}
+
 /// Returns when the content was replaced, by what the clients saw.
 fn jumps(calls: &[Call], wrong: &mut Vec<String>) -> Jumps {
     let mut jumps = Jumps::new();
@@ -117,14 +125,12 @@ fn jumps(calls: &[Call], wrong: &mut Vec<String>) -> Jumps {
         }
     };
     for call in calls {
-        match (&call.deed, call.end) {
-            (Deed::Restore(attempt), End::At(revision)) => see(revision, *attempt, &call.who),
-            (Deed::Read { state, .. }, _) => {
-                let Some(mark) = state.get(MARK.as_bytes()) else { continue };
-                let attempt = std::str::from_utf8(&mark.value).ok().and_then(|text| text.parse().ok());
-                see(mark.mod_revision, attempt.unwrap_or(0), &call.who);
-            }
-            _ => {}
+        if let (Deed::Restore(attempt), End::At(answered)) = (&call.deed, call.end) {
+            // The answer to an end that was repeated has the revision of the store at that time.
+            let read = calls.iter().filter_map(mark_in).find(|(_, seen)| seen == attempt);
+            see(read.map_or(answered, |(revision, _)| revision.min(answered)), *attempt, &call.who);
+        } else if let Some((revision, attempt)) = mark_in(call) {
+            see(revision, attempt, &call.who);
         }
     }
     for call in calls {
