@@ -18,6 +18,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 )
 
 const (
@@ -36,12 +37,20 @@ type access struct {
 	Authority string
 	// Empty without authentication.
 	User, Password string
+	// Whether requests and answers are compressed.
+	Gzip bool
 }
 
 // connect returns a client with one connection to each of the endpoints.
 func (a access) connect(endpoints ...string) (*clientv3.Client, error) {
 	config := clientv3.Config{
 		Endpoints: endpoints, Username: a.User, Password: a.Password, DialTimeout: callTimeout, Logger: zap.NewNop(),
+	}
+	if a.Gzip {
+		// The package encoding/gzip would add a header to the calls of all clients. These older options do not.
+		config.DialOptions = []grpc.DialOption{
+			grpc.WithCompressor(grpc.NewGZIPCompressor()), grpc.WithDecompressor(grpc.NewGZIPDecompressor()),
+		}
 	}
 	if a.Authority != "" {
 		text, err := os.ReadFile(a.Authority)

@@ -26,8 +26,8 @@ const (
 
 const (
 	memberCount = 3
-	// No row reaches this size of a store.
-	quotaBytes = "8000000000"
+	// No row reaches these sizes of a store.
+	quotaBytes, largeQuotaBytes = "8000000000", "64000000000"
 	// Time for one poll of a member that may still be starting.
 	probeTimeout = 2 * time.Second
 	logTailBytes = 1500
@@ -47,6 +47,8 @@ type clusterConfig struct {
 	distance time.Duration
 	// Whether the cluster has one member.
 	alone bool
+	// Whether the cluster holds the large store.
+	large bool
 }
 
 type member struct {
@@ -54,7 +56,9 @@ type member struct {
 	// Addresses. Other members dial peer, which is a relay's address if it differs from peerListen.
 	client, metrics, peer, peerListen string
 	// Folder of the cgroup in which the member starts, or empty.
-	cgroup  string
+	cgroup string
+	// Whether the member gets the processor only while no other process wants it.
+	idle    bool
 	process *os.Process
 	// Closed when the process has ended; exit then says how.
 	ended chan struct{}
@@ -158,7 +162,11 @@ func (c *cluster) commandLine(m *member) []string {
 			"--listen-client", m.client, "--listen-peer", m.peerListen, "--listen-admin", m.metrics,
 			"--level-delay", "0s", "--log", "warn"}
 	}
-	line = append(line, "--data-dir", c.dataFolder(m), "--quota-backend-bytes", quotaBytes)
+	quota := quotaBytes
+	if c.large {
+		quota = largeQuotaBytes
+	}
+	line = append(line, "--data-dir", c.dataFolder(m), "--quota-backend-bytes", quota)
 	if c.secure {
 		certificate, key := filepath.Join(c.folder, certificateFile), filepath.Join(c.folder, keyFile)
 		line = append(line, "--cert-file", certificate, "--key-file", key, "--peer-cert-file", certificate,
@@ -170,6 +178,9 @@ func (c *cluster) commandLine(m *member) []string {
 // start starts the process of a member.
 func (c *cluster) start(m *member, flags ...string) error {
 	line := append(c.commandLine(m), flags...)
+	if m.idle {
+		line = append([]string{"chrt", "--idle", "0"}, line...)
+	}
 	if m.cgroup != "" {
 		// The member must be in its cgroup before it reads a file or its limit.
 		line = append([]string{"sh", "-c", `echo $$ > "$0/cgroup.procs" && exec "$@"`, m.cgroup}, line...)
@@ -243,7 +254,11 @@ func (c *cluster) startAll(ctx context.Context) error {
 
 // awaitServing waits until a member serves a linearizable read, and fails as soon as its process ends.
 func (c *cluster) awaitServing(ctx context.Context, m *member) error {
-	err := await(ctx, stepTimeout, pollInterval, func(ctx context.Context) error {
+	limit := stepTimeout
+	if c.large {
+		limit = largeStepTimeout
+	}
+	err := await(ctx, limit, pollInterval, func(ctx context.Context) error {
 		if isClosed(m.ended) {
 			return nil
 		}
@@ -256,6 +271,16 @@ func (c *cluster) awaitServing(ctx context.Context, m *member) error {
 		return fmt.Errorf("member %s does not serve: %w", m.name, err)
 	}
 	return nil
+}
+
+// startAgain starts a member that has ended, and returns the seconds until it serves.
+func (c *cluster) startAgain(ctx context.Context, m *member, flags ...string) (float64, error) {
+	begun := time.Now()
+	err := c.start(m, flags...)
+	if err == nil {
+		err = c.awaitServing(ctx, m)
+	}
+	return time.Since(begun).Seconds(), err
 }
 
 // probe makes a linearizable read on a new connection.
@@ -324,6 +349,27 @@ func (c *cluster) findLeader(ctx context.Context) (term uint64, err error) {
 	}
 	c.access.Endpoints = append(leaders, followers...)
 	return term, nil
+}
+
+// awaitLeader repeats findLeader until an election is over.
+func (c *cluster) awaitLeader(ctx context.Context) (term uint64, err error) {
+	err = await(ctx, stepTimeout, pollInterval, func(ctx context.Context) (err error) {
+		term, err = c.findLeader(ctx)
+		return err
+	})
+	return term, err
+}
+
+// mebibytes returns a size for each member. The function reads it in bytes from a process.
+func (c *cluster) mebibytes(bytesOf func(pid int) (float64, error)) (sizes []float64, err error) {
+	for _, m := range c.members {
+		bytes, err := bytesOf(m.process.Pid)
+		if err != nil {
+			return nil, err
+		}
+		sizes = append(sizes, bytes/(1<<20))
+	}
+	return sizes, nil
 }
 
 // cpuTime returns the sum for all members.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -20,22 +22,28 @@ const (
 // benchmark holds the flags and the results of a comparison.
 type benchmark struct {
 	setup
-	etcd, rustLoad, cgroup string
-	quick, floor           bool
-	duration               time.Duration
-	modestRate             int
-	results                results
+	etcd, rustLoad, cgroup, backupTo       string
+	quick, floor                           bool
+	duration                               time.Duration
+	modestRate, largeKeys, largeValueBytes int
+	// The running round, from 0.
+	round   int
+	results results
 }
 
 func compare(ctx context.Context, arguments []string) error {
 	b := benchmark{results: results{}}
 	flags := flag.NewFlagSet("run", flag.ExitOnError)
-	flags.StringVar(&b.etcd, "etcd", "", "etcd's `binary`")
+	flags.StringVar(&b.etcd, "etcd", "", "`folder` with etcd's binary; if empty, only Setstone is measured")
 	flags.StringVar(&b.rustLoad, "rust-load", "", "`binary` of the example load in tests/clients")
 	flags.StringVar(&b.cgroup, "cgroup", "", "`folder` of a cgroup whose children can have a memory limit (default: the caller's)")
 	flags.BoolVar(&b.quick, "quick", false, "use tiny stores, short rows and one round, to test the benchmark")
 	flags.BoolVar(&b.floor, "floor", false, "give Setstone one member, to measure what a call costs without replication")
 	flags.IntVar(&b.modestRate, "modest-rate", 400, "`calls` per second of the client that measures latency")
+	flags.IntVar(&b.largeKeys, "large-keys", 1_000_000, "`number` of keys in the large store")
+	flags.IntVar(&b.largeValueBytes, "large-value", smallValueBytes, "`bytes` of each value in the large store")
+	flags.StringVar(&b.backupTo, "backup-to", "", "`folder` for the uploads of the row backup (default: beside the data)")
+	jsonFile := flags.String("json-file", "", "`file` that gets the figures of each round")
 	rounds := flags.Int("rounds", 0, "`number` of rounds (default 3)")
 	seconds := flags.Float64("seconds", 0, "least `time` for which a row measures (default 5)")
 	only := flags.String("only", "", "run the rows whose id contains one of these `texts`, separated by commas")
@@ -46,6 +54,9 @@ func compare(ctx context.Context, arguments []string) error {
 	if *rounds < 0 || *seconds < 0 || b.modestRate < 1 {
 		return errors.New("--rounds, --seconds and --modest-rate must be positive")
 	}
+	if b.scaled(b.largeKeys) < 100 || b.largeValueBytes < 1 {
+		return errors.New("--large-value must be positive, and --large-keys at least 100 (2500 with --quick)")
+	}
 	if b.quick {
 		*rounds, *seconds = cmp.Or(*rounds, 1), cmp.Or(*seconds, 0.5)
 	}
@@ -54,9 +65,12 @@ func compare(ctx context.Context, arguments []string) error {
 	if err != nil {
 		return err
 	}
+	if *only == "" && b.quick {
+		rows = b.rows()
+	}
 	if *list {
 		for _, r := range rows {
-			fmt.Printf("%-16s%s\n", r.id, r.name)
+			fmt.Printf("%-24s%s\n", r.id, r.name)
 		}
 		return nil
 	}
@@ -68,14 +82,23 @@ func compare(ctx context.Context, arguments []string) error {
 	if b.floor {
 		fmt.Println("\nThese are floors: Setstone has one member, and etcd three.")
 	}
-	return errors.Join(context.Cause(ctx), b.results.failures(rows))
+	if *jsonFile != "" {
+		var text []byte
+		if text, err = b.results.json(); err == nil {
+			err = os.WriteFile(*jsonFile, text, 0o644)
+		}
+	}
+	return errors.Join(err, context.Cause(ctx), b.results.failures(rows))
 }
 
 func (b *benchmark) runRounds(ctx context.Context, rows []row, rounds int) {
-	for round := range rounds {
+	for b.round = range rounds {
 		for index, group := range sharingGroups(rows) {
 			systems := []system{etcdSystem, setstoneSystem}
-			if (round+index)%2 == 1 {
+			if b.etcd == "" || group[0].kind == busyJoinRow || group[0].kind == backupRow {
+				systems = []system{setstoneSystem}
+			}
+			if (b.round+index)%2 == 1 {
 				slices.Reverse(systems)
 			}
 			for _, system := range systems {
@@ -110,7 +133,7 @@ func (b *benchmark) runGroup(ctx context.Context, system system, rows []row) {
 		if err != nil {
 			outcome = err.Error()
 		}
-		logf("%-14s %-8s %3.0f s  %s", r.id, system, time.Since(begun).Seconds(), outcome)
+		logf("%-22s %-8s %3.0f s  %s", r.id, system, time.Since(begun).Seconds(), outcome)
 		begun, measured = time.Now(), measured+1
 	}
 	err := b.withStore(ctx, system, rows[0].stage, func(s *store) error {
@@ -140,7 +163,7 @@ func (b *benchmark) snapshotDueBytes() int {
 
 // clusterConfig returns the settings for a stage. README.md lists where they differ from the defaults.
 func (b *benchmark) clusterConfig(system system, on stage) (config clusterConfig, err error) {
-	if b.floor && (on.forJoining || on.roundTrip > 0) {
+	if b.floor && (on.forJoining || on.roundTrip > 0 || on.needsPeers) {
 		return config, fmt.Errorf("%w: the row needs several members", errNotMeasured)
 	}
 	var flags []string
@@ -154,7 +177,7 @@ func (b *benchmark) clusterConfig(system system, on stage) (config clusterConfig
 		if on.forJoining {
 			flags = append(flags, "--strict-reconfig-check=false")
 		}
-		config = clusterConfig{system: system, binary: b.etcd, flags: flags, parent: b.data}
+		config = clusterConfig{system: system, binary: filepath.Join(b.etcd, "etcd"), flags: flags, parent: b.data}
 	case setstoneSystem:
 		if b.quick {
 			flags = append(flags, "--log-before-snapshot", strconv.Itoa(quickSnapshotDueBytes))
@@ -162,11 +185,15 @@ func (b *benchmark) clusterConfig(system system, on stage) (config clusterConfig
 		if on.forJoining {
 			flags = append(flags, "--log-entries-kept", "10")
 		}
+		if on.backupTo != "" {
+			flags = append(flags, "--backup-to", on.backupTo, "--backup-changes")
+		}
 		config, err = b.setstoneConfig(flags...)
 		config.alone = b.floor
 	}
 	config.secure, config.relayed = on.secure, on.forJoining || on.roundTrip > 0
-	config.distance = on.roundTrip
+	config.distance, config.large = on.roundTrip, on.large
+	config.alone = config.alone || on.large && !on.needsPeers
 	return config, err
 }
 
@@ -188,7 +215,7 @@ func (b *benchmark) withStore(ctx context.Context, system system, on stage, use 
 		return err
 	}
 	defer c.close()
-	s, err := fill(ctx, c, on.keys, on.valueBytes)
+	s, err := fill(ctx, c, on)
 	switch {
 	case err != nil:
 	case on.secure:

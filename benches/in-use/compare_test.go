@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,7 +18,7 @@ func TestAPercentileNeedsEnoughSamples(t *testing.T) {
 	for index := range times {
 		times[index] = float64(1000 - index)
 	}
-	if got := summarize(times); got != (tally{1000, 500, 990, 999}) {
+	if got := summarize(times); got != (tally{Calls: 1000, P50: 500, P99: 990, P999: 999}) {
 		t.Errorf("1,000 samples: %v", got)
 	}
 	if got := summarize(times[:999]); got.P999 != 0 || got.P99 == 0 {
@@ -95,6 +96,30 @@ func TestRowsAreChosenByID(t *testing.T) {
 	}
 	if _, err := choose(rows, "ranges,typo"); err == nil {
 		t.Error("a text without a row was accepted")
+	}
+}
+
+func TestABadDayRunsOnlyByName(t *testing.T) {
+	for text, want := range map[string]int{"": 0, "watch": 0, "bad-day": 14, "bad-day/lists,bad-day/flood": 2} {
+		chosen, err := choose((&benchmark{}).rows(), text)
+		if got := len(slices.DeleteFunc(chosen, func(r row) bool { return r.kind != badDayRow })); err != nil || got != want {
+			t.Errorf("%q chooses %d scenarios: %v", text, got, err)
+		}
+	}
+}
+
+func TestABadDayShowsZerosAndTheWorstRound(t *testing.T) {
+	r, all := row{id: "bad", kind: badDayRow}, results{}
+	for _, lost := range []float64{0, 1, 0} {
+		all.add(r, etcdSystem, figures{failedPercent: 37}, nil)
+		all.add(r, setstoneSystem, figures{failedPercent: lost, lostLeases: lost, callsPerSecond: 2}, nil)
+	}
+	for column, want := range map[figure]string{
+		failedPercent: "37.0 → 0", lostLeases: "0 → 1", elections: "0 → 0", callsPerSecond: "– → 2.00", p99: "–",
+	} {
+		if got := all[r.id].cell(column); got != want {
+			t.Errorf("%s: %q instead of %q", headings[column], got, want)
+		}
 	}
 }
 

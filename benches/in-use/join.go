@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // renewSnapshots defragments the members, so that both systems send only live data. Setstone then replaces its
@@ -46,19 +49,59 @@ func (c *cluster) measureJoin(ctx context.Context, roundTrip time.Duration) (res
 	if err != nil {
 		return result, err
 	}
-	begun := time.Now()
-	if err := c.start(m, flags...); err != nil {
+	if result[joinSeconds], err = c.startAgain(ctx, m, flags...); err != nil {
 		return result, err
 	}
-	if err := c.awaitServing(ctx, m); err != nil {
-		return result, err
-	}
-	result[joinSeconds] = time.Since(begun).Seconds()
 	result[transferSeconds], err = m.metric(ctx, "etcd_network_snapshot_receive_total_duration_seconds_sum")
 	if err != nil || result[transferSeconds] == 0 {
 		return result, errors.Join(fmt.Errorf("member %s caught up without a snapshot", m.name), err)
 	}
 	return result, c.connectAdmin()
+}
+
+// measureJoinUnderLoad measures how much a Setstone member without data slows down the writers at the other two.
+func (b *benchmark) measureJoinUnderLoad(ctx context.Context, s *store) (result figures, err error) {
+	var calls atomic.Int64
+	m, others, put := s.memberAt(s.access.Endpoints[2]), s.access, puts(smallValueBytes)(s)
+	others.Endpoints = others.Endpoints[:2]
+	writers, err := connectCallers(ctx, others, 128, 8, func(ctx context.Context, client *clientv3.Client, caller int) error {
+		defer calls.Add(1)
+		return put(ctx, client, caller)
+	})
+	if err != nil {
+		return result, err
+	}
+	defer writers.close()
+	// Puts in each second.
+	var during []float64
+	_, err = beside(ctx, writers, func(ctx context.Context) error {
+		base := b.shortened(4 * time.Second)
+		if err := sleep(ctx, base); err != nil {
+			return err
+		}
+		before := calls.Load()
+		if _, err := s.empty(ctx, m); err != nil {
+			return err
+		}
+		// In use, the new member has a machine of its own.
+		m.idle = true
+		joined := make(chan error, 1)
+		go func() {
+			var err error
+			result[joinSeconds], err = s.startAgain(ctx, m)
+			joined <- err
+		}()
+		for calls.Store(0); len(during) == 0 || len(joined) == 0; {
+			time.Sleep(time.Second)
+			during = append(during, float64(calls.Swap(0)))
+		}
+		err := errors.Join(<-joined, sleep(ctx, base))
+		usual := float64(before+calls.Load()) / (2 * base.Seconds())
+		result[speedPercent] = 100 * sum(during) / float64(len(during)) / usual
+		result[worstSpeedPercent] = 100 * slices.Min(during) / usual
+		return err
+	})
+	return result, errors.Join(err, s.connectAdmin())
 }
 
 // empty ends a follower and removes its data. It returns the flags with which the member joins again.

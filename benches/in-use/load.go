@@ -16,6 +16,8 @@ import (
 type tally struct {
 	Calls          int
 	P50, P99, P999 float64
+	// Only the modest client of a bad day reports these.
+	Failed, Slow, LostLeases int
 }
 
 // load is a connected client. It can run several times.
@@ -23,6 +25,20 @@ type load interface {
 	// run makes calls until stop is closed. It fails if one of them does.
 	run(ctx context.Context, stop <-chan struct{}) (tally, error)
 	close()
+}
+
+// beside runs a load for as long as work lasts.
+func beside(ctx context.Context, l load, work func(context.Context) error) (result tally, err error) {
+	stop := make(chan struct{})
+	err = parallel(ctx, 2, func(ctx context.Context, task int) (err error) {
+		if task == 0 {
+			result, err = l.run(ctx, stop)
+			return err
+		}
+		defer close(stop)
+		return work(ctx)
+	})
+	return result, err
 }
 
 // call makes one call for the caller with this index, and checks the answer.
@@ -114,6 +130,10 @@ func gets(s *store) call {
 	return read(s, 1, func(int) []clientv3.OpOption { return nil })
 }
 
+func serializableGets(s *store) call {
+	return read(s, 1, func(int) []clientv3.OpOption { return []clientv3.OpOption{clientv3.WithSerializable()} })
+}
+
 func ranges(keys int) func(*store) call {
 	return func(s *store) call {
 		return read(s, keys, func(first int) []clientv3.OpOption {
@@ -122,10 +142,8 @@ func ranges(keys int) func(*store) call {
 	}
 }
 
-func pages(keys int) func(*store) call {
-	options := []clientv3.OpOption{
-		clientv3.WithRange(clientv3.GetPrefixRangeEnd(objectPrefix)), clientv3.WithLimit(int64(keys)),
-	}
+func pages(keys int, options ...clientv3.OpOption) func(*store) call {
+	options = append(options, clientv3.WithRange(clientv3.GetPrefixRangeEnd(objectPrefix)), clientv3.WithLimit(int64(keys)))
 	return func(s *store) call {
 		return read(s, keys, func(int) []clientv3.OpOption { return options })
 	}
@@ -136,6 +154,20 @@ func puts(valueBytes int) func(*store) call {
 		value := randomValue(valueBytes)
 		return func(ctx context.Context, client *clientv3.Client, _ int) error {
 			return errorOf(client.Put(ctx, key(rand.N(len(s.revisions))), value))
+		}
+	}
+}
+
+// renewals returns a call that renews the caller's lease. The first call of each caller grants it.
+func renewals(count int) func(*store) call {
+	return func(*store) call {
+		leases := make([]clientv3.LeaseID, count)
+		return func(ctx context.Context, client *clientv3.Client, caller int) (err error) {
+			if leases[caller] == 0 {
+				leases[caller], err = grant(ctx, client, time.Hour)
+				return err
+			}
+			return errorOf(client.KeepAliveOnce(ctx, leases[caller]))
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// measure runs a row. It fails if a call does, or if the term changes.
+// measure runs a row. It fails if a call does, or if the term changes in a row that does not provoke that.
 func (b *benchmark) measure(ctx context.Context, s *store, r row) (result figures, err error) {
 	if s.system == setstoneSystem && r.writes() {
 		if err := s.padLog(ctx, b.snapshotDueBytes()); err != nil {
@@ -19,12 +19,12 @@ func (b *benchmark) measure(ctx context.Context, s *store, r row) (result figure
 	if err != nil {
 		return result, err
 	}
-	if r.kind == joinRow {
-		result, err = s.measureJoin(ctx, r.roundTrip)
+	if r.measure != nil {
+		result, err = r.measure(ctx, s)
 	} else {
 		result, err = b.measureLoad(ctx, s, r)
 	}
-	if err != nil {
+	if err != nil || r.kind == upkeepRow || r.kind == failoverRow || r.kind == badDayRow {
 		return result, err
 	}
 	termAfter, err := s.findLeader(ctx)
@@ -42,16 +42,16 @@ func (b *benchmark) measureLoad(ctx context.Context, s *store, r row) (figures, 
 		return figures{}, err
 	}
 	defer heavy.close()
-	if r.kind == singleCallerRow {
-		return s.runPhase(ctx, phase{heavy: heavy, duration: b.duration, needsSnapshot: true})
+	if r.kind == singleCallerRow || r.kind == watchRow {
+		return s.runPhase(ctx, phase{heavy: heavy, duration: b.duration, writes: true, needsSnapshot: r.writes()})
 	}
-	modest, err := startModest(ctx, modestConfig{s.access, b.modestRate})
+	modest, err := startModest(ctx, modestConfig{Access: s.access, CallsPerSecond: b.modestRate})
 	if err != nil {
 		return figures{}, err
 	}
 	defer modest.close()
 	if r.kind == writeRow {
-		return s.runPhase(ctx, phase{heavy: heavy, modest: modest, duration: b.duration, needsSnapshot: true})
+		return s.runPhase(ctx, phase{heavy: heavy, modest: modest, duration: b.duration, writes: true, needsSnapshot: true})
 	}
 	// The modest client's puts would be a large part of the CPU time of a row that only reads. So latency has
 	// a phase of its own, which also warms the caches for the other.
@@ -70,6 +70,8 @@ type phase struct {
 	// Without a modest client, the times are those of the heavy client's calls.
 	modest   load
 	duration time.Duration
+	// Whether the bytes that the disk writes are measured.
+	writes bool
 	// Whether Setstone's phase lasts until every member has made a snapshot.
 	needsSnapshot bool
 }
@@ -85,11 +87,15 @@ func (c *cluster) runPhase(ctx context.Context, p phase) (result figures, err er
 			return result, err
 		}
 	}
+	var writtenBefore float64
+	if p.writes {
+		writtenBefore = writtenBytes(c.folder)
+	}
 	cpuBefore, err := c.cpuTime()
 	if err != nil {
 		return result, err
 	}
-	var heavy, timed tally
+	var heavy, times tally
 	var took, cpuAfter time.Duration
 	begun, stopHeavy, stopModest := time.Now(), make(chan struct{}), make(chan struct{})
 	tasks := []func(context.Context) error{
@@ -112,7 +118,7 @@ func (c *cluster) runPhase(ctx context.Context, p phase) (result figures, err er
 	}
 	if p.modest != nil {
 		tasks = append(tasks, func(ctx context.Context) (err error) {
-			timed, err = p.modest.run(ctx, stopModest)
+			times, err = p.modest.run(ctx, stopModest)
 			return err
 		})
 	}
@@ -121,11 +127,14 @@ func (c *cluster) runPhase(ctx context.Context, p phase) (result figures, err er
 		return result, cmp.Or(err, errors.New("no call was made"))
 	}
 	if p.modest == nil {
-		timed = tally{P50: heavy.P50}
+		times = heavy
 	}
 	result[callsPerSecond] = float64(heavy.Calls) / took.Seconds()
 	result[cpuMicroseconds] = float64((cpuAfter - cpuBefore).Microseconds()) / float64(heavy.Calls)
-	result[p50], result[p99], result[p999] = timed.P50, timed.P99, timed.P999
+	result[p50], result[p99], result[p999] = times.P50, times.P99, times.P999
+	if writtenBefore > 0 {
+		result[diskBytesPerCall] = (writtenBytes(c.folder) - writtenBefore) / float64(heavy.Calls)
+	}
 	if countsSnapshots {
 		result[snapshots], err = c.snapshotsSince(ctx, snapshotsBefore)
 	}

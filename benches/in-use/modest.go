@@ -7,16 +7,27 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+const (
+	// On a bad day, a call is a put and a get. This is the time for both.
+	badDayTimeout    = 10 * time.Second
+	badDayLease      = 5 * time.Second
+	slowMilliseconds = 250
 )
 
 // modestConfig is the argument of the modest client's process.
 type modestConfig struct {
 	Access         access
 	CallsPerSecond int
+	// Whether the client counts failures instead of ending at one, and keeps a lease.
+	BadDay bool
 }
 
 // startModest starts the client that measures latency. In its own process, the heavy client's goroutines and
@@ -50,6 +61,12 @@ func serveModest(ctx context.Context, arguments []string) error {
 			return err
 		}
 	}
+	var lease *keptLease
+	if config.BadDay {
+		if lease, err = keepLease(ctx, client); err != nil {
+			return err
+		}
+	}
 	fmt.Println("{}")
 	input, stop := bufio.NewScanner(os.Stdin), make(chan struct{})
 	input.Scan()
@@ -58,14 +75,67 @@ func serveModest(ctx context.Context, arguments []string) error {
 		close(stop)
 	}()
 	var record latencies
+	var failed atomic.Int64
 	err = atFixedRate(time.Second/time.Duration(config.CallsPerSecond), stop, func(number int, due time.Time) {
-		record.add(due, modestCall(ctx, client, number))
+		if !config.BadDay {
+			record.add(due, modestCall(ctx, client, number))
+			return
+		}
+		ctx, cancel := context.WithDeadline(ctx, due.Add(badDayTimeout))
+		defer cancel()
+		if modestCall(ctx, client, 0) != nil || modestCall(ctx, client, 1) != nil {
+			failed.Add(1)
+		}
+		record.add(due, nil)
 	})
 	times, failure := record.take()
 	if err = errors.Join(err, failure); err != nil {
 		return fmt.Errorf("the modest client: %w", err)
 	}
-	return json.NewEncoder(os.Stdout).Encode(summarize(times))
+	result := summarize(times)
+	if config.BadDay && result.P99 == 0 && len(times) > 0 {
+		// A short disturbance has too few calls for a percentile.
+		result.P99 = slices.Max(times)
+	}
+	fast, _ := slices.BinarySearch(times, slowMilliseconds)
+	result.Failed, result.Slow = int(failed.Load()), len(times)-fast
+	if config.BadDay && !lease.isAlive(ctx) {
+		result.LostLeases = 1
+	}
+	return json.NewEncoder(os.Stdout).Encode(result)
+}
+
+// keptLease is a lease that etcd's client renews.
+type keptLease struct {
+	client *clientv3.Client
+	id     clientv3.LeaseID
+	// Whether the client has given up, because the lease has expired or no renewal was acknowledged in its time.
+	lost atomic.Bool
+}
+
+func keepLease(ctx context.Context, client *clientv3.Client) (*keptLease, error) {
+	id, err := grant(ctx, client, badDayLease)
+	if err != nil {
+		return nil, err
+	}
+	renewals, err := client.KeepAlive(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	lease := &keptLease{client: client, id: id}
+	go func() {
+		for range renewals {
+		}
+		lease.lost.Store(true)
+	}()
+	return lease, nil
+}
+
+func (l *keptLease) isAlive(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	left, err := l.client.TimeToLive(ctx, l.id)
+	return err == nil && left.TTL >= 0 && !l.lost.Load()
 }
 
 // modestCall makes a put and a linearizable get in turn.

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 const (
@@ -29,6 +31,16 @@ type stage struct {
 	forJoining bool
 	// Memory limit of each member; 0 for none.
 	limitBytes int
+	// Each key is written once, and the history is not compacted.
+	fresh bool
+	// All keys are attached to one lease.
+	leased bool
+	// The large store. It has one member, unless the row needs peers.
+	large bool
+	// The row cannot run on one member.
+	needsPeers bool
+	// Folder to which Setstone uploads its changes, or empty.
+	backupTo string
 }
 
 type rowKind int
@@ -38,7 +50,16 @@ const (
 	writeRow
 	// One caller writes. The modest client does not run, because it would be the larger load.
 	singleCallerRow
+	// The calls of the table are delivered events, and the times are theirs.
+	watchRow
+	// Each of the following kinds measures in its own way, and has its own table.
 	joinRow
+	busyJoinRow
+	memoryRow
+	upkeepRow
+	failoverRow
+	backupRow
+	badDayRow
 )
 
 type connector func(context.Context, *store) (load, error)
@@ -49,9 +70,26 @@ type row struct {
 	name  string
 	kind  rowKind
 	stage stage
-	// The heavy client. A joinRow has none, but a round trip.
-	connect   connector
-	roundTrip time.Duration
+	// A row has either a heavy client or its own measurement.
+	connect connector
+	measure measurement
+}
+
+type measurement func(context.Context, *store) (figures, error)
+
+// rowList collects rows, and adds the size of the store to their names.
+type rowList []row
+
+func (l *rowList) add(id string, kind rowKind, on stage, connect connector, name string) {
+	if on.keys > 0 {
+		name = fmt.Sprintf("%s; store of %s keys of %s", name, grouped(float64(on.keys)), size(on.valueBytes))
+	}
+	*l = append(*l, row{id: id, name: name, kind: kind, stage: on, connect: connect})
+}
+
+func (l *rowList) addMeasured(id string, kind rowKind, on stage, measure measurement, name string) {
+	l.add(id, kind, on, nil, name)
+	(*l)[len(*l)-1].measure = measure
 }
 
 func goClient(count, connections int, work func(*store) call) connector {
@@ -66,6 +104,9 @@ func goClient(count, connections int, work func(*store) call) connector {
 
 func (b *benchmark) rustClient(count, connections int, work string) connector {
 	return func(ctx context.Context, s *store) (load, error) {
+		if b.rustLoad == "" {
+			return nil, fmt.Errorf("%w: --rust-load is empty", errNotMeasured)
+		}
 		arguments := []string{work}
 		for _, number := range []int{count, connections, len(s.revisions), smallValueBytes} {
 			arguments = append(arguments, strconv.Itoa(number))
@@ -76,18 +117,31 @@ func (b *benchmark) rustClient(count, connections int, work string) connector {
 
 func (b *benchmark) scaled(count int) int {
 	if b.quick {
-		return count / quickDivisor
+		return max(count/quickDivisor, 1)
 	}
 	return count
 }
 
+// shortened returns a time that --seconds does not change, or a fifth of it with --quick.
+func (b *benchmark) shortened(full time.Duration) time.Duration {
+	if b.quick {
+		return full / 5
+	}
+	return full
+}
+
 // rows returns all rows, in the order in which they run.
 func (b *benchmark) rows() []row {
-	var rows []row
-	add := func(id string, kind rowKind, on stage, connect connector, name string) {
-		name = fmt.Sprintf("%s; store of %s keys of %s", name, grouped(float64(on.keys)), size(on.valueBytes))
-		rows = append(rows, row{id: id, name: name, kind: kind, stage: on, connect: connect})
-	}
+	var rows rowList
+	b.addEverydayRows(&rows)
+	b.addExtremeRows(&rows)
+	b.addOperationRows(&rows)
+	b.addBadDayRows(&rows)
+	return rows
+}
+
+func (b *benchmark) addEverydayRows(rows *rowList) {
+	add := rows.add
 	add("ranges", readRow, stage{keys: b.scaled(100_000), valueBytes: smallValueBytes},
 		goClient(16, allMembers, ranges(100)), "ranges of exactly 100 scattered keys, 16 callers")
 	objects := stage{keys: b.scaled(50_000), valueBytes: objectBytes}
@@ -107,9 +161,9 @@ func (b *benchmark) rows() []row {
 			"puts of 64 KiB, 32 callers, "+apart)
 	}
 	for _, roundTrip := range []time.Duration{2 * time.Millisecond, 20 * time.Millisecond} {
-		add(fmt.Sprint("join-", roundTrip), joinRow, stage{keys: objects.keys, valueBytes: objectBytes, forJoining: true},
-			nil, fmt.Sprintf("a member without data gets a snapshot, members %d ms apart", roundTrip.Milliseconds()))
-		rows[len(rows)-1].roundTrip = roundTrip
+		rows.addMeasured(fmt.Sprint("join-", roundTrip), joinRow, stage{keys: objects.keys, valueBytes: objectBytes, forJoining: true},
+			func(ctx context.Context, s *store) (figures, error) { return s.measureJoin(ctx, roundTrip) },
+			fmt.Sprintf("a member without data gets a snapshot, members %d ms apart", roundTrip.Milliseconds()))
 	}
 
 	small, put := stage{keys: b.scaled(10_000), valueBytes: smallValueBytes}, puts(smallValueBytes)
@@ -133,16 +187,70 @@ func (b *benchmark) rows() []row {
 	add("memory-limit", readRow, large, goClient(16, allMembers, gets),
 		fmt.Sprintf("linearizable gets of scattered keys, 16 callers, %s of values, members limited to %s",
 			size(large.keys*large.valueBytes), size(large.limitBytes)))
-	return rows
+}
+
+// addExtremeRows adds the cheapest calls, the largest ones, and those with the most callers and watchers.
+func (b *benchmark) addExtremeRows(rows *rowList) {
+	small, crowd := stage{keys: b.scaled(10_000), valueBytes: smallValueBytes}, b.scaled(10_000)
+	rows.add("local-gets", readRow, small, goClient(128, 8, serializableGets), "serializable gets, 128 callers")
+	rows.add("crowd-gets", readRow, small, goClient(crowd, 8, serializableGets),
+		fmt.Sprintf("serializable gets, %s callers", grouped(float64(crowd))))
+	rows.add("first-100", readRow, small, first100, first100Name)
+	rows.add("crowd-puts", writeRow, small, goClient(512, 8, puts(smallValueBytes)), "puts, 512 callers")
+	rows.add("keep-alive", readRow, stage{keys: 100, valueBytes: smallValueBytes}, goClient(128, 8, renewals(128)), "renewals of leases, 128 callers")
+	rows.add("whole-list", readRow, stage{keys: small.keys, valueBytes: 3 << 10},
+		goClient(2, allMembers, pages(small.keys)), "lists of all keys, 2 callers")
+	huge := stage{keys: b.scaled(100), valueBytes: 1 << 20}
+	rows.add("huge-gets", readRow, huge, goClient(8, 8, gets), "linearizable gets, 8 callers")
+	rows.add("huge-puts", writeRow, huge, goClient(8, 8, puts(huge.valueBytes)), "puts, 8 callers")
+
+	for _, w := range []struct {
+		id                               string
+		watchers, keys, streams, writers int
+	}{
+		{"watch-100-of-one", 100, 1, 10, 8},
+		{"watch-1k-of-1k", 1000, 1000, 10, 64},
+		{"watch-10k-of-one", 10_000, 1, 100, 1},
+		{"watch-100k-of-one", 100_000, 1, 100, 1},
+		{"watch-100k-of-10k", 100_000, 10_000, 100, 64},
+	} {
+		watchers := b.scaled(w.watchers)
+		rows.add(w.id, watchRow, stage{keys: b.scaled(w.keys), valueBytes: smallValueBytes},
+			watches(watchers, w.streams, w.writers),
+			fmt.Sprintf("events for %s watchers; writers: %d", grouped(float64(watchers)), w.writers))
+	}
+}
+
+const first100Name = "the first 100 keys of an open range, serializable, 32 callers"
+
+var first100 = goClient(32, 8, pages(100, clientv3.WithSerializable()))
+
+// addOperationRows adds the large store, and what happens to members in operation.
+func (b *benchmark) addOperationRows(rows *rowList) {
+	empty := stage{fresh: true}
+	rows.addMeasured("memory-puts", memoryRow, empty, b.measureMemory,
+		fmt.Sprintf("resident memory after %s puts of new keys", grouped(float64(b.scaled(memoryPuts)))))
+	empty.needsPeers = true
+	rows.addMeasured("failover", failoverRow, empty, b.measureFailover, "the longest time without a write")
+	rows.addMeasured("backup", backupRow, stage{keys: b.scaled(10_000), valueBytes: smallValueBytes}, b.measureUploads,
+		"puts of 128 callers with uploads of changes, relative to those without")
+
+	large := stage{keys: b.scaled(b.largeKeys), valueBytes: b.largeValueBytes, fresh: true, large: true}
+	rows.add("large-store-gets", readRow, large, goClient(128, 8, serializableGets), "serializable gets, 128 callers, one member")
+	rows.add("large-store-first-100", readRow, large, first100, first100Name+", one member")
+	rows.addMeasured("large-store-upkeep", upkeepRow, large, measureUpkeep, "one member")
+	large.needsPeers = true
+	rows.addMeasured("joining", busyJoinRow, large, b.measureJoinUnderLoad, "a member without data joins beside 128 writers")
 }
 
 // choose returns the rows whose id contains one of the texts, which are separated by commas.
+// The rows of a bad day need a text that begins with its prefix.
 func choose(rows []row, texts string) ([]row, error) {
 	wanted := map[string]bool{}
 	for text := range strings.SplitSeq(texts, ",") {
 		found := false
 		for _, r := range rows {
-			if strings.Contains(r.id, text) {
+			if strings.Contains(r.id, text) && (r.kind != badDayRow || strings.HasPrefix(text, badDayPrefix)) {
 				wanted[r.id], found = true, true
 			}
 		}

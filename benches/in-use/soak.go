@@ -50,7 +50,7 @@ func soak(ctx context.Context, arguments []string) error {
 		return err
 	}
 	defer c.close()
-	s, err := fill(ctx, c, soakKeys, objectBytes)
+	s, err := fill(ctx, c, stage{keys: soakKeys, valueBytes: objectBytes})
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,14 @@ func percentile(sorted []float64, perMille int) float64 {
 // summarize sorts the times of calls, and returns their number and percentiles.
 func summarize(times []float64) tally {
 	slices.Sort(times)
-	return tally{len(times), percentile(times, 500), percentile(times, 990), percentile(times, 999)}
+	return tally{Calls: len(times), P50: percentile(times, 500), P99: percentile(times, 990), P999: percentile(times, 999)}
+}
+
+func sum(values []float64) (total float64) {
+	for _, value := range values {
+		total += value
+	}
+	return total
 }
 
 // median returns 0 without values.

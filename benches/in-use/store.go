@@ -15,9 +15,9 @@ import (
 
 const (
 	objectPrefix = "/registry/objects/"
-	// Puts in a transaction that fills a store. The members accept 128.
-	fillBatch   = 100
-	fillCallers = 8
+	// Puts in a transaction that fills a store. The members accept 128, and 1.5 MiB.
+	fillBatch, fillBytes = 100, 1 << 20
+	fillCallers          = 8
 	// Size of one write that pads Setstone's log.
 	paddingBytes = 128 << 10
 	// Distance from a snapshot at which padding ends. The slowest row writes this within a second.
@@ -39,17 +39,27 @@ type store struct {
 	*cluster
 	// Revision of the last change of each object. Only fill and update keep it current.
 	revisions []int64
+	// Lease to which fill has attached the objects, or 0.
+	lease clientv3.LeaseID
 }
 
 // fill writes all objects in random order, overwrites a random half, and compacts the history.
 // Neighbours by name are then far apart on the disk, between the gaps of dead values.
-func fill(ctx context.Context, c *cluster, keys, valueBytes int) (*store, error) {
-	s := &store{c, make([]int64, keys)}
-	for _, order := range [][]int{rand.Perm(keys), rand.Perm(keys)[:keys/2]} {
-		batches := slices.Collect(slices.Chunk(order, fillBatch))
+// A fresh store gets only the first of these steps.
+func fill(ctx context.Context, c *cluster, on stage) (*store, error) {
+	s := &store{cluster: c, revisions: make([]int64, on.keys)}
+	if on.leased {
+		var err error
+		if s.lease, err = grant(ctx, c.admin, time.Hour); err != nil {
+			return nil, err
+		}
+	}
+	batch := min(max(fillBytes/max(on.valueBytes, 1), 1), fillBatch)
+	for _, order := range [][]int{rand.Perm(on.keys), rand.Perm(on.keys)[:on.keys/2]} {
+		batches := slices.Collect(slices.Chunk(order, batch))
 		err := parallel(ctx, fillCallers, func(ctx context.Context, caller int) error {
 			for next := caller; next < len(batches); next += fillCallers {
-				if err := s.putAll(ctx, batches[next], valueBytes); err != nil {
+				if err := s.putAll(ctx, batches[next], on.valueBytes); err != nil {
 					return err
 				}
 			}
@@ -58,10 +68,23 @@ func fill(ctx context.Context, c *cluster, keys, valueBytes int) (*store, error)
 		if err != nil {
 			return nil, fmt.Errorf("filling the store: %w", err)
 		}
+		if on.fresh {
+			return s, nil
+		}
 	}
 	return s, within(ctx, stepTimeout, func(ctx context.Context) error {
 		return errorOf(c.admin.Compact(ctx, slices.Max(s.revisions), clientv3.WithCompactPhysical()))
 	})
+}
+
+func grant(ctx context.Context, client *clientv3.Client, life time.Duration) (clientv3.LeaseID, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	lease, err := client.Grant(ctx, int64(life.Seconds()))
+	if err != nil {
+		return 0, err
+	}
+	return lease.ID, nil
 }
 
 func (s *store) putAll(ctx context.Context, objects []int, valueBytes int) error {
@@ -69,7 +92,7 @@ func (s *store) putAll(ctx context.Context, objects []int, valueBytes int) error
 	defer cancel()
 	var puts []clientv3.Op
 	for _, object := range objects {
-		puts = append(puts, clientv3.OpPut(key(object), randomValue(valueBytes)))
+		puts = append(puts, clientv3.OpPut(key(object), randomValue(valueBytes), clientv3.WithLease(s.lease)))
 	}
 	answer, err := s.admin.Txn(ctx).Then(puts...).Commit()
 	if err != nil {

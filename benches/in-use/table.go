@@ -1,8 +1,10 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,12 +21,38 @@ const (
 	snapshots
 	transferSeconds
 	joinSeconds
+	diskBytesPerCall
+	totalMebibytes
+	largestMebibytes
+	saveSeconds
+	compactionSeconds
+	afterStopSeconds
+	afterKillSeconds
+	handOverMilliseconds
+	killMilliseconds
+	speedPercent
+	// From here on, 0 is a result.
+	worstSpeedPercent
+	growthMebibytes
+	failedPercent
+	slowPercent
+	// From here on, the tables show the worst round, because these should never happen.
+	failedCalls
+	failedHeavyCalls
+	lostLeases
+	elections
 	figureCount
 )
 
 var headings = [figureCount]string{
 	"Calls/s", "Server CPU per call, µs", "p50, ms", "p99, ms", "p99.9, ms", "Setstone's snapshots",
-	"Transfer, s", "From the start until it serves, s",
+	"Transfer, s", "From the start until it serves, s", "Disk, bytes per call",
+	"All members, MiB", "Largest member, MiB",
+	"Snapshot to a file, s", "Compaction, s", "Restart after a stop, s", "Restart after a kill, s",
+	"Pause at a hand-over, ms", "Pause when the leader is killed, ms",
+	"Writers' speed, %", "In the worst second, %",
+	"Growth of a member, MiB", "Failed calls, %", "Calls over 250 ms, %",
+	"Failed calls", "Failed heavy calls", "Lost leases", "Elections",
 }
 
 // figures is the result of one row for one system in one round. A figure that was not measured is 0.
@@ -81,10 +109,37 @@ func (all results) failures(rows []row) error {
 
 // tables returns the medians of the rounds in Markdown.
 func (all results) tables(rows []row) string {
-	return "\nEach cell is etcd → Setstone (Setstone's figure divided by etcd's).\n" +
-		all.table(rows, []rowKind{readRow, writeRow}, callsPerSecond, cpuMicroseconds, p50, p99, p999, snapshots) +
-		all.table(rows, []rowKind{singleCallerRow}, callsPerSecond, cpuMicroseconds, p50, snapshots) +
-		all.table(rows, []rowKind{joinRow}, transferSeconds, joinSeconds)
+	return "\nEach cell is etcd → Setstone (Setstone's figure divided by etcd's), or Setstone's figure alone.\n" +
+		all.table(rows, []rowKind{readRow, writeRow}, callsPerSecond, cpuMicroseconds, p50, p99, p999, diskBytesPerCall, snapshots) +
+		all.table(rows, []rowKind{singleCallerRow}, callsPerSecond, cpuMicroseconds, p50, p99, diskBytesPerCall, snapshots) +
+		all.table(rows, []rowKind{watchRow}, callsPerSecond, cpuMicroseconds, p50, p99, diskBytesPerCall) +
+		all.table(rows, []rowKind{joinRow}, transferSeconds, joinSeconds) +
+		all.table(rows, []rowKind{memoryRow}, totalMebibytes, largestMebibytes) +
+		all.table(rows, []rowKind{upkeepRow}, largestMebibytes, saveSeconds, compactionSeconds, afterStopSeconds, afterKillSeconds) +
+		all.table(rows, []rowKind{failoverRow}, handOverMilliseconds, killMilliseconds) +
+		all.table(rows, []rowKind{busyJoinRow}, joinSeconds, speedPercent, worstSpeedPercent) +
+		all.table(rows, []rowKind{backupRow}, speedPercent) +
+		all.table(rows, []rowKind{badDayRow}, p99, failedPercent, slowPercent, callsPerSecond, growthMebibytes,
+			failedCalls, failedHeavyCalls, lostLeases, elections)
+}
+
+// json returns the figures of each round by row and system. It omits those that are 0.
+func (all results) json() ([]byte, error) {
+	samples := []map[string]any{}
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		for _, of := range []system{etcdSystem, setstoneSystem} {
+			for _, round := range all[id].rounds[of] {
+				sample := map[string]any{"row": id, "system": of}
+				for column, value := range round {
+					if value > 0 {
+						sample[headings[column]] = value
+					}
+				}
+				samples = append(samples, sample)
+			}
+		}
+	}
+	return json.Marshal(samples)
 }
 
 func (all results) table(rows []row, kinds []rowKind, columns ...figure) string {
@@ -117,24 +172,39 @@ func (all results) table(rows []row, kinds []rowKind, columns ...figure) string 
 }
 
 func (o *outcomes) cell(column figure) string {
-	etcd, setstone := o.median(etcdSystem, column), o.median(setstoneSystem, column)
+	etcd, setstone := o.summary(etcdSystem, column), o.summary(setstoneSystem, column)
+	shown := func(of system, value float64) string {
+		switch {
+		case len(o.rounds[of]) == 0 || value == 0 && column < worstSpeedPercent:
+			return "–"
+		case value == 0 || column >= failedCalls:
+			return grouped(value)
+		default:
+			return rounded(value)
+		}
+	}
 	switch {
 	case column == snapshots && setstone > 0:
 		return fmt.Sprint(setstone)
-	case etcd == 0 || setstone == 0:
-		return "–"
+	case len(o.rounds[etcdSystem]) == 0 || etcd+setstone == 0 && column < worstSpeedPercent:
+		return shown(setstoneSystem, setstone)
+	case etcd == 0 || setstone == 0 || column >= failedPercent:
+		return shown(etcdSystem, etcd) + " → " + shown(setstoneSystem, setstone)
 	default:
 		return fmt.Sprintf("%s → %s (%.2f)", rounded(etcd), rounded(setstone), setstone/etcd)
 	}
 }
 
-// median returns the median of the rounds that have the figure.
-func (o *outcomes) median(of system, column figure) float64 {
+// summary returns the median of the rounds that have the figure, or the worst of them.
+func (o *outcomes) summary(of system, column figure) float64 {
 	var values []float64
 	for _, round := range o.rounds[of] {
-		if round[column] > 0 {
+		if round[column] > 0 || column >= worstSpeedPercent {
 			values = append(values, round[column])
 		}
+	}
+	if column >= failedCalls {
+		return slices.Max(append(values, 0))
 	}
 	return median(values)
 }

@@ -47,6 +47,40 @@ func residentBytes(pid int) (float64, error) {
 	return float64(resident * os.Getpagesize()), err
 }
 
+// peakBytes returns the highest resident memory of a process since the last call, or since its start.
+func peakBytes(pid int) (bytes float64, err error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
+	_, peak, _ := strings.Cut(string(status), "VmHWM:")
+	_, err = fmt.Sscan(peak, &bytes)
+	// proc(5) defines the number that resets the peak.
+	return bytes * 1024, errors.Join(err, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0))
+}
+
+// writtenBytes syncs the file system of a folder, and returns what its disk has written so far, or 0 if that is
+// unknown. /proc/PID/io would count a whole folio of the page cache for each small write.
+func writtenBytes(folder string) float64 {
+	const sectorBytes, writtenSectorsField = 512, 6
+	file, err := os.Open(folder)
+	if err != nil {
+		return 0
+	}
+	defer file.Close()
+	var info unix.Stat_t
+	if unix.Syncfs(int(file.Fd())) != nil || unix.Fstat(int(file.Fd()), &info) != nil {
+		return 0
+	}
+	text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(info.Dev), unix.Minor(info.Dev)))
+	fields := strings.Fields(string(text))
+	if len(fields) <= writtenSectorsField {
+		return 0
+	}
+	sectors, _ := strconv.ParseFloat(fields[writtenSectorsField], 64)
+	return sectors * sectorBytes
+}
+
 func descriptorCount(pid int) (float64, error) {
 	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	return float64(len(entries)), err

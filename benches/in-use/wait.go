@@ -14,8 +14,10 @@ const (
 	// Time after which a call counts as failed.
 	callTimeout = 30 * time.Second
 	// Time for a step that prepares a row, such as a start or a compaction.
-	stepTimeout  = 2 * time.Minute
-	pollInterval = 20 * time.Millisecond
+	stepTimeout = 2 * time.Minute
+	// The same in the large store, whose members may have to read or receive 10 GB.
+	largeStepTimeout = 15 * time.Minute
+	pollInterval     = 20 * time.Millisecond
 )
 
 func sleep(ctx context.Context, duration time.Duration) error {
@@ -32,6 +34,13 @@ func within(ctx context.Context, limit time.Duration, work func(context.Context)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return work(ctx)
+}
+
+// timed runs work with a deadline, and returns how many seconds it took.
+func timed(ctx context.Context, limit time.Duration, work func(context.Context) error) (float64, error) {
+	begun := time.Now()
+	err := within(ctx, limit, work)
+	return time.Since(begun).Seconds(), err
 }
 
 // await repeats check until it returns nil. After the limit, it returns the last error of check.
