@@ -14,12 +14,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::limits;
+use crate::core::limits;
 
-pub use crate::backups::place::Place;
-pub use crate::identity::PodFacts;
-pub use crate::limits::PerAddress;
-pub use crate::transport::tls::{Allowed, Identity, KeyPair, Protocol, Tls, Version};
+pub use crate::core::backups::place::Place;
+pub use crate::core::identity::PodFacts;
+pub use crate::core::limits::PerAddress;
+pub use crate::core::transport::tls::{Allowed, Identity, KeyPair, Protocol, Tls, Version};
 
 mod auth;
 mod backups;
@@ -459,8 +459,8 @@ mod tests {
         assert_eq!(told.client_urls(address("0.0.0.0:9")), ["http://x:1"]);
     }
 
-    fn pod() -> crate::identity::PodFacts {
-        crate::identity::PodFacts {
+    fn pod() -> crate::core::identity::PodFacts {
+        crate::core::identity::PodFacts {
             pod_name: "s-0".into(),
             namespace: "default".into(),
             ordinal: 0,

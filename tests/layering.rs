@@ -48,6 +48,7 @@ fn allowed() -> Allowed {
     BTreeMap::from([
         ("env", vec![]),
         ("limits", vec![]),
+        ("error", vec![]),
         ("budget", vec![]),
         ("metrics", vec![]),
         ("identity", vec![]),
@@ -130,17 +131,18 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The part that a file belongs to: the first folder or the file's name below `src`.
+/// The part that a file belongs to: the first folder or the file's name below `src/core`, or else below `src`.
 fn part_of(path: &Path, root: &Path) -> String {
-    let first = path.strip_prefix(root).unwrap().components().next().unwrap();
+    let below = path.strip_prefix(root.join("core")).or_else(|_| path.strip_prefix(root));
+    let first = below.unwrap().components().next().unwrap();
     first.as_os_str().to_string_lossy().trim_end_matches(".rs").to_string()
 }
 
-/// Parts named by `crate::…` in code, also within `use crate::{a, b::c}`. Comments do not count.
+/// Parts named by `crate::…` or `crate::core::…` in code, also within `use crate::{a, b::c}`. Comments do not count.
 fn imports(source: &str) -> Vec<String> {
     let mut found: Vec<String> = circles::paths(&code(source))
         .iter()
-        .filter_map(|path| path.strip_prefix("crate::")?.split("::").next())
+        .filter_map(|path| path.strip_prefix("crate::")?.trim_start_matches("core::").split("::").next())
         .filter(|name| name.starts_with(|c: char| c.is_lowercase()))
         .map(ToOwned::to_owned)
         .collect();
@@ -170,7 +172,7 @@ fn every_part_imports_only_what_it_may() {
     let mut wrong = Vec::new();
     for (root, allowed) in packages() {
         for (file, part) in sources_with_parts(&root) {
-            if ["lib", "main"].contains(&part.as_str()) {
+            if ["lib", "main", "mod", "released"].contains(&part.as_str()) {
                 continue;
             }
             let may = allowed.get(part.as_str()).unwrap_or_else(|| panic!("{part} is not in the table"));
@@ -184,6 +186,24 @@ fn every_part_imports_only_what_it_may() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// The paths of the releases, such as `crate::raft`, lead into the shell. Those of the core begin with `crate::core`.
+#[test]
+fn the_product_uses_nothing_of_the_shell() {
+    let [(root, _), _] = packages();
+    let list = std::fs::read_to_string(root.join("released/mod.rs")).unwrap();
+    let modules = list.lines().filter_map(|line| line.strip_prefix("pub mod ")?.split([';', ' ']).next());
+    let shell: Vec<&str> = modules.chain(["released"]).collect();
+    assert!(shell.contains(&"raft"), "the modules of the shell were not found: {shell:?}");
+    let mut wrong = Vec::new();
+    for (file, _) in sources_with_parts(&root).iter().filter(|(_, part)| part != "released") {
+        let paths = circles::paths(&code(&std::fs::read_to_string(file).unwrap()));
+        let first = |path: &String| path.strip_prefix("crate::")?.split("::").next().map(str::to_owned);
+        let used = paths.iter().filter(|path| first(path).is_some_and(|name| shell.contains(&name.as_str())));
+        wrong.extend(used.map(|path| format!("{}: {path}", file.display())));
+    }
+    assert!(wrong.is_empty(), "use `crate::core::…`:\n{}", wrong.join("\n"));
 }
 
 /// A permission that nothing uses would hide the next tangle.
@@ -232,8 +252,8 @@ fn the_table_also_holds_for_imports_from_the_client() {
 fn sled_openraft_and_the_client_protobufs_each_have_one_home() {
     let homes: [(&str, &[&str]); 5] = [
         ("sled::", &["storage"]),
-        ("openraft::", &["raft", "lab"]),
-        ("etcdserverpb", &["api", "client", "cli", "proto", "metrics", "lab", "internal"]),
+        ("openraft::", &["raft", "lab", "released"]),
+        ("etcdserverpb", &["api", "client", "cli", "proto", "metrics", "lab", "internal", "released"]),
         ("hickory_resolver", &["env", "lab"]),
         ("rustls", &["transport"]),
     ];
@@ -252,7 +272,7 @@ fn sled_openraft_and_the_client_protobufs_each_have_one_home() {
 
 #[test]
 fn imports_are_found_in_every_form() {
-    let source = "use crate::mvcc::State;\nuse crate::{api::{A, b}, raft, error::Error};\n// use crate::wrong;\nlet x = crate::node::f();";
+    let source = "use crate::core::mvcc::State;\nuse crate::{api::{A, b}, raft, error::Error};\n// use crate::wrong;\nlet x = crate::node::f();";
     assert_eq!(imports(source), ["mvcc", "api", "raft", "error", "node"]);
 }
 

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 use super::exit::{Exit, Failure};
 use crate::client::Endpoint;
-use crate::transport::http1::Requests;
+use crate::core::transport::http1::Requests;
 
 /// Maximum size of a response, in bytes.
 const ANSWER_BYTES: usize = 4 << 20;

@@ -12,15 +12,15 @@ use super::Global;
 use super::etcdctl::{datascale, perf};
 use super::exit::{Exit, Failure};
 use super::output;
-use crate::env::files::Lock;
-use crate::env::random::SystemRandom;
-use crate::env::real_files::{self, RealFiles};
-use crate::env::tasks::Threads;
-use crate::env::{Files, Random as _};
-use crate::identity::{DiskIdentity, DiskState, IdentityFile};
-use crate::raft::machine::{Machine, content_check};
-use crate::storage::check::{self, Report};
-use crate::storage::engine::{EngineError, offline, state};
+use crate::core::env::files::Lock;
+use crate::core::env::random::SystemRandom;
+use crate::core::env::real_files::{self, RealFiles};
+use crate::core::env::tasks::Threads;
+use crate::core::env::{Files, Random as _};
+use crate::core::identity::{DiskIdentity, DiskState, IdentityFile};
+use crate::core::raft::machine::{Machine, content_check};
+use crate::core::storage::check::{self, Report};
+use crate::core::storage::engine::{EngineError, offline, state};
 
 /// Verify the data directory of a stopped member
 #[derive(Args, Clone, Debug)]

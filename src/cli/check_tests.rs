@@ -5,9 +5,9 @@ use std::path::Path;
 use bytes::Bytes;
 
 use super::*;
-use crate::identity::{ClusterId, NodeId};
-use crate::storage::engine::Batch;
-use crate::storage::engine::state::EngineKind;
+use crate::core::identity::{ClusterId, NodeId};
+use crate::core::storage::engine::Batch;
+use crate::core::storage::engine::state::EngineKind;
 
 fn global() -> Global {
     let timeout = std::time::Duration::from_secs(1);
@@ -109,7 +109,7 @@ fn a_damaged_state_is_reported_each_time() {
     let path = root.path().join("state");
     let kind = EngineKind::Disk { cache_bytes: 1 << 20 };
     let opened = state::open_state(&files(), &Threads, &path, kind).unwrap();
-    let (from, _) = crate::mvcc::layout::small_span();
+    let (from, _) = crate::core::mvcc::layout::small_span();
     let garbage = Bytes::from([&from[..], b"\xff\xff"].concat());
     opened.engine.commit(Batch { puts: vec![(garbage, "x".into())], deletes: vec![] }).unwrap();
     state::close_state(&RealFiles, &path, kind, &*opened.engine).unwrap();

@@ -10,7 +10,7 @@ use super::exit::{Exit, Failure};
 use super::output::{self, header_json};
 use super::write_out::answers::Shown;
 use crate::client::Client;
-use crate::mvcc::command::Compact;
+use crate::core::mvcc::command::Compact;
 
 /// Discard the history of all keys before a revision
 #[derive(Args, Clone, Debug)]

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use super::settings::{Flags, gather};
-use crate::settings::{self, Extras, Resolved, Surroundings};
+use crate::core::settings::{self, Extras, Resolved, Surroundings};
 
 /// Sources of the configuration other than the flags.
 pub(super) struct Inputs<'a> {

@@ -8,8 +8,8 @@ use clap::{Args, Command, FromArgMatches};
 
 use super::*;
 use crate::config::{Cluster, Config, Data};
-use crate::settings::Setting;
-use crate::transport::tls::{Identity, Version};
+use crate::core::settings::Setting;
+use crate::core::transport::tls::{Identity, Version};
 
 const POD: &[(&str, &str)] = &[
     ("SETSTONE_POD_NAME", "setstone-2"),
@@ -339,7 +339,7 @@ fn tls_is_named_as_etcds() {
     assert!(tls.tls.demands_certificates && !tls.any_name);
     assert!(refusal(&["--auto-tls", "--client-cert-auth"], &[]).contains("which authorities are trusted"));
     let auto = config(&["--auto-tls", "--peer-auto-tls"], &[]);
-    let validity = crate::limits::SELF_SIGNED_VALIDITY;
+    let validity = crate::core::limits::SELF_SIGNED_VALIDITY;
     assert_eq!(auto.client_tls.unwrap().identity, Identity::SelfSigned { validity });
     assert_eq!(auto.peer_tls.unwrap().tls.identity, Identity::SelfSigned { validity });
 }

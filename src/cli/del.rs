@@ -12,7 +12,7 @@ use super::output::{self, counted, header_json, pair_json};
 use super::text::Encoding;
 use super::write_out::answers;
 use crate::client::{Answer, Client};
-use crate::mvcc::command::{DeleteRange, Deleted};
+use crate::core::mvcc::command::{DeleteRange, Deleted};
 
 /// Delete a key, a range of keys, or all keys with a prefix
 #[derive(Args, Clone, Debug)]

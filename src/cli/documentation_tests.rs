@@ -11,7 +11,7 @@ use clap::error::ErrorKind;
 
 use super::etcdctl::call::Call;
 use super::{Cli, command, etcd, exit};
-use crate::settings::{GROUPS, InEtcd, Setting};
+use crate::core::settings::{GROUPS, InEtcd, Setting};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -11,7 +11,7 @@ use super::exit::{Exit, Failure};
 use super::output::{self, header_json};
 use super::{Global, admin, status};
 use crate::client::{Answer, Client, EventInfo, Header};
-use crate::error::Error;
+use crate::core::error::Error;
 
 /// Part of the error of a member that has not caught up since its start.
 const STARTING: &str = "the member is starting";
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
     use crate::client::{Options, Remote};
     use crate::config::{Cluster, Config};
-    use crate::node::Node;
+    use crate::core::node::Node;
 
     #[tokio::test]
     async fn a_member_that_is_starting_shows_its_events_at_the_admin_port() {

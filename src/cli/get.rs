@@ -13,7 +13,7 @@ use super::output::{self, counted, header_json, pair_json};
 use super::text::{Encoding, for_output, to_hex};
 use super::write_out::{Format, answers};
 use crate::client::{Answer, Client, Consistency, KeyValue};
-use crate::mvcc::command::{Range, RangeResult, SortOrder, SortTarget};
+use crate::core::mvcc::command::{Range, RangeResult, SortOrder, SortTarget};
 
 /// Read a key, a range of keys, or all keys with a prefix
 #[derive(Args, Clone, Debug)]

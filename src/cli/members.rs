@@ -11,7 +11,7 @@ use super::exit::{Exit, Failure};
 use super::output::{self, header_json};
 use super::{Global, text};
 use crate::client::{Answer, Client, Consistency, Endpoint, MemberInfo, Options, Remote};
-use crate::identity::NodeId;
+use crate::core::identity::NodeId;
 
 /// List or change the members of the cluster, or set their desired number
 #[derive(Args, Clone, Debug)]

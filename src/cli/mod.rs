@@ -83,8 +83,8 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::client::{Credentials, Endpoint, Options, Remote};
 use crate::config::duration;
-use crate::identity::Level;
-use crate::seams::TOOLS;
+use crate::core::identity::Level;
+use crate::core::seams::TOOLS;
 use etcdctl::call::Call;
 use exit::{Exit, Failure};
 use write_out::Format;
@@ -301,7 +301,7 @@ fn run_parsed(call: &Call, out: &mut dyn Write) -> Result<Exit, Failure> {
 
 /// Runs the command that the arguments of the process name, and returns the exit code.
 pub fn main() -> ExitCode {
-    crate::env::system_names::use_built_in_lookups();
+    crate::core::env::system_names::use_built_in_lookups();
     // Standard output is not locked, because the log of `setstone etcd` may go there too.
     let mut out = std::io::BufWriter::new(std::io::stdout());
     let call = Call::new(std::env::args_os());
@@ -316,7 +316,7 @@ pub fn main() -> ExitCode {
     let exit = result.unwrap_or_else(|failure| {
         let _ = out.flush();
         if !failure.text.is_empty() {
-            let message = crate::error::without_passwords(&failure.text);
+            let message = crate::core::error::without_passwords(&failure.text);
             eprintln!("setstone: {}", String::from_utf8_lossy(&text::for_output(message.as_bytes(), true)));
         }
         failure.exit

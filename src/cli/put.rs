@@ -12,8 +12,8 @@ use super::output::{self, header_json, pair_json};
 use super::text::{Encoding, from_hex};
 use super::write_out::answers;
 use crate::client::{Answer, Client, KeyValue};
-use crate::limits::REQUEST_BYTES_MAX;
-use crate::mvcc::command::Put;
+use crate::core::limits::REQUEST_BYTES_MAX;
+use crate::core::mvcc::command::Put;
 
 /// Write a key
 #[derive(Args, Clone, Debug)]

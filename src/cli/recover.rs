@@ -17,10 +17,10 @@ use serde_json::json;
 use super::Global;
 use super::exit::{Exit, Failure};
 use super::output;
-use crate::env::Files;
-use crate::env::real_files::RealFiles;
-use crate::identity::{ClusterId, DiskIdentity, IdentityFile, REQUEST_FILE, Recovery, Request};
-use crate::storage::replace_file;
+use crate::core::env::Files;
+use crate::core::env::real_files::RealFiles;
+use crate::core::identity::{ClusterId, DiskIdentity, IdentityFile, REQUEST_FILE, Recovery, Request};
+use crate::core::storage::replace_file;
 
 /// Continue with this pod alone, after a majority of the cluster's disks is gone for good
 #[derive(Args, Clone, Debug)]
@@ -173,7 +173,7 @@ fn submit(
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::identity::{DiskState, NodeId};
+    use crate::core::identity::{DiskState, NodeId};
 
     const X: ClusterId = ClusterId(0xabc);
 

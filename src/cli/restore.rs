@@ -14,17 +14,17 @@ use super::exit::{Exit, Failure};
 use super::restore_keys::{self, Wish};
 use super::saved::Moment;
 use super::{Global, output};
-use crate::backups::folder::names::time;
-use crate::backups::folder::{At, Folder, Saved};
-use crate::backups::place::{Place, PlaceError, Places};
-use crate::backups::{self, BackupError, Content, Survey};
 use crate::client::content::{Head, Item};
 use crate::client::{Answer, Client, Connection};
-use crate::env::Clock as _;
-use crate::env::clock::SystemClock;
-use crate::env::tasks::Threads;
-use crate::error::Error;
-use crate::identity::ClusterId;
+use crate::core::backups::folder::names::time;
+use crate::core::backups::folder::{At, Folder, Saved};
+use crate::core::backups::place::{Place, PlaceError, Places};
+use crate::core::backups::{self, BackupError, Content, Survey};
+use crate::core::env::Clock as _;
+use crate::core::env::clock::SystemClock;
+use crate::core::env::tasks::Threads;
+use crate::core::error::Error;
+use crate::core::identity::ClusterId;
 
 /// Help after the options.
 pub(super) const HELP: &str = "\

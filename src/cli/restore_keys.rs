@@ -24,11 +24,11 @@ use super::exit::{Exit, Failure};
 use super::text::Encoding;
 use super::write_out::Format;
 use super::{Global, output};
-use crate::backups;
 use crate::client::content::{Item, item};
 use crate::client::{Client as _, Consistency, Range, Refusal, Remote, prefix_end};
-use crate::env::tasks::Threads;
-use crate::error::{Error, ErrorKind};
+use crate::core::backups;
+use crate::core::env::tasks::Threads;
+use crate::core::error::{Error, ErrorKind};
 
 /// The options of the command.
 #[derive(Clone, Debug)]

@@ -3,10 +3,10 @@
 use clap::Args;
 
 use super::exit::{Exit, Failure};
-use crate::backups::folder::names::time;
-use crate::backups::folder::{self, At, Saved, Wanted, parse_cluster};
-use crate::backups::place::{Place, Places, Spool};
-use crate::identity::ClusterId;
+use crate::core::backups::folder::names::time;
+use crate::core::backups::folder::{self, At, Saved, Wanted, parse_cluster};
+use crate::core::backups::place::{Place, Places, Spool};
+use crate::core::identity::ClusterId;
 
 #[derive(Args, Clone, Copy, Debug)]
 pub(super) struct Moment {

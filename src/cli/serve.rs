@@ -23,14 +23,14 @@ use super::exit::{Exit, Failure};
 use super::settings::Flags;
 use super::signals::Signals;
 use crate::config::{Cluster, Config, Data};
-use crate::env::log_filter::LogFilter;
-use crate::env::real_files::RealFiles;
-use crate::error::Error;
-use crate::identity::{DiskState, IdentityFile};
-use crate::limits;
-use crate::node::Node;
-use crate::settings::variables::{self, Runner};
-use crate::settings::{self, Extras, Process, Resolved, values};
+use crate::core::env::log_filter::LogFilter;
+use crate::core::env::real_files::RealFiles;
+use crate::core::error::Error;
+use crate::core::identity::{DiskState, IdentityFile};
+use crate::core::limits;
+use crate::core::node::Node;
+use crate::core::settings::variables::{self, Runner};
+use crate::core::settings::{self, Extras, Process, Resolved, values};
 
 /// Run a member of a cluster
 #[derive(Args, Clone, Debug)]
@@ -111,7 +111,7 @@ pub(super) const PREFIXES: [&str; 2] = ["SETSTONE_", "ETCD_"];
 
 pub(super) fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let variables = text_variables(&PREFIXES, std::env::vars_os())?;
-    let resolv_conf = crate::env::real_names::resolv_conf().unwrap_or_default();
+    let resolv_conf = crate::core::env::real_names::resolv_conf().unwrap_or_default();
     let inputs = Inputs {
         variables: &|name| std::env::var(name).ok(),
         read: &super::settings::read_file,
@@ -127,7 +127,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<Exit, Failure> {
 
 fn warn(warnings: &[String]) {
     for text in warnings {
-        tracing::warn!("{}", crate::error::without_passwords(text));
+        tracing::warn!("{}", crate::core::error::without_passwords(text));
     }
 }
 
@@ -139,7 +139,7 @@ pub(super) fn etcd(settings: Resolved) -> Result<Exit, Failure> {
 
 fn run_in_runtime(member: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
     raise_file_limit();
-    let runtime = crate::env::workers::runtime(crate::env::workers::half_of_cores())?;
+    let runtime = crate::core::env::workers::runtime(crate::core::env::workers::half_of_cores())?;
     let result = runtime.block_on(member);
     // What still runs has no more work to do.
     runtime.shutdown_timeout(Duration::from_secs(1));
@@ -152,7 +152,7 @@ fn run_in_runtime(member: impl Future<Output = Result<Exit, Failure>>) -> Result
 /// that use `select`, which cannot handle higher file descriptors.
 pub(crate) fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
-    limit.current = crate::env::process::highest_file_limit(limit);
+    limit.current = crate::core::env::process::highest_file_limit(limit);
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
         tracing::warn!(%error, "cannot raise the limit on open files");
     }

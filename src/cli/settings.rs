@@ -7,10 +7,10 @@ use std::path::Path;
 use clap::builder::ArgAction;
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
 
-use crate::env::real_files;
-use crate::limits;
-use crate::settings::variables::of_variable;
-use crate::settings::{self, GROUPS, Given, Setting};
+use crate::core::env::real_files;
+use crate::core::limits;
+use crate::core::settings::variables::of_variable;
+use crate::core::settings::{self, GROUPS, Given, Setting};
 
 /// Values of the flags on the command line, by name.
 #[derive(Clone, Debug, Default)]

@@ -15,14 +15,14 @@ use super::exit::{Exit, Failure};
 use super::output::{self, header_json};
 use super::saved::Moment;
 use super::{restore, snapshot_status};
-use crate::backups::folder::{self, Folder, Reach, Saved};
-use crate::backups::place::name::Name;
-use crate::backups::place::{Fetched, Found, Place, PlaceError, Places, Spool, Upload};
 use crate::client::{Client, Connection, Snapshot};
-use crate::env::Files as _;
-use crate::env::files::Open;
-use crate::error::Error;
-use crate::limits;
+use crate::core::backups::folder::{self, Folder, Reach, Saved};
+use crate::core::backups::place::name::Name;
+use crate::core::backups::place::{Fetched, Found, Place, PlaceError, Places, Spool, Upload};
+use crate::core::env::Files as _;
+use crate::core::env::files::Open;
+use crate::core::error::Error;
+use crate::core::limits;
 
 /// Save a snapshot of a member's store; list, verify or restore saved ones
 #[derive(Args, Clone, Debug)]

@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 use super::Global;
 use super::exit::{Exit, Failure};
 use super::output;
-use crate::backups::place::Fetched;
-use crate::backups::{BackupError, Format, etcd, recognize};
-use crate::mvcc::{History, HistoryError, State};
-use crate::storage::snapshot::{SnapshotError, VERSION, open_backup};
+use crate::core::backups::place::Fetched;
+use crate::core::backups::{BackupError, Format, etcd, recognize};
+use crate::core::mvcc::{History, HistoryError, State};
+use crate::core::storage::snapshot::{SnapshotError, VERSION, open_backup};
 
 /// What is shown of a backup.
 struct Summary {

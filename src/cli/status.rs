@@ -15,11 +15,11 @@ use super::exit::{Exit, Failure};
 use super::members::Names;
 use super::output::{self, header_json};
 use super::{Global, admin, advice, text};
-use crate::backups::folder::Uploads;
 use crate::client::{Answer, Client, Connection, Remote, Status, Version};
-use crate::error::Error;
-use crate::raft::level_held_back;
-use crate::settings::ADMIN_PORT;
+use crate::core::backups::folder::Uploads;
+use crate::core::error::Error;
+use crate::core::raft::level_held_back;
+use crate::core::settings::ADMIN_PORT;
 
 /// Show the state of each member at the endpoints
 #[derive(Args, Clone, Debug)]

@@ -6,9 +6,9 @@ use clap::CommandFactory;
 
 use super::*;
 use crate::client::{Answer, Header, KeyValue, MemberInfo, Status, Version};
-use crate::error::Error;
-use crate::identity::{ClusterId, Level, NodeId};
-use crate::mvcc::command::{Deleted, Outcome, Range, RangeResult, SortOrder, SortTarget, TxnResult};
+use crate::core::error::Error;
+use crate::core::identity::{ClusterId, Level, NodeId};
+use crate::core::mvcc::command::{Deleted, Outcome, Range, RangeResult, SortOrder, SortTarget, TxnResult};
 use text::Encoding;
 
 fn parse(arguments: &[&str]) -> Result<Command, clap::Error> {

@@ -13,8 +13,8 @@ use super::text::Encoding;
 use super::write_out::answers;
 use super::{del, get, txn_script};
 use crate::client::{Answer, Client};
-use crate::limits::REQUEST_BYTES_MAX;
-use crate::mvcc::command::{Outcome, TxnResult};
+use crate::core::limits::REQUEST_BYTES_MAX;
+use crate::core::mvcc::command::{Outcome, TxnResult};
 
 /// Run a transaction, written as for `etcdctl txn`
 #[derive(Args, Clone, Debug)]

@@ -20,8 +20,8 @@ use clap::{Parser, Subcommand};
 
 use super::text::Encoding;
 use super::{del, get, put};
-use crate::limits::TXN_OPERATIONS;
-use crate::mvcc::command::{Compare, CompareResult, Operand, Txn, TxnOp};
+use crate::core::limits::TXN_OPERATIONS;
+use crate::core::mvcc::command::{Compare, CompareResult, Operand, Txn, TxnOp};
 
 /// Error in the text of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -200,7 +200,7 @@ pub(super) fn split_words(text: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
-        if words.len() == crate::limits::SCRIPT_WORDS {
+        if words.len() == crate::core::limits::SCRIPT_WORDS {
             return Err(format!("the line has more than {} words; put a value in quotes", words.len()));
         }
         let mut word = Vec::new();
@@ -234,7 +234,7 @@ pub(super) fn split_words(text: &str) -> Result<Vec<String>, String> {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
-    use crate::mvcc::command::{DeleteRange, Put, Range};
+    use crate::core::mvcc::command::{DeleteRange, Put, Range};
 
     #[test]
     fn the_example_of_etcdctl() {

@@ -16,7 +16,7 @@ use super::output::{self, pair_json};
 use super::text::Encoding;
 use super::write_out::answers;
 use crate::client::{Client, EventKind, KeyValue, Remote, Watch, WatchEvent, Watched, Watcher};
-use crate::error::Error;
+use crate::core::error::Error;
 
 /// Print changes of a key, a range of keys, or all keys with a prefix, until interrupted
 #[derive(Args, Clone, Debug)]

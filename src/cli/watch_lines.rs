@@ -80,7 +80,7 @@ pub(super) async fn run(global: &Global, out: &mut dyn Write) -> Result<Exit, Fa
 }
 
 fn report(text: &str) {
-    eprintln!("setstone: {}", crate::error::shortened(text));
+    eprintln!("setstone: {}", crate::core::error::shortened(text));
 }
 
 /// Parses a line. Returns `None` if it is empty.

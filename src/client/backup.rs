@@ -7,14 +7,14 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use super::embedded::{Effect, Embedded};
 use super::local::Local;
 use super::{Short, Snapshot};
-use crate::backups::folder::{self, FetchError, Wanted};
-use crate::backups::place::{Place, PlaceError, Places, Remedy, Spool, Upload};
-use crate::backups::{self, BackupError};
-use crate::env::run_blocking;
-use crate::env::tasks::Threads;
-use crate::error::Error;
-use crate::mvcc::auth::Principal;
-use crate::mvcc::restore::RestoreMode;
+use crate::core::backups::folder::{self, FetchError, Wanted};
+use crate::core::backups::place::{Place, PlaceError, Places, Remedy, Spool, Upload};
+use crate::core::backups::{self, BackupError};
+use crate::core::env::run_blocking;
+use crate::core::env::tasks::Threads;
+use crate::core::error::Error;
+use crate::core::mvcc::auth::Principal;
+use crate::core::mvcc::restore::RestoreMode;
 
 impl Embedded {
     /// Saves a backup with every write that was acknowledged before, and returns its revision. `place` is a path, or with

@@ -15,14 +15,14 @@ use super::{
     LeaseLife, MemberChange, MemberInfo, Pages, Put, Range, RangeResult, Short, Snapshot, Status, StoreHash,
     Txn, TxnResult, Watch, Watcher, local_watch,
 };
-use crate::error::Error;
-use crate::raft::store::SharedStore;
-use crate::watch::Hub;
+use crate::core::error::Error;
+use crate::core::raft::store::SharedStore;
+use crate::core::watch::Hub;
 
 /// Client of the store in this process. [`Node::client`](crate::Node::client) returns one.
 ///
 /// While the node starts or restarts, calls wait for it, at most
-/// [`limits::REQUEST_TIMEOUT`](crate::limits::REQUEST_TIMEOUT); watches continue after a restart. The client has every
+/// [`limits::REQUEST_TIMEOUT`](crate::core::limits::REQUEST_TIMEOUT); watches continue after a restart. The client has every
 /// permission, even while authentication is enabled. Cloning is cheap.
 ///
 /// ```

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::local::Local;
-use crate::error::Error;
-use crate::limits::REQUEST_TIMEOUT;
+use crate::core::error::Error;
+use crate::core::limits::REQUEST_TIMEOUT;
 
 /// The newest instance of a member, as its clients see it.
 pub(crate) struct Link {

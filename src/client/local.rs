@@ -17,21 +17,21 @@ use super::{
     Alarm, Answer, Consistency, EventInfo, Header, LeaseGranted, LeaseLife, MemberChange, MemberInfo, Pages,
     Short, Snapshot, Starting, Status, StoreHash, local_pages,
 };
-use crate::error::Error;
-use crate::limits::{PerRequest, REQUEST_BYTES, REQUEST_TIMEOUT, TXN_OPERATIONS};
-use crate::mvcc::KeyValue;
-use crate::mvcc::alarm::{AlarmCommand, Cause};
-use crate::mvcc::auth::Principal;
-use crate::mvcc::check;
-use crate::mvcc::cluster::ClusterCommand;
-use crate::mvcc::command::{
+use crate::core::error::Error;
+use crate::core::limits::{PerRequest, REQUEST_BYTES, REQUEST_TIMEOUT, TXN_OPERATIONS};
+use crate::core::mvcc::KeyValue;
+use crate::core::mvcc::alarm::{AlarmCommand, Cause};
+use crate::core::mvcc::auth::Principal;
+use crate::core::mvcc::check;
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::{
     Command, Compact, Compare, DeleteRange, Deleted, Lifetime, Operand, Outcome, Put, Range, RangeResult,
     Request, Txn, TxnOp, TxnResult,
 };
-use crate::mvcc::lease::LeaseCommand;
-use crate::raft::lease::LeaseQuestion;
-use crate::raft::store::SharedStore;
-use crate::watch::Hub;
+use crate::core::mvcc::lease::LeaseCommand;
+use crate::core::raft::lease::LeaseQuestion;
+use crate::core::raft::store::SharedStore;
+use crate::core::watch::Hub;
 
 /// What the embedded client needs of its node besides the store.
 pub(crate) trait NodeServices: Send + Sync {

@@ -4,11 +4,11 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 
 use super::pages::{Page, Pages, Remaining, bytes};
-use crate::error::Error;
-use crate::limits;
-use crate::mvcc::command::Range;
-use crate::mvcc::{self, check};
-use crate::raft::store::SharedStore;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::command::Range;
+use crate::core::mvcc::{self, check};
+use crate::core::raft::store::SharedStore;
 
 /// Reads a range of the store in this process, once `barrier` has returned.
 pub(super) fn open(

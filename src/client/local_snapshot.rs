@@ -4,7 +4,7 @@ use bytes::Bytes;
 use setstone_client::internal::{SnapshotPieces, embedded_snapshot};
 
 use super::{Short, Snapshot};
-use crate::raft::backup::Backup;
+use crate::core::raft::backup::Backup;
 
 /// Returns a backup as the snapshot that clients read.
 pub(super) fn open(backup: Backup) -> Snapshot {

@@ -15,11 +15,11 @@ use super::link::{self, Link};
 use super::local::Local;
 use super::watch::{self, Source, Watch, WatchEvent, Watched};
 use super::wire;
-use crate::error::Error;
-use crate::limits;
-use crate::mvcc::{WatchOptions, WatchedKeys};
-use crate::proto::mvccpb;
-use crate::watch::{Budget, Create, Delivery, Outgoing, Refused, Session, Update};
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::{WatchOptions, WatchedKeys};
+use crate::core::proto::mvccpb;
+use crate::core::watch::{Budget, Create, Delivery, Outgoing, Refused, Session, Update};
 
 /// Begins a watch of the store in this process. Returns its items, and the way to ask for progress.
 ///

@@ -11,11 +11,11 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 
 use super::{Client, Endpoint, Options, Page, Range, Remote};
-use crate::env::random::SystemRandom;
-use crate::error::Error;
-use crate::proto::etcdserverpb as pb;
-use crate::proto::etcdserverpb::kv_server::{Kv, KvServer};
-use crate::proto::mvccpb;
+use crate::core::env::random::SystemRandom;
+use crate::core::error::Error;
+use crate::core::proto::etcdserverpb as pb;
+use crate::core::proto::etcdserverpb::kv_server::{Kv, KvServer};
+use crate::core::proto::mvccpb;
 
 /// How a server answers a request for a range in parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,11 +12,11 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Code, Request, Response, Status as GrpcStatus};
 
 use super::*;
-use crate::env::Random;
-use crate::mvcc::command::{Compare, CompareResult, Operand, Outcome, TxnOp};
-use crate::proto::etcdserverpb as pb;
-use crate::proto::etcdserverpb::kv_server::{Kv, KvServer};
-use crate::proto::etcdserverpb::lease_server::{Lease, LeaseServer};
+use crate::core::env::Random;
+use crate::core::mvcc::command::{Compare, CompareResult, Operand, Outcome, TxnOp};
+use crate::core::proto::etcdserverpb as pb;
+use crate::core::proto::etcdserverpb::kv_server::{Kv, KvServer};
+use crate::core::proto::etcdserverpb::lease_server::{Lease, LeaseServer};
 use crate::{Config, Error, Node};
 
 /// Reaction of a scripted server to one request.
@@ -258,7 +258,7 @@ async fn a_read_goes_elsewhere_and_the_member_that_failed_is_asked_last() {
         remote.get(a_range(), Consistency::Linearizable).await.unwrap();
     }
     assert_eq!(second.calls(), 4);
-    if begin.elapsed() < crate::limits::CALLER_BLAME {
+    if begin.elapsed() < crate::core::limits::CALLER_BLAME {
         assert_eq!(first.calls(), 1);
     }
 }
@@ -298,7 +298,7 @@ async fn an_answer_that_is_none_is_of_unknown_outcome() {
 #[tokio::test]
 async fn a_list_of_endpoints_has_a_bound() {
     let endpoint = unused_endpoint().await;
-    let many: Vec<_> = std::iter::repeat_n(endpoint, crate::limits::CALLER_ENDPOINTS + 1).collect();
+    let many: Vec<_> = std::iter::repeat_n(endpoint, crate::core::limits::CALLER_ENDPOINTS + 1).collect();
     for list in [vec![], many] {
         let error = Remote::with_random(list, &Options::default(), Arc::new(Zero)).unwrap_err();
         assert!(matches!(error, Error::Invalid(_)), "{error}");
@@ -415,9 +415,11 @@ async fn the_embedded_and_the_remote_client_say_the_same() {
 async fn the_embedded_client_refuses_what_a_member_would() {
     let node = member().await;
     let client = node.client();
-    let large = Put { value: vec![0; crate::limits::REQUEST_BYTES + 1].into(), ..a_put() };
-    let many =
-        Txn { success: vec![TxnOp::Range(a_range()); crate::limits::TXN_OPERATIONS + 1], ..Txn::default() };
+    let large = Put { value: vec![0; crate::core::limits::REQUEST_BYTES + 1].into(), ..a_put() };
+    let many = Txn {
+        success: vec![TxnOp::Range(a_range()); crate::core::limits::TXN_OPERATIONS + 1],
+        ..Txn::default()
+    };
     let twice = Txn { success: vec![TxnOp::Put(a_put()), TxnOp::Put(a_put())], ..Txn::default() };
     let before = client.status().await.unwrap().header.revision;
     for error in [

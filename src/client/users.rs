@@ -5,9 +5,9 @@ use bytes::Bytes;
 use super::embedded::{Effect, Embedded};
 use super::local::Local;
 use super::{Access, Answer, AuthStatus, Call, Permission, Refusal};
-use crate::error::Error;
-use crate::mvcc::auth::{Auth, AuthCommand, ROOT};
-use crate::mvcc::command::Command;
+use crate::core::error::Error;
+use crate::core::mvcc::auth::{Auth, AuthCommand, ROOT};
+use crate::core::mvcc::command::Command;
 
 impl Local {
     async fn change_auth(&self, command: AuthCommand) -> Result<Answer<()>, Error> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Place;
-use crate::limits;
+use crate::core::limits;
 
 /// Backups that the members make by themselves.
 ///

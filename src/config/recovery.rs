@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::backups::folder::Wanted;
-pub(crate) use crate::backups::folder::parse_cluster;
+use crate::core::backups::folder::Wanted;
+pub(crate) use crate::core::backups::folder::parse_cluster;
 
 /// What the members do in the folder of backups, beside making one now and then.
 #[derive(Clone, Copy, Debug, Default)]

@@ -16,21 +16,21 @@ use bytes::Bytes;
 use prost::Message;
 use prost_reflect::{DescriptorPool, MessageDescriptor};
 
-use crate::api::convert;
-use crate::api::gateway::{read, write};
-use crate::backups;
-use crate::env::Files as _;
-use crate::env::files::Open;
-use crate::env::simulated_files::SimulatedFiles;
-use crate::identity::IdentityFile;
-use crate::mvcc::command::{Command, Compact, Request};
-use crate::proto::content::item;
-use crate::proto::{CLIENT_DESCRIPTORS, etcdserverpb as pb, peer};
-use crate::raft::codec;
-use crate::raft::machine::{EngineHistory, Machine};
-use crate::raft::messages::wire;
-use crate::raft::types::{self, Entry, EntryPayload};
-use crate::storage::{Batch, Engine, LogId, MemoryEngine, log, snapshot};
+use crate::core::api::convert;
+use crate::core::api::gateway::{read, write};
+use crate::core::backups;
+use crate::core::env::Files as _;
+use crate::core::env::files::Open;
+use crate::core::env::simulated_files::SimulatedFiles;
+use crate::core::identity::IdentityFile;
+use crate::core::mvcc::command::{Command, Compact, Request};
+use crate::core::proto::content::item;
+use crate::core::proto::{CLIENT_DESCRIPTORS, etcdserverpb as pb, peer};
+use crate::core::raft::codec;
+use crate::core::raft::machine::{EngineHistory, Machine};
+use crate::core::raft::messages::wire;
+use crate::core::raft::types::{self, Entry, EntryPayload};
+use crate::core::storage::{Batch, Engine, LogId, MemoryEngine, log, snapshot};
 
 /// A fuzz target: its name, which is also the name of its corpus, and its entry point.
 pub type Target = (&'static str, fn(&[u8]));

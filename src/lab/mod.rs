@@ -1,4 +1,4 @@
-//! Test tools. Only `crate::seams` and `lib.rs` name them, so no folder of the product depends on them.
+//! Test tools. Only `crate::core::seams` and `lib.rs` name them, so no folder of the product depends on them.
 //!
 //! * `testing`: a cluster in one process, for tests of programs that use Setstone
 //! * `playground`: a StatefulSet on one machine (feature `playground`)

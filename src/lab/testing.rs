@@ -18,11 +18,11 @@ use tokio::time::Instant;
 
 use crate::client::{Options, Remote};
 use crate::config::{AuthConfig, Cluster, Config, Data};
-use crate::env::network::Tcp;
-use crate::env::{Env, Listener, Network, Stream};
-use crate::error::Error;
-use crate::limits;
-use crate::node::{self, Node};
+use crate::core::env::network::Tcp;
+use crate::core::env::{Env, Listener, Network, Stream};
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::node::{self, Node};
 
 /// Time for a member to start serving.
 const START_TIMEOUT: Duration = Duration::from_secs(30);

@@ -138,11 +138,14 @@ fn circles(package: &Path, folder: &str) -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn modules_of_a_folder_import_each_other_one_way() {
     for (root, _) in packages() {
-        let folders = std::fs::read_dir(&root).unwrap().map(|entry| entry.unwrap().path());
-        let folders: Vec<_> = folders.filter(|path| path.is_dir()).collect();
+        // The table of `layering.rs` has the rules between the parts of the core.
+        let parents = [root.clone(), root.join("core")].into_iter().filter(|parent| parent.exists());
+        let folders = parents.flat_map(|parent| std::fs::read_dir(parent).unwrap());
+        let folders = folders.map(|entry| entry.unwrap().path());
+        let folders: Vec<_> = folders.filter(|path| path.is_dir() && !path.ends_with("core")).collect();
         assert!(folders.len() > 5, "the folders were not found: {folders:?}");
         for folder in folders {
-            let circles = circles(&root, &folder.file_name().unwrap().to_string_lossy());
+            let circles = circles(&root, &folder.strip_prefix(&root).unwrap().to_string_lossy());
             assert!(circles.is_empty(), "{} has circles: {circles:#?}", folder.display());
         }
     }
@@ -151,12 +154,12 @@ fn modules_of_a_folder_import_each_other_one_way() {
 #[test]
 fn files_in_the_folders_of_raft_import_each_other_one_way() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let folders = std::fs::read_dir(root.join("raft")).unwrap().map(|entry| entry.unwrap().path());
+    let folders = std::fs::read_dir(root.join("core/raft")).unwrap().map(|entry| entry.unwrap().path());
     let folders: Vec<_> =
         folders.filter(|path| path.join("mod.rs").exists() && !path.ends_with("tests")).collect();
     assert!(folders.len() > 5, "the folders were not found: {folders:?}");
     for folder in folders {
-        let folder = format!("raft/{}", folder.file_name().unwrap().to_string_lossy());
+        let folder = format!("core/raft/{}", folder.file_name().unwrap().to_string_lossy());
         let circles = circles(&root, &folder);
         assert!(circles.is_empty(), "{folder} has circles: {circles:#?}");
     }

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use super::{code, sources};
 
 /// Files and folders whose rules contain no planted bug.
-const CLEAN: [&str; 5] = ["client/src", "src/mvcc", "src/client", "src/raft/machine.rs", "src/raft/machine"];
+const CLEAN: [&str; 5] =
+    ["client/src", "src/core/mvcc", "src/client", "src/core/raft/machine.rs", "src/core/raft/machine"];
 /// The one reverted cure in these folders. No seam reaches every comparison of digests.
-const EXCEPTION: (&str, &str) = ("src/mvcc/digest.rs", "reverted(Cure::WholeTree)");
-const BUGS: &str = "src/env/simulated/bugs.rs";
+const EXCEPTION: (&str, &str) = ("src/core/mvcc/digest.rs", "reverted(Cure::WholeTree)");
+const BUGS: &str = "src/core/env/simulated/bugs.rs";
 const RETIRED: &str = "src/lab/simulation/retired.rs";
 
 fn root() -> &'static Path {

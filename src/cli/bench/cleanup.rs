@@ -16,8 +16,8 @@ use crate::cli::signals::Signals;
 use crate::client::{
     Client, Connection, Consistency, DeleteRange, Endpoint, KeyValue, Options, Range, Remote, Txn, TxnOp,
 };
-use crate::error::Error;
-use crate::limits::TXN_OPERATIONS;
+use crate::core::error::Error;
+use crate::core::limits::TXN_OPERATIONS;
 
 /// Number of concurrent transactions.
 const CONCURRENT: usize = 8;
@@ -68,7 +68,7 @@ async fn revision(plan: &Plan, endpoints: &[Endpoint], options: &Options) -> Opt
         let connection = Connection::new(endpoint.clone(), options);
         // If no member answers, the run writes nothing either.
         if let Ok(answer) = connection.get(range.clone(), Consistency::Linearizable).await {
-            let random = Arc::new(crate::env::random::SystemRandom);
+            let random = Arc::new(crate::core::env::random::SystemRandom);
             let store = Remote::with_random(endpoints.to_vec(), options, random).ok()?;
             return Some((store, answer.header.revision));
         }

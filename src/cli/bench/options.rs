@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use crate::config::duration;
-use crate::limits::REQUEST_BYTES_MAX;
+use crate::core::limits::REQUEST_BYTES_MAX;
 
 /// Put a load on the endpoints, and measure throughput and latency
 #[derive(Args, Clone, Debug)]

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::options::Plan;
-use crate::env::simulated::mix;
+use crate::core::env::simulated::mix;
 
 /// Number of positions in the slab at which a value can start.
 const SLAB_EXTRA: usize = 8_191;

@@ -15,8 +15,8 @@ use super::tickets::{Ticket, Tickets};
 use crate::cli::advice;
 use crate::cli::exit::{Exit, Failure};
 use crate::client::{Client, Connection, Consistency, Endpoint, KeepAlives, Options};
-use crate::error::Error;
-use crate::mvcc::command::{Compare, CompareResult, Operand, Put, Range, Txn, TxnOp};
+use crate::core::error::Error;
+use crate::core::mvcc::command::{Compare, CompareResult, Operand, Put, Range, Txn, TxnOp};
 
 /// Time to live of the leases for keep-alive requests, in seconds. They expire soon after the load.
 const LEASE_SECONDS: i64 = 60;

@@ -9,10 +9,10 @@ use super::options::Options;
 use super::parse::Values;
 use super::values::Url;
 use crate::config::{AlsoListen, Cluster, Config, InitialCluster, Maintenance, Seeding, Tuning, UnixSockets};
-use crate::limits;
-use crate::settings::GRACE_PERIOD;
-use crate::settings::variables::of_variable;
-use crate::settings::{self, Draft, Extras, Given, InEtcd, Resolved, Setting};
+use crate::core::limits;
+use crate::core::settings::GRACE_PERIOD;
+use crate::core::settings::variables::of_variable;
+use crate::core::settings::{self, Draft, Extras, Given, InEtcd, Resolved, Setting};
 
 /// Interval at which etcd records the remaining time of leases.
 const LEASE_CHECKPOINT: Duration = Duration::from_mins(5);

@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use crate::settings::{self, InEtcd, Setting};
+use crate::core::settings::{self, InEtcd, Setting};
 
 /// Flag of etcd.
 #[derive(Clone, Copy, Debug)]

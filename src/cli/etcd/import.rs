@@ -13,14 +13,14 @@ use sha2::{Digest as _, Sha256};
 use super::options::Options;
 use super::values::{self, Url};
 use super::wal;
-use crate::backups::bolt::Database;
-use crate::backups::{BackupError, Content, etcd};
-use crate::env::Files as _;
-use crate::env::files::Open;
-use crate::env::real_files::RealFiles;
-use crate::limits;
-use crate::storage::directory::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_STORE};
-use crate::storage::{read_small_file, replace_file};
+use crate::core::backups::bolt::Database;
+use crate::core::backups::{BackupError, Content, etcd};
+use crate::core::env::Files as _;
+use crate::core::env::files::Open;
+use crate::core::env::real_files::RealFiles;
+use crate::core::limits;
+use crate::core::storage::directory::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_STORE};
+use crate::core::storage::{read_small_file, replace_file};
 
 /// Tells one restore from the next, without reading the database at every start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,8 +11,8 @@ use super::options::Options;
 use super::parse::{Invocation, ParseError, Values};
 use super::{config, file, founders, parse};
 use crate::config::{AutoCompaction, Cluster, Config, Data, InitialCluster};
-use crate::settings::Resolved;
-use crate::transport::tls::{Allowed, Identity, KeyPair, Version};
+use crate::core::settings::Resolved;
+use crate::core::transport::tls::{Allowed, Identity, KeyPair, Version};
 
 /// Flags that `etcd --help` lists in version 3.7.3.
 const NEWEST: &str = "\
@@ -425,7 +425,7 @@ fn the_version_is_told_in_etcds_lines() {
     {
         assert!(line.starts_with(begin), "{version}");
     }
-    assert_eq!(lines[5..], [format!("Setstone Levels: 1 to {}", crate::identity::Level::NEWEST.0)]);
+    assert_eq!(lines[5..], [format!("Setstone Levels: 1 to {}", crate::core::identity::Level::NEWEST.0)]);
 }
 
 const SECURE_CLIENTS: [&str; 2] =

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::flags::{Flag, Kind};
 use crate::config::{Config, duration};
-use crate::settings::{Draft, Extras};
+use crate::core::settings::{Draft, Extras};
 
 /// Checks that a value is valid for its type.
 pub(super) fn check(flag: &Flag, text: &str) -> Result<(), String> {
@@ -117,7 +117,7 @@ pub(super) fn urls(text: &str) -> Result<Vec<Url>, String> {
 
 /// Fails if a list of URLs has a password. Call it before the list is split, because the password may have a comma.
 pub(super) fn refuse_passwords(text: &str) -> Result<(), String> {
-    match crate::error::urls_without_passwords(text) {
+    match crate::core::error::urls_without_passwords(text) {
         hidden if hidden != text && text.contains("http") => {
             Err(format!("URL must not contain a password: {hidden}"))
         }

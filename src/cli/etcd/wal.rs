@@ -9,7 +9,7 @@ use std::path::Path;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::limits;
+use crate::core::limits;
 
 const METADATA: i64 = 1;
 const ENTRY: i64 = 2;

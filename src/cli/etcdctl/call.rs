@@ -76,7 +76,7 @@ impl Call {
     pub fn end(&self, error: &clap::Error) -> ! {
         // The parser quotes arguments, and its help has the values of variables.
         let text = error.render().to_string();
-        let hidden = crate::error::without_passwords(&text);
+        let hidden = crate::core::error::without_passwords(&text);
         // If this fails, the reader has left.
         let _ = match (hidden == text, error.use_stderr()) {
             (true, _) => error.print(),

@@ -14,7 +14,7 @@ use crate::cli::{Global, advice, output};
 use crate::client::{
     Answer, Client, Connection, Consistency, Endpoint, EndpointError, Range, Remote, Status, StoreHash,
 };
-use crate::error::Error;
+use crate::core::error::Error;
 
 /// Ask each member at the endpoints for its health, its status or the hash of its keys, as etcdctl does
 #[derive(Args, Clone, Debug)]

@@ -14,7 +14,7 @@ use crate::client::{
     Client, Consistency, DeleteRange, EventKind, Options, Put, Range, Remote, Txn, TxnOp, Watch, WatchEvent,
     Watched, prefix_end,
 };
-use crate::limits::{REQUEST_BYTES, TXN_OPERATIONS};
+use crate::core::limits::{REQUEST_BYTES, TXN_OPERATIONS};
 
 /// Interval at which the number of copied changes is printed, as in etcdctl.
 const REPORT: Duration = Duration::from_secs(30);

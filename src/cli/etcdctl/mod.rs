@@ -27,7 +27,7 @@ use std::io::Write;
 use clap::Args;
 
 use super::exit::{Exit, Failure};
-use crate::node::ETCD_VERSION;
+use crate::core::node::ETCD_VERSION;
 
 /// Run a command as etcdctl does: with its output format and its exit codes
 #[derive(Args, Clone, Debug)]

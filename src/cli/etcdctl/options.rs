@@ -9,7 +9,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::cli::services;
 use crate::cli::write_out::Format;
 use crate::config::duration;
-use crate::env::real_names::Dns;
+use crate::core::env::real_names::Dns;
 
 /// Global flags that only etcdctl has.
 #[derive(Args, Clone, Debug, Default)]

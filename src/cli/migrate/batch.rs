@@ -4,7 +4,7 @@ use prost::Message as _;
 
 use crate::client::content::{Change, Item, item};
 use crate::client::{EventKind, WatchEvent};
-use crate::limits;
+use crate::core::limits;
 
 /// Splits events into batches of complete revisions. The events begin with the first one of a revision, and are all
 /// that happened.

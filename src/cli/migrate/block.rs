@@ -14,10 +14,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::errors::may_pass;
 use super::old::Old;
-use crate::env::Random as _;
-use crate::env::random::SystemRandom;
-use crate::error::Error;
-use crate::limits;
+use crate::core::env::Random as _;
+use crate::core::env::random::SystemRandom;
+use crate::core::error::Error;
+use crate::core::limits;
 
 /// The highest bits of every number of a cut-over. The ids of members are hashes, and have them by chance only.
 const MARK: u64 = 0x5e75_7000_0000_0000;

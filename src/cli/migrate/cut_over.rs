@@ -15,8 +15,8 @@ use super::preflight::{self, Hashes};
 use super::renewals;
 use crate::cli::exit::{Exit, Failure};
 use crate::client::Refusal;
-use crate::error::Error;
-use crate::limits::{self, MIGRATE_PATIENCE};
+use crate::core::error::Error;
+use crate::core::limits::{self, MIGRATE_PATIENCE};
 
 /// What the operator has asked for.
 #[derive(Clone, Copy, Debug)]

@@ -6,7 +6,7 @@ use tonic::Code;
 
 use crate::cli::exit::{Exit, Failure};
 use crate::client::Refusal;
-use crate::error::Error;
+use crate::core::error::Error;
 
 /// Pause after an error that may pass, and between two looks at what another process does.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);

@@ -6,12 +6,12 @@ use super::errors::PAUSE;
 use super::old::Old;
 use super::progress::Progress;
 use super::target::Target;
-use crate::backups::{self, BackupError};
 use crate::cli::restore::{leader, upload};
 use crate::client::content::Head;
 use crate::client::{Answer, AuthStatus, Following, Refusal};
-use crate::error::Error;
-use crate::limits;
+use crate::core::backups::{self, BackupError};
+use crate::core::error::Error;
+use crate::core::limits;
 
 /// Added to the auth revision of an etcd without authentication, if the cluster has kept its own. etcd does not raise
 /// its revision when it enables authentication, and the cluster must take over the etcd's `root` then.

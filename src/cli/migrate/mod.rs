@@ -45,7 +45,7 @@ use super::signals::Signals;
 use super::tls::TlsOptions;
 use super::{Global, credentials, duration, output};
 use crate::client::{Options, Remote};
-use crate::limits;
+use crate::core::limits;
 
 /// Move a live etcd into this cluster, with every revision, lease and user
 #[derive(Args, Clone, Debug)]

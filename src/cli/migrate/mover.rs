@@ -19,8 +19,8 @@ use super::target::{OUTDATED, Target};
 use crate::cli::restore::leader;
 use crate::client::content::{Change, Item, Lease, Repeat, item::Item as Kind};
 use crate::client::{Client, Following, Refusal, WatchEvent, Watched, Watcher};
-use crate::error::Error;
-use crate::limits;
+use crate::core::error::Error;
+use crate::core::limits;
 
 /// Interval at which the lag is measured.
 const LOOK: Duration = Duration::from_secs(1);

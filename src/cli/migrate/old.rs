@@ -7,14 +7,14 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use tonic::Code;
 
 use super::snapshot;
-use crate::backups::Content;
 use crate::cli::restore::leader;
 use crate::client::{
     Alarm, AlarmKind, Answer, AuthStatus, Client, Consistency, Header, LeaseLife, NodeId, Range, Remote,
     StoreHash, Watch, Watcher,
 };
-use crate::error::Error;
-use crate::limits;
+use crate::core::backups::Content;
+use crate::core::error::Error;
+use crate::core::limits;
 
 /// Number of leases that are asked for at the same time.
 const QUESTIONS: usize = 64;

@@ -7,7 +7,7 @@ use super::errors::cannot;
 use super::mover::Mover;
 use super::old::is_compacted;
 use crate::client::{Client, Refusal, StoreHash};
-use crate::error::Error;
+use crate::core::error::Error;
 
 /// Result of a comparison of the hashes of both stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 use super::old::Old;
 use super::progress::Progress;
 use crate::client::{Answer, LeaseLife};
-use crate::error::Error;
-use crate::limits;
+use crate::core::error::Error;
+use crate::core::limits;
 
 /// Interval between two looks at the leases. etcd reports whole seconds.
 const LOOK: Duration = Duration::from_millis(250);

@@ -2,11 +2,11 @@
 
 use futures::StreamExt as _;
 
-use crate::backups::place::{Place, PlaceError, Places, Remedy, Spool};
-use crate::backups::{self, Content};
 use crate::cli::restore::leader;
 use crate::client::{Client, Remote};
-use crate::error::Error;
+use crate::core::backups::place::{Place, PlaceError, Places, Remedy, Spool};
+use crate::core::backups::{self, Content};
+use crate::core::error::Error;
 
 /// Copies a snapshot to a file without a name, verifies it and opens it. `name` is for messages.
 pub(super) async fn fetch(store: &Remote, name: &'static str) -> Result<Box<dyn Content>, Error> {

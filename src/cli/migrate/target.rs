@@ -6,9 +6,9 @@ use super::snapshot;
 use crate::cli::restore::leader;
 use crate::client::content::{self, Lease, Repeat, item::Item};
 use crate::client::{Answer, Client, Following, Refusal, Remote, StoreHash};
-use crate::error::Error;
-use crate::limits;
-use crate::mvcc::auth::ROOT;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::auth::ROOT;
 
 /// Id of a lease that marks the content of the cluster as outdated. The next snapshot replaces it with the content.
 ///

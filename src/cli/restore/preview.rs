@@ -7,14 +7,14 @@ use std::io::Write;
 use bytes::Bytes;
 use serde_json::json;
 
-use crate::backups::folder::Saved;
-use crate::backups::folder::names::time;
-use crate::backups::{Content, Survey};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::text::Encoding;
 use crate::cli::{Global, output};
 use crate::client::content::item::Item as Kind;
 use crate::client::{Client as _, Range};
+use crate::core::backups::folder::Saved;
+use crate::core::backups::folder::names::time;
+use crate::core::backups::{Content, Survey};
 
 /// Number of keys that are shown for each kind of change.
 const EXAMPLES: usize = 5;

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use crate::client::{Put, Refusal};
-use crate::error::{Error, ErrorKind};
-use crate::limits::{RESTORE_KEYS_BYTES, TXN_OPERATIONS};
+use crate::core::error::{Error, ErrorKind};
+use crate::core::limits::{RESTORE_KEYS_BYTES, TXN_OPERATIONS};
 
 /// Upper estimate of what a transaction needs for one key beside the key and the value, in bytes: the tags and
 /// lengths of a condition and a put, and the lease.

@@ -11,8 +11,8 @@ use super::report::Report;
 use crate::cli::exit::{Exit, Failure};
 use crate::client::txn::{created, get};
 use crate::client::{self, Client, Consistency, Range, Refusal, Txn};
-use crate::error::{Error, ErrorKind};
-use crate::limits::RESTORE_KEYS_READS;
+use crate::core::error::{Error, ErrorKind};
+use crate::core::limits::RESTORE_KEYS_READS;
 
 /// A key to write, and its outcome if the write succeeds.
 type Planned<'a> = (&'a Saved, Outcome);

@@ -7,15 +7,15 @@ use std::time::Instant;
 
 use serde_json::{Map, Value, json};
 
-use crate::backups::place::{Place, Places, Upload};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::text::Encoding;
 use crate::cli::{Global, check, output};
-use crate::env::real_files::RealFiles;
-use crate::env::tasks::Threads;
-use crate::env::{Files as _, run_blocking};
-use crate::raft::backup::Backup;
-use crate::raft::backup_offline::{Loss, OfflineError, Saved, Stopped};
+use crate::core::backups::place::{Place, Places, Upload};
+use crate::core::env::real_files::RealFiles;
+use crate::core::env::tasks::Threads;
+use crate::core::env::{Files as _, run_blocking};
+use crate::core::raft::backup::Backup;
+use crate::core::raft::backup_offline::{Loss, OfflineError, Saved, Stopped};
 
 /// A temporary directory, which is removed when this is dropped.
 struct Scratch(PathBuf);

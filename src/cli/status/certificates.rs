@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use crate::cli::{admin, output, text};
 use crate::client::Connection;
-use crate::env::Clock as _;
-use crate::env::clock::SystemClock;
-use crate::metrics::certificates::{EXPIRY, START, Validity};
+use crate::core::env::Clock as _;
+use crate::core::env::clock::SystemClock;
+use crate::core::metrics::certificates::{EXPIRY, START, Validity};
 
 /// The certificates of one member, by port and use.
 #[derive(Debug, Default)]
@@ -107,7 +107,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::metrics::Metrics;
+    use crate::core::metrics::Metrics;
 
     const DAY: u64 = 86_400;
 

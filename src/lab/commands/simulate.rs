@@ -11,8 +11,8 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
 use crate::cli::exit::{Exit, Failure};
-use crate::env::simulated::Bug;
-use crate::env::simulated::variation::Cure;
+use crate::core::env::simulated::Bug;
+use crate::core::env::simulated::variation::Cure;
 use crate::lab::simulation::{self, Changes, Options, Report, retired};
 
 /// Number of seeds, from a bug's first seed on, within which the simulator must find the planted bug.

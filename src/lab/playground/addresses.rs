@@ -19,8 +19,8 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use rand::RngExt;
 
 use super::naming::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
-use crate::identity::Ordinal;
-use crate::limits::PLAYGROUND_PODS;
+use crate::core::identity::Ordinal;
+use crate::core::limits::PLAYGROUND_PODS;
 
 /// Port of the name server. Port 53 may need privileges.
 const DNS_PORT: u16 = 5300;

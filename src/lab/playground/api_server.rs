@@ -23,8 +23,8 @@ use tokio_util::task::AbortOnDropHandle;
 use super::accept;
 use super::naming::Naming;
 use super::status::ApiMode;
-use crate::identity::Ordinal;
-use crate::limits::PLAYGROUND_API_CONNECTIONS;
+use crate::core::identity::Ordinal;
+use crate::core::limits::PLAYGROUND_API_CONNECTIONS;
 
 /// What changes about the StatefulSet, its pods and its volume claims.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use super::pod::ContainerId;
 use super::process::Process;
 use super::status::CommandError;
 use super::volumes::{Copying, VolumeError};
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// Result of copying a volume.
 #[derive(Debug)]

@@ -12,8 +12,8 @@ use super::controller::Event;
 use super::driver::Driver;
 use super::pod::{ContainerId, Pod};
 use super::status::{CommandError, DnsMode, Request};
-use crate::identity::Ordinal;
-use crate::limits::PLAYGROUND_PODS;
+use crate::core::identity::Ordinal;
+use crate::core::limits::PLAYGROUND_PODS;
 
 /// Channel for the result of a request.
 pub(super) type Reply = oneshot::Sender<Result<(), CommandError>>;

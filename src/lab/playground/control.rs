@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::accept;
 use super::run_directory::{RunError, sockets};
 use super::status::{CommandError, Request, Response, Status};
-use crate::limits::{
+use crate::core::limits::{
     PLAYGROUND_CONTROL_CONNECTIONS, PLAYGROUND_CONTROL_REQUEST_BYTES as REQUEST_BYTES,
     PLAYGROUND_CONTROL_RESPONSE_BYTES as RESPONSE_BYTES,
 };

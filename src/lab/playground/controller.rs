@@ -21,7 +21,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::pod::{AfterExit, BackOff, ContainerId, Pod, PodKey, Thresholds};
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// `spec.podManagementPolicy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

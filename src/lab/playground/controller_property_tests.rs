@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use super::controller::{Event, PodManagement, Spec, WhenScaled};
 use super::controller_tests::World;
 use super::pod::{BackOff, ContainerId};
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// Next step of the simulated cluster. Numbers choose among the possible targets.
 #[derive(Clone, Copy, Debug)]

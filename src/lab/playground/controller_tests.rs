@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::controller::{Action, Event, PodManagement, Spec, StatefulSet, WhenScaled};
 use super::pod::{ContainerId, Phase, PodKey};
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// Simulated cluster that carries out actions. At every action, it checks the guarantees on which the driver
 /// relies.

@@ -31,8 +31,8 @@ use super::run_directory::RunDirectory;
 use super::status::{OrphanStatus, PodStatus, Status};
 use super::volumes::Volumes;
 use super::zone::Zone;
-use crate::identity::Ordinal;
-use crate::limits::PLAYGROUND_PODS;
+use crate::core::identity::Ordinal;
+use crate::core::limits::PLAYGROUND_PODS;
 
 /// Program that runs in the pods.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use super::naming::{CLIENT_PORT, CLUSTER_DOMAIN, Naming};
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// Prefix of all variables that configure Setstone.
 pub const PREFIX: &str = "SETSTONE_";

@@ -7,7 +7,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use crate::limits::PLAYGROUND_LOG_BYTES;
+use crate::core::limits::PLAYGROUND_LOG_BYTES;
 
 const BUFFER_BYTES: usize = 16 << 10;
 

@@ -75,8 +75,8 @@ use self::proxy::Proxy;
 use self::run_directory::{RunDirectory, RunError};
 use self::volumes::{VolumeError, Volumes};
 use self::zone::Zone;
-use crate::identity::Ordinal;
-use crate::limits;
+use crate::core::identity::Ordinal;
+use crate::core::limits;
 
 pub use self::controller::{PodManagement, WhenScaled};
 pub use self::pod::{BackOff, Phase};

@@ -4,7 +4,7 @@
 //! DNS labels, so every name derived from it is a valid DNS name, file name and value of a variable. Called
 //! by `driver` and `zone`.
 
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// Cluster domain of the playground, in place of `cluster.local`.
 pub const CLUSTER_DOMAIN: &str = "playground.local";

@@ -4,7 +4,7 @@
 //! volume never changes while a process uses it. Invariants: a volume has at most one pending change, which
 //! bounds their number; a new pod starts only after the pending change of its volume. Called by `driver`.
 
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// Change of a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

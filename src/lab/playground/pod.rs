@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// Identity of a pod object. The ordinal determines its name, and the uid distinguishes it from earlier pods
 /// with the same name.

@@ -15,8 +15,8 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::env::network::listen;
-use crate::limits::PLAYGROUND_PROXY_CONNECTIONS;
+use crate::core::env::network::listen;
+use crate::core::limits::PLAYGROUND_PROXY_CONNECTIONS;
 
 /// Timeout for a connection to a backend, which is on this machine.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::status::DnsMode;
 use super::zone::{Answer, Kind, TTL_SECONDS, Zone};
-use crate::limits::PLAYGROUND_DNS_ANSWERS;
+use crate::core::limits::PLAYGROUND_DNS_ANSWERS;
 
 /// Response to a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -136,7 +136,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use super::*;
-    use crate::identity::Ordinal;
+    use crate::core::identity::Ordinal;
     use crate::lab::playground::naming::Naming;
 
     const KEEP: Duration = Duration::from_secs(30);

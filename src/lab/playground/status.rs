@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::pod::Phase;
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// Status of a playground at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use super::naming::{CLUSTER_DOMAIN, Naming};
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 
 /// TTL of the records in seconds, as in `CoreDNS` when kubeadm configures it. The server's own cache is
 /// configured separately.

@@ -13,9 +13,9 @@ use super::world::{Dice, Pod};
 use crate::client::{
     Answer, Client, Compact, Connection, Consistency, Dial, Options, Put, Range, Watch, Watched,
 };
-use crate::env::simulated::mix;
-use crate::error::Error;
-use crate::identity::NodeId;
+use crate::core::env::simulated::mix;
+use crate::core::error::Error;
+use crate::core::identity::NodeId;
 
 /// Timeout for one call.
 const PATIENCE: Duration = Duration::from_millis(1_500);

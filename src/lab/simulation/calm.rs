@@ -14,10 +14,10 @@ use super::upkeep::Treatment;
 use super::workload::Caller;
 use super::world::{Dice, Pod};
 use crate::client::{Client as _, Consistency};
-use crate::env::simulated::mix;
-use crate::error::Error;
-use crate::limits;
-use crate::mvcc::command::{Put, Range, Txn, TxnOp};
+use crate::core::env::simulated::mix;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::command::{Put, Range, Txn, TxnOp};
 
 /// Pause between two calls.
 const AGAIN: Duration = Duration::from_millis(100);

@@ -4,10 +4,10 @@
 use super::watched_log::WatchedLog;
 use super::watched_state::WatchedState;
 use crate::config::Tuning;
-use crate::env::simulated;
-use crate::identity::{Level, NodeId};
-use crate::raft::adapters::log_store::LogStore;
-use crate::raft::adapters::state_machine::StateMachine;
+use crate::core::env::simulated;
+use crate::core::identity::{Level, NodeId};
+use crate::core::raft::adapters::log_store::LogStore;
+use crate::core::raft::adapters::state_machine::StateMachine;
 
 /// Runtime of openraft.
 pub(crate) type Runtime = super::runtime::Seeded;

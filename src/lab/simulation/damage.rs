@@ -13,10 +13,10 @@ use super::later::Basics;
 use super::plan::Plan;
 use super::shared::{DATA, Simulation};
 use super::world::{Dice, Pod};
-use crate::env::Files as _;
-use crate::env::files::Open;
-use crate::env::simulated::mix;
-use crate::env::simulated::variation::Sizes;
+use crate::core::env::Files as _;
+use crate::core::env::files::Open;
+use crate::core::env::simulated::mix;
+use crate::core::env::simulated::variation::Sizes;
 
 /// First seed that flips bits in the tree and in the pages.
 const FIRST_DAMAGE_SEED: u64 = 6_000;

@@ -16,9 +16,9 @@ use std::time::Duration;
 use super::history::State;
 use super::shared::{DATA, Phase, Shared};
 use super::workload::Caller;
-use crate::identity::{ClusterId, IdentityFile, REQUEST_FILE, Recovery, Request};
-use crate::limits;
-use crate::storage::replace_file;
+use crate::core::identity::{ClusterId, IdentityFile, REQUEST_FILE, Recovery, Request};
+use crate::core::limits;
+use crate::core::storage::replace_file;
 
 /// Pause between two attempts.
 const AGAIN: Duration = Duration::from_millis(100);

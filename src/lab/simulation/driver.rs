@@ -13,9 +13,9 @@ use super::shared::Shared;
 use super::upkeep::Treatment;
 use super::world::{Dice, Pod, STEP_MICROS};
 use super::{os_clock, volumes};
-use crate::env::Lookup;
-use crate::env::simulated::{self, mix, stopping};
-use crate::env::simulated_files::SimulatedFiles;
+use crate::core::env::Lookup;
+use crate::core::env::simulated::{self, mix, stopping};
+use crate::core::env::simulated_files::SimulatedFiles;
 use crate::lab::playground::controller::Event;
 
 /// Time within which every member must serve again after healing, in simulated milliseconds. A first

@@ -19,17 +19,17 @@ use super::upkeep::Treatment;
 use super::watching::Observer;
 use super::workload::{Caller, patience};
 use super::world::{Dice, Pod};
-use crate::backups::{self, BackupError};
 use crate::client::{Client, Consistency, Remote, Watch, Watched, prefix_end};
-use crate::env::Files as _;
-use crate::env::files::Open;
-use crate::env::simulated::mix;
-use crate::env::simulated_files::SimulatedFiles;
-use crate::error::Error;
-use crate::mvcc::KeyValue;
-use crate::mvcc::command::{Put, Range};
-use crate::proto::content::item::Item as Kind;
-use crate::proto::content::{Change, Head, Item};
+use crate::core::backups::{self, BackupError};
+use crate::core::env::Files as _;
+use crate::core::env::files::Open;
+use crate::core::env::simulated::mix;
+use crate::core::env::simulated_files::SimulatedFiles;
+use crate::core::error::Error;
+use crate::core::mvcc::KeyValue;
+use crate::core::mvcc::command::{Put, Range};
+use crate::core::proto::content::item::Item as Kind;
+use crate::core::proto::content::{Change, Head, Item};
 
 /// Pause between two attempts.
 const AGAIN: Duration = Duration::from_millis(100);

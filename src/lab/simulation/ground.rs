@@ -8,8 +8,8 @@ use super::later::{Backup, Restore};
 use super::plan::Plan;
 use super::world::Dice;
 use crate::config::{AutoCompaction, Tuning};
-use crate::env::simulated::mix;
-use crate::limits;
+use crate::core::env::simulated::mix;
+use crate::core::limits;
 
 /// First seed that draws its ground. Lower seeds keep their runs on fast ground.
 const FIRST_SEED: u64 = 8_000;

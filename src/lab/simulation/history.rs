@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::mvcc::KeyValue;
+use crate::core::mvcc::KeyValue;
 
 /// All pairs at one revision, by key.
 pub type State = BTreeMap<Bytes, KeyValue>;

@@ -15,8 +15,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ground::Ground;
-use crate::env::simulated::{EntryId, Seen, VoteSeen};
-use crate::identity::NodeId;
+use crate::core::env::simulated::{EntryId, Seen, VoteSeen};
+use crate::core::identity::NodeId;
 
 /// Time after which a leader may still take a silent member for alive, in milliseconds.
 pub const THERE_MILLIS: u64 = 4_000;

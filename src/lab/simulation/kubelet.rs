@@ -12,8 +12,8 @@ use super::plan::Mode;
 use super::shared::{Heard, Process, Shared};
 use super::volumes;
 use super::world::Dice;
-use crate::env::simulated::mix;
-use crate::env::simulated_files::Crash;
+use crate::core::env::simulated::mix;
+use crate::core::env::simulated_files::Crash;
 use crate::lab::playground::controller::{Action, Event, StatefulSet};
 use crate::lab::playground::pod::{ContainerId, PodKey};
 

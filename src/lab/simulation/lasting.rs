@@ -10,9 +10,9 @@ use super::workload::Caller;
 use super::world::{Dice, Pod};
 use crate::client::Client as _;
 use crate::config::Tuning;
-use crate::env::simulated::mix;
+use crate::core::env::simulated::mix;
+use crate::core::limits;
 use crate::lab::playground::controller::{PodManagement, Spec};
-use crate::limits;
 
 /// From this seed on, every eighth one has such a plan.
 const FIRST_SEED: u64 = 7_000;

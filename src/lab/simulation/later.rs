@@ -1,5 +1,5 @@
 //! What seeds from [`FIRST_LATER_SEED`] on plan in addition to what all seeds do, and what those from
-//! [`FIRST_RESTORE_SEED`](crate::env::simulated::FIRST_RESTORE_SEED) on do with backups. Pure.
+//! [`FIRST_RESTORE_SEED`](crate::core::env::simulated::FIRST_RESTORE_SEED) on do with backups. Pure.
 //!
 //! Each part has separate dice, and lower seeds have none of it. So lower seeds keep their plans, and still
 //! find the planted bugs.
@@ -10,8 +10,8 @@ use super::fault::Fault;
 use super::plan::{KINDS, Mode, Plan, fault, majority};
 use super::world::Dice;
 use crate::config::{AuthConfig, Maintenance, Tokens, Tuning};
-use crate::env::simulated::{FIRST_FOLLOW_SEED, FIRST_LATER_SEED, FIRST_LEVEL_SEED, mix};
-use crate::limits;
+use crate::core::env::simulated::{FIRST_FOLLOW_SEED, FIRST_LATER_SEED, FIRST_LEVEL_SEED, mix};
+use crate::core::limits;
 
 /// Maximum time for which a process is stopped, in milliseconds.
 const STANDING_MILLIS: u64 = 6_000;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::env::simulated::{self, Seen};
-use crate::mvcc::State;
-use crate::mvcc::command::{Command, LogPosition, Request};
-use crate::mvcc::lease::{Granted, LeaseCommand};
-use crate::raft::types::Replies;
+use crate::core::env::simulated::{self, Seen};
+use crate::core::mvcc::State;
+use crate::core::mvcc::command::{Command, LogPosition, Request};
+use crate::core::mvcc::lease::{Granted, LeaseCommand};
+use crate::core::raft::types::Replies;
 
 /// Leases before an entry, recorded only in a simulation.
 pub(super) struct Before {
@@ -59,9 +59,9 @@ mod tests {
     use std::rc::Rc;
 
     use super::*;
-    use crate::env::simulated::Simulating;
-    use crate::mvcc::command::Put;
-    use crate::mvcc::tests::Memory;
+    use crate::core::env::simulated::Simulating;
+    use crate::core::mvcc::command::Put;
+    use crate::core::mvcc::tests::Memory;
 
     /// Returns what the simulation sees of an entry with `requests`, each in term 2. They may end lease 7,
     /// which has a key.

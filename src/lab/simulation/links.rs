@@ -17,8 +17,8 @@ use tokio::time::Sleep;
 
 use super::ground::Ground;
 use super::world::Now;
-use crate::env::Stream;
-use crate::limits;
+use crate::core::env::Stream;
+use crate::core::limits;
 
 /// Maximum size of a write to a narrow link, in bytes, so that connections take turns.
 const SEGMENT_BYTES: usize = 8 << 10;

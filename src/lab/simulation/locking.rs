@@ -18,8 +18,8 @@ use crate::client::{
     Client, Compare, CompareResult, Connection, Consistency, Dial, Endpoint, KeptLease, Lock, Operand,
     Options, Range, Remote,
 };
-use crate::env::simulated::{self, Bug, mix};
-use crate::error::Error;
+use crate::core::env::simulated::{self, Bug, mix};
+use crate::core::error::Error;
 
 /// Timeout for one call, including retries.
 const PATIENCE: Duration = Duration::from_millis(1_500);

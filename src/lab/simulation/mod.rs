@@ -96,8 +96,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::env::simulated::variation::{Cure, Variation};
-use crate::env::simulated::{Bug, Seen, Simulating, mix};
+use crate::core::env::simulated::variation::{Cure, Variation};
+use crate::core::env::simulated::{Bug, Seen, Simulating, mix};
 use damage::Damage;
 use driver::Driver;
 use ground::Ground;
@@ -336,7 +336,7 @@ fn report(seed: u64, shared: &Shared) -> Report {
 }
 
 /// Runs all watchers, which share one address.
-async fn watch(shared: &Shared, place: &Pod) -> Result<(), crate::error::Error> {
+async fn watch(shared: &Shared, place: &Pod) -> Result<(), crate::core::error::Error> {
     let mut observers = Vec::new();
     for number in 0..shared.plan.watchers {
         observers.push(Observer::new(&format!("w{number}"), shared.clone(), place)?.run());

@@ -19,9 +19,9 @@ use super::watching::Observer;
 use super::workload::{Caller, patience};
 use super::world::{Dice, Pod};
 use crate::client::{Answer, Client as _, Refusal, Remote};
-use crate::env::simulated::mix;
-use crate::error::Error;
-use crate::proto::content::{Head, Repeat};
+use crate::core::env::simulated::mix;
+use crate::core::error::Error;
+use crate::core::proto::content::{Head, Repeat};
 
 /// Pause between two attempts.
 const AGAIN: Duration = Duration::from_millis(100);

@@ -17,7 +17,7 @@ use turmoil::net::TcpStream;
 
 use super::links::Links;
 use super::world::{Dice, Now};
-use crate::env::{Listener, Lookup, Names, Network, Stream};
+use crate::core::env::{Listener, Lookup, Names, Network, Stream};
 
 /// Time that the name server takes to answer.
 const ANSWER: Duration = Duration::from_millis(2);

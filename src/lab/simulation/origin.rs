@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::history::{Action, Answer, Operation, Outcome, State};
 use super::world::Dice;
-use crate::mvcc::KeyValue;
-use crate::proto::content::item::Item as Kind;
-use crate::proto::content::{Change, Item, Lease, Repeat};
+use crate::core::mvcc::KeyValue;
+use crate::core::proto::content::item::Item as Kind;
+use crate::core::proto::content::{Change, Item, Lease, Repeat};
 
 /// Caller of the followed store's own writes in the history.
 pub const CALLER: &str = "the origin";

@@ -17,9 +17,9 @@ use crate::client::{
     Access, Answer, Client, Connection, Consistency, Credentials, Dial, Endpoint, Options, Permission, Range,
     Remote,
 };
-use crate::env::simulated::mix;
-use crate::error::Error;
-use crate::mvcc::command::Put;
+use crate::core::env::simulated::mix;
+use crate::core::error::Error;
+use crate::core::mvcc::command::Put;
 
 /// Timeout for one call, including retries.
 const PATIENCE: Duration = Duration::from_millis(1_500);

@@ -8,7 +8,7 @@ use super::later::{self, Backup, Basics, Resize, Restore};
 use super::world::Dice;
 use super::{damage, lasting};
 use crate::config::{AutoCompaction, Maintenance, Tuning};
-use crate::env::simulated::{FIRST_LATER_SEED, FIRST_RESTORE_SEED, FIRST_UPKEEP_SEED, mix};
+use crate::core::env::simulated::{FIRST_LATER_SEED, FIRST_RESTORE_SEED, FIRST_UPKEEP_SEED, mix};
 use crate::lab::playground::controller::{PodManagement, Spec, WhenScaled};
 use crate::lab::playground::pod::{BackOff, Thresholds};
 

@@ -11,12 +11,12 @@ use tokio_util::sync::CancellationToken;
 use super::shared::{Heard, Process, Report, Shared};
 use super::volumes;
 use super::world::Pod;
-use crate::env::Env;
-use crate::env::simulated::{Seen, stoppable};
-use crate::error::Error;
-use crate::identity::NodeId;
-use crate::node::Node;
-use crate::settings::Extras;
+use crate::core::env::Env;
+use crate::core::env::simulated::{Seen, stoppable};
+use crate::core::error::Error;
+use crate::core::identity::NodeId;
+use crate::core::node::Node;
+use crate::core::settings::Extras;
 
 /// Maximum delay of a start, so that the processes of a set do not start together.
 const BEGIN_MILLIS: u64 = 300;
@@ -149,7 +149,7 @@ fn node_of(text: &str) -> Option<NodeId> {
     Some(NodeId::new(ordinal.parse().ok()?, incarnation.parse().ok()?))
 }
 
-fn summary_of(report: &crate::api::Report) -> Report {
+fn summary_of(report: &crate::core::api::Report) -> Report {
     let decided = report.status.pointer("/start/decided").and_then(|text| text.as_str()).unwrap_or_default();
     let node = report.status.pointer("/disk/node").and_then(|text| text.as_str()).and_then(node_of);
     let cluster = report.status.pointer("/disk/cluster").and_then(|text| text.as_str()).unwrap_or_default();

@@ -7,7 +7,9 @@ use crate::client::{
     Alarm, Call, Client, Consistency, EventInfo, KeyValue, LeaseGranted, LeaseLife, MemberInfo, Pages,
     Remote, Snapshot, Status, StoreHash, Watch, Watcher,
 };
-use crate::mvcc::command::{Compact, DeleteRange, Deleted, Outcome, Put, Range, RangeResult, Txn, TxnResult};
+use crate::core::mvcc::command::{
+    Compact, DeleteRange, Deleted, Outcome, Put, Range, RangeResult, Txn, TxnResult,
+};
 
 /// Client for one attempt to take a lock. Only its first look at the queue shows the keys before its own.
 pub(super) struct QueueJumper {

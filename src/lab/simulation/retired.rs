@@ -1,7 +1,7 @@
 //! Bugs that the simulator does not plant. Each would stand inside a rule of the state machine or of the client,
 //! so a test of that rule covers it.
 
-use crate::env::simulated::Bug;
+use crate::core::env::simulated::Bug;
 
 /// Each retired bug, and the test that fails with it.
 const RETIRED: &[(Bug, &str)] = &[

@@ -13,7 +13,7 @@ use openraft_rt_tokio::TokioRuntime as Tokio;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use crate::env::simulated;
+use crate::core::env::simulated;
 
 /// Tokio runtime with seeded randomness.
 #[derive(Debug)]

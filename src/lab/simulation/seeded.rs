@@ -9,15 +9,15 @@ use sha2::{Digest as _, Sha256};
 use super::history::{Action, Answer, Operation, Outcome, State};
 use super::shared::Simulation;
 use super::world::Dice;
-use crate::backups::BackupError;
-use crate::backups::etcd::{Origin, Writer};
-use crate::env::Files as _;
-use crate::env::files::Open;
-use crate::env::simulated::mix;
-use crate::env::simulated_files::SimulatedFiles;
-use crate::mvcc::KeyValue;
-use crate::proto::content::item::Item as Kind;
-use crate::proto::content::{Change, Head, Item};
+use crate::core::backups::BackupError;
+use crate::core::backups::etcd::{Origin, Writer};
+use crate::core::env::Files as _;
+use crate::core::env::files::Open;
+use crate::core::env::simulated::mix;
+use crate::core::env::simulated_files::SimulatedFiles;
+use crate::core::mvcc::KeyValue;
+use crate::core::proto::content::item::Item as Kind;
+use crate::core::proto::content::{Change, Head, Item};
 
 /// File with the backup, on the disk of every pod.
 pub(super) const FILE: &str = "/seed/backup.db";

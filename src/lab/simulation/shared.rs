@@ -30,11 +30,11 @@ use super::watch_check::Watching;
 use super::world::{Now, Pod, SimulatedOwner};
 use crate::client::Credentials;
 use crate::config::{AuthConfig, Cluster, Config, Data, SizeFrom, Tuning};
-use crate::env::Lookup;
-use crate::env::simulated::{self, Bug};
-use crate::identity::{ClusterId, NodeId, PodFacts};
+use crate::core::env::Lookup;
+use crate::core::env::simulated::{self, Bug};
+use crate::core::identity::{ClusterId, NodeId, PodFacts};
+use crate::core::limits;
 use crate::lab::playground::pod::ContainerId;
-use crate::limits;
 
 /// Shared handle to the state of a simulation.
 pub(super) type Shared = Rc<Simulation>;

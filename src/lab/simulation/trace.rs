@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 
 use super::world::Now;
-use crate::env::simulated::{digest, mix};
+use crate::core::env::simulated::{digest, mix};
 
 /// Events of one run.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use super::audit::{compare, newest_of, rejoins};
 use super::shared::Shared;
 use super::workload::Caller;
 use crate::client::AlarmKind;
-use crate::error::Error;
+use crate::core::error::Error;
 
 /// Pause between two attempts.
 const AGAIN: Duration = Duration::from_millis(100);

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use super::fault::{EngineBack, Part, Volume};
 use super::shared::{DATA, Simulation};
 use super::world::{Dice, Pod};
-use crate::env::Files as _;
-use crate::env::files::Open;
-use crate::env::simulated_files::SimulatedFiles;
-use crate::identity::{ClusterId, DiskIdentity, IdentityFile};
-use crate::storage::{log, snapshot};
+use crate::core::env::Files as _;
+use crate::core::env::files::Open;
+use crate::core::env::simulated_files::SimulatedFiles;
+use crate::core::identity::{ClusterId, DiskIdentity, IdentityFile};
+use crate::core::storage::{log, snapshot};
 
 /// File of the simulated engine of small state.
 const ENGINE: &str = "/data/state/sled/journal";

@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 use super::history::{Action, Operation, Outcome, State};
 use crate::client::{EventKind, Watch, WatchEvent, Watched};
-use crate::mvcc::{KeyValue, WatchedKeys};
+use crate::core::mvcc::{KeyValue, WatchedKeys};
 
 /// One watch and its responses.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,11 +10,11 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
 
-use crate::env::simulated::{self, Bug, EntryId, Seen};
-use crate::identity::NodeId;
-use crate::raft::adapters::log_store::LogStore;
-use crate::raft::codec;
-use crate::raft::types::{self, Entry, LogId, TypeConfig, Vote};
+use crate::core::env::simulated::{self, Bug, EntryId, Seen};
+use crate::core::identity::NodeId;
+use crate::core::raft::adapters::log_store::LogStore;
+use crate::core::raft::codec;
+use crate::core::raft::types::{self, Entry, LogId, TypeConfig, Vote};
 
 /// Log storage that reports its operations.
 #[derive(Clone, Debug)]

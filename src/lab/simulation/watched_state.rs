@@ -8,22 +8,22 @@ use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 
 use super::lease_ends::Before;
-use crate::env::simulated::{self, Bug, Seen};
-use crate::identity::NodeId;
-use crate::mvcc::alarm::AlarmKind;
-use crate::mvcc::auth::{Access, AuthCommand, Principal};
-use crate::mvcc::command::{Command, LogPosition, Request};
-use crate::mvcc::layout;
-use crate::mvcc::lease::LeaseCommand;
-use crate::mvcc::restore::RestoreCommand;
-use crate::raft::adapters::state_machine::StateMachine;
-use crate::raft::codec;
-use crate::raft::machine::{EngineHistory, Machine};
-use crate::raft::snapshot::{Builder, Snapshot, SnapshotFile};
-use crate::raft::types::{
+use crate::core::env::simulated::{self, Bug, Seen};
+use crate::core::identity::NodeId;
+use crate::core::mvcc::alarm::AlarmKind;
+use crate::core::mvcc::auth::{Access, AuthCommand, Principal};
+use crate::core::mvcc::command::{Command, LogPosition, Request};
+use crate::core::mvcc::layout;
+use crate::core::mvcc::lease::LeaseCommand;
+use crate::core::mvcc::restore::RestoreCommand;
+use crate::core::raft::adapters::state_machine::StateMachine;
+use crate::core::raft::codec;
+use crate::core::raft::machine::{EngineHistory, Machine};
+use crate::core::raft::snapshot::{Builder, Snapshot, SnapshotFile};
+use crate::core::raft::types::{
     self, Entry, EntryPayload, LogId, Replies, SnapshotMeta, StoredMembership, TypeConfig,
 };
-use crate::storage::Log;
+use crate::core::storage::Log;
 
 /// Number of entries between two digests of the whole state.
 const DIGEST_INTERVAL: u64 = 8;
@@ -53,7 +53,7 @@ impl WatchedState {
         let index = id.index.checked_sub(1)?;
         let purged = self.log.purged().filter(|purged| purged.index == index);
         let term = self.log.term_at(index).or(purged.map(|purged| purged.term))?;
-        Some(types::log_id(crate::storage::LogId { term, index }))
+        Some(types::log_id(crate::core::storage::LogId { term, index }))
     }
 
     /// Applies an entry, or what a planted bug makes of it. Returns `None` if the bug skips the entry.

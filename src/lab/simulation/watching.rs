@@ -9,7 +9,7 @@ use super::shared::Shared;
 use super::watch_check::Watching;
 use super::world::{Dice, Pod};
 use crate::client::{Client, Dial, Endpoint, Options, Remote, Watch, Watched, prefix_end};
-use crate::error::Error;
+use crate::core::error::Error;
 
 /// Time within which a watch must start before the client requests it again.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -8,9 +8,9 @@ use super::history::{Action, Answer, Outcome, State};
 use super::shared::Shared;
 use super::world::{Dice, Pod};
 use crate::client::{self, Alarm, Client, Connection, Consistency, Dial, Header, Options};
-use crate::env::simulated::{self, Bug};
-use crate::error::Error;
-use crate::mvcc::command::{
+use crate::core::env::simulated::{self, Bug};
+use crate::core::error::Error;
+use crate::core::mvcc::command::{
     Compact, Compare, CompareResult, DeleteRange, Operand, Put, Range, RangeResult, Txn, TxnOp, TxnResult,
 };
 

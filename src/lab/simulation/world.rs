@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 use super::ground::Ground;
 use super::links::Links;
 use super::network::{SimulatedNetwork, Zone};
-use crate::env::files::{File, Files, Lock, Open, Space};
-use crate::env::owner::{Owner, Seen};
-use crate::env::simulated::{self, Bug, mix};
-use crate::env::simulated_files::SimulatedFiles;
-use crate::env::{Clock, Env, Random, Tasks, Work};
+use crate::core::env::files::{File, Files, Lock, Open, Space};
+use crate::core::env::owner::{Owner, Seen};
+use crate::core::env::simulated::{self, Bug, mix};
+use crate::core::env::simulated_files::SimulatedFiles;
+use crate::core::env::{Clock, Env, Random, Tasks, Work};
 
 /// Wall-clock time at which every simulation begins: 2026-01-01, in milliseconds since the Unix epoch.
 pub const BEGIN_UNIX_MILLIS: u64 = 1_767_225_600_000;

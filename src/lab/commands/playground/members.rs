@@ -15,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::cli::admin;
 use crate::client::Endpoint;
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
 use crate::lab::playground::naming::ADMIN_PORT;
 use crate::lab::playground::{PodStatus, Status};
 

@@ -18,11 +18,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::cli::screen;
-use crate::identity::Ordinal;
+use crate::core::identity::Ordinal;
+use crate::core::limits::PLAYGROUND_PODS;
 use crate::lab::playground::{
     ApiMode, DnsMode, PodManagement, PodStatus, Request, Response, Status, WhenScaled, control,
 };
-use crate::limits::PLAYGROUND_PODS;
 
 /// Longest time for which `--wait` waits. A pod on a busy machine takes some seconds.
 const LONGEST_WAIT: Duration = Duration::from_mins(5);

@@ -7,8 +7,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use super::view::View;
 use super::{Failure, Start, members};
 use crate::cli::serve::raise_file_limit;
+use crate::core::limits::PLAYGROUND_PODS;
 use crate::lab::playground::{Options, Playground, PodManagement, Status, run_directory};
-use crate::limits::PLAYGROUND_PODS;
 
 /// Runs until a signal comes and all pods have ended.
 pub(super) async fn run(arguments: Start) -> Result<(), Failure> {

@@ -1,0 +1,70 @@
+//! What all calls share: the store, the hub, the limits and the counters of this member.
+
+use std::sync::{Arc, OnceLock};
+
+use tokio_util::sync::CancellationToken;
+
+use super::authenticator::Authenticator;
+use super::header::Headers;
+use super::method_list::MethodCounters;
+use super::probe::Probe;
+use super::queue::Queues;
+use super::slow::SlowLog;
+use crate::config::RequestLimits;
+use crate::core::membership::Operate;
+use crate::core::metrics::Metrics;
+use crate::core::proto::etcdserverpb::ResponseHeader;
+use crate::core::raft::store::{Origin, SharedStore};
+use crate::core::traces::Tracer;
+use crate::core::transport::Inbound;
+use crate::core::transport::addresses::Addresses;
+use crate::core::transport::dismissal::Dismissal;
+use crate::core::watch::Hub;
+
+/// The parts of a member that calls use.
+pub(super) struct Context {
+    pub(super) store: SharedStore,
+    pub(super) hub: Hub,
+    pub(super) operator: Arc<dyn Operate>,
+    pub(super) probe: Arc<dyn Probe>,
+    pub(super) metrics: Metrics,
+    pub(super) counters: MethodCounters,
+    pub(super) headers: Headers,
+    pub(super) queues: Queues,
+    /// Services that tonic serves: health and reflection.
+    pub(super) streams: tonic::service::Routes,
+    pub(super) quota_bytes: i64,
+    /// Set once, before the member serves clients.
+    pub(super) auth: OnceLock<Authenticator>,
+    pub(super) requests: RequestLimits,
+    /// Names slow requests.
+    pub(super) slow: Option<SlowLog>,
+    /// Traces calls.
+    pub(super) tracer: Option<Tracer>,
+    /// Limits for the messages of clients, which follow from `requests`.
+    pub(super) inbound: Inbound,
+    /// Client addresses, with their limits on all client ports together.
+    pub(super) addresses: Addresses,
+    /// Ends connections and streams, also when the member stops.
+    pub(super) dismissal: Dismissal,
+    pub(super) stopping: CancellationToken,
+}
+
+impl Context {
+    /// Returns the header of an answer made at `revision`. `term` is the term of the log entry behind the
+    /// answer, or 0 if there is none.
+    pub(super) fn header(&self, revision: i64, term: u64) -> ResponseHeader {
+        self.headers.at(self.store.origin(), revision, term)
+    }
+
+    /// Returns the header of an answer that shows the current state.
+    pub(super) fn header_now(&self) -> ResponseHeader {
+        let position = self.store.position();
+        self.headers.at(Origin::from(&position), position.revision, 0)
+    }
+
+    /// Returns the header of an answer about members. As in etcd, it has no revision.
+    pub(super) fn header_of_members(&self) -> ResponseHeader {
+        self.header(0, 0)
+    }
+}

@@ -1,0 +1,48 @@
+//! Setstone's own call to follow another store: repeats its changes, and opens the store for writes at the end.
+
+use bytes::Bytes;
+use tonic::Code;
+
+use super::context::Context;
+use super::permission::{self, Caller, Rule};
+use super::texts;
+use crate::core::mvcc::command::{Command, Request};
+use crate::core::mvcc::restore::RestoreCommand;
+use crate::core::proto::client::follow_request::Step;
+use crate::core::proto::client::{FollowRequest, FollowResponse};
+use crate::core::proto::etcdserverpb::ResponseHeader;
+use crate::core::raft::codec;
+use crate::core::transport::{Failure, grpc};
+
+/// Executes a step, or returns what the store follows.
+pub(super) async fn follow(api: &Context, caller: &Caller, request: FollowRequest) -> Result<Bytes, Failure> {
+    let by = permission::check(api, caller, |state, by| state.auth().may_administer(by)).await?;
+    let error = |error| texts::failure(&error);
+    match request.step {
+        Some(Step::Repeat(repeat)) => {
+            let repeat = codec::repeat_from_content(repeat)
+                .map_err(|error| Failure::new(Code::InvalidArgument, format!("etcdserver: {error}")))?;
+            let command = Command::Restore(RestoreCommand::Repeat(repeat));
+            let (reply, term) = api.store.propose(Request::of(by, command)).await.map_err(error)?;
+            return Ok(answer(api.header(reply.revision, term)));
+        }
+        Some(Step::OpenAt(revision)) => {
+            let (reply, term) = api.store.open_for_writes(by, revision).await.map_err(error)?;
+            return Ok(answer(api.header(reply.revision, term)));
+        }
+        None => api.store.barrier().await.map_err(error)?,
+    }
+    let mut response = FollowResponse { header: Some(api.header_now()), ..FollowResponse::default() };
+    api.store.look(&mut |state| {
+        response.compacted = state.compacted().max(0);
+        if let Some(source) = state.following() {
+            (response.source, response.source_auth_revision) = (source.cluster, source.auth_revision);
+        }
+    });
+    permission::admit(api, Rule::Root, caller).await?;
+    Ok(grpc::encode(&response))
+}
+
+fn answer(header: ResponseHeader) -> Bytes {
+    grpc::encode(&FollowResponse { header: Some(header), ..FollowResponse::default() })
+}

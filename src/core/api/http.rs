@@ -1,0 +1,346 @@
+//! Health, version and metrics over plain HTTP.
+//!
+//! The client port and the admin port answer alike, except for `/livez` and `/readyz`. On the client port
+//! these are etcd's checks. On the admin port, which the kubelet probes, they report this member's readiness
+//! (docs/design/ready.md). Only the admin port has `/status`, `/pods` and `/events`.
+
+use std::fmt::Write as _;
+
+use bytes::Bytes;
+use chrono::{DateTime, SecondsFormat};
+use http::header::{ALLOW, CONTENT_TYPE};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
+
+use super::context::Context;
+use super::probe::Report;
+use super::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
+use super::{alarm, texts};
+use crate::core::error::Error;
+use crate::core::metrics::{self, ClusterView, RefusedRequest};
+use crate::core::mvcc::alarm::AlarmKind;
+use crate::core::mvcc::command::{Range, Refusal};
+use crate::core::raft::store::EventInfo;
+use crate::core::transport::AnswerBody;
+use crate::core::transport::answers::Answers;
+
+/// The port on which a request arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PortKind {
+    /// The port for clients.
+    Client,
+    /// The port for probes and operators.
+    Admin,
+}
+
+const TEXT: &str = "text/plain; charset=utf-8";
+pub(super) const JSON: &str = "application/json";
+
+/// Answers one request. The body of the request is ignored.
+pub(super) async fn answer<B>(
+    api: &Context,
+    port: PortKind,
+    answers: &Answers,
+    request: &Request<B>,
+) -> Response<AnswerBody> {
+    if !answers.wait_for_room().await {
+        api.metrics.refused(RefusedRequest::Unread);
+        return error(StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS.text);
+    }
+    let path = request.uri().path();
+    let query = request.uri().query().unwrap_or_default();
+    let (root, check) = match path.get(1..).and_then(|rest| rest.split_once('/')) {
+        Some((root, check)) => (root, Some(check)),
+        None => (path.get(1..).unwrap_or_default(), None),
+    };
+    let known = match (root, check) {
+        ("health" | "version" | "metrics", None) | ("livez" | "readyz", _) => true,
+        ("status" | "pods" | "events", None) => port == PortKind::Admin,
+        _ => false,
+    };
+    if !known {
+        return error(StatusCode::NOT_FOUND, "404 page not found");
+    }
+    if request.method() != Method::GET {
+        let mut response = error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
+        response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
+        return response;
+    }
+    let response = match (root, port) {
+        ("health", _) => health(api, query).await,
+        ("version", _) => version(),
+        ("metrics", _) => {
+            refresh(api);
+            plain(StatusCode::OK, metrics::CONTENT_TYPE, api.metrics.encode())
+        }
+        ("pods", _) => plain(StatusCode::OK, JSON, api.probe.pods().await.to_string() + "\n"),
+        ("events", _) => plain(StatusCode::OK, JSON, events(api).to_string() + "\n"),
+        ("status", _) => plain(StatusCode::OK, JSON, api.probe.report().status.to_string() + "\n"),
+        (root, PortKind::Client) => client_checks(api, root, check, query).await,
+        (root, PortKind::Admin) => admin_checks(&api.probe.report(), root, check, query),
+    };
+    response.map(|body| match body {
+        AnswerBody::Plain(bytes) => AnswerBody::Plain(answers.count(bytes)),
+        other => other,
+    })
+}
+
+pub(super) fn plain(status: StatusCode, kind: &'static str, text: impl Into<Bytes>) -> Response<AnswerBody> {
+    let mut response = Response::new(AnswerBody::Plain(text.into()));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
+}
+
+/// Returns a response like Go's `http.Error`.
+pub(super) fn error(status: StatusCode, text: &str) -> Response<AnswerBody> {
+    plain(status, TEXT, format!("{text}\n"))
+}
+
+/// Returns whether the query has `name`, with `value` if one is given.
+fn has(query: &str, name: &str, value: Option<&str>) -> bool {
+    query.split('&').any(|pair| {
+        let (key, found) = pair.split_once('=').unwrap_or((pair, ""));
+        key == name && value.is_none_or(|value| value == found)
+    })
+}
+
+/// Reads one key, as etcd's health checks do.
+async fn read(api: &Context, linearizable: bool) -> Result<(), Error> {
+    if linearizable {
+        api.store.barrier().await?;
+    }
+    let range = Range {
+        key: Bytes::from_static(b"\0"),
+        range_end: Bytes::from_static(b"\0"),
+        limit: 1,
+        keys_only: true,
+        ..Range::default()
+    };
+    match api.store.range(range).await {
+        // The read succeeded, which is all that this check is about. `data_corruption` reports members whose
+        // states differ.
+        Ok(_) | Err(Error::Refused(Refusal::Corrupt)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// `/health`.
+async fn health(api: &Context, query: &str) -> Response<AnswerBody> {
+    let serializable = has(query, "serializable", Some("true"));
+    let alarm = api.store.alarms().into_iter().find(|alarm| !has(query, "exclude", Some(alarm.kind.name())));
+    let reason = if let Some(alarm) = alarm {
+        Err(alarm::reason(alarm))
+    } else if let Some(sickness) = reason_of_dismissal(api).filter(|_| !serializable) {
+        Err(sickness)
+    } else if !serializable && api.store.position().leader.is_none() {
+        Err("RAFT NO LEADER".to_owned())
+    } else {
+        read(api, !serializable).await.map_err(|error| format!("RANGE ERROR:{}", texts::failure(&error).text))
+    };
+    let (status, health, reason) = match reason {
+        Ok(()) => (StatusCode::OK, "true", String::new()),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, "false", reason),
+    };
+    count_health(api, status);
+    // The fields are in etcd's order.
+    let reason = serde_json::Value::String(reason);
+    let end = if status == StatusCode::OK { "" } else { "\n" };
+    plain(status, TEXT, format!("{{\"health\":\"{health}\",\"reason\":{reason}}}{end}"))
+}
+
+/// Describes the disk of a member that has dismissed its clients.
+fn reason_of_dismissal(api: &Context) -> Option<String> {
+    api.store.sick_disk().filter(|_| api.dismissal.is_active())
+}
+
+fn count_health(api: &Context, status: StatusCode) {
+    if status == StatusCode::OK {
+        api.metrics.health_success.inc();
+    } else {
+        api.metrics.health_failures.inc();
+    }
+}
+
+/// `/version`: etcd's fields with the version of etcd whose API this is, and Setstone's own version.
+fn version() -> Response<AnswerBody> {
+    let setstone = env!("CARGO_PKG_VERSION");
+    plain(
+        StatusCode::OK,
+        JSON,
+        format!(
+            "{{\"etcdserver\":\"{SERVER_VERSION}\",\"etcdcluster\":\"{CLUSTER_VERSION}\",\"storage\":\"{STORAGE_VERSION}\",\"setstone\":\"{setstone}\"}}"
+        ),
+    )
+}
+
+/// `/events`: what `setstone events --json` prints, without the header.
+fn events(api: &Context) -> serde_json::Value {
+    let time = |millis| {
+        let time = i64::try_from(millis).ok().and_then(DateTime::from_timestamp_millis);
+        time.map(|time| time.to_rfc3339_opts(SecondsFormat::Millis, true))
+    };
+    let event = |event: EventInfo| {
+        serde_json::json!({
+            "number": event.number, "at": time(event.at_millis), "source": event.source, "text": event.text,
+        })
+    };
+    serde_json::json!({ "events": api.store.events().into_iter().map(event).collect::<Vec<_>>() })
+}
+
+/// etcd's checks behind `/livez` and `/readyz`.
+const LIVE_CHECKS: &[&str] = &["serializable_read"];
+const READY_CHECKS: &[&str] = &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
+
+/// `/livez`, `/readyz` and their single checks on the client port.
+async fn client_checks(api: &Context, root: &str, only: Option<&str>, query: &str) -> Response<AnswerBody> {
+    let checks = if root == "livez" { LIVE_CHECKS } else { READY_CHECKS };
+    let chosen: Vec<&str> = match only {
+        Some(only) => checks.iter().copied().filter(|check| *check == only).collect(),
+        None => checks.iter().copied().filter(|check| !has(query, "exclude", Some(check))).collect(),
+    };
+    if only.is_some() && chosen.is_empty() {
+        return error(StatusCode::NOT_FOUND, "404 page not found");
+    }
+    if let Some(sickness) = reason_of_dismissal(api).filter(|_| root == "readyz" && only.is_none()) {
+        // The other checks could wait for the disk.
+        count_health(api, StatusCode::SERVICE_UNAVAILABLE);
+        return checked(&[("disk_sound", Err(sickness))], true);
+    }
+    let mut lines = Vec::new();
+    for check in chosen {
+        let result = match check {
+            "serializable_read" => {
+                read(api, false).await.map_err(|error| texts::failure(&error).text.into_owned())
+            }
+            "linearizable_read" => {
+                read(api, true).await.map_err(|error| texts::failure(&error).text.into_owned())
+            }
+            "non_learner" => non_learner(api),
+            _ => data_corruption(api),
+        };
+        lines.push((check, result));
+    }
+    let response = checked(&lines, has(query, "verbose", None));
+    count_health(api, response.status());
+    response
+}
+
+/// Fails with etcd's text if the CORRUPT alarm is raised, or with this member's own storage failure.
+fn data_corruption(api: &Context) -> Result<(), String> {
+    if api.store.alarms().iter().any(|alarm| alarm.kind == AlarmKind::Corrupt) {
+        return Err("alarm activated: CORRUPT".into());
+    }
+    api.store.position().failure.map_or(Ok(()), Err)
+}
+
+/// Fails only for a learner that was added by hand. A spare serves every request.
+fn non_learner(api: &Context) -> Result<(), String> {
+    if api.store.position().is_held_back {
+        return Err("not supported for learner".into());
+    }
+    Ok(())
+}
+
+/// `/livez` and `/readyz` on the admin port. Each clause of readiness has its own subpath.
+fn admin_checks(report: &Report, root: &str, only: Option<&str>, query: &str) -> Response<AnswerBody> {
+    let verbose = has(query, "verbose", None);
+    if root == "livez" {
+        if only.is_some() {
+            return error(StatusCode::NOT_FOUND, "404 page not found");
+        }
+        let live = if report.live { Ok(()) } else { Err("the storage makes no progress".into()) };
+        return checked(&[("live", live)], verbose);
+    }
+    let line = |clause: &super::probe::Clause| {
+        (clause.name, if clause.holds { Ok(()) } else { Err(clause.detail.clone()) })
+    };
+    if let Some(only) = only {
+        return match report.clauses.iter().find(|clause| clause.name == only) {
+            Some(clause) => checked(&[line(clause)], verbose),
+            None => error(StatusCode::NOT_FOUND, "404 page not found"),
+        };
+    }
+    let lines: Vec<_> = report.clauses.iter().map(line).collect();
+    // The report decides whether the member is ready: one clause can stand in for another.
+    listed(&lines, report.ready, verbose)
+}
+
+/// Formats check results as etcd does. All of them must have passed.
+fn checked(lines: &[(&str, Result<(), String>)], verbose: bool) -> Response<AnswerBody> {
+    listed(lines, lines.iter().all(|(_, result)| result.is_ok()), verbose)
+}
+
+/// Formats check results as etcd does: as a list if the request is verbose or a check failed.
+fn listed(lines: &[(&str, Result<(), String>)], passed: bool, verbose: bool) -> Response<AnswerBody> {
+    let mut text = String::new();
+    for (name, result) in lines.iter().filter(|_| verbose || !passed) {
+        // Writing into a String cannot fail.
+        let _ = match result {
+            Ok(()) => writeln!(text, "[+]{name} ok"),
+            Err(reason) => writeln!(text, "[-]{name} failed: {reason}"),
+        };
+    }
+    if passed {
+        plain(StatusCode::OK, TEXT, text + "ok\n")
+    } else {
+        plain(StatusCode::SERVICE_UNAVAILABLE, TEXT, text + "not ok\n")
+    }
+}
+
+/// Updates the metrics that are read from the store when they are scraped.
+fn refresh(api: &Context) {
+    let position = api.store.position();
+    let disk = api.store.disk_use();
+    let metrics = &api.metrics;
+    let signed = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
+    metrics.has_leader.set(position.leader.is_some().into());
+    metrics.is_leader.set(position.leader.is_some_and(|leader| leader == position.member).into());
+    metrics.is_learner.set(position.is_learner.into());
+    metrics.proposals_committed.set(signed(position.committed_index));
+    metrics.proposals_applied.set(signed(position.applied_index));
+    metrics.revision.set(position.revision);
+    metrics.compacted_revision.set(position.compacted);
+    metrics.leases.set(signed(position.leases as u64));
+    metrics.lease_keys.set(signed(position.lease_keys as u64));
+    metrics.db_bytes.set(signed(disk.state));
+    metrics.db_bytes_in_use.set(signed(disk.state_in_use.min(disk.state)));
+    metrics.keys.set(signed(disk.keys));
+    metrics.log_bytes.set(signed(disk.log));
+    metrics.snapshot_bytes.set(signed(disk.snapshots));
+    let budget = api.hub.budget();
+    metrics.isolation.budget_bytes.set(signed(budget.memory_bytes() as u64));
+    metrics.isolation.budget_used_bytes.set(signed(budget.used_bytes() as u64));
+    let report = api.probe.report();
+    metrics.ready.set(report.ready.into());
+    let hint = report.status.pointer("/start/hint").and_then(serde_json::Value::as_str);
+    metrics.needs_operator.set(i64::from(!report.ready && hint.is_some()));
+    let mut view = ClusterView {
+        id: position.member,
+        members: api.store.members().iter().map(|member| (member.id, !member.is_learner)).collect(),
+        alarms: api.store.alarms().iter().map(|alarm| (alarm.member, alarm.kind.name())).collect(),
+        server_version: SERVER_VERSION,
+        cluster_version: CLUSTER_VERSION.rsplit_once('.').map_or(CLUSTER_VERSION, |(minor, _)| minor),
+        ..ClusterView::default()
+    };
+    api.store.look(&mut |state| {
+        metrics.follows.set(state.following().is_some().into());
+        view.desired = state.cluster().desired.map(|range| range.size);
+        view.auth_revision = state.auth().revision();
+    });
+    metrics.set_cluster(view);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queries_are_read() {
+        assert!(has("verbose", "verbose", None));
+        assert!(has("a=b&verbose=", "verbose", None));
+        assert!(has("serializable=true", "serializable", Some("true")));
+        assert!(!has("serializable=false", "serializable", Some("true")));
+        assert!(!has("", "verbose", None));
+        assert!(has("exclude=a&exclude=b", "exclude", Some("b")));
+    }
+}

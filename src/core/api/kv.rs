@@ -1,0 +1,238 @@
+//! etcd's KV service.
+
+use bytes::Bytes;
+
+use super::answer::{self, Answer, Operation, RANGE_KVS, room};
+use super::context::Context;
+use super::permission::{self, Caller, Permit};
+use super::{convert, texts};
+use crate::core::limits;
+use crate::core::metrics::RequestKind;
+use crate::core::metrics::running::{self, Stage};
+use crate::core::mvcc;
+use crate::core::mvcc::State;
+use crate::core::mvcc::auth::By;
+use crate::core::mvcc::command::{Command, Compact, Outcome, Request, Txn};
+use crate::core::proto::etcdserverpb as pb;
+use crate::core::raft::lists::{Lists, again_if};
+use crate::core::transport::answers::Answers;
+use crate::core::transport::encoded::encode_list;
+use crate::core::transport::{Failure, grpc};
+
+/// Reads a range. A linearizable read first waits until this member has applied everything that was
+/// acknowledged before.
+pub(super) async fn range(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    request: pb::RangeRequest,
+) -> Result<Answer, Failure> {
+    let serializable = request.serializable;
+    if !serializable && api.store.is_held_back() {
+        return Err(texts::LEARNER_NOT_SUPPORTED.into());
+    }
+    let range = convert::range(request)?;
+    if !serializable {
+        api.store.barrier().await.map_err(|error| texts::failure(&error))?;
+    }
+    let may_read = |state: &State, by: By<'_>| state.auth().may_read(by, &range.key, &range.range_end);
+    let permit = Permit::ask(api, caller, may_read).await?;
+    if !range.count_only {
+        // After the barrier, because the barrier releases all waiting reads at once.
+        room(answers).await?;
+    }
+    let answer = if range.range_end.is_empty() {
+        let (result, revision) = api.store.range(range).await.map_err(|error| texts::failure(&error))?;
+        encode(api.header(revision, 0), Outcome::Range(result), answers)
+    } else {
+        // Boxed, because it would enlarge the future of every call.
+        Box::pin(again_if(is_replaced, || async {
+            let (result, lists) =
+                api.store.list(range.clone()).await.map_err(|error| texts::failure(&error))?;
+            complete(api, answers, Outcome::Range(result), lists, None).await
+        }))
+        .await
+    };
+    permit.confirm(api)?;
+    answer
+}
+
+/// Returns whether a local read has failed as it does when a snapshot or a restore replaces the content.
+fn is_replaced(failure: &Failure) -> bool {
+    *failure == texts::NO_LEADER.into()
+}
+
+/// Writes one key.
+pub(super) async fn put(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    request: pb::PutRequest,
+    size: usize,
+) -> Result<Answer, Failure> {
+    let put = convert::put(request)?;
+    convert::check_size(size, api.requests.request_bytes)?;
+    write(api, caller, answers, Command::Put(put)).await
+}
+
+/// Deletes the keys of a range.
+pub(super) async fn delete_range(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    request: pb::DeleteRangeRequest,
+    size: usize,
+) -> Result<Answer, Failure> {
+    let delete = convert::delete_range(request)?;
+    convert::check_size(size, api.requests.request_bytes)?;
+    write(api, caller, answers, Command::DeleteRange(delete)).await
+}
+
+/// Runs a transaction. As in etcd, a read-only one does not go through the log.
+pub(super) async fn txn(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    request: pb::TxnRequest,
+    size: usize,
+) -> Result<Answer, Failure> {
+    let serializable = convert::is_serializable(&request);
+    let txn = convert::txn_within(request, api.requests.txn_operations)?;
+    if txn.is_read_only() {
+        let mut timed = api.metrics.request(Some(RequestKind::ReadonlyTxn));
+        let answer = read_txn(api, caller, answers, txn, serializable).await;
+        timed.ends(answer.is_ok());
+        return answer;
+    }
+    convert::check_size(size, api.requests.request_bytes)?;
+    write(api, caller, answers, Command::Txn(txn)).await
+}
+
+/// Runs a read-only transaction.
+async fn read_txn(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    txn: Txn,
+    serializable: bool,
+) -> Result<Answer, Failure> {
+    if !serializable {
+        api.store.barrier().await.map_err(|error| texts::failure(&error))?;
+    }
+    let permit = Permit::ask(api, caller, |state, by| state.may_run_txn(by, &txn)).await?;
+    // As in etcd, a transaction without keys needs no user.
+    let is_empty = txn.compares.is_empty() && txn.success.is_empty() && txn.failure.is_empty();
+    let permit = (!is_empty).then_some(permit);
+    if mvcc::returns_pairs(&txn) {
+        room(answers).await?;
+    }
+    let answer = Box::pin(again_if(is_replaced, || async {
+        let read = api.store.list_txn(txn.clone(), answers.share()).await;
+        let (result, lists) = read.map_err(|error| texts::failure(&error))?;
+        complete(api, answers, Outcome::Txn(result), lists, None).await
+    }))
+    .await;
+    permit.map_or(Ok(()), |permit| permit.confirm(api))?;
+    answer
+}
+
+/// Compacts the history up to a revision.
+pub(super) async fn compact(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    request: pb::CompactionRequest,
+) -> Result<Bytes, Failure> {
+    let command = Command::Compact(Compact { revision: request.revision, physical: request.physical });
+    let header = Some(propose(api, caller, answers, command).await?.0);
+    Ok(grpc::encode(&pb::CompactionResponse { header }))
+}
+
+/// Runs a put, a delete or a transaction.
+async fn write(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    command: Command,
+) -> Result<Answer, Failure> {
+    let returns_pairs = match &command {
+        Command::Put(put) => put.prev_kv,
+        Command::DeleteRange(delete) => delete.prev_kv,
+        Command::Txn(txn) => mvcc::returns_pairs(txn),
+        _ => false,
+    };
+    if returns_pairs {
+        room(answers).await?;
+    }
+    let (header, outcome, lists) = propose(api, caller, answers, command).await?;
+    complete(api, answers, outcome, lists, Some(header)).await
+}
+
+/// Proposes a command if `caller` may run it. The permission is checked again when the command is applied.
+pub(super) async fn propose(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    command: Command,
+) -> Result<(pb::ResponseHeader, Outcome, Option<Lists>), Failure> {
+    let by = permission::check(api, caller, |state, by| state.may_run(by, &command)).await?;
+    let proposed = api.store.submit(Request::of(by, command), answers.share()).await;
+    let ((reply, term), lists) = proposed.map_err(|error| texts::failure(&error))?;
+    Ok((api.header(reply.revision, term), reply.outcome, lists))
+}
+
+/// Returns the answer with `outcome` and the pairs that it lacks. `written` is the header of a write.
+async fn complete(
+    api: &Context,
+    answers: &Answers,
+    mut outcome: Outcome,
+    lists: Option<Lists>,
+    written: Option<pb::ResponseHeader>,
+) -> Result<Answer, Failure> {
+    let header = |outcome: &Outcome| match (written, outcome) {
+        (Some(header), _) => Ok(header),
+        (None, Outcome::Range(range)) => Ok(api.header(range.revision, 0)),
+        (None, Outcome::Txn(txn)) => Ok(api.header(txn.revision, 0)),
+        (None, _) => Err(convert::unexpected()),
+    };
+    let Some(mut lists) = lists else { return encode(header(&outcome)?, outcome, answers) };
+    let _reading = running::enter(Stage::Read);
+    // Boxed, because it would enlarge the future of every call.
+    let measured = Box::pin(lists.measure(answers.share(), answer::pair_size)).await;
+    measured.map_err(|error| answer::unread(&error, written.is_some()))?;
+    let answers = answers.in_window(lists.window());
+    let bytes: usize = lists.each().iter().map(|list| list.bytes).sum();
+    let is_short = lists.is_kept() && bytes <= limits::SHORT_ANSWER_BYTES;
+    lists.complete(&mut outcome, is_short);
+    if is_short {
+        return encode(header(&outcome)?, outcome, &answers);
+    }
+    Answer::long(operation(header(&outcome)?, outcome)?, lists, answers, written.is_some())
+}
+
+fn operation(header: pb::ResponseHeader, outcome: Outcome) -> Result<Operation, Failure> {
+    Ok(match outcome {
+        Outcome::Range(result) => Operation::ResponseRange(convert::range_response(header, result)),
+        Outcome::Put(previous) => Operation::ResponsePut(pb::PutResponse {
+            header: Some(header),
+            prev_kv: previous.map(convert::key_value),
+        }),
+        Outcome::DeleteRange(deleted) => {
+            Operation::ResponseDeleteRange(convert::delete_response(header, deleted))
+        }
+        Outcome::Txn(result) => Operation::ResponseTxn(convert::txn_response(header, result)?),
+        _ => return Err(convert::unexpected()),
+    })
+}
+
+/// Encodes an outcome that has all of its pairs.
+fn encode(header: pb::ResponseHeader, outcome: Outcome, answers: &Answers) -> Result<Answer, Failure> {
+    match operation(header, outcome)? {
+        Operation::ResponseRange(pb::RangeResponse { header, kvs, more, count }) => {
+            let before = pb::RangeResponse { header, ..pb::RangeResponse::default() };
+            let after = pb::RangeResponse { more, count, ..pb::RangeResponse::default() };
+            Ok(encode_list(&before, (RANGE_KVS, kvs), &after, answers).into())
+        }
+        other => Ok(answers.count(answer::encode(&other)).into()),
+    }
+}

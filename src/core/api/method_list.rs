@@ -1,0 +1,118 @@
+//! The unary gRPC methods, and the counters of every method.
+
+use crate::core::metrics::{MethodMetrics, Metrics};
+
+/// Generates [`Unary`] and its table from one list.
+macro_rules! unary_methods {
+    ($($variant:ident = $service:literal $method:literal;)*) => {
+        /// A unary method.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(super) enum Unary { $($variant),* }
+
+        /// Service and name of each method, indexed by [`Unary`].
+        pub(super) const UNARY: &[(&str, &str)] = &[$(($service, $method)),*];
+
+        impl Unary {
+            /// Returns the service and the name of the method.
+            pub(super) fn names(self) -> (&'static str, &'static str) {
+                match self {
+                    $(Self::$variant => ($service, $method)),*
+                }
+            }
+
+            /// Returns the method with this gRPC path.
+            pub(super) fn of_path(path: &str) -> Option<Self> {
+                match path {
+                    $(concat!("/", $service, "/", $method) => Some(Self::$variant),)*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+unary_methods! {
+    Range = "etcdserverpb.KV" "Range";
+    Put = "etcdserverpb.KV" "Put";
+    DeleteRange = "etcdserverpb.KV" "DeleteRange";
+    Txn = "etcdserverpb.KV" "Txn";
+    Compact = "etcdserverpb.KV" "Compact";
+    LeaseGrant = "etcdserverpb.Lease" "LeaseGrant";
+    LeaseRevoke = "etcdserverpb.Lease" "LeaseRevoke";
+    LeaseTimeToLive = "etcdserverpb.Lease" "LeaseTimeToLive";
+    LeaseLeases = "etcdserverpb.Lease" "LeaseLeases";
+    Lock = "v3lockpb.Lock" "Lock";
+    Unlock = "v3lockpb.Lock" "Unlock";
+    Campaign = "v3electionpb.Election" "Campaign";
+    Proclaim = "v3electionpb.Election" "Proclaim";
+    Leader = "v3electionpb.Election" "Leader";
+    Resign = "v3electionpb.Election" "Resign";
+    MemberAdd = "etcdserverpb.Cluster" "MemberAdd";
+    MemberRemove = "etcdserverpb.Cluster" "MemberRemove";
+    MemberUpdate = "etcdserverpb.Cluster" "MemberUpdate";
+    MemberList = "etcdserverpb.Cluster" "MemberList";
+    MemberPromote = "etcdserverpb.Cluster" "MemberPromote";
+    Status = "etcdserverpb.Maintenance" "Status";
+    HashKv = "etcdserverpb.Maintenance" "HashKV";
+    MoveLeader = "etcdserverpb.Maintenance" "MoveLeader";
+    Alarm = "etcdserverpb.Maintenance" "Alarm";
+    Defragment = "etcdserverpb.Maintenance" "Defragment";
+    Hash = "etcdserverpb.Maintenance" "Hash";
+    Downgrade = "etcdserverpb.Maintenance" "Downgrade";
+    AuthEnable = "etcdserverpb.Auth" "AuthEnable";
+    AuthDisable = "etcdserverpb.Auth" "AuthDisable";
+    AuthStatus = "etcdserverpb.Auth" "AuthStatus";
+    Authenticate = "etcdserverpb.Auth" "Authenticate";
+    UserAdd = "etcdserverpb.Auth" "UserAdd";
+    UserGet = "etcdserverpb.Auth" "UserGet";
+    UserList = "etcdserverpb.Auth" "UserList";
+    UserDelete = "etcdserverpb.Auth" "UserDelete";
+    UserChangePassword = "etcdserverpb.Auth" "UserChangePassword";
+    UserGrantRole = "etcdserverpb.Auth" "UserGrantRole";
+    UserRevokeRole = "etcdserverpb.Auth" "UserRevokeRole";
+    RoleAdd = "etcdserverpb.Auth" "RoleAdd";
+    RoleGet = "etcdserverpb.Auth" "RoleGet";
+    RoleList = "etcdserverpb.Auth" "RoleList";
+    RoleDelete = "etcdserverpb.Auth" "RoleDelete";
+    RoleGrantPermission = "etcdserverpb.Auth" "RoleGrantPermission";
+    RoleRevokePermission = "etcdserverpb.Auth" "RoleRevokePermission";
+    Resize = "setstone.v1.Members" "Resize";
+    Events = "setstone.v1.Members" "Events";
+    Version = "setstone.v1.Members" "Version";
+    Follow = "setstone.v1.Content" "Follow";
+}
+
+/// Returns whether `service` has unary methods.
+pub(super) fn has_unary(service: &str) -> bool {
+    UNARY.iter().any(|(known, _)| *known == service)
+}
+
+/// Counters of every method that is served here.
+pub(super) struct MethodCounters {
+    unary: Vec<MethodMetrics>,
+    pub(super) watch: MethodMetrics,
+    pub(super) keep_alive: MethodMetrics,
+    pub(super) range_stream: MethodMetrics,
+    pub(super) observe: MethodMetrics,
+    pub(super) snapshot: MethodMetrics,
+    pub(super) restore: MethodMetrics,
+}
+
+impl MethodCounters {
+    pub(super) fn new(metrics: &Metrics) -> Self {
+        Self {
+            unary: UNARY.iter().map(|(service, method)| metrics.method(service, method, "unary")).collect(),
+            watch: metrics.method("etcdserverpb.Watch", "Watch", "bidi_stream"),
+            keep_alive: metrics.method("etcdserverpb.Lease", "LeaseKeepAlive", "bidi_stream"),
+            range_stream: metrics.method("etcdserverpb.KV", "RangeStream", "server_stream"),
+            observe: metrics.method("v3electionpb.Election", "Observe", "server_stream"),
+            snapshot: metrics.method("etcdserverpb.Maintenance", "Snapshot", "server_stream"),
+            restore: metrics.method("setstone.v1.Content", "Restore", "client_stream"),
+        }
+    }
+
+    /// Returns the counters of a unary method.
+    pub(super) fn of(&self, method: Unary) -> Option<&MethodMetrics> {
+        self.unary.get(method as usize)
+    }
+}

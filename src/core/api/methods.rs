@@ -1,0 +1,482 @@
+//! The dispatch table: finds the service for a gRPC call, checks the caller and counts the call.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::{HeaderValue, Request, Response};
+use prost::Message;
+use tonic::Code;
+use tonic::codec::CompressionEncoding;
+use tower::Service;
+
+use super::answer::Answer;
+use super::context::Context;
+use super::health::HealthService;
+use super::method_list::{Unary, has_unary};
+use super::permission::Caller;
+use super::probe::Probe;
+use super::slow::Watched;
+use super::traced::Traced;
+use super::{
+    alarm, auth, cluster, deadline, election, follow, kv, leader, lease, lock, maintenance, permission,
+    range_stream, refusals, restore, server_streaming, snapshot, texts, watch,
+};
+use crate::core::budget::{Held, Share, Use, Window};
+use crate::core::limits;
+use crate::core::metrics::MethodMetrics;
+use crate::core::proto::nested::Deep;
+use crate::core::proto::{self, client, etcdserverpb as pb, v3electionpb};
+use crate::core::transport::answers::Answers;
+use crate::core::transport::body::until;
+use crate::core::transport::{AnswerBody, Failure, Inbound, RequestBody, grpc, gzip, messages};
+
+/// Services that tonic serves.
+const STREAMING: &[&str] = &[
+    "grpc.health.v1.Health",
+    "grpc.reflection.v1.ServerReflection",
+    "grpc.reflection.v1alpha.ServerReflection",
+];
+
+/// Streaming methods that are served here.
+const WATCH: &str = "/etcdserverpb.Watch/Watch";
+const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
+const OBSERVE: &str = "/v3electionpb.Election/Observe";
+const RESTORE: &str = "/setstone.v1.Content/Restore";
+/// Learners serve this one too.
+const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
+
+/// Builds the services that are rarely called and therefore go through tonic: health and reflection.
+pub(super) fn streams(probe: Arc<dyn Probe>) -> tonic::service::Routes {
+    let health = tonic_health::pb::health_server::HealthServer::new(HealthService { probe })
+        .accept_compressed(CompressionEncoding::Gzip);
+    let mut routes = tonic::service::Routes::new(health);
+    let reflection = || {
+        tonic_reflection::server::Builder::configure()
+            .register_encoded_file_descriptor_set(proto::CLIENT_DESCRIPTORS)
+            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+    };
+    match (reflection().build_v1(), reflection().build_v1alpha()) {
+        (Ok(v1), Ok(v1alpha)) => {
+            routes = routes
+                .add_service(v1.accept_compressed(CompressionEncoding::Gzip))
+                .add_service(v1alpha.accept_compressed(CompressionEncoding::Gzip));
+        }
+        (Err(error), _) | (_, Err(error)) => {
+            tracing::error!(%error, "the protobuf descriptors cannot be read; gRPC reflection is off");
+        }
+    }
+    routes.prepare()
+}
+
+/// Answers one gRPC call.
+pub(super) async fn call(
+    api: &Arc<Context>,
+    answers: &Answers,
+    request: Request<RequestBody>,
+) -> Response<AnswerBody> {
+    let is_compressed = match gzip::is_used(request.headers()) {
+        Ok(is_compressed) => is_compressed,
+        Err(failure) => return grpc::failure(&failure),
+    };
+    let method = Unary::of_path(request.uri().path());
+    let version = request.headers().get("client-api-version").map(HeaderValue::as_bytes);
+    api.metrics.client_request(method.is_none(), version);
+    let Some(method) = method else {
+        let is_read_here = [WATCH, RANGE_STREAM, OBSERVE, RESTORE].contains(&request.uri().path());
+        let request =
+            if is_compressed && !is_read_here { request.map(messages::decompressed) } else { request };
+        return Box::pin(stream(api, answers, request)).await;
+    };
+    if let Err(failure) = leader::check(api, request.headers()) {
+        return grpc::failure(&failure);
+    }
+    let mut counted = api.counters.of(method).map(MethodMetrics::start);
+    let mut watched = Watched::new(api.slow.as_ref(), method);
+    let mut traced = Traced::new(api.tracer.as_ref(), request.headers(), method);
+    // Only these can wait for longer than the request time-out.
+    let limit = match method {
+        Unary::Lock | Unary::Campaign | Unary::Authenticate => deadline::from_headers(request.headers()),
+        _ => None,
+    };
+    let (head, body) = request.into_parts();
+    let answered = call_unary(api, answers, method, &head, body);
+    let answered = match limit {
+        None => answered.await,
+        // Boxed, because it holds the future twice.
+        limit => Box::pin(deadline::within(limit, answered)).await,
+    };
+    let (response, code) = match answered {
+        Ok(answer) => {
+            api.metrics.client_bytes_sent.inc_by(answer.length() as u64);
+            watched.ends(Code::Ok, Some(&answer));
+            traced.ends(None);
+            let response = if is_compressed {
+                Box::pin(answer.into_compressed(answers)).await
+            } else {
+                answer.into_response()
+            };
+            (response, Code::Ok)
+        }
+        Err(failure) => {
+            refusals::count(api, &failure, answers.is_exhausted());
+            watched.ends(failure.code, None);
+            traced.ends(Some(&failure));
+            (grpc::failure(&failure), failure.code)
+        }
+    };
+    if let Some(counted) = &mut counted {
+        counted.ends(code as i32);
+    }
+    response
+}
+
+async fn call_unary(
+    api: &Context,
+    answers: &Answers,
+    method: Unary,
+    request: &Parts,
+    body: RequestBody,
+) -> Result<Answer, Failure> {
+    let caller = &Caller::of(&request.headers, &request.extensions);
+    if !api.store.is_caught_up() {
+        Box::pin(wait_for_start(api, method)).await?;
+    }
+    // A learner serves what etcd's learners serve, and the methods that only show something to operators.
+    let is_for_learners = matches!(method, Unary::Status | Unary::Range | Unary::Events | Unary::Version);
+    if api.store.is_held_back() && !is_for_learners {
+        return Err(texts::LEARNER_NOT_SUPPORTED.into());
+    }
+    permission::admit(api, permission::rule(method), caller).await?;
+    let (share, writes) = (answers.share(), matches!(method, Unary::Put | Unary::DeleteRange | Unary::Txn));
+    // The message stays in the connection meanwhile, so flow control holds the client back.
+    if writes && !share.wait_for_room(Window::Writes).await {
+        return Err(texts::TOO_MANY_REQUESTS.into());
+    }
+    let mut held = None;
+    let body = Arriving {
+        body,
+        share,
+        window: if writes { Window::Writes } else { Window::Calls },
+        held: &mut held,
+    };
+    match method {
+        Unary::Range => kv::range(api, caller, answers, receive(api, body).await?.0).await,
+        Unary::Put => {
+            let (request, size) = receive(api, body).await?;
+            kv::put(api, caller, answers, request, size).await
+        }
+        Unary::DeleteRange => {
+            let (request, size) = receive(api, body).await?;
+            kv::delete_range(api, caller, answers, request, size).await
+        }
+        Unary::Txn => {
+            let (request, size) = receive(api, body).await?;
+            let request = Deep::whole(request).ok_or_else(texts::too_deep)?;
+            kv::txn(api, caller, answers, request, size).await
+        }
+        // Boxed, because the rarer methods would enlarge the future of every read.
+        method => Box::pin(call_other(api, caller, answers, method, body)).await.map(Answer::from),
+    }
+}
+
+/// The message of a unary call, before it is received.
+struct Arriving<'a> {
+    body: RequestBody,
+    share: &'a Share,
+    /// What a large message counts as once it is there.
+    window: Window,
+    /// Keeps it counted until the call ends.
+    held: &'a mut Option<Held>,
+}
+
+/// Waits until this member has caught up after its start. Methods that describe the member fail with the reason.
+async fn wait_for_start(api: &Context, method: Unary) -> Result<(), Failure> {
+    if matches!(method, Unary::Status | Unary::Events | Unary::Version) {
+        return api.store.catch_up_if_led().await.map_err(|reason| texts::starting(&reason));
+    }
+    permission::wait_until_known(api).await
+}
+
+/// Calls a method that neither reads nor writes keys.
+async fn call_other(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    method: Unary,
+    body: Arriving<'_>,
+) -> Result<Bytes, Failure> {
+    let answer = dispatch_other(api, caller, answers, method, body).await?;
+    if permission::only_shows(method) {
+        permission::admit(api, permission::rule(method), caller).await?;
+    }
+    Ok(answer)
+}
+
+async fn dispatch_other(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    method: Unary,
+    body: Arriving<'_>,
+) -> Result<Bytes, Failure> {
+    match method {
+        Unary::Compact => kv::compact(api, caller, answers, receive_change(api, caller, body).await?).await,
+        Unary::LeaseGrant => lease::grant(api, caller, receive(api, body).await?.0).await,
+        Unary::LeaseRevoke => lease::revoke(api, caller, answers, receive(api, body).await?.0).await,
+        Unary::LeaseTimeToLive => {
+            lease::time_to_live(api, caller, answers, receive(api, body).await?.0).await
+        }
+        Unary::LeaseLeases => {
+            let _: (pb::LeaseLeasesRequest, _) = receive(api, body).await?;
+            lease::leases(api, caller, answers).await
+        }
+        Unary::Lock => {
+            let (request, size) = receive(api, body).await?;
+            lock::lock(api, caller, request, size).await
+        }
+        Unary::Unlock => lock::unlock(api, caller, receive(api, body).await?.0).await,
+        Unary::Campaign => {
+            let (request, size) = receive(api, body).await?;
+            election::campaign(api, caller, request, size).await
+        }
+        Unary::Proclaim => {
+            let (request, size) = receive(api, body).await?;
+            Box::pin(election::proclaim(api, caller, request, size)).await
+        }
+        Unary::Leader => election::leader(api, caller, answers, receive(api, body).await?.0).await,
+        Unary::Resign => election::resign(api, caller, receive(api, body).await?.0).await,
+        Unary::MemberAdd => cluster::member_add(api, receive_change(api, caller, body).await?).await,
+        Unary::MemberRemove => cluster::member_remove(api, receive_change(api, caller, body).await?).await,
+        Unary::MemberUpdate => cluster::member_update(api, receive_change(api, caller, body).await?).await,
+        Unary::MemberPromote => cluster::member_promote(api, receive_change(api, caller, body).await?).await,
+        Unary::MoveLeader => maintenance::move_leader(api, receive_change(api, caller, body).await?).await,
+        Unary::MemberList => cluster::member_list(api, receive(api, body).await?.0).await,
+        Unary::Status => {
+            let _: (pb::StatusRequest, _) = receive(api, body).await?;
+            Ok(maintenance::status(api))
+        }
+        Unary::Alarm => alarm::alarm(api, caller, receive(api, body).await?.0).await,
+        Unary::Defragment => {
+            let _: (pb::DefragmentRequest, _) = receive(api, body).await?;
+            maintenance::defragment(api).await
+        }
+        Unary::Hash => {
+            let _: (pb::HashRequest, _) = receive(api, body).await?;
+            maintenance::hash(api).await
+        }
+        Unary::Downgrade => maintenance::downgrade(api, receive(api, body).await?.0).await,
+        Unary::HashKv => maintenance::hash_kv(api, receive(api, body).await?.0).await,
+        Unary::Resize => cluster::resize(api, caller, receive_change(api, caller, body).await?).await,
+        Unary::Events => {
+            let _: (client::EventsRequest, _) = receive(api, body).await?;
+            Ok(cluster::events(api))
+        }
+        Unary::Version => {
+            let _: (client::VersionRequest, _) = receive(api, body).await?;
+            Ok(cluster::version(api))
+        }
+        Unary::Follow => follow::follow(api, caller, receive_revisions(api, body).await?).await,
+        method => call_auth(api, caller, method, body).await,
+    }
+}
+
+/// Calls a method of etcd's Auth service.
+async fn call_auth(
+    api: &Context,
+    caller: &Caller,
+    method: Unary,
+    body: Arriving<'_>,
+) -> Result<Bytes, Failure> {
+    match method {
+        Unary::AuthEnable => {
+            let _: (pb::AuthEnableRequest, _) = receive(api, body).await?;
+            auth::enable(api, caller).await
+        }
+        Unary::AuthDisable => {
+            let _: (pb::AuthDisableRequest, _) = receive(api, body).await?;
+            auth::disable(api, caller).await
+        }
+        Unary::AuthStatus => {
+            let _: (pb::AuthStatusRequest, _) = receive(api, body).await?;
+            auth::status(api).await
+        }
+        Unary::Authenticate => auth::authenticate(api, receive(api, body).await?.0).await,
+        Unary::UserAdd => auth::user_add(api, caller, receive(api, body).await?.0).await,
+        Unary::UserGet => auth::user_get(api, caller, receive(api, body).await?.0).await,
+        Unary::UserList => {
+            let _: (pb::AuthUserListRequest, _) = receive(api, body).await?;
+            auth::user_list(api, caller).await
+        }
+        Unary::UserDelete => auth::user_delete(api, caller, receive(api, body).await?.0).await,
+        Unary::UserChangePassword => {
+            auth::user_change_password(api, caller, receive(api, body).await?.0).await
+        }
+        Unary::UserGrantRole => auth::user_grant_role(api, caller, receive(api, body).await?.0).await,
+        Unary::UserRevokeRole => auth::user_revoke_role(api, caller, receive(api, body).await?.0).await,
+        Unary::RoleAdd => auth::role_add(api, caller, receive(api, body).await?.0).await,
+        Unary::RoleGet => auth::role_get(api, caller, receive(api, body).await?.0).await,
+        Unary::RoleList => {
+            let _: (pb::AuthRoleListRequest, _) = receive(api, body).await?;
+            auth::role_list(api, caller).await
+        }
+        Unary::RoleDelete => auth::role_delete(api, caller, receive(api, body).await?.0).await,
+        Unary::RoleGrantPermission => {
+            auth::role_grant_permission(api, caller, receive(api, body).await?.0).await
+        }
+        Unary::RoleRevokePermission => {
+            auth::role_revoke_permission(api, caller, receive(api, body).await?.0).await
+        }
+        // Every other method has an arm above.
+        _ => Err(Failure::new(Code::Unimplemented, "the method has no handler")),
+    }
+}
+
+/// Receives the request's message. Returns it with its size in bytes.
+async fn receive<M: Message + Default>(api: &Context, body: Arriving<'_>) -> Result<(M, usize), Failure> {
+    receive_within(api, body, &api.inbound).await
+}
+
+/// Receives revisions of a followed store. `--max-request-bytes` does not apply: a revision cannot be split, and a short
+/// request may have deleted very many keys in one.
+async fn receive_revisions(api: &Context, body: Arriving<'_>) -> Result<client::FollowRequest, Failure> {
+    Ok(receive_within(api, body, &Inbound::new(limits::REQUEST_BYTES_MAX)).await?.0)
+}
+
+async fn receive_within<M: Message + Default>(
+    api: &Context,
+    body: Arriving<'_>,
+    inbound: &Inbound,
+) -> Result<(M, usize), Failure> {
+    let Arriving { body, share, window, held } = body;
+    let (message, size) = grpc::receive_in(body, inbound, Some(share)).await?;
+    *held = (size >= limits::CALL_BYTES).then(|| share.charge(Use::Passing(window), size));
+    api.metrics.client_bytes_received.inc_by(size as u64);
+    Ok((message, size))
+}
+
+/// Receives a request to change the cluster, and checks the caller against the newest users.
+async fn receive_change<M: Message + Default>(
+    api: &Context,
+    caller: &Caller,
+    body: Arriving<'_>,
+) -> Result<M, Failure> {
+    let (message, _) = receive(api, body).await?;
+    permission::check_change(api, caller).await?;
+    Ok(message)
+}
+
+/// Waits until this member has caught up after its start, if the path is that of a stream about the store.
+async fn wait_for_start_of_stream(
+    api: &Context,
+    path: &str,
+    headers: &http::HeaderMap,
+) -> Result<(), Failure> {
+    if api.store.is_caught_up()
+        || ![WATCH, KEEP_ALIVE, RANGE_STREAM, OBSERVE, SNAPSHOT, RESTORE].contains(&path)
+    {
+        return Ok(());
+    }
+    leader::check(api, headers)?;
+    match permission::wait_until_known(api).await {
+        // etcd's Go client ends its watchers after "no leader", and resumes them after any other failure with this
+        // code (`run` in `client/v3/watch.go`).
+        Err(_) if path == WATCH => Err(texts::starting("it has not caught up with the cluster")),
+        Err(failure) if path == SNAPSHOT => Err(snapshot::explained(failure)),
+        known => known,
+    }
+}
+
+/// Answers a call of a streaming method, or of a method that does not exist.
+async fn stream(
+    api: &Arc<Context>,
+    answers: &Answers,
+    request: Request<RequestBody>,
+) -> Response<AnswerBody> {
+    let path = request.uri().path();
+    if let Err(failure) = wait_for_start_of_stream(api, path, request.headers()).await {
+        return grpc::failure(&failure);
+    }
+    let own = STREAMING.iter().any(|service| path.get(1..).is_some_and(|rest| rest.starts_with(service)));
+    if api.store.is_held_back() && !own && path != SNAPSHOT {
+        return grpc::failure(&texts::LEARNER_NOT_SUPPORTED.into());
+    }
+    match path {
+        WATCH => return watch::watch(api, answers, request),
+        KEEP_ALIVE => return lease::keep_alive(api, request).await,
+        RANGE_STREAM => {
+            let caller = Caller::of(request.headers(), request.extensions());
+            let parts = |request| range_stream::parts(api.clone(), caller, answers.clone(), request);
+            return server_streaming::call(api, answers, &api.counters.range_stream, request, parts).await;
+        }
+        OBSERVE => {
+            let caller = Caller::of(request.headers(), request.extensions());
+            let observe = |request: v3electionpb::LeaderRequest| {
+                election::observe(api.clone(), caller, answers.clone(), &request.name)
+            };
+            return server_streaming::call(api, answers, &api.counters.observe, request, observe).await;
+        }
+        SNAPSHOT => return snapshot::snapshot(api, request).await,
+        RESTORE => return restore::restore(api, answers, request).await,
+        _ => {}
+    }
+    let (service, method) = path.get(1..).and_then(|rest| rest.rsplit_once('/')).unwrap_or((path, ""));
+    if STREAMING.contains(&service) {
+        let stopped = api.stopping.clone().cancelled_owned();
+        let Ok(response) = api.streams.clone().call(request).await;
+        return response.map(|body| AnswerBody::Stream(until(body, stopped, texts::STOPPED.into())));
+    }
+    // The texts are those of grpc-go.
+    let known = has_unary(service) || service == "etcdserverpb.Watch";
+    let text = if known {
+        format!("unknown method {method} for service {service}")
+    } else {
+        format!("unknown service {service}")
+    };
+    grpc::failure(&Failure::new(Code::Unimplemented, text))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
+
+    use super::*;
+    use crate::core::api::method_list::UNARY;
+
+    #[test]
+    fn every_method_of_the_descriptors_is_served() {
+        let pool = prost_reflect::DescriptorPool::decode(proto::CLIENT_DESCRIPTORS).unwrap();
+        let mut described: Vec<String> = pool
+            .services()
+            .flat_map(|service| service.methods().collect::<Vec<_>>())
+            .map(|method| format!("/{}/{}", method.parent_service().full_name(), method.name()))
+            .collect();
+        described.sort();
+        let mut served: Vec<String> =
+            UNARY.iter().map(|(service, method)| format!("/{service}/{method}")).collect();
+        served.push(KEEP_ALIVE.into());
+        served.push(WATCH.into());
+        served.push(RANGE_STREAM.into());
+        served.push(OBSERVE.into());
+        served.push(SNAPSHOT.into());
+        served.push(RESTORE.into());
+        served.sort();
+        assert_eq!(described, served);
+        for (number, path) in UNARY.iter().map(|(service, method)| format!("/{service}/{method}")).enumerate()
+        {
+            assert_eq!(Unary::of_path(&path).map(|method| method as usize), Some(number));
+        }
+        assert_eq!(Unary::of_path("/etcdserverpb.KV/RangeStream"), None);
+    }
+
+    #[test]
+    fn the_descriptors_can_be_reflected() {
+        assert!(
+            tonic_reflection::server::Builder::configure()
+                .register_encoded_file_descriptor_set(proto::CLIENT_DESCRIPTORS)
+                .build_v1()
+                .is_ok()
+        );
+    }
+}

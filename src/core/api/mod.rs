@@ -1,0 +1,445 @@
+//! etcd's v3 API. The only module that names the client protobufs, gRPC status codes and etcd's error texts.
+//!
+//! It sees the store as [`SharedStore`], membership changes as [`Operate`] and readiness as [`Probe`]; it
+//! does not know openraft or the engine. `node` builds one [`Api`], which serves the client port and the
+//! admin port.
+//!
+//! A module uses only modules of the rows above its own, and of its own row:
+//!
+//! | Modules | Task |
+//! |---|---|
+//! | `texts`, `version` | etcd's error texts and codes, and the version of etcd whose API this is |
+//! | `probe` | the trait through which `node` reports the member's readiness |
+//! | `convert` | protobuf to and from the state machine's values, with every check of a request's form |
+//! | `header`, `deadline`, `redirect` | response headers; deadlines of clients; redirected paths |
+//! | `method_list` | the unary methods, and the counters of every method |
+//! | `pem`, `tokens`, `passwords` | key files, signed tokens, password hashes |
+//! | `authenticator` | what authentication needs besides the store |
+//! | `answer`, `queue` | long answers, read while they are sent; the queues of locks and elections |
+//! | `loggable`, `slow`, `traced` | requests as text without values; log lines about slow requests; spans of calls |
+//! | `context` | what all calls share |
+//! | `permission` | who calls, and what each method needs |
+//! | `refusals`, `leader` | refusals by reason, for the metrics; calls that require a leader |
+//! | `server_streaming`, `watch_encoding`, `queue_checks` | streams of responses; responses with events; checks before a call joins a queue |
+//! | `kv`, `range_stream`, `watch`, `lease`, `lock`, `election` | the services about keys |
+//! | `auth`, `cluster`, `alarm`, `maintenance`, `snapshot`, `restore`, `follow`, `health` | the services about the cluster |
+//! | `http`, `log_level` | health, version and metrics over plain HTTP; the log level |
+//! | `page` | the web pages at `/` |
+//! | `methods` | dispatches each gRPC call to its service |
+//! | `gateway` | the same calls as JSON over plain HTTP |
+
+mod alarm;
+mod answer;
+pub mod auth;
+mod authenticator;
+mod cluster;
+mod context;
+pub(crate) mod convert;
+mod deadline;
+mod election;
+mod follow;
+pub(crate) mod gateway;
+mod header;
+mod health;
+mod hosts;
+mod http;
+mod kv;
+mod leader;
+mod lease;
+mod lock;
+mod log_level;
+mod loggable;
+mod maintenance;
+mod method_list;
+mod methods;
+mod page;
+mod passwords;
+pub mod pem;
+pub mod permission;
+pub mod probe;
+mod queue;
+mod queue_checks;
+mod range_stream;
+mod redirect;
+mod refusals;
+mod restore;
+mod server_streaming;
+mod slow;
+mod snapshot;
+pub mod texts;
+pub mod tokens;
+mod traced;
+mod version;
+mod watch;
+mod watch_encoding;
+
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use ::http::{Request, Response, StatusCode};
+use futures::FutureExt as _;
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use tokio_util::sync::CancellationToken;
+
+pub use self::authenticator::Authenticator;
+pub(crate) use self::cluster::peer_urls;
+use self::context::Context;
+use self::gateway::Gateway;
+use self::header::Headers;
+use self::hosts::Hosts;
+use self::http::PortKind;
+use self::method_list::{MethodCounters, Unary};
+use self::permission::CommonName;
+pub use self::probe::{Clause, Probe, Report};
+use self::queue::Queues;
+use self::slow::SlowLog;
+pub use self::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
+pub(crate) use self::watch_encoding::ENCODE as WATCH_ENCODE;
+use crate::config::{RequestLimits, SlowRequests};
+use crate::core::budget::Window;
+use crate::core::env::{Clock, Listener};
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::limits::PerAddress;
+use crate::core::membership::Operate;
+use crate::core::metrics::{Metrics, RefusedRequest, running};
+use crate::core::raft::store::SharedStore;
+use crate::core::traces::Tracer;
+use crate::core::transport::addresses::{Addresses, Visit};
+use crate::core::transport::answers::Answers;
+use crate::core::transport::dismissal::Dismissal;
+use crate::core::transport::server::{Arrival, Client, Clients, serve_clients};
+use crate::core::transport::tls::Acceptor;
+use crate::core::transport::{Afterwards, AnswerBody, Door, Inbound, Port, Refusals, RequestBody, grpc};
+use crate::core::watch::Hub;
+
+/// Returns the paths of the JSON gateway, each with the path of its gRPC method.
+pub fn json_paths() -> impl Iterator<Item = (String, String)> {
+    gateway::paths()
+}
+
+/// The API of one member. Cheap to clone.
+#[derive(Clone)]
+pub struct Api {
+    context: Arc<Context>,
+    gateway: Arc<Gateway>,
+    has_pages: bool,
+    hosts: Hosts,
+}
+
+/// TLS settings of a client port.
+#[derive(Clone, Debug)]
+pub struct ClientTls {
+    /// Does the handshakes.
+    pub acceptor: Acceptor,
+    /// Whether the common name of a client's certificate is its user name.
+    pub names_users: bool,
+}
+
+/// One client connection.
+struct Connection {
+    api: Api,
+    port: PortKind,
+    /// Counts the connection for its address.
+    visit: Visit,
+    /// Whether the client is on this machine, or in this pod.
+    is_local: bool,
+    /// The user name in the client's certificate, if certificates name users.
+    common_name: Option<CommonName>,
+    answers: Answers,
+    /// Whether the client has come while the member dismisses its clients.
+    is_dismissed: bool,
+    afterwards: Afterwards,
+}
+
+impl Api {
+    /// Creates the API over `store`.
+    ///
+    /// After `stopping` is cancelled, the ports accept no connections, tell the open ones to finish, and end
+    /// their streams. A call that the client sent before it learned of this is answered normally: to etcd's
+    /// clients, a refused write has an unknown outcome.
+    pub fn new(
+        store: SharedStore,
+        hub: Hub,
+        operator: Arc<dyn Operate>,
+        probe: Arc<dyn Probe>,
+        metrics: Metrics,
+        quota_bytes: i64,
+        stopping: CancellationToken,
+    ) -> Self {
+        metrics.quota_bytes.set(quota_bytes);
+        let addresses = Addresses::new(PerAddress::default(), metrics.slowed_reads.clone());
+        let dismissal = Dismissal::new(stopping.clone());
+        let context = Arc::new(Context {
+            counters: MethodCounters::new(&metrics),
+            queues: Queues::new(store.clone(), hub.clone(), dismissal.clone()),
+            streams: methods::streams(Arc::clone(&probe)),
+            headers: Headers::default(),
+            store,
+            hub,
+            operator,
+            probe,
+            metrics,
+            quota_bytes,
+            auth: OnceLock::new(),
+            requests: RequestLimits::default(),
+            slow: None,
+            tracer: None,
+            inbound: Inbound::default(),
+            addresses,
+            dismissal,
+            stopping,
+        });
+        Self { context, gateway: Arc::default(), has_pages: true, hosts: Hosts::default() }
+    }
+
+    /// Returns the switch by which the member lets its clients go.
+    pub(crate) fn dismissal(&self) -> Dismissal {
+        self.context.dismissal.clone()
+    }
+
+    /// Sets the origins of the web pages that may call the gateway and read answers; `*` and an empty list
+    /// allow all. The member's own page always may. Takes effect once, before the API serves.
+    pub fn allow_origins(&self, origins: &[String]) {
+        self.gateway.allow_origins(origins);
+    }
+
+    /// Sets whether browsers get a web page at `/`.
+    #[must_use]
+    pub fn with_pages(mut self, has_pages: bool) -> Self {
+        self.has_pages = has_pages;
+        self
+    }
+
+    /// Sets the hosts that HTTP requests to a client port without TLS may name. An empty list allows all.
+    #[must_use]
+    pub(crate) fn for_hosts(self, hosts: &[String]) -> Self {
+        Self { hosts: Hosts::new(hosts), ..self }
+    }
+
+    /// Sets how passwords are hashed and tokens are made, once, before clients are served. Until then no user
+    /// can authenticate.
+    pub fn bind_authenticator(&self, authenticator: Authenticator) {
+        // Ignores a second call: a member has one authenticator.
+        let _ = self.context.auth.set(authenticator);
+    }
+
+    /// Sets the limits on requests, and on what one address may do on all client ports together. Must be
+    /// called before the API serves.
+    #[must_use]
+    pub fn limited(mut self, requests: RequestLimits, per_address: PerAddress) -> Self {
+        if let Some(context) = Arc::get_mut(&mut self.context) {
+            context.requests = requests;
+            context.inbound = Inbound::new(requests.request_bytes);
+            context.addresses = Addresses::new(per_address, context.metrics.slowed_reads.clone());
+        }
+        self
+    }
+
+    /// Logs requests that are slow. Must be called before the API serves.
+    #[must_use]
+    pub fn logging_slow(mut self, slow: SlowRequests, clock: Arc<dyn Clock>) -> Self {
+        if let Some(context) = Arc::get_mut(&mut self.context) {
+            context.slow = Some(SlowLog::new(slow, clock, context.stopping.clone()));
+        }
+        self
+    }
+
+    /// Traces calls. Must be called before the API serves.
+    #[must_use]
+    pub(crate) fn traced_by(mut self, tracer: Option<Tracer>) -> Self {
+        if let Some(context) = Arc::get_mut(&mut self.context) {
+            context.tracer = tracer;
+        }
+        self
+    }
+
+    /// Serves gRPC and HTTP to clients, over TLS if `tls` is given. Returns when the token given to
+    /// [`Api::new`] is cancelled and the requests in flight are done, or `drain` has passed.
+    pub async fn serve_client(&self, listener: Box<dyn Listener>, tls: Option<ClientTls>, drain: Duration) {
+        let metrics = &self.context.metrics;
+        let names_users = tls.as_ref().is_some_and(|tls| tls.names_users);
+        let port = Port {
+            name: "client",
+            door: Door::new(
+                limits::CLIENT_CONNECTIONS,
+                self.context.addresses.clone(),
+                metrics.refused_connections("client"),
+            ),
+            streams: self.context.requests.concurrent_streams,
+            tls: tls.map(|tls| tls.acceptor),
+            refusals: Refusals::new("client", metrics),
+            drain,
+            open: metrics.client_connections.clone(),
+            accepted: metrics.client_connections_accepted.clone(),
+        };
+        self.serve(listener, port, PortKind::Client, names_users, self.context.stopping.clone()).await;
+        // Calls that waited for a lock or an election delete their keys.
+        self.context.queues.drained(limits::STOP_STEP).await;
+    }
+
+    /// Serves probes, metrics and status over plain HTTP until `stopping` is cancelled. The caller cancels it
+    /// after the client port has stopped, so that probes are answered while that port drains.
+    pub async fn serve_admin(
+        &self,
+        listener: Box<dyn Listener>,
+        stopping: CancellationToken,
+        drain: Duration,
+    ) {
+        self.serve_admin_with(listener, None, stopping, drain).await;
+    }
+
+    /// Like [`Api::serve_admin`], over TLS if `tls` is given.
+    pub(crate) async fn serve_admin_with(
+        &self,
+        listener: Box<dyn Listener>,
+        tls: Option<ClientTls>,
+        stopping: CancellationToken,
+        drain: Duration,
+    ) {
+        let metrics = &self.context.metrics;
+        let connections = limits::ADMIN_CONNECTIONS_PER_ADDRESS;
+        let per_address = PerAddress { connections, ..PerAddress::default() };
+        let port = Port {
+            name: "admin",
+            door: Door::new(
+                limits::ADMIN_CONNECTIONS,
+                Addresses::new(per_address, metrics.slowed_reads.clone()),
+                metrics.refused_connections("admin"),
+            ),
+            streams: limits::ADMIN_STREAMS,
+            tls: tls.map(|tls| tls.acceptor),
+            refusals: Refusals::new("admin", metrics),
+            drain,
+            open: prometheus_client::metrics::gauge::Gauge::default(),
+            accepted: prometheus_client::metrics::counter::Counter::default(),
+        };
+        self.serve(listener, port, PortKind::Admin, false, stopping).await;
+    }
+
+    /// Answers as the admin port does, for the server of a program that embeds the member.
+    pub(crate) async fn answer_admin(&self, request: &Request<()>) -> Response<AnswerBody> {
+        if let Some(page) = self.has_pages.then(|| page::answer(PortKind::Admin, request)).flatten() {
+            return page;
+        }
+        let answers = Answers::of(self.context.hub.budget().share());
+        http::answer(&self.context, PortKind::Admin, &answers, request).await
+    }
+
+    /// Returns the hash of a password, for the embedded client.
+    pub(crate) async fn hash_password(&self, password: String) -> Result<bytes::Bytes, Error> {
+        let hashed = self.context.auth.get().ok_or(Error::Stopped)?.passwords.hash(password).await;
+        hashed.map_err(|failure| match failure.code {
+            tonic::Code::ResourceExhausted => Error::TooManyRequests,
+            _ => Error::Invalid(failure.text.into_owned()),
+        })
+    }
+
+    async fn serve(
+        &self,
+        listener: Box<dyn Listener>,
+        port: Port,
+        kind: PortKind,
+        names_users: bool,
+        stopping: CancellationToken,
+    ) {
+        let is_checked = kind == PortKind::Client && port.tls.is_none();
+        let api = if is_checked { self.clone() } else { self.clone().for_hosts(&[]) };
+        let own = listener.local_address().ok().map(|own| own.ip());
+        let open = move |Arrival { from, visit, certificate, afterwards }, Client { share, is_dismissed }| {
+            let certificate = certificate.filter(|_| names_users);
+            let common_name = certificate.map(|certificate| CommonName(certificate.common_name()));
+            let answers = Answers::of(share);
+            let api = api.clone();
+            let is_local = log_level::is_local(from.ip(), own);
+            let connection = Connection {
+                api,
+                port: kind,
+                visit,
+                is_local,
+                common_name,
+                answers,
+                is_dismissed,
+                afterwards,
+            };
+            let connection = Arc::new(connection);
+            service_fn(move |request| {
+                running::serve(from, Arc::clone(&connection).call(request)).map(Ok::<_, Infallible>)
+            })
+        };
+        let dismissal = if kind == PortKind::Client { self.dismissal() } else { Dismissal::default() };
+        let clients = Clients { budget: self.context.hub.budget().clone(), dismissal };
+        serve_clients(listener, port, clients, stopping, open).await;
+    }
+}
+
+impl Connection {
+    /// Answers one request. gRPC is checked first, because most requests are gRPC.
+    async fn call(self: Arc<Self>, mut request: Request<Incoming>) -> Response<AnswerBody> {
+        let api = &self.api.context;
+        if !self.visit.request() {
+            api.metrics.refused(RefusedRequest::Rate);
+            return refuse(&request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS);
+        }
+        if !self.answers.share().has_room(Window::Calls) {
+            api.metrics.refused(RefusedRequest::Busy);
+            return refuse(&request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS);
+        }
+        if self.is_dismissed && needs_the_store(&request) {
+            // Clients know from this error that the call was not carried out.
+            return refuse(&request, StatusCode::SERVICE_UNAVAILABLE, texts::NO_LEADER);
+        }
+        if self.port == PortKind::Client && grpc::is_grpc(&request) {
+            // As in etcd, a certificate identifies the user of gRPC calls only. A JSON call needs a token.
+            if let Some(name) = &self.common_name {
+                request.extensions_mut().insert(name.clone());
+            }
+            methods::call(api, &self.answers, request.map(RequestBody::Wire)).await
+        } else if let Some(refusal) = self.api.hosts.refusal(&request) {
+            refusal
+        } else if let Some(page) = self.api.has_pages.then(|| page::answer(self.port, &request)).flatten() {
+            page
+        } else if self.port == PortKind::Client {
+            // Boxed, because these requests are rare and would enlarge the future of every gRPC call.
+            Box::pin(gateway::answer(&self.api.gateway, api, &self.answers, &self.afterwards, request)).await
+        } else if request.uri().path() == log_level::PATH {
+            Box::pin(log_level::answer(request, self.is_local, &api.stopping)).await
+        } else {
+            Box::pin(http::answer(api, self.port, &self.answers, &request)).await
+        }
+    }
+}
+
+/// Returns whether a request is a call of the API, and not one that describes this member.
+fn needs_the_store<B>(request: &Request<B>) -> bool {
+    let path = request.uri().path();
+    if grpc::is_grpc(request) {
+        !path.starts_with("/grpc.")
+            && !matches!(Unary::of_path(path), Some(Unary::Status | Unary::Version | Unary::Events))
+    } else {
+        path.starts_with("/v3") && !path.ends_with("/maintenance/status")
+    }
+}
+
+/// Refuses a request before its method is called.
+fn refuse<B>(request: &Request<B>, status: StatusCode, reason: texts::Text) -> Response<AnswerBody> {
+    if grpc::is_grpc(request) { grpc::failure(&reason.into()) } else { http::error(status, reason.text) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each call moves its future several times before it runs. A future that is passed to an async function is in it
+    /// twice.
+    #[test]
+    fn the_future_of_a_call_is_small() {
+        fn size_of_answer<A, B, F: Future>(_: impl Fn(A, B) -> F) -> usize {
+            size_of::<F>()
+        }
+        let size = size_of_answer(Connection::call);
+        assert!(size < 3_000, "{size} bytes");
+    }
+}

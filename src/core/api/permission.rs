@@ -1,0 +1,408 @@
+//! Authentication and permissions: who calls, and whether the caller may. Every method asks before it
+//! answers.
+//!
+//! A member that has not caught up since its start does not know the users (`Authentication::Unknown`). It
+//! admits no call: the call waits until the member has caught up, or fails.
+//!
+//! `rule` is the one table of what each unary method needs; it does not compile while a method is missing.
+//! A streaming method calls `admit` with its own rule. Permissions for keys are checked by the method with
+//! `check`, once it has the request. Every call gets its user from a `Claim`, which alone judges tokens.
+//!
+//! Users may change between a check and what it permits, so the check is tied to the state that the call uses:
+//!
+//! | Call | Checked |
+//! |---|---|
+//! | a command with its user | again when it is applied ([`crate::core::mvcc::auth`]) |
+//! | a change of users or of the cluster | after a read index: `check_change` |
+//! | a restore | at its start, and after a read index before its last step |
+//! | a read of keys | before the read, and users must be the same after it: `Permit::confirm` |
+//! | a read of users or roles | under the same lock: `read` |
+//! | any other read, and each part of a stream | before the read and after it |
+//!
+//! Checks use the state that this member has applied. Another member may have confirmed more already: a
+//! permission, or that authentication is disabled. So before a member refuses a caller, it catches up and
+//! checks once more. etcd refuses at once, and its clients must try again.
+
+use std::borrow::Cow;
+
+use http::{Extensions, HeaderMap};
+
+use super::context::Context;
+use super::method_list::Unary;
+use super::texts;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::State;
+use crate::core::mvcc::auth::{By, Principal};
+use crate::core::mvcc::command::Refusal;
+use crate::core::raft::access::{AccessState, Authentication};
+use crate::core::transport::Failure;
+
+/// What a method requires of its caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rule {
+    /// Nothing. The token is not checked.
+    Unchecked,
+    /// Nothing, but a token that is sent must be valid.
+    ValidToken,
+    /// An authenticated user.
+    User,
+    /// A user with the role `root`.
+    Root,
+    /// Checked by the method itself: permission for keys, or for a user or role.
+    ByMethod,
+}
+
+/// Returns what `method` requires. The rules are etcd's. Setstone's own methods are about members, so they
+/// require what etcd's methods about members do.
+pub(super) fn rule(method: Unary) -> Rule {
+    match method {
+        Unary::Authenticate => Rule::Unchecked,
+        Unary::AuthStatus => Rule::ValidToken,
+        Unary::LeaseGrant
+        | Unary::LeaseRevoke
+        | Unary::LeaseTimeToLive
+        | Unary::LeaseLeases
+        | Unary::MemberList
+        | Unary::Alarm
+        | Unary::Status
+        | Unary::Version => Rule::User,
+        Unary::Range
+        | Unary::Put
+        | Unary::DeleteRange
+        | Unary::Txn
+        | Unary::Lock
+        | Unary::Unlock
+        | Unary::Campaign
+        | Unary::Proclaim
+        | Unary::Leader
+        | Unary::Resign
+        | Unary::UserGet
+        | Unary::RoleGet => Rule::ByMethod,
+        Unary::Compact
+        | Unary::MemberAdd
+        | Unary::MemberRemove
+        | Unary::MemberUpdate
+        | Unary::MemberPromote
+        | Unary::Defragment
+        | Unary::Hash
+        | Unary::HashKv
+        | Unary::Downgrade
+        | Unary::MoveLeader
+        | Unary::Resize
+        | Unary::Events
+        | Unary::Follow
+        | Unary::AuthEnable
+        | Unary::AuthDisable
+        | Unary::UserAdd
+        | Unary::UserList
+        | Unary::UserDelete
+        | Unary::UserChangePassword
+        | Unary::UserGrantRole
+        | Unary::UserRevokeRole
+        | Unary::RoleAdd
+        | Unary::RoleList
+        | Unary::RoleDelete
+        | Unary::RoleGrantPermission
+        | Unary::RoleRevokePermission => Rule::Root,
+    }
+}
+
+/// Returns whether `method` only shows something, without a check of its own. Its rule must then also hold after it
+/// has read.
+pub(super) fn only_shows(method: Unary) -> bool {
+    matches!(
+        method,
+        Unary::LeaseTimeToLive
+            | Unary::MemberList
+            | Unary::Status
+            | Unary::Version
+            | Unary::Events
+            | Unary::Hash
+            | Unary::HashKv
+    )
+}
+
+/// Common name of the client's certificate, if certificates name users. The server of a TLS connection adds
+/// it to the extensions of each request.
+#[derive(Clone, Debug)]
+pub struct CommonName(pub String);
+
+/// Credentials of a caller, from the headers of its call. Created for each call, and kept for as long as a
+/// stream lasts.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Caller {
+    token: Option<String>,
+    common_name: Option<String>,
+}
+
+impl Caller {
+    /// Reads the credentials of a call, whether or not authentication is enabled.
+    pub(super) fn of(headers: &HeaderMap, extensions: &Extensions) -> Self {
+        let token = headers.get("token").or_else(|| headers.get("authorization"));
+        let token = token.map(|value| match String::from_utf8_lossy(value.as_bytes()) {
+            Cow::Borrowed(text) => text.strip_prefix("Bearer ").unwrap_or(text).to_owned(),
+            // Not a token that this cluster made.
+            Cow::Owned(text) => text,
+        });
+        // The certificate of a gateway does not name the user who calls through it.
+        let is_gateway = headers.contains_key("grpcgateway-accept");
+        let common_name = extensions.get::<CommonName>().filter(|_| !is_gateway);
+        Self { token, common_name: common_name.map(|CommonName(name)| name.clone()) }
+    }
+
+    /// Returns the authenticated user, or [`Principal::ANONYMOUS`] if authentication is disabled or the call has
+    /// no credentials.
+    ///
+    /// # Errors
+    /// If the token is invalid or outdated, or this member does not know the users yet.
+    pub(super) async fn identity(&self, api: &Context) -> Result<Principal, Failure> {
+        self.claim(api).await?.accept()
+    }
+
+    async fn claim(&self, api: &Context) -> Result<Claim, Failure> {
+        let access = match api.store.authentication() {
+            Authentication::Unknown => return Err(users_unknown()),
+            Authentication::Disabled => return Ok(Claim::ANONYMOUS),
+            Authentication::Enabled(access) => access,
+        };
+        // Read before the token is checked: if users change in between, the result counts as outdated.
+        let revision = access.revision();
+        let identity = match (&self.token, &self.common_name) {
+            (Some(token), _) => match api.auth.get().and_then(|auth| auth.signed.as_ref()) {
+                Some(signed) => signed.verify(api.store.origin().cluster, token),
+                None => {
+                    user_of_simple_token(api, access, token).await.map(|user| Principal { user, revision })
+                }
+            }
+            .filter(|identity| !identity.user.is_empty())
+            .ok_or(texts::INVALID_AUTH_TOKEN)?,
+            (None, Some(name)) if !name.is_empty() => Principal { user: name.clone(), revision },
+            (None, _) => return Ok(Claim::ANONYMOUS),
+        };
+        Ok(Claim { is_outdated: identity.revision < revision, identity })
+    }
+}
+
+/// The user that authentic credentials name.
+struct Claim {
+    identity: Principal,
+    /// Whether the token was signed before the last change of users. Its password or its user may be gone.
+    is_outdated: bool,
+}
+
+impl Claim {
+    const ANONYMOUS: Self = Self { identity: Principal::ANONYMOUS, is_outdated: false };
+
+    /// Returns the user, unless the token is outdated. etcd refuses such a token only for keys. The error is that of
+    /// an expired token, after which every client that can log in again does so.
+    fn accept(self) -> Result<Principal, Failure> {
+        if self.is_outdated { Err(texts::INVALID_AUTH_TOKEN.into()) } else { Ok(self.identity) }
+    }
+
+    /// Accepts the claim if `may` permits the call. `may` comes first, so that what etcd refuses has etcd's error.
+    fn accept_if(
+        self,
+        api: &Context,
+        may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    ) -> Result<Principal, Failure> {
+        check_here(api, &self.identity, may)?;
+        self.accept()
+    }
+}
+
+/// Returns the failure of a call while this member does not know the users. Clients take etcd's text to mean that
+/// nothing was proposed, and try another member.
+fn users_unknown() -> Failure {
+    texts::NO_LEADER.into()
+}
+
+/// Waits until this member knows the users of the cluster, at most for the time of one request.
+pub(super) async fn wait_until_known(api: &Context) -> Result<(), Failure> {
+    match api.store.authentication() {
+        Authentication::Disabled | Authentication::Enabled(_) => Ok(()),
+        Authentication::Unknown => api.store.barrier().await.map_err(|error| match error {
+            Error::TimedOut => users_unknown(),
+            error => texts::failure(&error),
+        }),
+    }
+}
+
+/// Returns the user of a simple token. The token names the log entry that made it, which this member may not
+/// have applied yet.
+async fn user_of_simple_token(api: &Context, access: &AccessState, token: &str) -> Option<String> {
+    let (_, index) = token.rsplit_once('.')?;
+    let index = index.parse().ok()?;
+    if let Some(user) = access.user_of(token) {
+        return Some(user);
+    }
+    // An entry that does not arrive soon most likely does not exist.
+    tokio::time::timeout(limits::TOKEN_WAIT, api.store.applied(index)).await.ok()?;
+    access.user_of(token)
+}
+
+/// Checks that a caller satisfies the rule of its method. For [`Rule::ByMethod`] the method checks.
+pub(super) async fn admit(api: &Context, rule: Rule, caller: &Caller) -> Result<(), Failure> {
+    if let Authentication::Unknown = api.store.authentication() {
+        return Err(users_unknown());
+    }
+    match rule {
+        Rule::Unchecked | Rule::ByMethod => {}
+        Rule::ValidToken => {
+            caller.identity(api).await?;
+        }
+        Rule::User => {
+            check(api, caller, |state, by| state.auth().is_somebody(by)).await?;
+        }
+        Rule::Root => {
+            check(api, caller, |state, by| state.auth().may_administer(by)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks with `may` whether the caller may make its call, and returns the user. Before it refuses, this
+/// member catches up and checks again.
+pub(super) async fn check(
+    api: &Context,
+    caller: &Caller,
+    may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+) -> Result<Principal, Failure> {
+    if let Some(busy) = api.store.busy() {
+        busy.await;
+    }
+    // If authentication is disabled now and enabled later, this caller counts as unauthenticated: a command is
+    // refused when it is applied, a read before it is answered.
+    if let Ok(identity) = caller.claim(api).await?.accept_if(api, &may) {
+        return Ok(identity);
+    }
+    // A member that cannot catch up must not refuse: in the meantime, the permission may have been granted, or
+    // authentication disabled.
+    api.store.barrier().await.map_err(|error| texts::failure(&error))?;
+    caller.claim(api).await?.accept_if(api, may)
+}
+
+/// Checks that the caller may administer the cluster, against the cluster's newest users. For changes whose token
+/// is not checked when they are applied: a member that lags must not pass them on by the users that it last saw.
+pub(super) async fn check_change(api: &Context, caller: &Caller) -> Result<(), Failure> {
+    api.store.barrier().await.map_err(|error| texts::failure(&error))?;
+    admit(api, Rule::Root, caller).await
+}
+
+/// Checks with `may` whether `identity` may make a call, as far as this member knows.
+pub(super) fn check_here(
+    api: &Context,
+    identity: &Principal,
+    may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+) -> Result<(), Failure> {
+    match api.store.authentication() {
+        Authentication::Unknown => Err(users_unknown()),
+        Authentication::Disabled => Ok(()),
+        Authentication::Enabled(_) => read_here(api, identity, may, |_| ()),
+    }
+}
+
+/// Returns what `look` sees in a state in which `may` permits the call. The state includes everything that was
+/// acknowledged before the call.
+pub(super) async fn read<T>(
+    api: &Context,
+    caller: &Caller,
+    may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    look: impl Fn(&State) -> T,
+) -> Result<T, Failure> {
+    api.store.barrier().await.map_err(|error| texts::failure(&error))?;
+    read_here(api, &caller.identity(api).await?, may, look)
+}
+
+fn read_here<T>(
+    api: &Context,
+    identity: &Principal,
+    may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    look: impl Fn(&State) -> T,
+) -> Result<T, Failure> {
+    // Refused if the state cannot be read.
+    let mut answer = Err(Refusal::PermissionDenied);
+    api.store.look(&mut |state| answer = may(state, identity.by()).map(|()| look(state)));
+    answer.map_err(texts::refusal)
+}
+
+/// Permission for a read that has yet to happen.
+#[must_use = "confirm the permit after the read"]
+pub(super) struct Permit {
+    by: Principal,
+}
+
+impl Permit {
+    /// Checks a read as [`check`] does.
+    pub(super) async fn ask(
+        api: &Context,
+        caller: &Caller,
+        may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    ) -> Result<Self, Failure> {
+        Ok(Self { by: check(api, caller, may).await? })
+    }
+
+    /// Checks that users have not changed since the permit was given, so that what was read may be returned.
+    pub(super) fn confirm(self, api: &Context) -> Result<(), Failure> {
+        match api.store.authentication() {
+            Authentication::Unknown => Err(users_unknown()),
+            Authentication::Disabled => Ok(()),
+            Authentication::Enabled(access) if access.revision() == self.by.revision => Ok(()),
+            Authentication::Enabled(_) if self.by == Principal::ANONYMOUS => Err(texts::USER_EMPTY.into()),
+            Authentication::Enabled(_) => Err(texts::AUTH_OLD_REVISION.into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderValue;
+
+    use super::*;
+
+    #[test]
+    fn a_call_says_who_calls_by_a_token_or_by_a_certificate() {
+        let of = |headers: &[(&'static str, &'static str)], name: Option<&str>| {
+            let mut map = HeaderMap::new();
+            for (header, value) in headers {
+                map.insert(*header, HeaderValue::from_static(value));
+            }
+            let mut extensions = Extensions::new();
+            if let Some(name) = name {
+                extensions.insert(CommonName(name.into()));
+            }
+            let Caller { token, common_name } = Caller::of(&map, &extensions);
+            (token, common_name)
+        };
+        let token = |text: &str| (Some(text.to_owned()), None);
+        assert_eq!(of(&[], None), (None, None));
+        assert_eq!(of(&[("token", "a.1")], None), token("a.1"));
+        assert_eq!(of(&[("token", "Bearer a.1")], None), token("a.1"));
+        assert_eq!(of(&[("authorization", "Bearer a.1")], None), token("a.1"));
+        assert_eq!(of(&[("authorization", "bearer a.1")], None), token("bearer a.1"));
+        // As in etcd, what its own clients send comes first.
+        assert_eq!(of(&[("authorization", "b.2"), ("token", "a.1")], None), token("a.1"));
+        assert_eq!(of(&[], Some("alice")), (None, Some("alice".into())));
+        assert_eq!(of(&[("token", "a.1")], Some("alice")), (Some("a.1".into()), Some("alice".into())));
+        // The certificate is the gateway's.
+        assert_eq!(of(&[("grpcgateway-accept", "*/*")], Some("gateway")), (None, None));
+    }
+
+    #[test]
+    fn nothing_that_changes_the_cluster_or_its_users_is_left_to_all() {
+        for method in [
+            Unary::AuthEnable,
+            Unary::AuthDisable,
+            Unary::UserAdd,
+            Unary::RoleGrantPermission,
+            Unary::MemberRemove,
+            Unary::MoveLeader,
+            Unary::Compact,
+            Unary::Resize,
+            Unary::Follow,
+        ] {
+            assert_eq!(rule(method), Rule::Root, "{method:?}");
+        }
+        assert_eq!(rule(Unary::Authenticate), Rule::Unchecked);
+    }
+}

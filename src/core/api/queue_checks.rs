@@ -1,0 +1,39 @@
+//! Checks that lock and election calls make before they join a queue: size, lease and permission.
+
+use super::context::Context;
+use super::convert;
+use super::permission::{self, Caller};
+use super::queue::{failed, without_code};
+use crate::core::limits;
+use crate::core::mvcc::auth::Principal;
+use crate::core::mvcc::command::{Outcome, Txn};
+use crate::core::transport::Failure;
+
+/// How often the transaction that joins a queue contains the queue's name, besides the request itself.
+const NAMES: usize = 6;
+
+/// Checks that the transaction that joins the queue of `name` stays within the request limit.
+pub(super) fn check_size(api: &Context, size: usize, name: &[u8]) -> Result<(), Failure> {
+    convert::check_size(size + NAMES * name.len(), api.requests.request_bytes).map_err(without_code)
+}
+
+/// Returns the lease that the client names, or grants one of [`limits::QUEUE_LEASE_SECONDS`] that is not
+/// renewed.
+pub(super) async fn lease(api: &Context, caller: &Caller, asked: i64) -> Result<i64, Failure> {
+    if asked != 0 {
+        return Ok(asked);
+    }
+    // The permission for the key is checked later, because the key's name contains the lease.
+    let by = permission::check(api, caller, |state, by| state.auth().is_somebody(by)).await;
+    let granted = api.store.grant(by.map_err(without_code)?, 0, limits::QUEUE_LEASE_SECONDS).await;
+    match granted.map_err(|error| failed(&error))?.0.outcome {
+        Outcome::Granted { id, .. } => Ok(id),
+        _ => Err(convert::unexpected()),
+    }
+}
+
+/// Returns the caller if it may run the transaction.
+pub(super) async fn may_run(api: &Context, caller: &Caller, txn: &Txn) -> Result<Principal, Failure> {
+    let checked = permission::check(api, caller, |state, by| state.may_run_txn(by, txn)).await;
+    checked.map_err(without_code)
+}

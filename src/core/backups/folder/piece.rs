@@ -1,0 +1,77 @@
+//! A piece as a file: [`MAGIC`], the message `Piece`, and a CRC-32C of both.
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::decoder::{Decoder, MAGIC, add_to_mark};
+use super::names::PieceName;
+use crate::core::mvcc::{Event, EventKind};
+pub(crate) use crate::core::proto::changes::{Piece, Rest};
+use crate::core::proto::content::Change;
+
+/// A piece that is being written. Its changes are kept only as bytes.
+pub(crate) struct Encoder(Vec<u8>);
+
+impl Encoder {
+    pub(crate) fn new() -> Self {
+        Self(MAGIC.to_vec())
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Adds fields. Messages that follow each other are read as one.
+    pub(crate) fn add(&mut self, fields: &Piece) {
+        // Fails only if the buffer cannot grow.
+        let _ = fields.encode(&mut self.0);
+    }
+
+    pub(crate) fn finish(mut self) -> Bytes {
+        let sum = crc32c::crc32c(&self.0);
+        self.0.extend_from_slice(&sum.to_le_bytes());
+        self.0.into()
+    }
+}
+
+/// Checks that `read` is the piece of this name, and returns its fields that are no lists. The error continues a sentence
+/// about it.
+pub(crate) fn decode(name: &PieceName, read: &Decoder) -> Result<Piece, String> {
+    read.verify(name)
+}
+
+/// Returns whether these are changes of each revision after `from` up to `to`, in order, and of no other.
+pub(crate) fn covers(changes: &[Change], from: i64, to: i64) -> bool {
+    let revisions = changes.chunk_by(|a, b| a.revision == b.revision).filter_map(<[_]>::first);
+    revisions.map(|change| change.revision).eq((from..to).map(|before| before + 1))
+}
+
+/// Converts the events of whole revisions.
+pub(crate) fn changes(events: Vec<Event>) -> Vec<Change> {
+    let mut last = (0, 0);
+    let change = |Event { kind, kv }| {
+        last = (kv.mod_revision, if last.0 == kv.mod_revision { last.1 + 1 } else { 0 });
+        Change {
+            revision: last.0,
+            sub: last.1,
+            deleted: kind == EventKind::Delete,
+            create_revision: kv.create_revision,
+            version: kv.version,
+            lease: kv.lease,
+            key: kv.key,
+            value: kv.value,
+        }
+    };
+    events.into_iter().map(change).collect()
+}
+
+/// Returns the checksum of the changes of one revision; `None` if there are none. It tells apart two histories of one
+/// cluster, as they exist after all volumes were rolled back.
+pub(crate) fn mark(changes: &[Change], revision: i64) -> Option<u32> {
+    changes.iter().filter(|change| change.revision == revision).fold(None, add_to_mark)
+}
+
+/// Returns whether two marks show different histories.
+pub(crate) fn differ(one: Option<u32>, other: Option<u32>) -> bool {
+    one.zip(other).is_some_and(|(one, other)| one != other)
+}

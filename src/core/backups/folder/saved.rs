@@ -1,0 +1,126 @@
+//! A saved state on this machine: a file, or a full backup with the changes after it.
+
+use std::path::Path;
+
+use sha2::{Digest as _, Sha256};
+
+use super::replay::{Later, read_exactly};
+use crate::core::backups::place::{Fetched, Spool};
+use crate::core::backups::{self, BackupError, Content, Survey, etcd};
+use crate::core::identity::ClusterId;
+use crate::core::limits;
+use crate::core::proto::content::{Head, Item};
+
+/// Where an automatic backup comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Origin {
+    /// The cluster that is replaced by one which takes this state.
+    pub(crate) cluster: ClusterId,
+    /// Time of the last upload that the state holds.
+    pub(crate) millis: u64,
+    /// Highest revision in the folder. Clients may have seen it.
+    pub(crate) highest: i64,
+}
+
+/// A state that can be read as often as needed.
+#[derive(Clone, Debug)]
+pub(crate) struct Saved {
+    pub(super) file: Fetched,
+    pub(super) later: Option<Later>,
+    /// `None` unless members made the backup.
+    pub(crate) origin: Option<Origin>,
+    /// What the user should know about the choice.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Saved {
+    pub(crate) fn of_file(file: Fetched) -> Self {
+        Self { file, later: None, origin: None, warnings: Vec::new() }
+    }
+
+    /// Returns the name of the full backup, for messages.
+    pub(crate) fn path(&self) -> &Path {
+        self.file.path()
+    }
+
+    /// Returns the file, if it has the whole state.
+    pub(crate) fn file(&self) -> Option<&Fetched> {
+        self.later.is_none().then_some(&self.file)
+    }
+
+    fn open(&self) -> Result<Box<dyn Content>, BackupError> {
+        let backup = backups::open(&self.file, self.path())?;
+        match &self.later {
+            Some(later) => later.after(backup),
+            None => Ok(backup),
+        }
+    }
+
+    /// Verifies everything, and returns a content with the existing keys only. Blocks.
+    pub(crate) fn existing(&self) -> Result<(Survey, Box<dyn Content>), BackupError> {
+        existing(|| self.open())
+    }
+
+    /// Like [`Saved::existing`], for a restore that rewrites the keys above every revision in the folder.
+    pub(crate) fn for_rewrite(&self) -> Result<(Survey, Box<dyn Content>), BackupError> {
+        let (survey, content) = self.existing()?;
+        let revision = survey.head.revision.max(self.origin.map_or(0, |origin| origin.highest));
+        let head = Head { revision, ..survey.head };
+        Ok((survey, Box::new(Headed(head, content))))
+    }
+
+    /// Returns a content whose keys keep their revisions. Blocks.
+    ///
+    /// With changes it is compacted at its revision, because their history could exceed any quota.
+    pub(crate) fn exact(&self) -> Result<Box<dyn Content>, BackupError> {
+        if self.later.is_none() {
+            return self.open();
+        }
+        let (Survey { head, .. }, content) = self.existing()?;
+        Ok(Box::new(Headed(Head { compacted: head.revision, ..head }, content)))
+    }
+
+    /// Returns [`Saved::exact`] as a file in `spool`, in the form that `etcdctl snapshot save` gives. Blocks.
+    pub(crate) fn export(&self, spool: &Spool) -> Result<(Head, Fetched), BackupError> {
+        let mut content = self.exact()?;
+        let (head, file) = (*content.head(), spool.unnamed()?);
+        let cluster = self.origin.map_or(0, |origin| origin.cluster.0);
+        // etcd 3.4 takes its revision from the last change, or from a compaction that has finished.
+        let physically_compacted = if self.later.is_some() { head.compacted } else { 0 };
+        let origin = etcd::Origin { cluster, physically_compacted, ..etcd::Origin::default() };
+        let mut writer = etcd::Writer::new(file, &head, origin)?;
+        while let Some(item) = content.next()? {
+            writer.add(item)?;
+        }
+        let (file, length) = writer.finish()?;
+        let mut digest = Sha256::new();
+        for offset in (0..length).step_by(limits::BACKUP_WRITE_BYTES) {
+            let count = (length - offset).min(limits::BACKUP_WRITE_BYTES as u64);
+            digest.update(read_exactly(&*file, offset, count as usize)?);
+        }
+        file.write_at(&digest.finalize(), length)?;
+        Ok((head, self.file.with_content(file)))
+    }
+}
+
+/// Reads a content once to verify it, and opens it again for its existing keys. Blocks.
+pub(crate) fn existing(
+    open: impl Fn() -> Result<Box<dyn Content>, BackupError>,
+) -> Result<(Survey, Box<dyn Content>), BackupError> {
+    let survey = backups::survey(&mut *open()?)?;
+    Ok((survey.clone(), Box::new(survey.select(open()?))))
+}
+
+/// A content with another head.
+#[derive(Debug)]
+struct Headed(Head, Box<dyn Content>);
+
+impl Content for Headed {
+    fn head(&self) -> &Head {
+        &self.0
+    }
+
+    fn next(&mut self) -> Result<Option<Item>, BackupError> {
+        self.1.next()
+    }
+}

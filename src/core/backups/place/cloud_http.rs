@@ -1,0 +1,98 @@
+//! The HTTP client below `object_store`.
+
+use std::pin::Pin;
+
+use futures::TryStreamExt as _;
+use http::Method;
+use object_store::GetOptions;
+use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
+
+use super::web;
+use crate::core::limits;
+
+/// Marks a request whose answer is read as a stream. `object_store` holds all other answers in memory.
+#[derive(Clone, Debug)]
+struct Streamed;
+
+/// Returns the options for the download of an object, which may have any size.
+pub(super) fn download() -> GetOptions {
+    let mut options = GetOptions::default();
+    options.extensions.insert(Streamed);
+    options
+}
+
+/// Creates a client that limits the size of answers, and refuses what only looks like the list of a folder.
+pub(super) fn client(allows_http: bool) -> Result<HttpClient, String> {
+    Ok(HttpClient::new(Checked(web::client(allows_http)?)))
+}
+
+#[derive(Debug)]
+struct Checked(reqwest::Client);
+
+// The signature is the one that `async_trait` gives the method.
+impl HttpService for Checked {
+    fn call<'own, 'call>(
+        &'own self,
+        request: HttpRequest,
+    ) -> Pin<Box<dyn Future<Output = Result<HttpResponse, HttpError>> + Send + 'call>>
+    where
+        'own: 'call,
+        Self: 'call,
+    {
+        Box::pin(async move {
+            let mut query = request.uri().query().unwrap_or_default().split('&');
+            let is_list = request.method() == Method::GET
+                && query.any(|pair| pair == "list-type=2" || pair == "comp=list");
+            let is_streamed = request.extensions().get::<Streamed>().is_some();
+            let answer = HttpService::call(&self.0, request).await?;
+            let is_success = answer.status().is_success();
+            if is_streamed && is_success {
+                return Ok(answer);
+            }
+            let (head, parts) = answer.into_parts();
+            let (mut parts, mut body) = (parts.bytes_stream(), Vec::new());
+            while body.len() <= limits::BACKUP_ANSWER_BYTES
+                && let Some(part) = parts.try_next().await?
+            {
+                body.extend_from_slice(&part);
+            }
+            let flaw = match body.len() {
+                // The status and the start of a refusal say enough.
+                _ if !is_success => None,
+                length if length > limits::BACKUP_ANSWER_BYTES => Some(format!(
+                    "the answer has more than the limit of {} bytes; check the endpoint and the proxy",
+                    limits::BACKUP_ANSWER_BYTES
+                )),
+                _ if is_list => flaw(&String::from_utf8_lossy(&body)).map(str::to_owned),
+                _ => None,
+            };
+            match flaw {
+                Some(flaw) => Err(HttpError::new_boxed(HttpErrorKind::Decode, flaw.into())),
+                None => Ok(HttpResponse::from_parts(head, body.into())),
+            }
+        })
+    }
+}
+
+/// Returns why an answer is not a page of a list. `object_store` takes any XML without objects for an empty folder.
+/// Names cannot contain these tags, because XML escapes their brackets.
+fn flaw(answer: &str) -> Option<&'static str> {
+    let answer = answer.to_ascii_lowercase();
+    let has = |tag| answer.contains(tag);
+    if has("<html")
+        || has("<!doctype html")
+        || !answer.trim_start_matches('\u{feff}').trim_start().starts_with('<')
+    {
+        Some("the server sent a web page or a text instead of a list; check the endpoint and the proxy")
+    } else if has("<listallmybucketsresult") {
+        Some("the server listed its buckets instead of the folder; check the endpoint")
+    } else if has("<error>") || has("<error ") {
+        Some("the server sent an error instead of a list")
+    } else if has("<istruncated>true<")
+        && (!has("<nextcontinuationtoken>") || has("<nextcontinuationtoken><"))
+    {
+        Some("the server sent only a part of the list; it must support ListObjectsV2")
+    } else {
+        None
+    }
+}

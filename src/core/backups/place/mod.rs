@@ -1,0 +1,498 @@
+//! Places of backups: files, standard input and output, web servers, and the object stores of clouds.
+//!
+//! A backup gets its name only when it is complete: a file is renamed after it was synced, an object appears
+//! when its upload is completed. Memory use does not depend on the size of a backup.
+//!
+//! * `name`: names of the backups that members make by themselves
+//! * `local`: files, devices, pipes, standard input and output
+//! * `partial`: incomplete files, and the removal of those that killed writers have left
+//! * `packing`: backups that were packed with gzip or another program
+//! * `fetched`: a backup as a file, for formats that need random access
+//! * `scratch`: a temporary file for several downloads
+//! * `folders`: what a folder contains, and its removal
+//! * `cloud`, `web`: object stores and web servers, with the feature `clouds`
+//! * `bucket`, `cloud_settings`, `cloud_http`: the client of an object store, its variables, and its connections
+
+#[cfg(feature = "clouds")]
+mod bucket;
+#[cfg(feature = "clouds")]
+mod cloud;
+#[cfg(feature = "clouds")]
+mod cloud_http;
+#[cfg(feature = "clouds")]
+mod cloud_settings;
+mod fetched;
+mod folders;
+mod local;
+pub mod name;
+mod packing;
+mod partial;
+mod scratch;
+#[cfg(feature = "clouds")]
+mod web;
+
+pub use fetched::Fetched;
+pub(crate) use scratch::Scratch;
+
+use std::fmt;
+use std::io;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+
+use crate::core::env::real_files::RealFiles;
+use crate::core::env::tasks::Threads;
+use crate::core::env::{Files, Tasks, run_blocking};
+use crate::core::limits;
+
+/// Where a backup is, or a folder of backups: a path, `-`, `https://…`, `s3://…`, `gs://…` or `az://…`.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Place(Kind);
+
+#[derive(Clone, PartialEq, Eq)]
+enum Kind {
+    /// Standard input or output.
+    Standard,
+    /// A file, a device, a pipe or a directory.
+    Path(PathBuf),
+    /// A file on a web server.
+    #[cfg(feature = "clouds")]
+    Web(String),
+    /// An object, or the common prefix of several.
+    #[cfg(feature = "clouds")]
+    Cloud(cloud::Location),
+}
+
+/// What helps after an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// The same call may succeed later: the network, the server or the disk has a problem.
+    Wait,
+    /// The name, a setting or a permission must change first.
+    Change,
+}
+
+/// Error from using a place.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{place}: {reason}")]
+pub struct PlaceError {
+    /// The place, without secrets.
+    pub place: String,
+    /// What happened, and what to do.
+    pub reason: String,
+    /// Whether a later call may succeed.
+    pub remedy: Remedy,
+}
+
+/// Bytes of a backup, in order.
+pub type ByteStream = BoxStream<'static, Result<Bytes, PlaceError>>;
+
+/// A backup in a folder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Found {
+    /// Name in the folder.
+    pub name: String,
+    /// Size in bytes.
+    pub bytes: u64,
+    /// Time of the last change, in milliseconds since the Unix epoch; 0 if it is unknown.
+    pub modified_millis: u64,
+}
+
+/// What a folder contains, sorted by name.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Listing {
+    pub files: Vec<Found>,
+    pub folders: Vec<String>,
+}
+
+impl FromStr for Place {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let Some((scheme, rest)) = text.split_once("://") else {
+            return match text {
+                "" => Err("the place of the backup is empty".into()),
+                "-" => Ok(Self(Kind::Standard)),
+                path => Ok(Self(Kind::Path(path.into()))),
+            };
+        };
+        match scheme {
+            "file" => Ok(Self(Kind::Path(rest.into()))),
+            #[cfg(feature = "clouds")]
+            "http" | "https" => web::check(text).map(|()| Self(Kind::Web(text.to_owned()))),
+            #[cfg(feature = "clouds")]
+            "s3" | "gs" | "az" => cloud::Location::new(scheme, rest).map(|at| Self(Kind::Cloud(at))),
+            #[cfg(not(feature = "clouds"))]
+            "http" | "https" | "s3" | "gs" | "az" => Err(format!(
+                "this program was built without access to {scheme}://; build it with the feature \"clouds\", or \
+                 copy the backup to a file"
+            )),
+            _ => Err(format!("{scheme}:// is not supported; use a path, -, https://, s3://, gs:// or az://")),
+        }
+    }
+}
+
+impl fmt::Debug for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Place").field(&self.to_string()).finish()
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Kind::Standard => f.write_str("-"),
+            Kind::Path(path) => write!(f, "{}", path.display()),
+            // The query of a signed URL grants access.
+            #[cfg(feature = "clouds")]
+            Kind::Web(url) => f.write_str(&web::without_secrets(url)),
+            #[cfg(feature = "clouds")]
+            Kind::Cloud(location) => write!(f, "{location}"),
+        }
+    }
+}
+
+impl Place {
+    /// Returns whether this is standard input or output.
+    pub fn is_standard(&self) -> bool {
+        self.0 == Kind::Standard
+    }
+
+    /// Returns whether the place can be a folder, in which backups have names.
+    pub fn may_be_folder(&self) -> bool {
+        match &self.0 {
+            Kind::Standard => false,
+            Kind::Path(_) => true,
+            #[cfg(feature = "clouds")]
+            Kind::Web(_) => false,
+            #[cfg(feature = "clouds")]
+            Kind::Cloud(_) => true,
+        }
+    }
+
+    /// Returns the place of the backup `name` in this folder. With `/` in the name, it is in a subfolder.
+    #[must_use]
+    pub fn join(&self, name: &str) -> Self {
+        match &self.0 {
+            Kind::Standard => self.clone(),
+            Kind::Path(path) => Self(Kind::Path(path.join(name))),
+            #[cfg(feature = "clouds")]
+            Kind::Web(_) => self.clone(),
+            #[cfg(feature = "clouds")]
+            Kind::Cloud(location) => Self(Kind::Cloud(location.join(name))),
+        }
+    }
+
+    fn error(&self, remedy: Remedy, reason: impl fmt::Display) -> PlaceError {
+        // An object store's error has the URL of its endpoint or proxy.
+        let reason =
+            crate::core::error::shortened(&crate::core::error::without_passwords(&reason.to_string()));
+        PlaceError { place: self.to_string(), reason, remedy }
+    }
+
+    fn io_error(&self, error: &io::Error) -> PlaceError {
+        use io::ErrorKind::{
+            InvalidFilename, IsADirectory, NotADirectory, NotFound, PermissionDenied, ReadOnlyFilesystem,
+        };
+        let remedy = match error.kind() {
+            InvalidFilename | IsADirectory | NotADirectory | NotFound | PermissionDenied
+            | ReadOnlyFilesystem => Remedy::Change,
+            _ => Remedy::Wait,
+        };
+        self.error(remedy, error)
+    }
+}
+
+/// Where a backup is copied to while it is read.
+#[derive(Clone, Debug)]
+pub struct Spool {
+    /// File system with the directory.
+    pub files: Arc<dyn Files>,
+    /// An existing directory.
+    pub directory: PathBuf,
+}
+
+impl Spool {
+    /// Returns the system's directory for temporary files, which `TMPDIR` changes.
+    pub fn temporary() -> Self {
+        Self { files: Arc::new(RealFiles), directory: std::env::temp_dir() }
+    }
+
+    /// Creates a file without a name, which disappears when it is closed. Blocks.
+    pub(crate) fn unnamed(&self) -> io::Result<Box<dyn crate::core::env::files::File>> {
+        local::unnamed(&*self.files, &self.directory)
+    }
+}
+
+/// Access to the places of backups. Clones are cheap, and share their connections to object stores.
+#[derive(Clone, Debug)]
+pub struct Places {
+    files: Arc<dyn Files>,
+    tasks: Arc<dyn Tasks>,
+    #[cfg(feature = "clouds")]
+    buckets: Arc<bucket::Buckets>,
+}
+
+impl Places {
+    /// Creates an access to the files of this machine and to the network.
+    pub fn real() -> Self {
+        Self::new(Arc::new(RealFiles), Arc::new(Threads))
+    }
+
+    /// Creates an access to these files and to the network.
+    pub fn new(files: Arc<dyn Files>, tasks: Arc<dyn Tasks>) -> Self {
+        Self {
+            files,
+            tasks,
+            #[cfg(feature = "clouds")]
+            buckets: Arc::default(),
+        }
+    }
+
+    /// Begins to write a backup of about `bytes` bytes. It replaces one of the same name, once it is
+    /// complete. Devices and pipes get the bytes as they come.
+    pub async fn create(&self, place: &Place, bytes: u64) -> Result<Upload, PlaceError> {
+        let target = match &place.0 {
+            Kind::Standard => Target::Local(local::Output::standard()),
+            Kind::Path(path) => {
+                let (files, path) = (self.files.clone(), path.clone());
+                let output = self.blocking(place, move || local::Output::create(&files, &path)).await?;
+                Target::Local(output)
+            }
+            #[cfg(feature = "clouds")]
+            Kind::Web(_) => {
+                return Err(
+                    place.error(Remedy::Change, "a web server is only read; use s3://, gs:// or az://")
+                );
+            }
+            #[cfg(feature = "clouds")]
+            Kind::Cloud(location) => Target::Cloud(location.open(&self.buckets, place).create(bytes).await?),
+        };
+        // Only the parts of an object depend on the size.
+        let _ = bytes;
+        Ok(Upload { place: place.clone(), places: self.clone(), target, waiting: BytesMut::new() })
+    }
+
+    /// Writes a small file or object in one request, and replaces one of the same name. It is whole and durable when
+    /// this returns. Missing directories are created.
+    pub(crate) async fn put(&self, place: &Place, bytes: Bytes) -> Result<(), PlaceError> {
+        match &place.0 {
+            Kind::Path(path) => {
+                let (files, path) = (self.files.clone(), path.clone());
+                self.blocking(place, move || local::put(&files, &path, &bytes)).await
+            }
+            #[cfg(feature = "clouds")]
+            Kind::Cloud(location) => location.open(&self.buckets, place).put(bytes).await,
+            _ => Err(place
+                .error(Remedy::Change, "this place has no files; use a directory, s3://, gs:// or az://")),
+        }
+    }
+
+    /// Returns all of a small file or object. Fails if it has more than `most_bytes`.
+    #[cfg(test)]
+    pub(crate) async fn get(&self, place: &Place, most_bytes: usize) -> Result<Bytes, PlaceError> {
+        let mut content = self.read(place).await?;
+        let mut all = BytesMut::new();
+        while let Some(bytes) = content.next().await.transpose()? {
+            if bytes.len() > most_bytes - all.len() {
+                return Err(
+                    place.error(Remedy::Change, format!("it has more than the limit of {most_bytes} bytes"))
+                );
+            }
+            all.extend_from_slice(&bytes);
+        }
+        Ok(all.freeze())
+    }
+
+    /// Reads a backup from the beginning.
+    pub async fn read(&self, place: &Place) -> Result<ByteStream, PlaceError> {
+        let input = match &place.0 {
+            Kind::Standard => local::Input::standard(),
+            Kind::Path(path) => {
+                let (files, path) = (self.files.clone(), path.clone());
+                self.blocking(place, move || local::Input::open(&*files, &path)).await?
+            }
+            #[cfg(feature = "clouds")]
+            Kind::Web(url) => return web::read(place, url).await,
+            #[cfg(feature = "clouds")]
+            Kind::Cloud(location) => return location.open(&self.buckets, place).read().await,
+        };
+        let (places, place) = (self.clone(), place.clone());
+        Ok(futures::stream::unfold(Some(input), move |input| {
+            let (places, place) = (places.clone(), place.clone());
+            async move {
+                let mut input = input?;
+                let read = places.blocking(&place, move || input.next().map(|bytes| (bytes, input))).await;
+                match read {
+                    Ok((bytes, _)) if bytes.is_empty() => None,
+                    Ok((bytes, input)) => Some((Ok(bytes), Some(input))),
+                    Err(error) => Some((Err(error), None)),
+                }
+            }
+        })
+        .boxed())
+    }
+
+    /// Returns a backup as a file, for formats that need random access. Anything but a regular file is copied
+    /// to a file without a name in `spool`, which disappears when it is closed. Gzip is unpacked to such a file; another
+    /// packing is an error.
+    pub async fn fetch(&self, place: &Place, spool: &Spool) -> Result<Fetched, PlaceError> {
+        let fetched = self.fetch_as_it_is(place, spool).await?;
+        self.unpack(place, fetched, spool, packing::most_unpacked).await
+    }
+
+    async fn fetch_as_it_is(&self, place: &Place, spool: &Spool) -> Result<Fetched, PlaceError> {
+        if let Kind::Path(path) = &place.0 {
+            let (files, from) = (self.files.clone(), path.clone());
+            let opened = self.blocking(place, move || local::open_regular(&*files, &from)).await?;
+            if let Some(file) = opened {
+                return Ok(Fetched::original(path.clone(), file, self.files.clone()));
+            }
+        }
+        self.keep(place, packing::while_known(place, self.read(place).await?), spool).await
+    }
+
+    /// Copies a backup to a file without a name in `spool`. Messages call it `place`.
+    pub async fn keep(
+        &self,
+        place: &Place,
+        mut content: ByteStream,
+        spool: &Spool,
+    ) -> Result<Fetched, PlaceError> {
+        let (spool, copy) = (spool.clone(), Place(Kind::Path(spool.directory.clone())));
+        let mut file = self.blocking(&copy, move || spool.unnamed()).await?;
+        let mut offset = 0;
+        while let Some(bytes) = content.next().await {
+            let bytes = bytes?;
+            let next = offset + bytes.len() as u64;
+            file = self.blocking(&copy, move || file.write_at(&bytes, offset).map(|()| file)).await?;
+            offset = next;
+        }
+        Ok(Fetched::copy(place, file))
+    }
+
+    /// Removes a backup.
+    pub async fn remove(&self, place: &Place) -> Result<(), PlaceError> {
+        match &place.0 {
+            Kind::Path(path) => {
+                let (files, path) = (self.files.clone(), path.clone());
+                self.blocking(place, move || files.remove_file(&path)).await
+            }
+            #[cfg(feature = "clouds")]
+            Kind::Cloud(location) => location.open(&self.buckets, place).remove().await,
+            _ => Err(place.error(Remedy::Change, "nothing can be removed here")),
+        }
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        place: &Place,
+        job: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> Result<T, PlaceError> {
+        let done = run_blocking(&*self.tasks, job).await.and_then(|result| result);
+        done.map_err(|error| place.io_error(&error))
+    }
+}
+
+enum Target {
+    Local(local::Output),
+    #[cfg(feature = "clouds")]
+    Cloud(cloud::Parts),
+    /// An earlier write failed.
+    Failed,
+}
+
+/// A backup that is being written. Without [`Upload::finish`] there is no new backup.
+pub struct Upload {
+    place: Place,
+    places: Places,
+    target: Target,
+    waiting: BytesMut,
+}
+
+impl fmt::Debug for Upload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Upload").field("place", &self.place).finish_non_exhaustive()
+    }
+}
+
+impl Upload {
+    /// Writes the next bytes. After an error, nothing remains of the backup.
+    pub async fn write(&mut self, bytes: &[u8]) -> Result<(), PlaceError> {
+        self.waiting.extend_from_slice(bytes);
+        let size = match &self.target {
+            #[cfg(feature = "clouds")]
+            Target::Cloud(parts) => parts.size(),
+            Target::Local(_) | Target::Failed => limits::BACKUP_WRITE_BYTES,
+        };
+        while self.waiting.len() >= size {
+            let next = self.waiting.split_to(size).freeze();
+            self.pass_on(next).await?;
+        }
+        Ok(())
+    }
+
+    /// Completes the backup, which has its name when this returns.
+    pub async fn finish(mut self) -> Result<(), PlaceError> {
+        let last = self.waiting.split().freeze();
+        if !last.is_empty() {
+            self.pass_on(last).await?;
+        }
+        match std::mem::replace(&mut self.target, Target::Failed) {
+            Target::Local(output) => self.places.blocking(&self.place, move || output.finish()).await,
+            #[cfg(feature = "clouds")]
+            Target::Cloud(parts) => parts.finish(&self.place).await,
+            Target::Failed => Err(self.failed_before()),
+        }
+    }
+
+    /// Completes the backup if `written` is a success, and otherwise removes it. Returns `written`.
+    pub(crate) async fn conclude<T, E: From<PlaceError>>(self, written: Result<T, E>) -> Result<T, E> {
+        match written {
+            Ok(_) => self.finish().await?,
+            Err(_) => self.abort().await,
+        }
+        written
+    }
+
+    /// Gives up: removes what was written so far.
+    pub async fn abort(mut self) {
+        match std::mem::replace(&mut self.target, Target::Failed) {
+            #[cfg(feature = "clouds")]
+            Target::Cloud(mut parts) => parts.abort().await,
+            // Dropping an incomplete file removes it.
+            Target::Local(_) | Target::Failed => {}
+        }
+    }
+
+    async fn pass_on(&mut self, bytes: Bytes) -> Result<(), PlaceError> {
+        self.target = match std::mem::replace(&mut self.target, Target::Failed) {
+            Target::Local(mut output) => {
+                let written = move || output.write(&bytes).map(|()| output);
+                Target::Local(self.places.blocking(&self.place, written).await?)
+            }
+            #[cfg(feature = "clouds")]
+            Target::Cloud(parts) => Target::Cloud(parts.write(&self.place, bytes).await?),
+            Target::Failed => return Err(self.failed_before()),
+        };
+        Ok(())
+    }
+
+    fn failed_before(&self) -> PlaceError {
+        self.place.error(Remedy::Wait, "an earlier write failed")
+    }
+}
+
+#[cfg(test)]
+#[cfg(feature = "clouds")]
+#[path = "mock_tests.rs"]
+mod mock;
+#[cfg(test)]
+#[cfg(feature = "clouds")]
+mod servers_tests;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,56 @@
+//! Small objects and folders in real object stores. `tests/cli/backups.rs` tests the commands with them.
+
+#[path = "../../../../tests/cli/store_servers.rs"]
+#[allow(clippy::pedantic)] // As in the other test that has this file.
+mod store_servers;
+
+use bytes::Bytes;
+use store_servers::{Cloud, ObjectStore};
+
+use super::tests::{content, holds_folders, place, save, with_variables};
+use super::{Places, Remedy};
+use crate::core::limits;
+
+fn free_address() -> String {
+    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+}
+
+fn places(store: &ObjectStore, more: &[(&str, &str)]) -> Places {
+    let variables = store.cloud.variables(&store.address);
+    let pairs: Vec<(&str, &str)> = variables.iter().map(|(name, value)| (*name, value.as_str())).collect();
+    with_variables(&[&pairs, more].concat())
+}
+
+async fn has_folders(store: &ObjectStore) {
+    let places = places(store, &[]);
+    holds_folders(&places, &place(&store.cloud.place("backups/daily"))).await;
+    let missing = place(&store.cloud.place("missing/daily"));
+    assert_eq!(places.list(&missing).await.unwrap_err().remedy, Remedy::Change);
+    assert_eq!(places.contents(&missing).await.unwrap_err().remedy, Remedy::Change);
+    assert_eq!(places.list_after(&missing, "a").await.unwrap_err().remedy, Remedy::Change);
+}
+
+#[tokio::test]
+#[ignore = "needs versitygw"]
+async fn amazon_has_folders_with_several_pages_and_takes_checksums() {
+    let store = ObjectStore::start(Cloud::Amazon);
+    has_folders(&store).await;
+    let (places, chain) =
+        (places(&store, &[("AWS_CHECKSUM_ALGORITHM", "sha256")]), place("s3://backups/chain"));
+    for number in 0..1_010 {
+        places.put(&chain.join(&format!("{number:04}")), Bytes::from_static(b"x")).await.unwrap();
+    }
+    assert_eq!(places.list(&chain).await.unwrap().len(), 1_010);
+    assert_eq!(places.list_after(&chain, "0004").await.unwrap().len(), 1_005);
+    places.remove_folder(&chain).await.unwrap();
+    assert_eq!(places.list(&chain).await.unwrap(), []);
+    let all = vec![7; limits::BACKUP_PART_BYTES + 5];
+    save(&places, &chain.join("large"), &all).await.unwrap();
+    assert!(content(&places, &chain.join("large")).await.unwrap() == all);
+}
+
+#[tokio::test]
+#[ignore = "needs azurite-blob"]
+async fn azure_has_folders() {
+    has_folders(&ObjectStore::start(Cloud::Azure)).await;
+}

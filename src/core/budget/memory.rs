@@ -1,0 +1,237 @@
+//! The memory budget. A client may hold, in each of its accounts, as much as is still free. So one client gets at most
+//! half, and however many take all they can, room remains for a client that holds little.
+
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+
+use crate::core::limits;
+
+/// What a client holds memory for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Use {
+    /// Watchers, which may be idle for ever. Those of all clients have a cap.
+    Lasting,
+    /// The data of calls.
+    Passing(Window),
+}
+
+/// Where the data of a call is. A call holds memory in one window while it waits for the next, so each has an account.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Window {
+    /// Open calls, with the messages that arrive or must be held in one piece.
+    Calls,
+    /// Writes that were received and are not answered yet.
+    Writes,
+    /// Lists and events, which can wait or be read again.
+    Reads,
+    /// Answers that the client has not read.
+    Answers,
+}
+
+/// The reads of which a client gets one of each, whatever others hold.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Read {
+    List,
+    HistoryStep,
+}
+
+/// Returns whether a client that holds `held` bytes in an account may take `bytes` more.
+fn admits(usage: Use, held: usize, bytes: usize, [capacity, used, lasting]: [usize; 3]) -> bool {
+    // Watchers exceed their cap after the budget has shrunk. They may stay for ever, so that must not stop calls.
+    let excess = lasting.saturating_sub(capacity / 2);
+    let free = capacity.saturating_sub(used.saturating_sub(excess));
+    let ordinary = free.max(limits::SHARE_MIN_BYTES);
+    let most = match usage {
+        Use::Lasting => ordinary.min((capacity / 2).saturating_sub(lasting).max(limits::LASTING_MIN_BYTES)),
+        Use::Passing(Window::Calls) => ordinary,
+        Use::Passing(Window::Writes) => ordinary.min(limits::WAITING_WRITE_BYTES),
+        Use::Passing(Window::Reads) => {
+            free.saturating_sub(capacity / 4).min(limits::READ_BYTES_PER_CONNECTION)
+        }
+        Use::Passing(Window::Answers) => ordinary.min(limits::UNREAD_ANSWER_BYTES),
+    };
+    // A message that is larger than the budget passes while half of the budget is free.
+    let bytes = if usage == Use::Passing(Window::Calls) { bytes.min(capacity / 2) } else { bytes };
+    held.saturating_add(bytes) <= most
+}
+
+/// The memory of all clients.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    pub(super) capacity: AtomicUsize,
+    pub(super) used: AtomicUsize,
+    /// The part of `used` that lasts.
+    lasting: AtomicUsize,
+    /// The last read that was admitted without room, and when.
+    overdraft: Mutex<Option<(Weak<()>, Instant)>>,
+    /// Number of tasks that wait for `released`. Notifying takes a lock, so it is done only for them.
+    waiting: AtomicUsize,
+    released: Notify,
+}
+
+impl Memory {
+    /// Returns whether a read may begin without room: after the previous one, or beside it at a fixed rate of bytes.
+    fn overdraw(&self, read: &Arc<()>, bytes: usize) -> bool {
+        let patience = limits::OVERDRAFT_TIME_PER_KIB * u32::try_from(bytes >> 10).unwrap_or(u32::MAX);
+        let mut last = self.overdraft.lock();
+        let may = last.as_ref().is_none_or(|(last, at)| last.strong_count() == 0 || at.elapsed() >= patience);
+        if may {
+            *last = Some((Arc::downgrade(read), Instant::now()));
+        }
+        may
+    }
+}
+
+/// The memory of one client.
+#[derive(Debug)]
+pub(super) struct Accounts {
+    memory: Arc<Memory>,
+    /// That of lasting memory, then one for each window.
+    each: [Account; Window::Answers as usize + 2],
+    /// For each kind of [`Read`]: alive while the client has any.
+    reads: [Mutex<Weak<()>>; 2],
+}
+
+#[derive(Debug, Default)]
+struct Account {
+    held: AtomicUsize,
+    /// Held by the first of the tasks that wait, so that a release wakes only that one.
+    first: tokio::sync::Mutex<()>,
+}
+
+/// Counts a waiting task until it is dropped.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, SeqCst);
+    }
+}
+
+impl Accounts {
+    pub(super) fn new(memory: Arc<Memory>) -> Self {
+        Self { memory, each: Default::default(), reads: Default::default() }
+    }
+
+    #[allow(clippy::indexing_slicing)] // There is an account for each window.
+    fn of(&self, usage: Use) -> &Account {
+        &self.each[if let Use::Passing(window) = usage { window as usize + 1 } else { 0 }]
+    }
+
+    pub(super) fn held(&self, usage: Use) -> usize {
+        self.of(usage).held.load(SeqCst)
+    }
+
+    pub(super) fn admits(&self, usage: Use, bytes: usize) -> bool {
+        let Memory { capacity, used, lasting, .. } = &*self.memory;
+        admits(usage, self.held(usage), bytes, [capacity, used, lasting].map(|bytes| bytes.load(SeqCst)))
+    }
+
+    /// Takes memory for a read, if there is room. Otherwise a client that has no such read, and reads its answers, may
+    /// overdraw.
+    pub(super) fn try_read(self: &Arc<Self>, read: Read, bytes: usize) -> Option<Held> {
+        let mut own = self.reads.get(read as usize)?.lock();
+        let running = own.upgrade();
+        let may_overdraw = running.is_none() && self.admits(Use::Passing(Window::Answers), 1);
+        let (running, is_overdraft) =
+            (running.unwrap_or_default(), !self.admits(Use::Passing(Window::Reads), 1));
+        if is_overdraft && !(may_overdraw && self.memory.overdraw(&running, bytes)) {
+            return None;
+        }
+        *own = Arc::downgrade(&running);
+        let mut held = Held::new(self.clone(), Use::Passing(Window::Reads), bytes);
+        (held.read, held.is_overdraft) = (Some(running), is_overdraft);
+        Some(held)
+    }
+
+    /// Repeats `attempt` until it succeeds, for at most [`limits::UNREAD_TIMEOUT`].
+    pub(super) async fn wait<T>(&self, window: Window, attempt: impl Fn() -> Option<T>) -> Option<T> {
+        let room = async {
+            let _first = self.of(Use::Passing(window)).first.lock().await;
+            self.memory.waiting.fetch_add(1, SeqCst);
+            let _waiting = Waiting(&self.memory.waiting);
+            loop {
+                let released = self.memory.released.notified();
+                if let Some(result) = attempt() {
+                    return result;
+                }
+                let _ = timeout(limits::ROOM_INTERVAL, released).await;
+            }
+        };
+        timeout(limits::UNREAD_TIMEOUT, room).await.ok()
+    }
+}
+
+/// Memory that counts for a client until this is dropped.
+#[derive(Debug)]
+#[must_use]
+pub(crate) struct Held {
+    accounts: Arc<Accounts>,
+    usage: Use,
+    bytes: usize,
+    /// Shows that the client has a [`Read`].
+    read: Option<Arc<()>>,
+    is_overdraft: bool,
+}
+
+impl Held {
+    pub(super) fn new(accounts: Arc<Accounts>, usage: Use, bytes: usize) -> Self {
+        let mut held = Self { accounts, usage, bytes: 0, read: None, is_overdraft: false };
+        held.resize(bytes);
+        held
+    }
+
+    /// Returns the size in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the window for the unread result of this read. That of an overdraft is an ordinary answer, so a client
+    /// that does not read cannot overdraw again and again.
+    pub(crate) fn window_of_result(&self) -> Window {
+        if self.is_overdraft { Window::Answers } else { Window::Reads }
+    }
+
+    /// Changes the size, even if the client may not take that much.
+    pub(crate) fn resize(&mut self, bytes: usize) {
+        let (memory, before) = (&self.accounts.memory, std::mem::replace(&mut self.bytes, bytes));
+        let lasting = (self.usage == Use::Lasting).then_some(&memory.lasting);
+        let counts = [&self.accounts.of(self.usage).held, &memory.used].into_iter().chain(lasting);
+        for count in counts.filter(|_| bytes != before) {
+            count.fetch_add(bytes.wrapping_sub(before), SeqCst);
+        }
+        if bytes < before && memory.waiting.load(SeqCst) > 0 {
+            memory.released.notify_waiters();
+        }
+    }
+
+    /// Changes the size, unless the client may not take that much. Returns whether it has.
+    pub(crate) fn try_resize(&mut self, bytes: usize) -> bool {
+        let fits = bytes <= self.bytes || self.accounts.admits(self.usage, bytes - self.bytes);
+        if fits {
+            self.resize(bytes);
+        }
+        fits
+    }
+
+    /// Moves all of the memory to the result.
+    pub(crate) fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::new(self.accounts.clone(), self.usage, 0))
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        // First, so that the tasks which are woken see it.
+        self.read = None;
+        self.resize(0);
+    }
+}
+
+#[cfg(test)]
+#[path = "memory_tests.rs"]
+mod tests;

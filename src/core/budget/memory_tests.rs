@@ -1,0 +1,121 @@
+#![allow(clippy::unwrap_used)]
+
+use std::time::Duration;
+
+use futures::FutureExt as _;
+
+use super::Use::{Lasting, Passing};
+use super::Window::{Answers, Calls, Reads};
+use super::*;
+use crate::core::budget::{Budget, Share};
+
+const MIB: usize = 1 << 20;
+
+fn all_it_can(client: &Share, usage: Use) -> Held {
+    let mut held = client.charge(usage, 0);
+    while held.try_resize(held.bytes() + (64 << 10)) {}
+    held
+}
+
+/// Returns a budget of 16 MiB, and the memory of a client that has exhausted it.
+fn exhausted() -> (Budget, Held) {
+    let budget = Budget::new(16 * MIB);
+    let all = budget.share().charge(Passing(Answers), 20 * MIB);
+    (budget, all)
+}
+
+#[test]
+fn one_client_gets_half_and_reads_leave_a_quarter() {
+    let budget = Budget::new(64 * MIB);
+    assert_eq!(all_it_can(&budget.share(), Passing(Calls)).bytes(), 32 * MIB);
+    let reads: Vec<_> = (0..1_000).map(|_| all_it_can(&budget.share(), Passing(Reads))).collect();
+    assert_eq!(budget.used_bytes(), 48 * MIB);
+    let modest = budget.share();
+    assert!(!modest.has_room(Reads) && modest.accounts.admits(Passing(Calls), 2 * MIB));
+    drop(reads);
+    assert_eq!(budget.used_bytes(), 0);
+}
+
+#[test]
+fn lasting_memory_ends_at_half_but_for_a_few_watchers_of_each_client() {
+    let budget = Budget::new(64 * MIB);
+    let heavy = budget.share();
+    let first = all_it_can(&heavy, Lasting);
+    let others: Vec<_> = (0..100).map(|_| all_it_can(&budget.share(), Lasting)).collect();
+    assert_eq!((first.bytes(), others.last().unwrap().bytes()), (16 * MIB, limits::LASTING_MIN_BYTES));
+    assert!(budget.used_bytes() <= 32 * MIB + 100 * limits::LASTING_MIN_BYTES);
+    assert!(heavy.has_room(Reads) && heavy.has_room(Calls));
+    drop((first, others));
+    assert_eq!(all_it_can(&heavy, Lasting).bytes(), 16 * MIB);
+}
+
+#[test]
+fn watchers_that_fill_a_shrunk_budget_leave_half_to_calls() {
+    let budget = Budget::new(16 * MIB);
+    let _from_before = budget.share().charge(Lasting, 32 * MIB);
+    let modest = budget.share();
+    assert!(modest.has_room(Reads) && modest.accounts.admits(Passing(Calls), 2 * MIB));
+    assert_eq!(all_it_can(&modest, Lasting).bytes(), limits::LASTING_MIN_BYTES);
+}
+
+#[test]
+fn a_client_that_holds_little_is_served_by_an_exhausted_budget() {
+    let budget = Budget::new(16 * MIB);
+    let (heavy, modest) = (budget.share(), budget.share());
+    let _all = heavy.charge(Passing(Answers), 20 * MIB);
+    assert!(!heavy.has_room(Answers) && heavy.has_room(Calls));
+    assert!(modest.has_room(Answers) && !modest.accounts.admits(Passing(Calls), MIB));
+}
+
+#[test]
+fn a_message_above_the_budget_passes_alone() {
+    let budget = Budget::new(16 * MIB);
+    let mut first = budget.share().charge(Passing(Calls), 0);
+    assert!(first.try_resize(64 * MIB));
+    assert!(!budget.share().accounts.admits(Passing(Calls), 64 * MIB));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_gets_one_list_and_one_step_of_history_whatever_is_held() {
+    let (budget, _all) = exhausted();
+    let client = budget.share();
+    let list = client.read(Read::List, MIB).now_or_never().flatten().unwrap();
+    let _step = client.read(Read::HistoryStep, MIB).await.unwrap();
+    assert!(client.read(Read::List, MIB).await.is_none(), "it has its list");
+    assert!(client.read(Read::HistoryStep, MIB).await.is_none(), "it has its step");
+    let unread = client.charge(Passing(list.window_of_result()), MIB);
+    drop(list);
+    assert!(client.read(Read::List, MIB).await.is_none(), "it has not read its list");
+    drop(unread);
+    assert!(client.read(Read::List, MIB).await.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_without_room_take_turns_and_add_up_slowly_if_they_never_end() {
+    let ((budget, _all), began) = (exhausted(), Instant::now());
+    let read = async |bytes| budget.share().read(Read::List, bytes).await.unwrap();
+    let first = read(MIB).await;
+    let mut second = Box::pin(read(MIB));
+    assert!((&mut second).now_or_never().is_none());
+    drop(first);
+    let _endless = (second.now_or_never().unwrap(), read(MIB).await, read(10 * MIB).await);
+    assert!((Duration::from_secs(11)..Duration::from_secs(12)).contains(&began.elapsed()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_ends_with_a_release_with_a_larger_budget_or_at_its_deadline() {
+    let (budget, mut all) = exhausted();
+    let client = budget.share();
+    assert!(!client.wait_for_room(Reads).await);
+    let mut waiting = Box::pin(client.wait_for_room(Reads));
+    assert_eq!((&mut waiting).now_or_never(), None);
+    all.resize(6 * MIB);
+    assert_eq!(waiting.now_or_never(), Some(true));
+
+    budget.resize(8 * MIB);
+    let mut waiting = Box::pin(client.wait_for_room(Reads));
+    assert_eq!((&mut waiting).now_or_never(), None);
+    budget.resize(16 * MIB);
+    assert!(waiting.await);
+    assert_eq!(client.accounts.memory.waiting.load(SeqCst), 0);
+}

@@ -1,0 +1,166 @@
+//! What the clients of a member share: memory, the time of the workers, and the way into the log
+//! (`docs/design/isolation.md`). Each connection has a [`Share`] of the member's [`Budget`].
+//!
+//! * `memory`: who may take how much memory (pure), and the count of it
+//! * `fair_queue`: turns in the order of what each client has had
+
+mod fair_queue;
+mod memory;
+
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use self::fair_queue::FairQueue;
+pub(crate) use self::fair_queue::Turn;
+use self::memory::{Accounts, Memory};
+pub(crate) use self::memory::{Held, Read, Use, Window};
+use crate::core::limits;
+
+/// The resources of one member. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Budget(Arc<Resources>);
+
+#[derive(Debug)]
+struct Resources {
+    memory: Arc<Memory>,
+    steps: FairQueue,
+    writes: FairQueue,
+    /// Number of shares that were made.
+    clients: AtomicU64,
+}
+
+// Released types that hold a budget have these traits. No code that can panic runs under its locks.
+impl UnwindSafe for Budget {}
+impl RefUnwindSafe for Budget {}
+impl UnwindSafe for Share {}
+impl RefUnwindSafe for Share {}
+impl UnwindSafe for Held {}
+impl RefUnwindSafe for Held {}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self::new(limits::MEMORY_BUDGET_BYTES)
+    }
+}
+
+impl Budget {
+    /// Returns a budget with this much memory, for the workers of the current runtime.
+    pub(crate) fn new(memory_bytes: usize) -> Self {
+        let runtime = tokio::runtime::Handle::try_current();
+        let workers = runtime.map_or(1, |runtime| runtime.metrics().num_workers());
+        let budget = Self(Arc::new(Resources {
+            memory: Arc::default(),
+            steps: FairQueue::new(workers * limits::STEPS_PER_WORKER * limits::STEP_PAIRS),
+            writes: FairQueue::new(limits::WRITE_WINDOW_BYTES),
+            clients: AtomicU64::new(0),
+        }));
+        budget.resize(memory_bytes);
+        budget
+    }
+
+    /// Changes the size of the memory budget. Clients keep what they hold.
+    pub(crate) fn resize(&self, memory_bytes: usize) {
+        self.0.memory.capacity.store(memory_bytes, Ordering::SeqCst);
+    }
+
+    /// Returns the default size of the memory budget for a process with this memory limit, in bytes.
+    pub(crate) fn memory_for(limit: Option<u64>) -> usize {
+        let Some(limit) = limit else { return limits::MEMORY_BUDGET_BYTES };
+        let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+        (limit / limits::MEMORY_LIMIT_PER_BUDGET).max(limits::MEMORY_BUDGET_MIN_BYTES)
+    }
+
+    /// Returns the share of a new client.
+    pub(crate) fn share(&self) -> Share {
+        let client = self.0.clients.fetch_add(1, Ordering::Relaxed);
+        Share { client, accounts: Arc::new(Accounts::new(self.0.memory.clone())), budget: self.clone() }
+    }
+
+    /// Returns the size of the memory budget, in bytes.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.0.memory.capacity.load(Ordering::SeqCst)
+    }
+
+    /// Returns the memory that all clients hold, in bytes.
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.0.memory.used.load(Ordering::SeqCst)
+    }
+}
+
+/// One client's part of a budget. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Share {
+    client: u64,
+    accounts: Arc<Accounts>,
+    budget: Budget,
+}
+
+impl Share {
+    /// Returns the budget that this is a part of.
+    pub(crate) fn budget(&self) -> &Budget {
+        &self.budget
+    }
+
+    /// Returns the memory that this client holds in a window, in bytes.
+    pub(crate) fn held(&self, window: Window) -> usize {
+        self.accounts.held(Use::Passing(window))
+    }
+
+    /// Returns whether this client may take more memory in a window.
+    pub(crate) fn has_room(&self, window: Window) -> bool {
+        self.accounts.admits(Use::Passing(window), 1)
+    }
+
+    /// Counts memory that exists already, until the result is dropped.
+    pub(crate) fn charge(&self, usage: Use, bytes: usize) -> Held {
+        Held::new(self.accounts.clone(), usage, bytes)
+    }
+
+    /// Waits until this client may take more memory in a window. Returns false after [`limits::UNREAD_TIMEOUT`].
+    pub(crate) async fn wait_for_room(&self, window: Window) -> bool {
+        let room = || self.has_room(window).then_some(());
+        // Boxed, because a wait is rare and would enlarge the future of every call.
+        self.has_room(window) || Box::pin(self.accounts.wait(window, room)).await.is_some()
+    }
+
+    /// Takes the memory of a read, if this client may have it now.
+    pub(crate) fn try_read(&self, read: Read, bytes: usize) -> Option<Held> {
+        self.accounts.try_read(read, bytes)
+    }
+
+    /// Waits for the memory of a read. Returns `None` after [`limits::UNREAD_TIMEOUT`].
+    pub(crate) async fn read(&self, read: Read, bytes: usize) -> Option<Held> {
+        match self.try_read(read, bytes) {
+            None => Box::pin(self.accounts.wait(Window::Reads, || self.try_read(read, bytes))).await,
+            held => held,
+        }
+    }
+
+    /// Waits for this client's turn to run a step of a read. `cost` is at most [`limits::STEP_PAIRS`]. The tasks that
+    /// are ready run first, so the steps of all clients together delay them only a little.
+    pub(crate) async fn step(&self, cost: usize) -> Turn {
+        let cost = cost.clamp(1, limits::STEP_PAIRS);
+        let turn = self.budget.0.steps.take(self.client, cost, limits::STEP_PATIENCE).await;
+        tokio::task::yield_now().await;
+        turn
+    }
+
+    /// Waits for this client's turn to send a write of this cost, in bytes, to the log.
+    pub(crate) async fn write(&self, cost: usize) -> Turn {
+        let cost = cost.clamp(limits::WRITE_COST_MIN_BYTES, limits::WRITE_WINDOW_BYTES);
+        self.budget.0.writes.take(self.client, cost, 2 * limits::REQUEST_TIMEOUT).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_budget_is_a_part_of_the_memory_limit() {
+        for (limit, expected) in [(None, 1 << 30), (Some(512 << 20), 128 << 20), (Some(20 << 20), 16 << 20)] {
+            assert_eq!(Budget::memory_for(limit), expected);
+        }
+    }
+}

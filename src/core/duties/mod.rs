@@ -1,0 +1,68 @@
+//! Periodic background tasks of a member. Most of them act on the leader only. The module uses the handle of
+//! `raft`, the values of `mvcc` and the configuration. It does not depend on the API or on membership.
+//!
+//! * `space`: monitors the volume, and refuses writes that grow the store before it is full; on every member
+//! * `scrub`: finds damage to the state early, and starts its repair; on every member
+//! * `compactor`: automatic compaction
+//! * `quota`: compaction near the quota, and the end of its alarm; `quota_plan` decides
+//! * `corruption`: comparison of the members' stores
+//! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one, and what is kept
+//! * `changes`: the leader uploads the changes between these backups; `uploads`: what both share
+
+mod backup_turns;
+mod backups;
+mod changes;
+mod compactor;
+mod corruption;
+mod quota;
+mod quota_plan;
+mod scrub;
+mod space;
+mod uploads;
+
+#[cfg(test)]
+pub(crate) use corruption::{compare_digests_now, compare_now, digests_periodically};
+pub(crate) use space::Volume;
+pub(crate) use uploads::Surroundings;
+
+use crate::config::Tuning;
+use crate::core::backups::folder::Folder;
+use crate::core::raft::Consensus;
+
+/// Starts the background tasks of a member. They end with consensus.
+pub(crate) fn start(
+    consensus: &Consensus,
+    tuning: &Tuning,
+    compact_near_quota: bool,
+    volume: Volume,
+    surroundings: Surroundings,
+) {
+    let maintenance = &tuning.maintenance;
+    if maintenance.disk_reserve_bytes > 0 {
+        let (reserve, segment) = (maintenance.disk_reserve_bytes, tuning.log_segment_bytes);
+        consensus.spawn(space::monitor(consensus.clone(), volume, reserve, segment));
+    }
+    consensus.spawn(scrub::run(consensus.clone()));
+    if let Some(mode) = maintenance.auto_compaction {
+        consensus.spawn(compactor::run(consensus.clone(), mode));
+    }
+    if compact_near_quota {
+        quota::start(consensus, maintenance.quota());
+    }
+    consensus.spawn(corruption::digests_periodically(consensus.clone()));
+    if maintenance.corrupt_check_at_start {
+        consensus.spawn(corruption::at_start(consensus.clone()));
+    }
+    if let Some(interval) = maintenance.corrupt_check_interval {
+        consensus.spawn(corruption::periodically(consensus.clone(), interval));
+    }
+    if let Some(settings) = &maintenance.backups {
+        let folder = Folder { places: surroundings.places.clone(), place: settings.to.clone() };
+        let member = uploads::Uploading { consensus: consensus.clone(), world: surroundings };
+        let unbased = uploads::Unbased::default();
+        if member.world.keeping.changes {
+            consensus.spawn(changes::run(member.clone(), folder, unbased.clone()));
+        }
+        consensus.spawn(backups::run(member, settings.clone(), unbased));
+    }
+}

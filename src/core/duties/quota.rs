@@ -1,0 +1,199 @@
+//! Keeps the store below its quota, with `--compact-near-quota` (docs/design/quota.md). The leader compacts old
+//! history and disarms the quota's alarm. A follower compacts only for a write that waits on it. Every member
+//! defragments its own files. [`super::quota_plan`] decides.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::quota_plan::{Quota, Remedy, Situation, Step};
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::Survey;
+use crate::core::mvcc::alarm::{AlarmCommand, Cause};
+use crate::core::mvcc::command::{Command, Compact, Refusal, Request};
+use crate::core::raft::Consensus;
+use crate::core::raft::store::Store as _;
+
+/// Starts the tasks. `quota` is in bytes; a negative number means none.
+pub(super) fn start(consensus: &Consensus, quota: i64) {
+    // Without a quota there may still be an alarm from the time when there was one.
+    let quota = Quota(u64::try_from(quota).unwrap_or(u64::MAX));
+    consensus.room().headroom.enable(quota.0);
+    let keeper = Keeper {
+        consensus: consensus.clone(),
+        quota,
+        next_survey: quota.next_survey(0, 0),
+        live: 0,
+        surveyed: None,
+        logged: None,
+        compactions: 0,
+    };
+    consensus.spawn(keeper.run());
+    consensus.spawn(defragment(consensus.clone(), quota));
+}
+
+struct Keeper {
+    consensus: Consensus,
+    quota: Quota,
+    /// See [`Quota::next_survey`].
+    next_survey: u64,
+    /// Live bytes at the last survey.
+    live: u64,
+    /// Revision, compacted revision and presence of the alarm at the last survey.
+    surveyed: Option<(i64, i64, bool)>,
+    /// Time of the last log line about compactions.
+    logged: Option<Instant>,
+    /// Number of compactions since then.
+    compactions: u64,
+}
+
+impl Keeper {
+    async fn run(mut self) {
+        let mut applied = self.consensus.machine().watch_applied();
+        loop {
+            applied.mark_unchanged();
+            let pause = self.check().await.unwrap_or_else(|error| {
+                tracing::debug!(%error, "no room was made below the quota; this will be retried");
+                Some(limits::QUOTA_CHECK_INTERVAL)
+            });
+            sleep(pause.unwrap_or_default().max(limits::QUOTA_CHECK_PAUSE)).await;
+            if pause.is_none() {
+                tokio::select! {
+                    Ok(()) = applied.changed() => {}
+                    () = self.consensus.room().headroom.requested() => {}
+                    () = sleep(limits::QUOTA_CHECK_INTERVAL) => {}
+                }
+            }
+        }
+    }
+
+    /// Returns the time until the next check; `None` if that can wait for a change.
+    async fn check(&mut self) -> Result<Option<Duration>, Error> {
+        let machine = self.consensus.machine();
+        let (figures, wanted) = (machine.figures(), self.consensus.room().headroom.take_wanted());
+        if !machine.may_make_room() {
+            return Ok(None);
+        }
+        if figures.is_compacting() {
+            // The size says nothing until the records are removed. That may have paused for a snapshot or a read.
+            machine.resume_compaction();
+            return Ok(Some(Duration::ZERO));
+        }
+        let now = self.situation(wanted);
+        if now.used < self.live {
+            // Keys were deleted and compacted since the last survey, so its figures no longer hold.
+            (self.live, self.next_survey) = (0, self.quota.next_survey(0, 0));
+        }
+        let state = (figures.revision, figures.compacted, now.has_alarm);
+        match self.quota.step(now, self.next_survey, self.surveyed != Some(state)) {
+            Step::Wait => Ok(None),
+            Step::Disarm => self.disarm().await.map(|()| Some(limits::QUOTA_CHECK_INTERVAL)),
+            Step::Survey => {
+                let started = Instant::now();
+                let Some(survey) = machine.survey().await? else { return Ok(Some(Duration::ZERO)) };
+                let rest = started.elapsed() * limits::QUOTA_SURVEY_REST;
+                let has_compacted = self.act(Situation { used: survey.used(), ..now }, &survey).await?;
+                self.surveyed = Some(state);
+                Ok(Some(if has_compacted { Duration::ZERO } else { rest }))
+            }
+        }
+    }
+
+    fn situation(&self, wanted: u64) -> Situation {
+        Situation {
+            used: self.consensus.machine().figures().history_bytes,
+            wanted,
+            leads: self.consensus.is_leader(),
+            has_alarm: !self.consensus.quota_alarms().is_empty(),
+        }
+    }
+
+    /// Acts on a survey. Returns whether the store was compacted.
+    async fn act(&mut self, now: Situation, survey: &Survey) -> Result<bool, Error> {
+        let (live, headroom) = (survey.live(), &self.consensus.room().headroom);
+        self.live = live;
+        let compaction = match self.quota.remedy(now, live) {
+            Remedy::Free(bytes) => survey.revision_that_frees(bytes).map(|revision| (revision, bytes)),
+            Remedy::Nothing => None,
+            Remedy::Refuse => {
+                headroom.set_most(survey.revision(), self.quota.room(live));
+                None
+            }
+            Remedy::Raise => {
+                self.consensus.raise_for_quota().await;
+                None
+            }
+        };
+        let Some((revision, bytes)) = compaction else {
+            // The write that has waited meanwhile asks again if this does not refuse it.
+            headroom.take_wanted();
+            self.next_survey = self.quota.next_survey(now.used, live);
+            return Ok(false);
+        };
+        let request = Request::anonymous(Command::Compact(Compact { revision, physical: false }));
+        match self.consensus.propose(request).await {
+            Ok(_) => self.log_compaction(revision, now.used, live),
+            // A client, automatic compaction or another member came first.
+            Err(Error::Refused(Refusal::Compacted)) => {}
+            Err(error) => return Err(error),
+        }
+        self.next_survey = self.quota.next_survey(now.used - bytes, live);
+        Ok(true)
+    }
+
+    fn log_compaction(&mut self, revision: i64, used: u64, live: u64) {
+        self.compactions += 1;
+        if self.logged.is_none_or(|at| at.elapsed() >= limits::QUOTA_LOG_INTERVAL) {
+            let (quota, compactions) = (self.quota.0, std::mem::take(&mut self.compactions));
+            tracing::info!(revision, used, live, quota, compactions, "compacted old history near the quota");
+            self.logged = Some(Instant::now());
+        }
+    }
+
+    async fn disarm(&self) -> Result<(), Error> {
+        // The state of a new or deposed leader may be old.
+        self.consensus.barrier().await?;
+        let now = self.situation(0);
+        if !self.consensus.machine().may_make_room() || self.quota.step(now, u64::MAX, false) != Step::Disarm
+        {
+            return Ok(());
+        }
+        for alarm in self.consensus.quota_alarms() {
+            self.consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Held, raised: false }).await?;
+            tracing::info!(
+                member = %alarm.member,
+                used = now.used,
+                "the store has room below its quota again; the alarm NOSPACE is disarmed"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Keeps this member's files near the quota. The engine by itself gives back a file only when half of it is dead.
+async fn defragment(consensus: Consensus, quota: Quota) {
+    let machine = consensus.machine();
+    let sizes = || {
+        let files = machine.engine().size_on_disk().ok()?;
+        Some((files, files.saturating_sub(machine.figures().history_bytes)))
+    };
+    // The part of the files that is not in use, and that the last defragmentation did not give back.
+    let mut overhead = 0;
+    loop {
+        sleep(limits::QUOTA_CHECK_INTERVAL).await;
+        if !machine.may_make_room() || machine.figures().is_compacting() {
+            continue;
+        }
+        let Some((files, unused)) = sizes() else { continue };
+        overhead = unused.min(overhead);
+        if !quota.should_defragment(files, unused - overhead) {
+            continue;
+        }
+        match consensus.defragment().await {
+            Ok(()) => tracing::debug!(files, unused, "defragmented the store near the quota"),
+            Err(error) => tracing::warn!(%error, "the store was not defragmented; run `setstone defrag`"),
+        }
+        overhead = sizes().map_or(unused, |(_, unused)| unused);
+    }
+}

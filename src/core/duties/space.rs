@@ -1,0 +1,461 @@
+//! Monitoring of this member's volume. A member stops when its log finds no space. Writes that grow the store
+//! are therefore refused before that, first by this member, then by all members through a NOSPACE alarm.
+//! Deletes and compaction remain possible.
+//!
+//! The reserved space is enough for the next segments of the log, and for one copy of the store: a peer's snapshot, a
+//! defragmentation, a backup or a restore. The log and old snapshots may use the room of that copy until it gets
+//! scarce; then the member gives it back. The member disarms the alarm once there is space again.
+//!
+//! Writes go before backups: the member discards the files of backups if it would refuse writes because of them.
+//!
+//! If the member that raised the alarm is unreachable for long, the leader disarms the alarm. New writes do
+//! not reach that volume meanwhile, and the other members would otherwise refuse writes until an operator
+//! gives the pod a larger disk. A member that returns checks its volume as soon as it takes part again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::core::env::files::Space;
+use crate::core::env::simulated::{self, Bug};
+use crate::core::env::{Files, Tasks, run_blocking};
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
+use crate::core::raft::{Consensus, RoomForCopies};
+
+/// Volume of a member's data.
+pub(crate) struct Volume {
+    /// File system.
+    pub(crate) files: Arc<dyn Files>,
+    /// Executor for file system calls, which may block.
+    pub(crate) tasks: Arc<dyn Tasks>,
+    /// A directory on the volume.
+    pub(crate) directory: PathBuf,
+}
+
+/// Returns the number of bytes that must stay free for the log. `reserve` is
+/// [`crate::config::Maintenance::disk_reserve_bytes`], and `segment` the size of one log file.
+fn floor(total: u64, reserve: u64, segment: u64) -> u64 {
+    reserve.min(total / 8).saturating_add(segment.saturating_mul(2))
+}
+
+/// What a member has on its volume, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+struct Usage {
+    /// Size of one copy of the store.
+    store: u64,
+    /// Copies that are being made. The room for one is reserved for them and the backups.
+    copying: u64,
+    /// Files of backups that clients fetch.
+    backups: u64,
+    /// What a new snapshot frees in the log.
+    long_log: u64,
+    /// What a new snapshot frees in the old one.
+    unshared: u64,
+}
+
+impl Usage {
+    fn reclaimable(self) -> u64 {
+        self.long_log.saturating_add(self.unshared)
+    }
+
+    /// Returns the part of the room for one copy that no copy takes yet.
+    fn room_for_copy(self) -> u64 {
+        self.store.saturating_sub(self.copying).saturating_sub(self.backups)
+    }
+
+    /// Returns whether the store could grow without the files of backups, and cannot with them.
+    fn lacks_room_of_backups(self, free: u64, floor: u64) -> bool {
+        let without = Self { backups: 0, ..self };
+        free < self.needed(floor) && free.saturating_add(self.backups) >= without.needed(floor)
+    }
+
+    /// Returns the number of bytes that must be free, or else the store must not grow.
+    fn needed(self, floor: u64) -> u64 {
+        floor.saturating_add(self.room_for_copy().saturating_sub(self.reclaimable()))
+    }
+
+    /// Returns whether the member should reclaim space: more can be reclaimed than is free beside the copy's room.
+    fn is_tight(self, free: u64, floor: u64) -> bool {
+        free < floor.saturating_add(self.room_for_copy()).saturating_add(self.reclaimable())
+    }
+
+    /// Returns the size of the largest backup that can be restored. Each byte goes to the log and to the state.
+    fn restorable(self, free: u64, floor: u64) -> u64 {
+        free.saturating_add(self.reclaimable()).saturating_add(self.backups).saturating_sub(floor) / 2
+    }
+}
+
+/// Returns whether space is low. `low` is the previous result. Space that was low must exceed the need by an
+/// eighth. Otherwise a store at the limit would switch back and forth with each compaction.
+fn is_low(free: u64, needed: u64, low: bool) -> bool {
+    let enough = if low { needed.saturating_add(needed / 8) } else { needed };
+    free < enough
+}
+
+/// Returns whether a new snapshot of `next` bytes, which replaces one of `snapshot` bytes, frees more of a
+/// log of `log` bytes than it takes.
+fn snapshot_frees_space(log: u64, segment: u64, snapshot: u64, next: u64) -> bool {
+    log > segment.saturating_mul(2).saturating_add(next.saturating_sub(snapshot))
+}
+
+/// Returns the number of bytes that may be proposed until the next check. Each byte is written twice, to the
+/// log and to the state.
+fn bytes_until_check(free: u64, needed: u64) -> u64 {
+    free.saturating_sub(needed) / 2
+}
+
+/// Returns the time until the next check.
+fn check_interval(free: u64, needed: u64) -> Duration {
+    if free < needed.saturating_add(limits::DISK_NEAR_BYTES) {
+        limits::DISK_LOOK_INTERVAL_NEAR
+    } else {
+        limits::DISK_LOOK_INTERVAL
+    }
+}
+
+/// Members that have raised the alarm and are unreachable, each with the time since when.
+#[derive(Debug, Default)]
+struct Unreachable(BTreeMap<NodeId, Instant>);
+
+impl Unreachable {
+    /// Returns the members whose alarm the leader must disarm. `raised` are the members with an alarm.
+    /// `answering` are the reachable members; `None` if this member does not lead.
+    fn overdue(
+        &mut self,
+        raised: &[NodeId],
+        answering: Option<&BTreeSet<NodeId>>,
+        now: Instant,
+    ) -> Vec<NodeId> {
+        let unreachable =
+            raised.iter().filter(|member| answering.is_some_and(|answering| !answering.contains(member)));
+        self.0 = unreachable.map(|member| (*member, self.0.get(member).copied().unwrap_or(now))).collect();
+        let long =
+            self.0.iter().filter(|(_, since)| now.duration_since(**since) >= limits::DISK_ALARM_OF_SILENT);
+        long.map(|(member, _)| *member).collect()
+    }
+}
+
+/// Monitors the volume until consensus ends.
+pub(super) async fn monitor(consensus: Consensus, volume: Volume, reserve: u64, segment: u64) {
+    let looking = consensus.clone();
+    let mut monitor = Monitor {
+        consensus,
+        volume,
+        reserve,
+        segment,
+        low: false,
+        last_snapshot: None,
+        unreachable: Unreachable::default(),
+    };
+    loop {
+        let pause = monitor.check().await;
+        // Replicated changes may take long, and the next check of this member's volume must not wait for
+        // them.
+        let afterwards = async {
+            monitor.set_alarm().await;
+            monitor.disarm_unreachable().await;
+            tokio::time::sleep(pause).await;
+        };
+        tokio::select! {
+            () = afterwards => {}
+            () = looking.room().check_requested() => {}
+        }
+    }
+}
+
+struct Monitor {
+    consensus: Consensus,
+    volume: Volume,
+    reserve: u64,
+    segment: u64,
+    low: bool,
+    /// Time of the last snapshot that was made to free space.
+    last_snapshot: Option<Instant>,
+    unreachable: Unreachable,
+}
+
+impl Monitor {
+    async fn check(&mut self) -> Duration {
+        let proposed = self.consensus.room().proposed();
+        let (space, usage) = match self.measure_steadily().await {
+            Ok(measured) => measured,
+            Err(error) => {
+                // The state stays as it was, and no write waits for a check, because it is unknown whether
+                // there is space.
+                self.consensus.room().note_check(u64::MAX);
+                tracing::warn!(%error, "the free space of the volume could not be read");
+                return limits::DISK_LOOK_TIMEOUT;
+            }
+        };
+        let floor = floor(space.total, self.reserve, self.segment);
+        let needed = usage.needed(floor);
+        let low = is_low(space.free, needed, self.low);
+        // 0 stands for a volume whose free space is not known.
+        self.consensus.metrics().disk_free_bytes.set(i64::try_from(space.free).unwrap_or(0));
+        if low != self.low {
+            if low {
+                tracing::warn!(
+                    free = space.free,
+                    needed,
+                    "the volume is nearly full; writes that grow the store are refused until there is space"
+                );
+            } else {
+                tracing::info!(free = space.free, needed, "the volume has enough free space again");
+            }
+            self.low = low;
+        }
+        let room = self.consensus.room();
+        room.set_low(low);
+        room.set_for_copies(RoomForCopies {
+            restorable: usage.restorable(space.free, floor),
+            // Writes are refused anyway then, and the operator may need a backup most.
+            floor: if low { 0 } else { floor },
+            reclaimable: usage.reclaimable(),
+        });
+        room.note_check(if low {
+            u64::MAX
+        } else {
+            proposed.saturating_add(bytes_until_check(space.free, needed))
+        });
+        if low || usage.is_tight(space.free, floor) || self.consensus.snapshots().wants_room() {
+            self.reclaim(usage).await;
+        }
+        check_interval(space.free, needed)
+    }
+
+    /// Measures again if the room for a copy has just become short. Files that are renamed or removed during a
+    /// measurement are missing in the usage, and still take space. Writes beyond the last check wait meanwhile.
+    async fn measure_steadily(&self) -> Result<(Space, Usage), String> {
+        let deadline = Instant::now() + limits::DISK_SHORT_PATIENCE;
+        loop {
+            let (space, usage) = self.measure().await?;
+            let floor = floor(space.total, self.reserve, self.segment);
+            if self.low || !(floor..usage.needed(floor)).contains(&space.free) || Instant::now() >= deadline {
+                return Ok((space, usage));
+            }
+            tokio::time::sleep(limits::DISK_LOOK_INTERVAL_NEAR).await;
+        }
+    }
+
+    /// Returns size and free space of the volume, and what this member has on it. Discards the backups first if writes
+    /// need their room.
+    async fn measure(&self) -> Result<(Space, Usage), String> {
+        let (machine, snapshots) = (self.consensus.machine(), self.consensus.snapshots());
+        let mut usage = Usage {
+            store: machine.figures().history_bytes,
+            copying: machine.other_content_bytes(),
+            ..Usage::default()
+        };
+        // A snapshot in one file needs the room of a copy itself, so nothing can be reclaimed without that room.
+        let links = self.consensus.links_snapshots();
+        if links {
+            usage.long_log = self.consensus.log().bytes().saturating_sub(self.segment.saturating_mul(2));
+            usage.unshared = if snapshots.is_linked() { 0 } else { snapshots.bytes() };
+        }
+        let (files, directory) = (self.volume.files.clone(), self.volume.directory.clone());
+        let (snapshots, kept) = (snapshots.files().clone(), snapshots.bytes());
+        let (reserve, segment, low) = (self.reserve, self.segment, self.low);
+        let asked = run_blocking(&*self.volume.tasks, move || {
+            // A backup may grow or end meanwhile.
+            let before = snapshots.backups().bytes();
+            let mut space = files.space(&directory)?;
+            usage.backups = before.max(snapshots.backups().bytes());
+            let floor = floor(space.total, reserve, segment);
+            // The files are listed only if their sizes can matter.
+            if (Usage { unshared: kept, ..usage }).is_tight(space.free, floor) {
+                usage.copying += snapshots.copies_in_progress();
+                usage.unshared += if links { snapshots.unshared_bytes() } else { 0 };
+            }
+            if !low && usage.lacks_room_of_backups(space.free, floor) {
+                tracing::warn!(
+                    free = space.free,
+                    bytes = usage.backups,
+                    "the backups in progress fail, because writes need their room; enlarge the volume"
+                );
+                snapshots.backups().discard();
+                space.free += std::mem::take(&mut usage.backups);
+            }
+            std::io::Result::Ok((space, usage))
+        });
+        match tokio::time::timeout(limits::DISK_LOOK_TIMEOUT, asked).await {
+            Ok(Ok(Ok(measured))) => Ok(measured),
+            Ok(Ok(Err(error))) => Err(error.to_string()),
+            Ok(Err(_)) | Err(_) => Err("the file system does not respond".into()),
+        }
+    }
+
+    /// Raises or disarms this member's alarm, if it does not match the state of the volume.
+    async fn set_alarm(&self) {
+        let mine = self.consensus.mine().node;
+        if self.consensus.machine().full_volumes().contains(&mine) == self.low {
+            return;
+        }
+        if !self.low && simulated::planted(Bug::AlarmStays) {
+            return;
+        }
+        self.set_alarm_of(mine, self.low).await;
+    }
+
+    /// Disarms the alarms of members that are unreachable for long, if this member leads.
+    async fn disarm_unreachable(&mut self) {
+        let raised = self.consensus.machine().full_volumes();
+        let seen = if raised.is_empty() { None } else { self.consensus.members_seen() };
+        let answering = seen.as_ref().map(|seen| &seen.answering);
+        for member in self.unreachable.overdue(&raised, answering, Instant::now()) {
+            tracing::warn!(
+                %member,
+                "disarming the NOSPACE alarm of an unreachable member, so that the others accept writes"
+            );
+            self.set_alarm_of(member, false).await;
+        }
+    }
+
+    async fn set_alarm_of(&self, member: NodeId, raised: bool) {
+        let alarm = Alarm { kind: AlarmKind::NoSpace, member };
+        let command = AlarmCommand { alarm, cause: Cause::Disk, raised };
+        if let Err(error) = self.consensus.set_alarm(command).await {
+            tracing::debug!(%error, %member, "the NOSPACE alarm could not be changed; this will be retried");
+        }
+    }
+
+    /// Truncates the log, after a new snapshot if that frees space. The log may contain more than a restart
+    /// needs. Entries that are kept for lagging followers may take most of the space, because their limit is
+    /// a number of entries.
+    async fn reclaim(&mut self, usage: Usage) {
+        let (log, snapshots) = (self.consensus.log(), self.consensus.snapshots());
+        let recent = self.last_snapshot.is_some_and(|at| at.elapsed() < limits::DISK_CUT_INTERVAL);
+        let is_due = if self.consensus.links_snapshots() {
+            // A linked snapshot writes little, so it follows the log without a pause.
+            let after = log.bytes_from(snapshots.newest_index().map_or(0, |newest| newest + 1));
+            let has_grown =
+                after > self.segment.saturating_mul(2) && self.consensus.has_newer_than_snapshot();
+            if recent {
+                has_grown && !snapshots.has_failed()
+            } else {
+                has_grown || usage.unshared > self.segment
+            }
+        } else {
+            !recent
+                && snapshot_frees_space(log.bytes(), self.segment, snapshots.bytes(), usage.store)
+                && self.consensus.has_newer_than_snapshot()
+        };
+        if is_due {
+            self.last_snapshot = Some(Instant::now());
+            self.consensus.make_snapshot().await;
+        }
+        self.consensus.cut_all_of_log().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn what_is_needed_fits_the_volume() {
+        let needed = |total, reserve, segment, store| {
+            Usage { store, ..Usage::default() }.needed(floor(total, reserve, segment))
+        };
+        assert_eq!(needed(1 << 40, 64 * MIB, 16 * MIB, 500 * MIB), (64 + 32 + 500) * MIB);
+        assert_eq!(needed(256 * MIB, 64 * MIB, 16 * MIB, 0), (32 + 32) * MIB, "an eighth of a small one");
+        assert_eq!(needed(u64::MAX, u64::MAX, u64::MAX, u64::MAX), u64::MAX);
+    }
+
+    #[test]
+    fn a_copy_and_what_can_be_reclaimed_refuse_no_write_above_the_floor() {
+        let idle = Usage { store: 100, ..Usage::default() };
+        for (usage, needed, tight_below) in [
+            (idle, 110, 110),
+            (Usage { copying: 60, ..idle }, 50, 50),
+            (Usage { copying: 300, ..idle }, 10, 10),
+            (Usage { long_log: 30, unshared: 20, ..idle }, 60, 160),
+            (Usage { long_log: 200, copying: 100, ..idle }, 10, 210),
+        ] {
+            assert_eq!(usage.needed(10), needed, "{usage:?}");
+            assert!(usage.is_tight(tight_below - 1, 10) && !usage.is_tight(tight_below, 10), "{usage:?}");
+        }
+        assert_eq!(
+            Usage { long_log: 50, ..idle }.restorable(160, 10),
+            100,
+            "it may use the room of the copy"
+        );
+    }
+
+    #[test]
+    fn backups_are_discarded_only_if_that_keeps_the_store_writable() {
+        let with = |backups| Usage { store: 100, backups, ..Usage::default() };
+        assert_eq!((with(60).needed(10), with(150).needed(10)), (50, 10));
+        assert!(with(150).lacks_room_of_backups(9, 10));
+        assert!(!with(150).lacks_room_of_backups(10, 10));
+        assert!(!with(100).lacks_room_of_backups(9, 10), "the volume is too full without them");
+        assert!(!with(0).lacks_room_of_backups(0, 10));
+        assert_eq!(with(100).restorable(110, 10), 100, "a restore goes before them, too");
+    }
+
+    #[test]
+    fn it_is_over_only_when_there_is_a_little_more() {
+        for (free, was_low, low) in [
+            (800, false, false),
+            (799, false, true),
+            (800, true, true),
+            (899, true, true),
+            (900, true, false),
+            (0, false, true),
+            (u64::MAX, true, false),
+        ] {
+            assert_eq!(is_low(free, 800, was_low), low, "{free} of 800, before: {was_low}");
+        }
+    }
+
+    #[test]
+    fn a_snapshot_that_takes_more_than_it_frees_is_not_made() {
+        assert!(snapshot_frees_space(60, 8, 20, 40), "36 for 60");
+        assert!(!snapshot_frees_space(36, 8, 20, 40));
+        assert!(!snapshot_frees_space(26, 8, 0, 26), "the first one");
+        assert!(snapshot_frees_space(17, 8, 40, 20), "the store has shrunk");
+    }
+
+    #[test]
+    fn an_alarm_is_taken_back_of_who_is_silent_for_long_only() {
+        const A_MOMENT: Duration = Duration::from_millis(1);
+        let (one, two) = (NodeId(1), NodeId(2));
+        let mut unreachable = Unreachable::default();
+        let start = Instant::now();
+        let end = start + limits::DISK_ALARM_OF_SILENT;
+        let no_member = BTreeSet::new();
+        let just_one = BTreeSet::from([one]);
+        assert_eq!(unreachable.overdue(&[one, two], Some(&just_one), start), []);
+        assert_eq!(unreachable.overdue(&[one, two], Some(&no_member), end - A_MOMENT), []);
+        assert_eq!(
+            unreachable.overdue(&[one, two], Some(&no_member), end),
+            [two],
+            "the other was heard meanwhile"
+        );
+        assert_eq!(unreachable.overdue(&[one], Some(&no_member), end), [], "it is done");
+        let later = end + limits::DISK_ALARM_OF_SILENT;
+        assert_eq!(unreachable.overdue(&[one], None, later), [], "who does not lead does not know");
+        assert_eq!(unreachable.overdue(&[one], Some(&no_member), later), [], "a new leader waits as long");
+        assert_eq!(unreachable.overdue(&[one], Some(&just_one), later + A_MOMENT), [], "it is back");
+        assert_eq!(unreachable.overdue(&[one], Some(&no_member), later + limits::DISK_ALARM_OF_SILENT), []);
+    }
+
+    #[test]
+    fn half_of_what_is_not_needed_may_be_proposed_unwatched() {
+        assert_eq!(bytes_until_check(1_000, 800), 100);
+        assert_eq!(bytes_until_check(800, 1_000), 0);
+    }
+
+    #[test]
+    fn the_nearer_the_end_the_oftener_it_looks() {
+        assert_eq!(check_interval(0, 100), limits::DISK_LOOK_INTERVAL_NEAR);
+        assert_eq!(check_interval(100 + limits::DISK_NEAR_BYTES - 1, 100), limits::DISK_LOOK_INTERVAL_NEAR);
+        assert_eq!(check_interval(100 + limits::DISK_NEAR_BYTES, 100), limits::DISK_LOOK_INTERVAL);
+    }
+}

@@ -1,0 +1,245 @@
+//! DNS through hickory, which distinguishes NXDOMAIN from a failed query; the system's resolver does not.
+//!
+//! Nothing is cached here. `/etc/hosts` is not read: it contains the pod's own name, which would resolve long
+//! before the name is published. Names are queried as given, without a search list. `system_names` adds both
+//! for processes that are no pods.
+//!
+//! The servers are asked in their order, because the later ones may not know every name: hickory would ask
+//! several at once, and return the fastest answer.
+
+use std::net::{IpAddr, SocketAddr};
+
+use futures::StreamExt as _;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use hickory_resolver::TokioResolver;
+use hickory_resolver::config::{
+    ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
+};
+use hickory_resolver::lookup::Lookup as Answer;
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::net::{DnsError, NetError};
+use hickory_resolver::proto::op::ResponseCode;
+use hickory_resolver::proto::rr::{Name, RData, RecordType};
+use tokio::time::timeout;
+
+use super::files::read_small;
+use super::names::{Lookup, Names};
+use super::real_files::RealFiles;
+use crate::core::limits;
+
+/// Returns the text of `/etc/resolv.conf`. Its comments may be in any encoding.
+pub(crate) fn resolv_conf() -> std::io::Result<String> {
+    let bytes = read_small(&RealFiles, "/etc/resolv.conf".as_ref(), limits::RESOLV_CONF_BYTES)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Returns the system's settings for resolvers. hickory would read their file without a limit.
+pub(super) fn system_conf() -> Result<(ResolverConfig, ResolverOpts), String> {
+    #[cfg(target_os = "linux")]
+    let found =
+        hickory_resolver::system_conf::parse_resolv_conf(resolv_conf().map_err(|error| error.to_string())?);
+    #[cfg(not(target_os = "linux"))]
+    let found = hickory_resolver::system_conf::read_system_conf();
+    found.map_err(|error| error.to_string())
+}
+
+/// A resolver that queries name servers.
+pub struct Dns {
+    /// One resolver for each server, in the order of preference.
+    servers: Vec<TokioResolver>,
+}
+
+impl std::fmt::Debug for Dns {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Dns").finish_non_exhaustive()
+    }
+}
+
+/// Error from creating the resolver.
+#[derive(Debug, thiserror::Error)]
+pub enum DnsSetupError {
+    /// The system's resolver configuration cannot be read.
+    #[error("cannot read the name servers from /etc/resolv.conf: {0}")]
+    System(String),
+    /// The resolver cannot be created.
+    #[error("cannot create a DNS resolver: {0}")]
+    Resolver(String),
+}
+
+impl Dns {
+    /// Creates a resolver for the name servers in `/etc/resolv.conf`.
+    pub fn system() -> Result<Self, DnsSetupError> {
+        let (config, options) = system_conf().map_err(DnsSetupError::System)?;
+        let (_, _, servers) = config.into_parts();
+        Self::build(servers, options)
+    }
+
+    /// Creates a resolver for these name servers.
+    pub fn at(servers: &[SocketAddr]) -> Result<Self, DnsSetupError> {
+        let connection = |mut connection: ConnectionConfig, port| {
+            connection.port = port;
+            connection
+        };
+        let servers = servers
+            .iter()
+            .map(|server| {
+                let connections = vec![
+                    connection(ConnectionConfig::udp(), server.port()),
+                    connection(ConnectionConfig::tcp(), server.port()),
+                ];
+                NameServerConfig::new(server.ip(), true, connections)
+            })
+            .collect();
+        Self::build(servers, ResolverOpts::default())
+    }
+
+    /// Creates a resolver for these name servers, with the system's options.
+    pub(super) fn build(
+        servers: Vec<NameServerConfig>,
+        mut options: ResolverOpts,
+    ) -> Result<Self, DnsSetupError> {
+        options.cache_size = 0;
+        options.use_hosts_file = ResolveHosts::Never;
+        options.attempts = 1;
+        options.timeout = limits::DNS_TIMEOUT / 3;
+        options.ndots = 0;
+        let resolver = |server| {
+            let config = ResolverConfig::from_parts(None, Vec::new(), vec![server]);
+            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
+                .with_options(options.clone())
+                .build()
+                .map_err(|error| DnsSetupError::Resolver(error.to_string()))
+        };
+        Ok(Self { servers: servers.into_iter().map(resolver).collect::<Result<_, _>>()? })
+    }
+
+    /// Asks the first server, and the next one when a server fails or takes longer than
+    /// [`limits::DNS_NEXT_SERVER`]. The first answer counts.
+    pub(super) async fn find(&self, name: &Name) -> Lookup {
+        let mut servers = self.servers.iter();
+        let mut asked = FuturesUnordered::new();
+        let mut reason = "there is no name server".to_owned();
+        loop {
+            asked.extend(servers.next().map(|server| ask_both(server, name)));
+            let patience = if servers.len() > 0 { limits::DNS_NEXT_SERVER } else { limits::DNS_TIMEOUT };
+            match timeout(patience, asked.next()).await {
+                Ok(Some(Lookup::Unknown(why))) => reason = why,
+                Ok(Some(answer)) => return answer,
+                Ok(None) => return Lookup::Unknown(reason),
+                Err(_) => {}
+            }
+        }
+    }
+}
+
+#[cfg(feature = "cli")]
+impl Dns {
+    /// Returns `host:port` of each SRV record of a name, sorted. The list is empty only if a server says so.
+    ///
+    /// # Errors
+    /// No server gives a definite answer.
+    pub(crate) async fn services(&self, name: &str) -> Result<Vec<String>, String> {
+        let mut fqdn =
+            Name::from_ascii(name).map_err(|error| format!("{name:?} is not a valid DNS name: {error}"))?;
+        fqdn.set_fqdn(true);
+        let mut reason = "there is no name server".to_owned();
+        for server in &self.servers {
+            match timeout(limits::DNS_TIMEOUT, server.lookup(fqdn.clone(), RecordType::SRV)).await {
+                Ok(Ok(answer)) if answer.message().truncation => reason = "the answer was truncated".into(),
+                Ok(Ok(answer)) => return Ok(targets(&answer)),
+                Ok(Err(error)) if is_absence(&error) => return Ok(Vec::new()),
+                Ok(Err(error)) => reason = error.to_string(),
+                Err(_) => reason = "no answer in time".into(),
+            }
+        }
+        Err(format!("cannot look up the SRV records of {name}: {reason}"))
+    }
+}
+
+#[cfg(feature = "cli")]
+fn targets(answer: &Answer) -> Vec<String> {
+    let targets = answer.answers().iter().filter_map(|record| match &record.data {
+        // The root as the target means that there is no such service (RFC 2782).
+        RData::SRV(service) if !service.target.is_root() => {
+            let host = service.target.to_ascii().to_ascii_lowercase();
+            Some(format!("{}:{}", host.trim_end_matches('.'), service.port))
+        }
+        _ => None,
+    });
+    targets.collect::<std::collections::BTreeSet<_>>().into_iter().collect()
+}
+
+/// Returns whether the server says that the name has no such record.
+fn is_absence(error: &NetError) -> bool {
+    matches!(error, NetError::Dns(DnsError::NoRecordsFound(none))
+        if matches!(none.response_code, ResponseCode::NXDomain | ResponseCode::NoError))
+}
+
+async fn ask_both(server: &TokioResolver, name: &Name) -> Lookup {
+    let (four, six) = tokio::join!(ask(server, name, RecordType::A), ask(server, name, RecordType::AAAA));
+    merge(four, six)
+}
+
+async fn ask(server: &TokioResolver, name: &Name, of: RecordType) -> Lookup {
+    match server.lookup(name.clone(), of).await {
+        Ok(answer) => {
+            let addresses = addresses(&answer);
+            match (addresses.is_empty(), answer.message().truncation) {
+                (false, _) => Lookup::At(addresses),
+                (true, true) => Lookup::Unknown("the answer was truncated".into()),
+                (true, false) => Lookup::Absent,
+            }
+        }
+        Err(error) if is_absence(&error) => Lookup::Absent,
+        Err(error) => Lookup::Unknown(error.to_string()),
+    }
+}
+
+/// Returns the addresses in an answer.
+pub(super) fn addresses(answer: &Answer) -> Vec<IpAddr> {
+    let records = answer.answers().iter();
+    let addresses = records.filter_map(|record| match &record.data {
+        RData::A(address) => Some(IpAddr::V4(address.0)),
+        RData::AAAA(address) => Some(IpAddr::V6(address.0)),
+        _ => None,
+    });
+    addresses.collect()
+}
+
+/// Parses a name as it is given, without its trailing dot.
+pub(super) fn parsed(name: &str) -> Result<Name, Lookup> {
+    Name::from_ascii(name)
+        .map_err(|error| Lookup::Unknown(format!("{name:?} is not a valid DNS name: {error}")))
+}
+
+impl Names for Dns {
+    fn lookup<'a>(&'a self, fqdn: &'a str) -> BoxFuture<'a, Lookup> {
+        Box::pin(async move {
+            let mut name = match parsed(fqdn) {
+                Ok(name) => name,
+                Err(wrong) => return wrong,
+            };
+            name.set_fqdn(true);
+            let found = timeout(limits::DNS_TIMEOUT, self.find(&name)).await;
+            found.unwrap_or_else(|_| Lookup::Unknown("no answer in time".into()))
+        })
+    }
+}
+
+/// Combines the answers for A and AAAA. A name is absent only if both answers say so.
+fn merge(four: Lookup, six: Lookup) -> Lookup {
+    match (four, six) {
+        (Lookup::At(mut addresses), Lookup::At(more)) => {
+            addresses.extend(more);
+            Lookup::At(addresses)
+        }
+        (Lookup::At(addresses), _) | (_, Lookup::At(addresses)) => Lookup::At(addresses),
+        (Lookup::Absent, Lookup::Absent) => Lookup::Absent,
+        (Lookup::Unknown(reason), _) | (_, Lookup::Unknown(reason)) => Lookup::Unknown(reason),
+    }
+}
+
+#[cfg(test)]
+#[path = "real_names_tests.rs"]
+pub(super) mod tests;

@@ -1,0 +1,88 @@
+//! Membership: what a pod does at its start, when it is ready, what its stop means, and which membership
+//! change comes next. This folder knows the peers and their answers. Of consensus it knows only what
+//! consensus reports.
+//!
+//! The modules from bottom to top. Each uses only modules in rows above its own, or earlier in its row.
+//!
+//! | Layer | Modules |
+//! |---|---|
+//! | Values | `text`, `disk`, `answers`, `facts`, `action`, `leading`, `wish`, `own` |
+//! | Start, probes and stop: pure | `marks`, `evidence`, `recovery`, `resume`, `wait`, `start`, `ready`, `stop` |
+//! | Membership changes: pure | `by_hand`, `scale`, `plan`, `admission`, `grant`, `explain` |
+//! | Ports to the pod's disk and consensus | `local` |
+//! | Messages to peers | `wire`, `leader_client` |
+//! | Tasks on the leader | `journal`, `size`, `reconcile`, `operator` |
+//! | Service and requests between members | `locate`, `service`, `leave` |
+//! | Start of a pod | `asking`, `founding`, `joining`, `starter` |
+
+mod action;
+mod admission;
+mod answers;
+mod asking;
+mod by_hand;
+mod disk;
+mod evidence;
+mod explain;
+mod facts;
+mod founding;
+mod grant;
+mod joining;
+mod journal;
+mod leader_client;
+mod leading;
+mod leave;
+mod local;
+mod locate;
+mod marks;
+mod operator;
+mod own;
+mod plan;
+pub mod ready;
+mod reconcile;
+mod recovery;
+mod resume;
+mod scale;
+mod service;
+mod size;
+mod start;
+mod starter;
+mod stop;
+mod text;
+#[cfg(test)]
+mod transcripts;
+mod wait;
+mod wire;
+mod wish;
+
+pub use action::{Action, Founder};
+pub use admission::{AdmitRefusal, Applicant, may_join};
+pub use answers::{Answer, Answers, Asked, ConsensusView, Described, Service};
+pub use disk::{Disk, Held, LogId, Vote, What};
+pub use evidence::peers_to_ask;
+/// The name in version 0.1.
+#[doc(hidden)]
+pub use evidence::peers_to_ask as whom_to_ask;
+pub use facts::{Desired, Facts};
+pub use journal::{Journal, JournalKeeper};
+pub use leading::{Change, Leading, Rules};
+pub use leave::leave;
+/// The name in version 0.1.
+#[doc(hidden)]
+pub use local::PrepareLock as Gate;
+pub use local::{Admitted, Lead, Local, PrepareLock, PrepareRefusal, Prepared};
+pub use locate::{Located, locate, publish};
+pub use marks::below_mark;
+pub use operator::{Operate, Operator};
+pub use own::Own;
+pub use plan::plan;
+pub use ready::{Readiness, readiness};
+pub use reconcile::{Outlook, Reconciler, Retiring};
+pub use service::MembershipService;
+pub use size::{Size, SizeKeeper, SizeSource};
+pub use start::decide;
+pub use starter::{StartState, Starter, StarterConfig, Step};
+pub use stop::{Verdict, verdict};
+pub use wait::{Needed, needed};
+pub use wish::{Update, Wish, WishRefusal};
+
+pub use crate::core::identity::{Member, Membership};

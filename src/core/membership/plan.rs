@@ -1,0 +1,64 @@
+//! Which membership change comes next. Pure: the leader's view → at most one change.
+//!
+//! Only the newest admitted disk of an ordinal ever becomes a voter. The leader never removes a member
+//! because it is silent, but only because a successor has its place or its ordinal is outside the desired
+//! range (`scale`).
+
+use std::collections::BTreeSet;
+
+use super::by_hand;
+use super::leading::{Change, Leading};
+use super::scale;
+use crate::core::identity::NodeId;
+
+/// Returns the next membership change. `None` if no change is needed or possible now.
+pub fn plan(view: &Leading) -> Option<Change> {
+    if !view.committed {
+        return None;
+    }
+    let (last, before) = view.configs.split_last()?;
+    if !before.is_empty() {
+        // An earlier leader stopped between the two steps of a joint change. This completes the second step;
+        // members that must leave are removed later.
+        return Some(Change::Demote(last.clone()));
+    }
+    let change = replacement(view, last).or_else(|| leftovers(view, last));
+    if view.rules.is_some() {
+        return by_hand::removal(view, last).or(change).or_else(|| by_hand::promotion(view, last));
+    }
+    change.or_else(|| scale::voters(view, last)).or_else(|| scale::removal(view, last))
+}
+
+/// Replaces a voter by the disk that was admitted after it, once that has caught up. Until then a spare takes
+/// its place.
+fn replacement(view: &Leading, voters: &BTreeSet<NodeId>) -> Option<Change> {
+    voters.iter().find_map(|old| {
+        let newest =
+            view.newest(old.ordinal()).filter(|newest| newest != old && view.members.contains(newest))?;
+        let successor = if view.is_fit(newest) {
+            newest
+        } else {
+            // The pod asked for admission with another disk, so the old disk is gone.
+            scale::spares(view, voters).into_iter().next()?
+        };
+        let mut voters = voters.clone();
+        voters.remove(old);
+        voters.insert(successor);
+        view.has_fit_majority(&voters).then_some(Change::Voters(voters))
+    })
+}
+
+/// Removes learners whose ordinal has a newer admitted disk.
+fn leftovers(view: &Leading, voters: &BTreeSet<NodeId>) -> Option<Change> {
+    let replaced: BTreeSet<_> = view
+        .members
+        .difference(voters)
+        .copied()
+        .filter(|id| view.newest(id.ordinal()).is_some_and(|newest| newest != *id))
+        .collect();
+    (!replaced.is_empty()).then_some(Change::Remove(replaced))
+}
+
+#[cfg(test)]
+#[path = "plan_tests.rs"]
+mod tests;

@@ -1,0 +1,100 @@
+//! Which members vote in a cluster of the desired size (docs/design/scale.md). Pure; a part of `plan`.
+//!
+//! * A voter outside the desired range first becomes a learner, and stays one until its pod stops.
+//! * A learner becomes a voter when it has caught up. The preference for an odd number limits promotions
+//!   only: three pods are three voters, four are three voters and a spare, two are two voters. At most
+//!   `max_voters` vote; further founders become spares.
+//! * While the size is unknown or 0, no member is promoted, demoted or removed.
+
+use std::collections::BTreeSet;
+
+use super::by_hand;
+use super::facts::Desired;
+use super::leading::{Change, Leading};
+use crate::core::env::simulated::{self, Bug};
+use crate::core::identity::{NodeId, Ordinal};
+
+/// Returns the members that could replace a voter: learners that are fit, each the newest disk of an ordinal
+/// that is in the range and has no voter.
+pub(super) fn spares(view: &Leading, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    let taken: BTreeSet<Ordinal> = voters.iter().map(|id| id.ordinal()).collect();
+    let may_vote = |id: &&NodeId| {
+        !taken.contains(&id.ordinal())
+            && !view.desired.excludes(id.ordinal())
+            && !view.leaving.contains(id)
+            && view.newest(id.ordinal()) == Some(**id)
+            && !by_hand::is_held_back(view, id.ordinal())
+            && view.is_fit(**id)
+    };
+    view.members.iter().filter(may_vote).copied().collect()
+}
+
+/// Returns the change to the voters that the desired size requires, if any.
+pub(super) fn voters(view: &Leading, voters: &BTreeSet<NodeId>) -> Option<Change> {
+    let size = size(view)?;
+    let staying = within_limit(view, voters.iter().copied().filter(|id| stays(view, *id)).collect());
+    let places = size.min(view.max_voters).saturating_sub(staying.len());
+    let mut promoted: Vec<NodeId> = spares(view, voters).into_iter().take(places).collect();
+    let count = staying.len() + promoted.len();
+    if count.is_multiple_of(2) && (count > 2 || size > 2) {
+        promoted.pop();
+    }
+    let target: BTreeSet<NodeId> = staying.into_iter().chain(promoted).collect();
+    if target == *voters || !view.has_fit_majority(&target) {
+        return None;
+    }
+    if target.contains(&view.id) {
+        return Some(Change::Demote(target));
+    }
+    let successors: BTreeSet<NodeId> =
+        voters.intersection(&target).copied().filter(|id| view.is_fit(*id)).collect();
+    if successors.is_empty() {
+        // No voter is inside the range yet, so add voters there first.
+        let both = target.union(voters).copied().collect();
+        return view.has_fit_majority(&both).then_some(Change::Demote(both));
+    }
+    Some(Change::HandOver(successors))
+}
+
+/// Returns the voters that remain if there are more than `max_voters`, as after a first bootstrap of more pods: the
+/// leader, and then fit ones with low ordinals. Their number is odd, or two.
+fn within_limit(view: &Leading, mut voters: Vec<NodeId>) -> BTreeSet<NodeId> {
+    if voters.len() > view.max_voters {
+        voters.sort_by_key(|id| (*id != view.id, !view.is_fit(*id), id.ordinal()));
+        voters.truncate(
+            view.max_voters - usize::from(view.max_voters > 2 && view.max_voters.is_multiple_of(2)),
+        );
+    }
+    voters.into_iter().collect()
+}
+
+fn stays(view: &Leading, id: NodeId) -> bool {
+    let gone = simulated::planted(Bug::RemoveSilent) && view.leaving.contains(&id);
+    !view.desired.excludes(id.ordinal()) && !gone
+}
+
+/// Returns the change that removes all learners outside the range that may leave.
+pub(super) fn removal(view: &Leading, voters: &BTreeSet<NodeId>) -> Option<Change> {
+    let outside = |id: &NodeId| view.desired.excludes(id.ordinal()) || simulated::planted(Bug::RemoveSilent);
+    let going: BTreeSet<NodeId> = view
+        .members
+        .difference(voters)
+        .copied()
+        .filter(|id| outside(id) && view.leaving.contains(id))
+        .collect();
+    (!going.is_empty()).then_some(Change::Remove(going))
+}
+
+/// Returns the desired number of pods; `None` while the membership must not change for the sake of the size.
+fn size(view: &Leading) -> Option<usize> {
+    match &view.desired {
+        // Every admitted member is wanted.
+        Desired::NotUsed => Some(view.members.iter().map(|id| id.ordinal()).collect::<BTreeSet<_>>().len()),
+        Desired::Unknown(_) => None,
+        Desired::Known(range) => Some(usize::from(range.size)).filter(|size| *size > 0),
+    }
+}
+
+#[cfg(test)]
+#[path = "scale_tests.rs"]
+mod tests;

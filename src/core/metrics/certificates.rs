@@ -1,0 +1,67 @@
+//! Metrics of the certificates that the ports use.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::gauge::ConstGauge;
+
+use crate::core::limits;
+
+/// Name of the metric with [`Validity::start`].
+pub(crate) const START: &str = "setstone_certificate_start_time_seconds";
+/// Name of the metric with [`Validity::expiry`].
+pub(crate) const EXPIRY: &str = "setstone_certificate_expiry_time_seconds";
+
+/// The dates of a certificate, in seconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Validity {
+    pub(crate) start: u64,
+    pub(crate) expiry: u64,
+}
+
+impl Validity {
+    /// Returns the time after which its renewal is overdue.
+    pub(crate) fn due(self) -> u64 {
+        let share = self.expiry.saturating_sub(self.start) / limits::CERTIFICATE_WARNING_SHARE;
+        self.expiry - share.min(limits::CERTIFICATE_WARNING.as_secs())
+    }
+}
+
+/// The certificates of one port, by the label `use`. The port replaces them when its files change.
+pub(crate) type InUse = Arc<Mutex<Vec<(&'static str, Validity)>>>;
+
+/// The certificates of all ports. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Certificates(Arc<Mutex<BTreeMap<&'static str, InUse>>>);
+
+impl Certificates {
+    /// Reports these certificates for a port, instead of earlier ones.
+    pub(crate) fn report(&self, port: &'static str, in_use: InUse) {
+        self.0.lock().insert(port, in_use);
+    }
+}
+
+impl Collector for Certificates {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        // Read once, so that both dates belong to one certificate.
+        let mut all = Vec::new();
+        for (port, in_use) in &*self.0.lock() {
+            all.extend(
+                in_use.lock().iter().map(|(usage, dates)| ([("port", *port), ("use", *usage)], *dates)),
+            );
+        }
+        let mut write = |name, help, date: fn(&Validity) -> u64| {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            all.iter().try_for_each(|(labels, dates)| {
+                ConstGauge::new(date(dates)).encode(family.encode_family(labels)?)
+            })
+        };
+        write(START, "Start of a certificate in use, in seconds since the Unix epoch", |dates| dates.start)?;
+        write(EXPIRY, "End of a certificate in use, in seconds since the Unix epoch", |dates| dates.expiry)
+    }
+}

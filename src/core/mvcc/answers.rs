@@ -1,0 +1,153 @@
+//! What apply reads for the answers to commands, and how much work commands are.
+//!
+//! No answer changes the state. So a member reads only for the callers that it answers, and leaves what is large to a
+//! scan, which sees the state at the operation's place in its transaction.
+
+use bytes::Bytes;
+
+use super::State;
+use super::command::{Command, Range, Txn, TxnOp};
+use super::entry_run::EntryRun;
+use super::index::Span;
+use super::lease::LeaseCommand;
+use super::refusal::Refusal;
+use super::reply::{Outcome, RangeResult};
+use super::treatment::{Deferred, Treatment};
+use crate::core::limits;
+
+impl EntryRun<'_> {
+    /// Returns the result of a range for the answer. It may lack its pairs; see [`Treatment`].
+    pub(super) fn answer(&mut self, range: &Range) -> Result<RangeResult, Refusal> {
+        let without_pairs = RangeResult { revision: self.newest(), ..RangeResult::default() };
+        let span = Span::new(&range.key, &range.range_end);
+        let mut allowance = match self.answering.treatment {
+            Treatment::Silent | Treatment::Void => return Ok(without_pairs),
+            Treatment::Whole => usize::MAX,
+            Treatment::Bounded
+                if self.state.visits(span, limits::APPLY_READ_KEYS + 1) > limits::APPLY_READ_KEYS =>
+            {
+                0
+            }
+            Treatment::Bounded => self.answering.allowance,
+        };
+        let before = allowance;
+        let result = self.view().range_within(range, &mut allowance)?;
+        self.answering.allowance = self.answering.allowance.saturating_sub(before - allowance);
+        if result.is_none() {
+            let scan = self.state.scan_after(range.clone(), self.subs);
+            let (request, place) = (self.position as usize, self.answering.place);
+            self.answering.deferred.push(Deferred { request, place, scan });
+        }
+        Ok(result.unwrap_or(without_pairs))
+    }
+
+    /// Like [`EntryRun::answer`], for the pairs that a write is about to replace or delete.
+    pub(super) fn previous(&mut self, key: &Bytes, range_end: &Bytes) -> Result<RangeResult, Refusal> {
+        self.answer(&Range { key: key.clone(), range_end: range_end.clone(), ..Range::default() })
+    }
+}
+
+/// Passes the outcomes of all puts, deletes and ranges to `visit`, in the order of their places.
+pub(crate) fn visit_operations(outcome: &mut Outcome, visit: &mut dyn FnMut(&mut Outcome)) {
+    match outcome {
+        Outcome::Txn(txn) => txn.outcomes.iter_mut().for_each(|outcome| visit_operations(outcome, visit)),
+        operation => visit(operation),
+    }
+}
+
+/// Completes the outcome of an operation with the result of its scan.
+pub(crate) fn complete_operation(outcome: &mut Outcome, mut result: RangeResult) {
+    match outcome {
+        Outcome::Put(previous) => *previous = result.kvs.pop(),
+        Outcome::DeleteRange(deleted) => deleted.previous = result.kvs,
+        Outcome::Range(range) => *range = result,
+        _ => {}
+    }
+}
+
+impl State {
+    /// Returns the number of keys that `command` may delete or compare, up to `most`. `with_ranges` adds the keys that
+    /// it may read for its answer.
+    pub(crate) fn keys_visited(&self, command: &Command, with_ranges: bool, most: usize) -> usize {
+        let of_lease = |id: i64| self.leases.get(id).map_or(0, super::lease::Lease::key_count);
+        let keys = match command {
+            Command::DeleteRange(delete) => self.visits(Span::new(&delete.key, &delete.range_end), most),
+            Command::Txn(txn) => self.keys_of_txn(txn, with_ranges, most),
+            Command::Lease(LeaseCommand::Revoke { id }) => of_lease(*id),
+            Command::Lease(LeaseCommand::Expire { leases, .. }) => {
+                leases.iter().map(|(id, _)| of_lease(*id)).sum()
+            }
+            // Its end builds the leases of a whole content.
+            Command::Restore(super::restore::RestoreCommand::End { .. }) => most,
+            Command::Put(_)
+            | Command::Compact(_)
+            | Command::Lease(LeaseCommand::Grant { .. } | LeaseCommand::Checkpoint { .. })
+            | Command::Cluster(_)
+            | Command::Auth(_)
+            | Command::Restore(_) => 0,
+        };
+        keys.min(most)
+    }
+
+    /// Like [`State::keys_visited`], for both branches of a transaction.
+    pub(crate) fn keys_of_txn(&self, txn: &Txn, with_ranges: bool, most: usize) -> usize {
+        let mut keys = 0;
+        for compare in &txn.compares {
+            keys += self.visits(Span::new(&compare.key, &compare.range_end), most - keys);
+        }
+        for op in txn.success.iter().chain(&txn.failure) {
+            keys += match op {
+                TxnOp::Range(range) if with_ranges => {
+                    self.visits(Span::new(&range.key, &range.range_end), most - keys)
+                }
+                TxnOp::Range(_) | TxnOp::Put(_) => 0,
+                TxnOp::DeleteRange(delete) => {
+                    self.visits(Span::new(&delete.key, &delete.range_end), most - keys)
+                }
+                TxnOp::Txn(nested) => self.keys_of_txn(nested, with_ranges, most - keys),
+            };
+        }
+        keys
+    }
+
+    /// Returns the number of keys that a walk through `span` visits, up to `most`. Deleted keys count too.
+    fn visits(&self, span: Span<'_>, most: usize) -> usize {
+        match span {
+            Span::One(_) => most.min(1),
+            span => self.index.entries(span).take(most).count(),
+        }
+    }
+}
+
+impl Command {
+    /// Returns whether the work of this command can grow with the store.
+    pub(crate) fn may_visit_many(&self) -> bool {
+        match self {
+            Self::DeleteRange(delete) => !delete.range_end.is_empty(),
+            Self::Txn(txn) => has_spans(txn),
+            Self::Lease(LeaseCommand::Revoke { .. } | LeaseCommand::Expire { .. }) | Self::Restore(_) => true,
+            Self::Put(_) | Self::Compact(_) | Self::Lease(_) | Self::Cluster(_) | Self::Auth(_) => false,
+        }
+    }
+}
+
+/// Returns whether a condition or an operation names a range of keys instead of one.
+pub(crate) fn has_spans(txn: &Txn) -> bool {
+    txn.compares.iter().any(|compare| !compare.range_end.is_empty())
+        || txn.success.iter().chain(&txn.failure).any(|op| match op {
+            TxnOp::Range(range) => !range.range_end.is_empty(),
+            TxnOp::Put(_) => false,
+            TxnOp::DeleteRange(delete) => !delete.range_end.is_empty(),
+            TxnOp::Txn(nested) => has_spans(nested),
+        })
+}
+
+/// Returns whether the answer can hold a pair, whichever branch runs.
+pub(crate) fn returns_pairs(txn: &Txn) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match op {
+        TxnOp::Range(range) => !range.count_only,
+        TxnOp::Put(put) => put.prev_kv,
+        TxnOp::DeleteRange(delete) => delete.prev_kv,
+        TxnOp::Txn(nested) => returns_pairs(nested),
+    })
+}

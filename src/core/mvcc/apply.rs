@@ -1,0 +1,198 @@
+//! Execution of commands: the write path.
+//!
+//! The commands of one call see each other's changes, although these are not in the history yet. The index
+//! contains them at once, and their entries wait in `pending` until all of them are encoded as records. A
+//! command is checked as a whole before it changes anything, so a refused command leaves no trace.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::auth::{AuthCommand, AuthEvent, TouchedAuth};
+use super::cluster::{ClusterCommand, Touched};
+use super::command::{Command, LogPosition, Request};
+use super::entry_run::EntryRun;
+use super::history::History;
+use super::lease::{Granted, LeaseCommand, TouchedLeases};
+use super::record;
+use super::refusal::Refusal;
+use super::reply::{Outcome, Reply};
+use super::restore::RestoreCommand;
+use super::staged::Restored;
+use super::tally::Tally;
+use super::treatment::{Answering, Deferred, Treatment};
+use super::{Changes, Event, State, layout, small};
+use crate::core::identity::NodeId;
+use crate::core::limits;
+
+/// Result of one call of [`State::apply`].
+#[derive(Debug, Default)]
+pub struct Applied {
+    /// One reply per request, in the same order.
+    pub replies: Vec<Result<Reply, Refusal>>,
+    /// Changes to write to the engine. Empty if any reply is [`Refusal::Unreadable`].
+    pub changes: Changes,
+    /// One event per changed key, in order of revisions. Keys and values are slices of the records in
+    /// `changes`.
+    pub events: Vec<Event>,
+    /// Events for the holders of tokens, in order.
+    pub auth: Vec<AuthEvent>,
+}
+
+impl Applied {
+    /// Returns whether the engine could not be read. The state is lost then, and this member must stop.
+    pub fn is_unreadable(&self) -> bool {
+        self.replies.iter().any(|reply| matches!(reply, Err(Refusal::Unreadable)))
+    }
+}
+
+impl State {
+    /// Applies the commands of the log entry `at`. `history` must contain the changes that all earlier calls
+    /// returned.
+    pub fn apply(&mut self, history: &dyn History, at: LogPosition, requests: &[Request]) -> Applied {
+        self.apply_as(history, at, requests, &[]).0
+    }
+
+    /// Like [`State::apply`], with a treatment for each request; the default is [`Treatment::Whole`]. Also returns what
+    /// the replies lack.
+    pub(crate) fn apply_as(
+        &mut self,
+        history: &dyn History,
+        at: LogPosition,
+        requests: &[Request],
+        treatments: &[Treatment],
+    ) -> (Applied, Vec<Deferred>) {
+        let allowance = limits::APPLY_READ_BYTES;
+        let mut batch = EntryRun {
+            engine: history,
+            history: self.area.of(history),
+            pending: Vec::with_capacity(requests.len()),
+            subs: 0,
+            at,
+            position: 0,
+            compacted: self.compacted,
+            following: self.following,
+            touched: Touched::default(),
+            leases: TouchedLeases::new(),
+            auth: TouchedAuth::default(),
+            auth_events: Vec::new(),
+            restored: Restored::new(self),
+            answering: Answering { treatment: Treatment::Whole, place: 0, allowance, deferred: Vec::new() },
+            state: self,
+        };
+        let mut applied = Applied { replies: Vec::with_capacity(requests.len()), ..Applied::default() };
+        for (position, request) in requests.iter().enumerate() {
+            batch.answering.treatment = treatments.get(position).copied().unwrap_or(Treatment::Whole);
+            let reply = batch.run(request);
+            applied.replies.push(reply);
+            batch.position = batch.position.saturating_add(1);
+        }
+        let deferred = std::mem::take(&mut batch.answering.deferred);
+        let EntryRun { pending, compacted, following, touched, leases, auth, auth_events, restored, .. } =
+            batch;
+        applied.auth = auth_events;
+        if applied.is_unreadable() {
+            return (applied, deferred);
+        }
+        record::encode(&pending, &mut applied.changes.puts, &mut applied.events);
+        self.history_bytes += applied.changes.size();
+        self.history_tally += pending.iter().map(Tally::of_change).sum();
+        self.auth_tally += self.auth.tally_change(&auth);
+        if self.compacted != compacted {
+            applied.changes.puts.push(small::compacted(self.compacted));
+        }
+        if following.is_some() && self.following.is_none() {
+            applied.changes.deletes.push(layout::FOLLOWING.into());
+        }
+        self.write_leases(&leases, &mut applied.changes);
+        self.auth.write(&auth, &mut applied.changes);
+        self.area.place(&mut applied.changes);
+        self.write_cluster(&touched, &mut applied.changes);
+        restored.write(self, &mut applied.changes);
+        self.keep_digest(at.index);
+        (applied, deferred)
+    }
+
+    /// Applies a membership and returns the changes to write to the engine. `members` maps each member to
+    /// whether it votes.
+    pub fn apply_membership(&mut self, members: &BTreeMap<NodeId, bool>) -> Changes {
+        let (mut touched, mut changes) = (Touched::default(), Changes::default());
+        self.cluster.note_membership(members, &mut touched);
+        self.write_cluster(&touched, &mut changes);
+        changes
+    }
+}
+
+impl EntryRun<'_> {
+    fn run(&mut self, request: &Request) -> Result<Reply, Refusal> {
+        (self.subs, self.answering.place) = (0, 0);
+        if self.answering.treatment == Treatment::Void {
+            return Ok(Reply { revision: self.state.revision, outcome: Outcome::Cluster });
+        }
+        // Checked again: permissions may have changed since the request was accepted.
+        self.state.may_run(request.by(), &request.command)?;
+        if let Some(refusal) = self.state.refuses(&request.command) {
+            return Err(refusal);
+        }
+        let outcome = match &request.command {
+            Command::Put(put) => {
+                self.view().check_put(put)?;
+                Outcome::Put(self.put(put)?)
+            }
+            Command::DeleteRange(delete) => Outcome::DeleteRange(self.delete_range(delete)?),
+            Command::Txn(txn) => Outcome::Txn(self.txn(txn)?),
+            Command::Compact(compact) => {
+                self.state.compact(compact.revision)?;
+                Outcome::Compact
+            }
+            Command::Lease(command) => self.lease(command)?,
+            Command::Auth(command) => self.auth(command)?,
+            Command::Restore(command) => self.restore(command)?,
+            Command::Cluster(ClusterCommand::RaiseRevision(by)) => {
+                self.state.revision = self.state.revision.saturating_add(i64::from(*by));
+                self.state.compacted = self.state.revision;
+                let raise = ClusterCommand::RaiseRevision(*by);
+                self.state.cluster.apply(&raise, self.at.index, &mut self.touched)
+            }
+            Command::Cluster(ClusterCommand::Alarm(command)) => {
+                Outcome::Alarms(self.state.cluster.alarms.apply(*command, &mut self.touched.alarms)?)
+            }
+            Command::Cluster(command) => self.state.cluster.apply(command, self.at.index, &mut self.touched),
+        };
+        self.state.revision = self.newest();
+        Ok(Reply { revision: self.state.revision, outcome })
+    }
+
+    /// Applies a lease command. Ended leases and their keys share one main revision. If no key is deleted,
+    /// the revision does not change.
+    fn lease(&mut self, command: &LeaseCommand) -> Result<Outcome, Refusal> {
+        let granted = Granted { index: self.at.index, position: self.position };
+        let done = self.state.leases.apply(command, self.at.term, granted, &mut self.leases)?;
+        for key in done.keys {
+            self.delete_key(Bytes::copy_from_slice(&key));
+        }
+        Ok(done.outcome)
+    }
+
+    fn auth(&mut self, command: &AuthCommand) -> Result<Outcome, Refusal> {
+        let done = self.state.auth.apply(command, self.at.index, &mut self.auth)?;
+        self.auth_events.extend(done.event);
+        Ok(done.outcome)
+    }
+
+    fn restore(&mut self, command: &RestoreCommand) -> Result<Outcome, Refusal> {
+        if let RestoreCommand::Repeat(repeat) = command {
+            self.repeat(repeat)?;
+        } else if self.state.restore(command, self.at.index, &mut self.restored, &mut self.touched)? {
+            // Drop what earlier commands of this entry did to the former content. No reader will see it.
+            self.pending.clear();
+            self.leases.clear();
+            self.auth = TouchedAuth::of_status();
+            self.auth_events = vec![AuthEvent::ForgetAll];
+            self.compacted = self.state.compacted;
+            self.following = self.state.following;
+            self.history = self.state.area.of(self.engine);
+        }
+        Ok(Outcome::Cluster)
+    }
+}

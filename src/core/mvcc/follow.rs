@@ -1,0 +1,98 @@
+//! Following: this store repeats the changes of another one, revision for revision, until clients move over.
+//!
+//! It begins with a restore ([`super::restore::RestoreMode::Follow`]). From then on the store takes no writes of
+//! clients, because they would need revisions that belong to the changes of the followed store. For the same reason
+//! it compacts only where that store is compacted, and ends no lease by itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::entry_run::EntryRun;
+use super::lease::{Granted, LeaseCommand};
+use super::refusal::Refusal;
+use super::restore::{Change, Repeat};
+use super::{Revision, State};
+use crate::core::limits;
+
+/// Checks that changes continue the history of `state`, whose leases and `granted` are there.
+fn check(state: &State, granted: &BTreeMap<i64, i64>, changes: &[Change]) -> Result<(), Refusal> {
+    let mut last = Revision::new(state.revision, 0);
+    // Create revision and version of the keys that were changed; `None` for deleted ones.
+    let mut keys: BTreeMap<&[u8], Option<(i64, i64)>> = BTreeMap::new();
+    for change in changes {
+        let Change { revision, tombstone, create, version, lease, ref key, .. } = *change;
+        let follows = revision == Revision::new(last.main, last.sub + 1) && last.main > state.revision
+            || revision == Revision::new(last.main.saturating_add(1), 0);
+        let known = || state.index.at(key, i64::MAX).map(|found| (found.create, found.version));
+        let before = keys.get(&key[..]).copied().unwrap_or_else(known);
+        let now = before.map_or((revision.main, 1), |(create, version)| (create, version + 1));
+        let is_sound = if tombstone { before.is_some() } else { now == (create, version) };
+        let has_lease = lease == 0 || state.leases.get(lease).is_some() || granted.contains_key(&lease);
+        if !follows || !is_sound || !has_lease || key.is_empty() {
+            return Err(Refusal::NotContinued);
+        }
+        keys.insert(key, (!tombstone).then_some(now));
+        last = revision;
+    }
+    Ok(())
+}
+
+impl EntryRun<'_> {
+    /// Repeats changes of the followed store. Those up to the revision of this store are there already.
+    pub(super) fn repeat(&mut self, repeat: &Repeat) -> Result<(), Refusal> {
+        if self.state.following.is_none_or(|source| source.cluster != repeat.source) {
+            return Err(Refusal::NotFollowing);
+        }
+        let known = repeat.changes.partition_point(|change| change.revision.main <= self.state.revision);
+        let (known, changes) = repeat.changes.split_at(known);
+        // A lease that only known changes name may have ended since.
+        let mut old: BTreeSet<i64> = known.iter().map(|change| change.lease).collect();
+        for change in changes {
+            old.remove(&change.lease);
+        }
+        let leases = repeat.leases.iter().map(|(id, ttl)| (*id, *ttl));
+        let leases: BTreeMap<i64, i64> = leases.filter(|(id, _)| !old.contains(id)).collect();
+        // All checks come first, so that a refused command changes nothing.
+        self.state.leases.check_adoption(&leases, limits::LEASES)?;
+        check(self.state, &leases, changes)?;
+        for (id, ttl) in leases {
+            let granted = self.next_grant();
+            self.state.leases.adopt(id, ttl, granted, &mut self.leases);
+        }
+        for change in changes {
+            self.repeat_change(change);
+        }
+        for id in &repeat.ended_leases {
+            // One that still has keys ended after the changes that are known here.
+            if self.state.leases.get(*id).is_some_and(|lease| lease.key_count() == 0) {
+                let (revoke, at) = (LeaseCommand::Revoke { id: *id }, self.at);
+                self.state.leases.apply(&revoke, at.term, Granted::default(), &mut self.leases)?;
+            }
+        }
+        let Repeat { compacted: revision, .. } = *repeat;
+        if (self.state.compacted.max(0) + 1..=self.state.revision).contains(&revision) {
+            self.state.compact(revision)?;
+        }
+        Ok(())
+    }
+
+    /// Returns a grant that no other lease has: commands in an entry have lower positions.
+    fn next_grant(&self) -> Granted {
+        let (index, newest) = (self.at.index, self.state.leases.newest());
+        let first = u32::try_from(limits::BATCH_REQUESTS).unwrap_or(u32::MAX);
+        let position =
+            if newest.index == index { newest.position.saturating_add(1).max(first) } else { first };
+        Granted { index, position }
+    }
+
+    fn repeat_change(&mut self, change: &Change) {
+        let Change { revision, ref key, .. } = *change;
+        if change.tombstone {
+            self.state.index.delete(key, revision);
+        } else {
+            self.state.index.put(key, revision);
+        }
+        self.state.leases.attach(key, change.lease);
+        self.state.revision = revision.main;
+        self.pending.push(change.clone());
+    }
+}

@@ -1,0 +1,167 @@
+//! Reads in steps, and by the key index, give what the plain reads give.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+use super::random::{command, range as any_range};
+use super::*;
+use crate::core::limits;
+use crate::core::mvcc::command::{SortOrder, SortTarget, Txn, TxnOp};
+use crate::core::mvcc::{KeyValue, RecentPairs, Revision, Scan, Treatment, WatchedKeys, read_events};
+
+/// Keeps every pair that it is offered.
+#[derive(Default)]
+struct AllPairs(RefCell<BTreeMap<Revision, KeyValue>>);
+
+impl RecentPairs for AllPairs {
+    fn get(&self, revision: Revision) -> Option<KeyValue> {
+        self.0.borrow().get(&revision).cloned()
+    }
+
+    fn keep(&self, revision: Revision, pair: &KeyValue) {
+        self.0.borrow_mut().insert(revision, pair.clone());
+    }
+
+    fn wants_neighbours(&self) -> bool {
+        self.0.borrow().len() % 2 == 1
+    }
+}
+
+/// Runs a scan to its end, and `between` after each step.
+fn scanned(store: &mut Store, scan: &mut Scan, between: impl FnMut(&mut Store)) -> RangeResult {
+    scanned_with(store, scan, None, between)
+}
+
+fn scanned_with(
+    store: &mut Store,
+    scan: &mut Scan,
+    recent: Option<&dyn RecentPairs>,
+    mut between: impl FnMut(&mut Store),
+) -> RangeResult {
+    let mut pairs: Vec<(usize, KeyValue)> = Vec::new();
+    while !scan.is_done() {
+        scan.pick(&store.state);
+        let step = scan.read(&store.engine, recent).unwrap();
+        assert!(step.len() <= limits::STEP_PAIRS);
+        pairs.extend(step);
+        between(store);
+    }
+    pairs.sort_by_key(|(position, _)| *position);
+    RangeResult { kvs: pairs.into_iter().map(|(_, pair)| pair).collect(), ..scan.head().clone() }
+}
+
+/// Checks a scan, and its repetition, while other writes arrive.
+fn check(store: &mut Store, range: &Range, mut between: impl FnMut(&mut Store)) {
+    let expected = store.range(range);
+    let Ok(mut scan) = store.state.scan(range.clone()) else {
+        return assert!(expected.is_err(), "{range:?}");
+    };
+    let expected = expected.unwrap();
+    let cache = AllPairs::default();
+    assert!(scanned_with(store, &mut scan, Some(&cache), &mut between) == expected, "{range:?}");
+    for recent in [None, Some(&cache as &dyn RecentPairs)] {
+        scan.rewind();
+        assert!(scanned_with(store, &mut scan, recent, &mut between) == expected, "again: {range:?}");
+    }
+}
+
+/// Returns a store with more keys than one step visits, which were written out of order, overwritten and deleted.
+fn lived() -> Store {
+    let (mut store, keys) = (Store::default(), limits::STEP_KEYS + 1_500);
+    let key = |number: usize| format!("k{:05}", number * 7_919 % keys);
+    store.apply((0..keys + 900).map(|number| put(&key(number), &(number % 97).to_string())));
+    store.apply((0..300).map(|number| delete(&key(5 * number), "")));
+    store
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_scan_is_a_range(commands in vec(command(), 0..30), ranges in vec(any_range(), 8)) {
+        let mut store = Store::default();
+        store.apply(commands);
+        for range in &ranges {
+            check(&mut store, range, |store| drop(store.apply([put("a", "later"), delete("b", "")])));
+        }
+    }
+}
+
+#[test]
+fn a_long_scan_is_a_range_in_every_order() {
+    let mut store = lived();
+    let targets =
+        [SortTarget::Key, SortTarget::Version, SortTarget::Create, SortTarget::Mod, SortTarget::Value];
+    let mut written = 0;
+    for sort_target in targets {
+        for sort_order in [SortOrder::None, SortOrder::Ascend, SortOrder::Descend] {
+            for (limit, revision, min_mod_revision) in
+                [(0, 0, 0), (1, 0, 0), (700, 4_000, 0), (300, 0, 3_000)]
+            {
+                let range =
+                    Range { limit, revision, sort_order, sort_target, min_mod_revision, ..range("k", "l") };
+                check(&mut store, &range, |store| {
+                    written += 1;
+                    store.apply([put(&format!("k{:05}", written * 13 % 6_000), "later")]);
+                });
+            }
+        }
+    }
+}
+
+#[test]
+fn what_apply_leaves_to_scans_is_what_it_would_have_read() {
+    let all = || TxnOp::Range(range("k", "l"));
+    let deletes = DeleteRange { key: text("k01"), range_end: text("k03"), prev_kv: true };
+    let new = Put { key: text("k04000"), value: text("new"), prev_kv: true, ..Put::default() };
+    let success = vec![all(), TxnOp::Put(new), all(), TxnOp::DeleteRange(deletes), all()];
+    let txn = Command::Txn(Txn { success, ..Txn::default() });
+    let expected = lived().one(txn.clone()).unwrap();
+    for (treatment, scans) in [(Treatment::Silent, 0), (Treatment::Bounded, 4)] {
+        let (mut store, requests) = (lived(), [Request::anonymous(txn.clone())]);
+        let (mut applied, mut deferred) = store.state.apply_as(&store.engine, AT, &requests, &[treatment]);
+        store.engine.write(&applied.changes);
+        let mut reply = applied.replies.remove(0).unwrap();
+        assert_eq!((reply.revision, deferred.len()), (expected.revision, scans));
+        store.delete("k", "l");
+        let mut place = 0;
+        crate::core::mvcc::visit_operations(&mut reply.outcome, &mut |operation| {
+            if let Some(deferred) = deferred.iter_mut().find(|deferred| deferred.place == place) {
+                crate::core::mvcc::complete_operation(
+                    operation,
+                    scanned(&mut store, &mut deferred.scan, |_| ()),
+                );
+            }
+            place += 1;
+        });
+        assert_eq!(reply == expected, treatment == Treatment::Bounded);
+    }
+}
+
+#[test]
+fn the_index_finds_the_events_that_the_history_has() {
+    let mut store = lived();
+    store.apply((0..700).map(|_| put("k00010", "again")));
+    store.delete("k00000", "k00100");
+    let keys = [("k00010", ""), ("k00005", "k00060"), ("quiet", "")];
+    let keys = keys.map(|(key, end)| WatchedKeys::new(&text(key), &text(end)).unwrap());
+    let (mut from, to, mut events) = (2, store.state.revision(), Vec::new());
+    let mut wanted = |key: &[u8]| keys.iter().any(|keys| keys.contains(key));
+    let expected = read_events(&store.engine, from, to, usize::MAX, &mut wanted).unwrap().events;
+    let mut plans = 0;
+    while from <= to {
+        let plan = store.state.plan_events((from, to), &keys.each_ref());
+        plans += usize::from(plan.is_some());
+        let read = match plan {
+            Some(plan) => plan.read(&store.engine, 2_000),
+            None => read_events(&store.engine, from, to, usize::MAX, &mut wanted),
+        };
+        let read = read.unwrap();
+        events.extend(read.events);
+        from = read.up_to + 1;
+    }
+    assert!(plans > 2 && events == expected, "{plans} plans, {} events", events.len());
+}

@@ -1,0 +1,350 @@
+//! Interprets the responses of the Kubernetes API server. Pure.
+
+use std::net::IpAddr;
+
+use http::StatusCode;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::core::env::owner::{ListedPod, Seen, Traces};
+use crate::core::identity::PodFacts;
+
+/// The fields of a `StatefulSet` that are needed here.
+#[derive(Deserialize)]
+pub(super) struct StatefulSet {
+    metadata: Metadata,
+    spec: Option<Spec>,
+    #[serde(default)]
+    status: Status,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Metadata {
+    #[serde(default)]
+    name: String,
+    deletion_timestamp: Option<String>,
+    generation: Option<i64>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Spec {
+    replicas: Option<i32>,
+    ordinals: Option<Ordinals>,
+    update_strategy: Option<UpdateStrategy>,
+    volume_claim_templates: Option<Vec<Claim>>,
+}
+
+#[derive(Deserialize)]
+struct Ordinals {
+    start: Option<i32>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct UpdateStrategy {
+    r#type: Option<String>,
+    rolling_update: Option<RollingUpdate>,
+}
+
+#[derive(Deserialize)]
+struct RollingUpdate {
+    partition: Option<i32>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    observed_generation: Option<i64>,
+    /// Revision of the pod template with which all pods were last ready. Before that, the first revision.
+    current_revision: Option<String>,
+    /// Revision of the present pod template.
+    update_revision: Option<String>,
+}
+
+/// A volume claim, or a template of one.
+#[derive(Deserialize)]
+pub(super) struct Claim {
+    metadata: Metadata,
+}
+
+/// A list, or one page of it.
+#[derive(Deserialize)]
+#[serde(bound = "T: Deserialize<'de>")]
+pub(super) struct List<T> {
+    #[serde(default)]
+    metadata: ListMetadata,
+    /// `null` in an empty list of metadata. An object without this field is no list.
+    #[serde(deserialize_with = "Option::deserialize")]
+    items: Option<Vec<T>>,
+}
+
+impl<T> List<T> {
+    /// Returns the token for the next page. Only its absence ends a list: an empty or short page does not.
+    pub(super) fn next_page(&self) -> Option<&str> {
+        self.metadata.r#continue.as_deref().filter(|token| !token.is_empty())
+    }
+}
+
+#[derive(Default, Deserialize)]
+struct ListMetadata {
+    /// Token for the rest of a list that is not complete.
+    r#continue: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct EndpointSlice {
+    /// `null` in a slice without endpoints.
+    endpoints: Option<Vec<Endpoint>>,
+}
+
+#[derive(Deserialize)]
+struct Endpoint {
+    addresses: Vec<String>,
+    hostname: Option<String>,
+}
+
+/// Error object of the API server.
+#[derive(Deserialize)]
+struct Refusal {
+    message: String,
+    reason: String,
+}
+
+/// Interprets the response to a request for the `StatefulSet`. The set counts as gone only if the API server
+/// itself reports `NotFound`. Any other 404 may come from a proxy and proves nothing.
+pub(super) fn seen(status: StatusCode, body: &[u8]) -> Seen {
+    if let Ok(refusal) = serde_json::from_slice::<Refusal>(body)
+        && status == StatusCode::NOT_FOUND
+        && refusal.reason == "NotFound"
+    {
+        return Seen::Gone;
+    }
+    match object(status, body) {
+        Ok(set) => desired_size(&set),
+        Err(reason) => Seen::Unknown(reason),
+    }
+}
+
+/// Parses the object in a response.
+///
+/// # Errors
+/// The reason of the API server for a refusal, or that the response is no such object.
+pub(super) fn object<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<T, String> {
+    if status == StatusCode::OK {
+        return serde_json::from_slice(body)
+            .map_err(|error| format!("the API server's response is not the requested object: {error}"));
+    }
+    Err(match serde_json::from_slice::<Refusal>(body) {
+        Ok(refusal) => format!("{} ({})", refusal.message, status.as_u16()),
+        Err(_) => format!("the API server responded with {status}"),
+    })
+}
+
+/// Returns whether the API server itself, and not a proxy, refuses a request for lack of a permission.
+pub(super) fn is_forbidden(status: StatusCode, body: &[u8]) -> bool {
+    status == StatusCode::FORBIDDEN
+        && serde_json::from_slice::<Refusal>(body).is_ok_and(|refusal| refusal.reason == "Forbidden")
+}
+
+/// Returns the desired size that an object requests.
+fn desired_size(set: &StatefulSet) -> Seen {
+    if set.metadata.deletion_timestamp.is_some() {
+        return Seen::BeingDeleted;
+    }
+    let Some(spec) = &set.spec else { return Seen::Unknown("the StatefulSet has no spec".into()) };
+    // Kubernetes uses these defaults for missing fields.
+    let start = spec.ordinals.as_ref().and_then(|ordinals| ordinals.start).unwrap_or(0);
+    let size = spec.replicas.unwrap_or(1);
+    match (u16::try_from(start), u16::try_from(size)) {
+        (Ok(start), Ok(size)) => {
+            Seen::Wants { start, size, generation: set.metadata.generation.unwrap_or(0) }
+        }
+        _ => {
+            Seen::Unknown(format!("the StatefulSet's range is invalid: {size} pods from ordinal {start} on"))
+        }
+    }
+}
+
+/// Returns the addresses in a list of `EndpointSlice` objects.
+///
+/// # Errors
+/// The same as [`object`], and if the response has only a part of the list: what it lacks may exist.
+pub(super) fn pods(status: StatusCode, body: &[u8]) -> Result<Vec<ListedPod>, String> {
+    let slices: List<EndpointSlice> = object(status, body)?;
+    if slices.next_page().is_some() {
+        return Err("the API server's response has only a part of the list".into());
+    }
+    let endpoints = slices.items.into_iter().flatten().flat_map(|slice| slice.endpoints.unwrap_or_default());
+    let listed = endpoints.flat_map(|endpoint| {
+        let name = endpoint.hostname.unwrap_or_default();
+        let addresses = endpoint.addresses.into_iter().filter_map(|address| address.parse::<IpAddr>().ok());
+        addresses.map(move |address| ListedPod { name: name.clone(), address }).collect::<Vec<_>>()
+    });
+    Ok(listed.collect())
+}
+
+/// Returns the traces of earlier pods in a `StatefulSet`, and in one page of the volume claims of its namespace.
+pub(super) fn traces(set: &StatefulSet, claims: &List<Claim>, pod: &PodFacts) -> Traces {
+    let templates = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
+    let prefixes: Vec<_> =
+        templates.map(|template| format!("{}-{}-", template.metadata.name, pod.set_name())).collect();
+    let is_of_another = |claim: &Claim| {
+        let ordinals = prefixes.iter().filter_map(|prefix| claim.metadata.name.strip_prefix(prefix.as_str()));
+        ordinals
+            .filter_map(|ordinal| ordinal.parse::<u32>().ok())
+            .any(|other| other != u32::from(pod.ordinal))
+    };
+    Traces {
+        other_volumes: claims.items.iter().flatten().any(is_of_another),
+        never_ready: is_rollout_open(set),
+    }
+}
+
+/// Returns whether the rollout of the present pod template is not complete. The `StatefulSet` controller
+/// completes it when all pods have the new template and are ready. It does so only for rolling updates of the
+/// whole set.
+fn is_rollout_open(set: &StatefulSet) -> bool {
+    let strategy = set.spec.as_ref().and_then(|spec| spec.update_strategy.as_ref());
+    let updates_all = strategy.is_none_or(|strategy| {
+        let partition = strategy.rolling_update.as_ref().and_then(|update| update.partition);
+        strategy.r#type.as_deref().is_none_or(|is| is == "RollingUpdate") && partition.unwrap_or(0) == 0
+    });
+    let status = &set.status;
+    let is_current =
+        status.observed_generation.is_some() && status.observed_generation == set.metadata.generation;
+    let revisions = status.current_revision.as_ref().zip(status.update_revision.as_ref());
+    updates_all && is_current && revisions.is_some_and(|(current, update)| current != update)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn answer(body: &Value) -> (StatusCode, Vec<u8>) {
+        (StatusCode::OK, body.to_string().into_bytes())
+    }
+
+    #[test]
+    fn what_objects_say() {
+        let of = |metadata: Value, spec: Value| {
+            let object = json!({
+                "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": spec,
+            });
+            seen(StatusCode::OK, object.to_string().as_bytes())
+        };
+        let wants = |start, size, generation| Seen::Wants { start, size, generation };
+        assert_eq!(of(json!({ "generation": 4 }), json!({ "replicas": 3 })), wants(0, 3, 4));
+        assert_eq!(of(json!({}), json!({})), wants(0, 1, 0));
+        let moved = json!({ "replicas": 0, "ordinals": { "start": 7 } });
+        assert_eq!(of(json!({ "generation": 1 }), moved), wants(7, 0, 1));
+        let deleted = json!({ "generation": 1, "deletionTimestamp": "2026-01-01T00:00:00Z" });
+        assert_eq!(of(deleted, json!({ "replicas": 3 })), Seen::BeingDeleted);
+        for strange in
+            [json!({ "replicas": -1 }), json!({ "replicas": 70_000 }), json!({ "ordinals": { "start": -2 } })]
+        {
+            assert!(matches!(of(json!({}), strange), Seen::Unknown(_)));
+        }
+        assert!(matches!(of(json!({}), json!(null)), Seen::Unknown(_)));
+        assert!(matches!(seen(StatusCode::OK, b"<html>"), Seen::Unknown(_)));
+    }
+
+    #[test]
+    fn only_the_api_server_can_say_that_an_object_is_gone() {
+        let refusal = |code: u16, reason: &str, message: &str| {
+            let body = json!({ "kind": "Status", "code": code, "reason": reason, "message": message });
+            seen(StatusCode::from_u16(code).unwrap(), body.to_string().as_bytes())
+        };
+        assert_eq!(refusal(404, "NotFound", r#"statefulsets.apps "setstone" not found"#), Seen::Gone);
+        let text = r#"statefulsets.apps "setstone" is forbidden: User "x" cannot get resource"#;
+        assert_eq!(refusal(403, "Forbidden", text), Seen::Unknown(format!("{text} (403)")));
+        // A proxy, or an API server that does not know this kind of object.
+        assert!(matches!(seen(StatusCode::NOT_FOUND, b"404 page not found"), Seen::Unknown(_)));
+    }
+
+    #[test]
+    fn slices_list_pods_of_both_address_families() {
+        let endpoint = |addresses: Value, hostname: Value| json!({ "addresses": addresses, "hostname": hostname, "conditions": { "ready": true } });
+        let (status, body) = answer(&json!({ "kind": "EndpointSliceList", "items": [
+            { "addressType": "IPv4", "endpoints": [
+                endpoint(json!(["10.0.0.1"]), json!("setstone-0")), endpoint(json!(["10.0.0.9"]), json!(null)),
+            ] },
+            { "addressType": "IPv6", "endpoints": [endpoint(json!(["fd00::1"]), json!("setstone-0"))] },
+            { "addressType": "FQDN", "endpoints": [endpoint(json!(["a.example"]), json!("setstone-1"))] },
+            { "addressType": "IPv4", "endpoints": null },
+        ] }));
+        let listed =
+            |name: &str, address: &str| ListedPod { name: name.into(), address: address.parse().unwrap() };
+        let expected =
+            [listed("setstone-0", "10.0.0.1"), listed("", "10.0.0.9"), listed("setstone-0", "fd00::1")];
+        assert_eq!(pods(status, &body).unwrap(), expected);
+        let refused = json!({ "message": "endpointslices is forbidden", "reason": "Forbidden" });
+        let refused = pods(StatusCode::FORBIDDEN, refused.to_string().as_bytes());
+        assert_eq!(refused.unwrap_err(), "endpointslices is forbidden (403)");
+        pods(StatusCode::OK, b"{}").unwrap_err();
+        pods(StatusCode::OK, br#"{"metadata":{"continue":"next"},"items":[]}"#).unwrap_err();
+        pods(StatusCode::OK, br#"{"metadata":{"continue":""},"items":[]}"#).unwrap();
+    }
+
+    fn traces_of(set: &Value, claims: &[&str]) -> Traces {
+        let variables = [
+            ("SETSTONE_POD_NAME", "a-setstone-0"),
+            ("SETSTONE_POD_NAMESPACE", "shop"),
+            ("SETSTONE_SERVICE_NAME", "peers"),
+        ];
+        let variable =
+            |name: &str| variables.iter().find(|(of, _)| *of == name).map(|(_, is)| (*is).to_owned());
+        let pod = PodFacts::from(variable, "").unwrap();
+        let items: Vec<_> = claims.iter().map(|name| json!({ "metadata": { "name": name } })).collect();
+        let (status, claims) = answer(&json!({ "items": items }));
+        let (_, set) = answer(set);
+        traces(&object(status, &set).unwrap(), &object(status, &claims).unwrap(), &pod)
+    }
+
+    #[test]
+    fn volumes_of_other_ordinals_are_found_by_their_names() {
+        let set = json!({
+            "metadata": { "generation": 1 },
+            "spec": { "volumeClaimTemplates": [{ "metadata": { "name": "data" } }, { "metadata": { "name": "log" } }] },
+        });
+        for (claims, found) in [
+            (&["data-a-setstone-0", "log-a-setstone-0"][..], false),
+            (&["data-a-setstone-0", "log-a-setstone-2"], true),
+            // Other sets, one of them without the prefix, and other claims.
+            (
+                &["data-setstone-1", "data-a-setstone-peers-1", "data-a-setstone-", "cache-a-setstone-1"],
+                false,
+            ),
+            (&[], false),
+        ] {
+            assert_eq!(traces_of(&set, claims).other_volumes, found, "{claims:?}");
+        }
+        let in_memory = json!({ "metadata": {}, "spec": { "volumeClaimTemplates": null } });
+        assert!(!traces_of(&in_memory, &["data-a-setstone-1"]).other_volumes);
+    }
+
+    #[test]
+    fn an_open_rollout_shows_that_the_pods_were_never_ready() {
+        let status = |observed: i64, current: &str, update: &str| json!({ "observedGeneration": observed, "currentRevision": current, "updateRevision": update });
+        let rolling = |partition: Value| json!({ "type": "RollingUpdate", "rollingUpdate": partition });
+        for (strategy, status, open) in [
+            (rolling(json!({ "partition": 0 })), status(2, "a", "b"), true),
+            (json!(null), status(2, "a", "b"), true),
+            (rolling(json!(null)), status(2, "b", "b"), false),
+            // The controller has not seen the last change, or never says that it is done.
+            (json!(null), status(1, "a", "b"), false),
+            (json!(null), json!({}), false),
+            (json!({ "type": "OnDelete" }), status(2, "a", "b"), false),
+            (rolling(json!({ "partition": 1 })), status(2, "a", "b"), false),
+        ] {
+            let set = json!({
+                "metadata": { "generation": 2 }, "spec": { "updateStrategy": strategy }, "status": status,
+            });
+            assert_eq!(traces_of(&set, &[]).never_ready, open, "{set}");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Password hashing and tokens, from the configuration.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::config::{AuthConfig, Config, Jwt, Tokens};
+use crate::core::api::Authenticator;
+use crate::core::api::tokens::Signed;
+use crate::core::env::real_files::RealFiles;
+use crate::core::env::{Env, files};
+use crate::core::error::Error;
+use crate::core::raft::Gate;
+use crate::core::raft::access::Authentication;
+use crate::core::raft::store::Store;
+
+/// Maximum size of a key file in bytes. An RSA key has some thousand.
+const KEY_FILE_BYTES: u64 = 64 << 10;
+
+/// Creates the authenticator.
+///
+/// # Errors
+/// Returns [`Error::Start`] if a key cannot be read or used.
+pub(super) async fn authenticator(config: &AuthConfig, env: &Env) -> Result<Authenticator, Error> {
+    let signed = match &config.tokens {
+        Tokens::Simple => None,
+        Tokens::Jwt(jwt) => {
+            let (jwt, clock) = (jwt.clone(), env.clock.clone());
+            let signed = super::blocking(env, move || {
+                let Jwt { method, public_key, private_key, ttl } = jwt;
+                let (public, private) = (key(public_key.as_deref())?, key(private_key.as_deref())?);
+                Signed::new(&method, public.as_deref(), private.as_deref(), ttl, clock)
+                    .map_err(|error| Error::Start(format!("auth-token: {error}")))
+            });
+            Some(signed.await?)
+        }
+    };
+    Ok(Authenticator::new(Arc::clone(&env.tasks), Arc::clone(&env.random), config.bcrypt_cost, signed))
+}
+
+/// Reads a key file. It is always on the real file system, even if the store is in memory.
+fn key(path: Option<&Path>) -> Result<Option<Vec<u8>>, Error> {
+    let Some(path) = path else { return Ok(None) };
+    let content = files::read_small(&RealFiles, path, KEY_FILE_BYTES).map_err(|error| {
+        Error::Start(format!("auth-token: cannot read the key {}: {error}", path.display()))
+    })?;
+    Ok(Some(content))
+}
+
+/// See [`super::Node::requires_authentication`].
+pub(super) async fn is_required(store: &dyn Store) -> Result<bool, Error> {
+    store.catch_up_if_led().await.map_err(Error::NotServing)?;
+    match store.authentication() {
+        Authentication::Unknown => Err(Error::NotServing("the member is starting".into())),
+        Authentication::Disabled => Ok(false),
+        Authentication::Enabled(_) => Ok(true),
+    }
+}
+
+/// Warns if authentication is disabled, once this member knows. For a member with a root password, whose operator
+/// expects the opposite.
+pub(super) async fn warn_of_unused_password(gate: Gate) {
+    gate.catch_up().await;
+    if is_required(&gate).await == Ok(false) {
+        tracing::warn!(
+            "authentication is disabled although this member has a root password, which only a new cluster uses: \
+             every client can read and write all keys. Add the user root with the role root, and run `setstone auth enable`"
+        );
+    }
+}
+
+/// Password of the user `root` in a new cluster.
+pub(super) struct RootPassword {
+    password: String,
+    authenticator: Authenticator,
+}
+
+impl RootPassword {
+    /// Reads the password, if the configuration names a file. A byte order mark and line ends after it do not count.
+    pub(super) async fn read(config: &Config, env: &Env) -> Result<Option<Self>, Error> {
+        let Some(path) = config.root_password_file.clone() else { return Ok(None) };
+        let read = super::blocking(env, move || {
+            let failed = |reason: String| {
+                Error::Start(format!("root-password-file: cannot use {}: {reason}", path.display()))
+            };
+            let content = files::read_small(&RealFiles, &path, KEY_FILE_BYTES);
+            let content = content.map_err(|error| failed(error.to_string()))?;
+            let text = String::from_utf8(content).map_err(|_| failed("it is not UTF-8".into()))?;
+            let password = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+            if password.is_empty() || password.contains(['\n', '\0']) {
+                return Err(failed("it must contain the password alone, in one line".into()));
+            }
+            Ok(password.to_owned())
+        });
+        let cost = config.auth.bcrypt_cost;
+        let authenticator = Authenticator::new(Arc::clone(&env.tasks), Arc::clone(&env.random), cost, None);
+        Ok(Some(Self { password: read.await?, authenticator }))
+    }
+
+    /// Returns the hash of the password.
+    pub(super) async fn hash(&self) -> Result<Bytes, Error> {
+        let hashed = self.authenticator.hash_password(self.password.clone()).await;
+        hashed.map_err(|reason| Error::Start(format!("root-password-file: {reason}")))
+    }
+}

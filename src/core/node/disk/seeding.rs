@@ -1,0 +1,90 @@
+//! The founder's disk gets the first state of the cluster, before consensus runs.
+
+use bytes::Bytes;
+
+use super::{LocalDisk, peer_nodes};
+use crate::config::Tuning;
+use crate::core::backups;
+use crate::core::env::run_blocking;
+use crate::core::env::simulated::{self, Seen};
+use crate::core::error::Error;
+use crate::core::membership::Prepared;
+use crate::core::mvcc::cluster::ClusterEvent;
+use crate::core::node::seed::{self, Seed};
+use crate::core::raft;
+use crate::core::raft::seed::Founders;
+
+impl LocalDisk {
+    /// Runs a job that may block.
+    pub(in crate::core::node) async fn blocking<T: Send + 'static>(
+        &self,
+        job: impl FnOnce() -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        run_blocking(&*self.env.tasks, job).await.map_err(|_| Error::Stopped)?
+    }
+
+    /// Returns the founders of the cluster that this process founds.
+    pub(in crate::core::node) fn founders(
+        &self,
+        founding: &Prepared,
+        tuning: &Tuning,
+    ) -> Result<Founders, Error> {
+        let common =
+            self.founders_level.get().ok_or(Error::Start("the founders' level is not known".into()))?;
+        let level = raft::founding_level(*common, tuning);
+        let event = self.founding_event(founding, &format!("the cluster starts at {level}"));
+        Ok(Founders { members: peer_nodes(&founding.voters), level, event })
+    }
+
+    fn founding_event(&self, founding: &Prepared, text: &str) -> ClusterEvent {
+        let own = founding.voters.member(founding.node_id).map_or("", |member| &member.name);
+        ClusterEvent::new(self.env.random.next_u64(), self.env.clock.unix_millis(), own, text)
+    }
+
+    /// Gives the disk, which must be prepared and hold nothing, the first entries of an empty cluster.
+    pub(in crate::core::node) async fn begin_empty(
+        &self,
+        founding: &Prepared,
+        founders: Founders,
+    ) -> Result<(), Error> {
+        let opened = self.opened().ok_or_else(|| Error::Start("the disk has no log".into()))?;
+        let level = founders.level;
+        raft::seed::begin_empty(&opened, founders).await.map_err(|error| Error::Start(error.to_string()))?;
+        let last = super::held(&opened).last;
+        simulated::tell(|| Seen::Durable { node: founding.node_id.0, id: (last.term, last.index) });
+        self.store_level(level)
+    }
+
+    /// Gives the disk, which must be prepared and hold nothing, the first state of a cluster: the content of the backup,
+    /// if there is one, and the user `root`, if there is the hash of its password. Blocks.
+    pub(in crate::core::node) fn plant(
+        &self,
+        seed: Option<&Seed>,
+        root: Option<Bytes>,
+        founding: &Prepared,
+        founders: Founders,
+    ) -> Result<(), Error> {
+        let failed = |reason: String| match seed {
+            Some(seed) => Error::Start(format!("cannot start the cluster from {}: {reason}", seed.place())),
+            None => Error::Start(format!("cannot create the user root: {reason}")),
+        };
+        let opened = self.opened().ok_or_else(|| failed("the disk has no log".into()))?;
+        let seed::Opened { mut content, mode, parent, text } = match seed {
+            Some(seed) => seed.open().map_err(failed)?,
+            None => seed::Opened::empty("the cluster started with authentication enabled".into()),
+        };
+        if let Some(password) = root {
+            content = backups::with_root(content, password);
+        }
+        let head = *content.head();
+        let event = self.founding_event(founding, &text);
+        let mut items = std::iter::from_fn(|| content.next().map_err(|error| error.to_string()).transpose());
+        let backup = raft::seed::Seed { head, mode, parent, items: &mut items, event };
+        raft::seed::load(&self.env, &self.directory, self.engine, &opened, founders, backup)
+            .map_err(|error| failed(error.to_string()))?;
+        let index = opened.snapshots.newest_index().unwrap_or(0);
+        simulated::tell(|| Seen::Kept { node: founding.node_id.0, index });
+        tracing::info!("{text}");
+        self.store_level(opened.machine.level())
+    }
+}

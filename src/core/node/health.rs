@@ -1,0 +1,377 @@
+//! Readiness and liveness, with reasons. Collects the facts from which `membership::ready` decides.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::disk::LocalDisk;
+use super::pods::Pods;
+use crate::core::api::{Clause, Probe, Report};
+use crate::core::backups::folder::Uploads;
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::membership::ready::{self, Look};
+use crate::core::membership::{Local as _, Readiness, StartState, Step, readiness};
+use crate::core::raft::store::Store;
+use crate::core::raft::{Gate, level_held_back};
+use crate::core::storage::Log;
+use crate::core::transport::dismissal::Dismissal;
+
+/// Interval between evaluations of readiness. Changes of the leader and of the start decision trigger
+/// additional ones. Each evaluation wakes an idle member.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// The health of a member.
+pub(super) struct Health {
+    gate: Gate,
+    disk: Arc<LocalDisk>,
+    start: watch::Receiver<StartState>,
+    /// Observations and pending steps of the scale loop; empty unless this member is the leader.
+    scale: watch::Receiver<Vec<String>>,
+    pods: Pods,
+    name: String,
+    serving: watch::Sender<bool>,
+    ready: watch::Sender<bool>,
+    /// Whether clients stay while the disk is sick, but has not hung.
+    serves_when_slow: bool,
+    dismissal: OnceLock<Dismissal>,
+    inner: Mutex<Inner>,
+}
+
+struct Inner {
+    draining: bool,
+    /// Read index that was taken when this member joined or rejoined.
+    read_index: Option<u64>,
+    leaderless_since: Option<Instant>,
+    flushes: Flushes,
+}
+
+/// Detects a disk that does not complete a write.
+#[derive(Default)]
+struct Flushes {
+    seen: u64,
+    since: Option<Instant>,
+}
+
+impl Flushes {
+    /// Returns whether entries are waiting for the disk and nothing has been flushed for
+    /// [`limits::STORAGE_STUCK`].
+    fn is_stuck(&mut self, log: &Log) -> bool {
+        let waits = log.last().is_some_and(|last| last.index > *log.durable().borrow());
+        let flushes = log.stats().flushes;
+        if !waits || flushes != self.seen {
+            self.seen = flushes;
+            self.since = None;
+            return false;
+        }
+        self.since.get_or_insert_with(Instant::now).elapsed() > limits::STORAGE_STUCK
+    }
+}
+
+impl Health {
+    pub(super) fn new(
+        gate: Gate,
+        disk: Arc<LocalDisk>,
+        start: watch::Receiver<StartState>,
+        scale: watch::Receiver<Vec<String>>,
+        pods: Pods,
+        name: String,
+        ready: watch::Sender<bool>,
+    ) -> Self {
+        let inner = Inner {
+            draining: false,
+            read_index: None,
+            leaderless_since: Some(Instant::now()),
+            flushes: Flushes::default(),
+        };
+        let serving = watch::Sender::new(false);
+        Self {
+            gate,
+            disk,
+            start,
+            scale,
+            pods,
+            name,
+            serving,
+            ready,
+            serves_when_slow: false,
+            dismissal: OnceLock::new(),
+            inner: Mutex::new(inner),
+        }
+    }
+
+    /// See [`super::Builder::serve_when_slow`].
+    pub(super) fn serving_when_slow(self, serves_when_slow: bool) -> Self {
+        Self { serves_when_slow, ..self }
+    }
+
+    /// Sets the switch by which a member with a sick disk lets its clients go.
+    pub(super) fn bind_dismissal(&self, dismissal: Dismissal) {
+        self.dismissal.get_or_init(|| dismissal);
+    }
+
+    /// Makes the member unready from now on.
+    pub(super) fn drain(&self) {
+        self.inner.lock().draining = true;
+        self.evaluate();
+    }
+
+    pub(super) fn watch_serving(&self) -> watch::Receiver<bool> {
+        self.serving.subscribe()
+    }
+
+    /// Returns the start decision and the command that would help. A damaged disk needs its repair first.
+    fn decision(&self, start: &StartState) -> (String, Option<String>) {
+        match self.disk.awaited_repair().filter(|_| start.step == Step::Release) {
+            Some(awaited) => (awaited.text, awaited.hint),
+            None => (start.text.clone(), start.hint.clone()),
+        }
+    }
+
+    /// Returns the start decision and the failing clauses, for display.
+    pub(super) fn explanation(&self) -> String {
+        let (start, _) = self.decision(&self.start.borrow());
+        let failing: Vec<String> = self
+            .evaluate()
+            .clauses
+            .iter()
+            .filter(|clause| !clause.holds)
+            .map(|clause| format!("{}: {}", clause.name, clause.detail))
+            .collect();
+        format!("{start}; {}", failing.join("; "))
+    }
+
+    /// Evaluates readiness until `cancel`, and takes the read index that readiness requires.
+    pub(super) async fn keep(self: Arc<Self>, cancel: CancellationToken) {
+        let mut ticks = tokio::time::interval(INTERVAL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut start = self.start.clone();
+        let mut leader = None;
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {}
+                Ok(()) = start.changed() => {}
+                () = self.leader_changed(leader) => {}
+                Some(()) = self.sickness_changed() => {}
+                () = cancel.cancelled() => return,
+            }
+            let before = std::mem::replace(
+                &mut leader,
+                self.gate.consensus().and_then(crate::core::raft::Consensus::leader),
+            );
+            self.evaluate();
+            if leader != before {
+                self.discard_unreached_read_index();
+            }
+            let wanted = self.inner.lock().read_index.is_none();
+            if let (true, Some(consensus)) = (wanted, self.gate.consensus())
+                && let Ok(index) = consensus.read_index().await
+            {
+                self.inner.lock().read_index = Some(index);
+                self.evaluate();
+            }
+        }
+    }
+
+    /// Discards the read index if it is not applied yet, so that a new one is taken. A leader of Setstone 0.1
+    /// may have returned the index of an entry that was lost with its leadership. That index may never be
+    /// reached.
+    fn discard_unreached_read_index(&self) {
+        let applied = self.gate.position().applied_index;
+        let mut inner = self.inner.lock();
+        inner.read_index = inner.read_index.filter(|index| *index <= applied);
+    }
+
+    async fn leader_changed(&self, leader: Option<NodeId>) {
+        let changed = match self.gate.consensus() {
+            Some(consensus) => consensus.wait_for_leader_change(leader).await,
+            None => false,
+        };
+        if !changed {
+            // There is no leader any more, or not yet. The interval continues to trigger evaluations.
+            std::future::pending::<()>().await;
+        }
+    }
+
+    async fn sickness_changed(&self) -> Option<()> {
+        self.gate.consensus()?.watch_sickness().changed().await.ok()
+    }
+
+    /// Describes the disk if the clients must use other members because of it.
+    fn reason_to_dismiss(&self) -> Option<String> {
+        let sickness = (*self.gate.consensus()?.watch_sickness().borrow())?;
+        self.gate.sick_disk().filter(|_| sickness.fails_calls() || !self.serves_when_slow)
+    }
+
+    /// Evaluates readiness and notifies subscribers of a change.
+    fn evaluate(&self) -> Readiness {
+        let start = self.start.borrow().clone();
+        let (mut readiness, sickness) = (readiness(&self.gather(&start)), self.reason_to_dismiss());
+        if let Some(dismissal) = self.dismissal.get() {
+            dismissal.set(sickness.is_some());
+        }
+        if let Some(detail) = sickness {
+            (readiness.ready, readiness.serving) = (false, false);
+            readiness.clauses.push(ready::Clause { name: "disk_sound", holds: false, detail });
+        }
+        let changed = |value: bool| move |current: &mut bool| std::mem::replace(current, value) != value;
+        self.serving.send_if_modified(changed(readiness.serving));
+        self.ready.send_if_modified(changed(readiness.ready));
+        readiness
+    }
+
+    fn gather(&self, start: &StartState) -> Look {
+        let mut inner = self.inner.lock();
+        let consensus = self.gate.consensus();
+        let position = consensus.map(Store::position).unwrap_or_default();
+        let leader_known = match consensus {
+            Some(consensus) => consensus.leader_is_alive(),
+            None => start.leader_known,
+        };
+        if leader_known {
+            inner.leaderless_since = None;
+        }
+        let leaderless_for = if leader_known {
+            Duration::ZERO
+        } else {
+            inner.leaderless_since.get_or_insert_with(Instant::now).elapsed()
+        };
+        let membership = consensus.and_then(crate::core::raft::Consensus::membership).unwrap_or_default();
+        let older = |id: &NodeId| {
+            id.ordinal() == position.member.ordinal() && id.incarnation() < position.member.incarnation()
+        };
+        Look {
+            storage_moves: self.disk.opened().is_none_or(|opened| !inner.flushes.is_stuck(&opened.log)),
+            storage_failure: position.failure.clone().filter(|_| consensus.is_some()),
+            loading: self.disk.is_loading(),
+            draining: inner.draining,
+            leader_known,
+            leaderless_for,
+            is_member: consensus.is_some() && membership.contains(position.member),
+            older_member: membership.ids().into_iter().find(older),
+            applied_index: position.applied_index,
+            read_index: inner.read_index,
+            retired: start.outside,
+            needed: start.needed.clone(),
+        }
+    }
+
+    /// Returns the connection errors of the peers that do not answer.
+    fn connection_errors(&self, start: &StartState) -> Vec<String> {
+        let Some(book) = self.pods.book() else { return Vec::new() };
+        let silent = start.answers.pods.iter().filter(|(_, asked)| asked.described().is_none());
+        silent.filter_map(|(name, _)| book.trouble(&book.directory().find(name)?)).collect()
+    }
+
+    fn status(&self, readiness: &Readiness) -> serde_json::Value {
+        let position = self.gate.position();
+        let disk = self.disk.disk();
+        let start = self.start.borrow();
+        let members: Vec<_> = self
+            .gate
+            .members()
+            .into_iter()
+            .map(|member| {
+                serde_json::json!({
+                    "id": member.id.to_string(),
+                    "name": member.name,
+                    "peerURLs": member.peer_urls,
+                    "clientURLs": member.client_urls,
+                    "learner": member.is_learner,
+                    "leader": position.leader == Some(member.id),
+                })
+            })
+            .collect();
+        let (decided, hint) = self.decision(&start);
+        let (used, events) = (self.gate.disk_use(), self.gate.events());
+        let texts = events.iter().map(|event| &*event.text);
+        // 0 if the volume is not checked.
+        let free = self.gate.consensus().map_or(0, |consensus| consensus.metrics().disk_free_bytes.get());
+        serde_json::json!({
+            "name": self.name,
+            "version": env!("CARGO_PKG_VERSION"),
+            "ready": readiness.ready,
+            "serving": readiness.serving,
+            "clauses": readiness.clauses.iter().map(|clause| serde_json::json!({
+                "name": clause.name, "holds": clause.holds, "detail": clause.detail,
+            })).collect::<Vec<_>>(),
+            "start": { "decided": decided, "hint": hint },
+            "request": self.disk.unfulfilled_request(),
+            "unreached": self.connection_errors(&start),
+            "lastStop": self.disk.last_stop().map(|stop| serde_json::json!({
+                "start": stop.boot, "decided": stop.decided,
+            })),
+            "scale": *self.scale.borrow(),
+            "disk": {
+                "is": if self.disk.is_loading() { "being opened".into() } else { disk.what.to_string() },
+                "cluster": disk.cluster.to_string(),
+                "node": disk.node_id.to_string(),
+                "boot": disk.boot.number,
+                "stateBytes": used.state, "logBytes": used.log, "snapshotBytes": used.snapshots,
+                "freeBytes": free,
+                "sick": self.gate.sick_disk(),
+            },
+            "consensus": {
+                "leader": position.leader.map(|id| id.to_string()),
+                "term": position.term,
+                "purgedIndex": self.gate.consensus().and_then(|consensus| Some(consensus.log().purged()?.index)),
+                "lastIndex": position.last_index,
+                "committedIndex": position.committed_index,
+                "appliedIndex": position.applied_index,
+                "revision": position.revision,
+                "compactedRevision": position.compacted,
+                "failure": position.failure,
+            },
+            "times": self.gate.consensus().map(times),
+            "alarms": self.gate.alarms().iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "members": members,
+            "backupFailures": Uploads::failures(&texts),
+            "levelHeldBack": position.leader.and_then(|_| level_held_back(texts, position.term)),
+        })
+    }
+}
+
+/// Returns the measurements and timeouts of a member, in milliseconds.
+fn times(consensus: &crate::core::raft::Consensus) -> serde_json::Value {
+    let times = consensus.times();
+    let millis = |time: Duration| (time.as_secs_f64() * 1e4).round() / 10.0;
+    serde_json::json!({
+        "flushMillis": millis(times.flush),
+        "electionStepMillis": millis(times.election_step),
+        "peers": times.peers.iter().map(|peer| serde_json::json!({
+            "id": peer.id.to_string(),
+            "roundTripMillis": (!peer.round_trip.is_zero()).then(|| millis(peer.round_trip)),
+            "timeoutMillis": millis(peer.timeout),
+        })).collect::<Vec<_>>(),
+    })
+}
+
+impl Probe for Health {
+    fn serving(&self) -> watch::Receiver<bool> {
+        self.watch_serving()
+    }
+
+    fn pods(&self) -> BoxFuture<'_, serde_json::Value> {
+        Box::pin(self.pods.reports(|| self.report().status))
+    }
+
+    fn report(&self) -> Report {
+        let readiness = self.evaluate();
+        Report {
+            live: readiness.live,
+            ready: readiness.ready,
+            serving: readiness.serving,
+            status: self.status(&readiness),
+            clauses: readiness
+                .clauses
+                .into_iter()
+                .map(|clause| Clause { name: clause.name, holds: clause.holds, detail: clause.detail })
+                .collect(),
+        }
+    }
+}

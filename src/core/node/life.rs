@@ -1,0 +1,224 @@
+//! The life of a member in a process: one instance, or several if it restarts after a failure.
+//!
+//! Some repairs end an instance on purpose: a disk that is lost, or a cluster that was recovered, takes effect at the
+//! next start. `setstone serve` makes that start itself, or leaves it to the kubelet. For an embedded member it happens here.
+
+use std::sync::Arc;
+
+use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{Addresses, Instance, Lasting};
+use crate::client::{Link, Starting};
+use crate::config::{Cluster, Config};
+use crate::core::env::Env;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::metrics::Metrics;
+use crate::core::settings::Extras;
+
+/// What an instance starts from.
+pub(super) struct Plan {
+    pub(super) config: Config,
+    pub(super) extras: Extras,
+    pub(super) env: Env,
+    pub(super) restarts: bool,
+}
+
+/// The instances of one member.
+pub(super) struct Life {
+    /// The newest instance. It has stopped while the next one starts.
+    pub(super) current: watch::Sender<Arc<Instance>>,
+    /// The same for embedded clients, which must not keep an instance alive.
+    pub(super) link: watch::Sender<Link>,
+    pub(super) lasting: Lasting,
+    restarts: bool,
+    /// Whether the newest instance has yet to be stopped. Locked during a stop and a restart.
+    is_running: Mutex<bool>,
+    /// Cancelled when no further instance may start.
+    ending: CancellationToken,
+    /// Cancelled when the node is dropped. Its last instance closes after that.
+    pub(super) dropped: CancellationToken,
+    /// The failure that no restart has mended.
+    failure: watch::Sender<Option<Error>>,
+}
+
+impl Life {
+    /// Starts the first instance. All instances run on the caller's runtime.
+    pub(super) async fn begin(plan: Plan) -> Result<Arc<Self>, Error> {
+        let lasting = Lasting { metrics: Metrics::new(), watches: Starting::default() };
+        let first = start(&plan, &lasting).await?;
+        let life = Arc::new(Self {
+            link: watch::Sender::new(Link::new(first.local(), plan.restarts)),
+            current: watch::Sender::new(first.clone()),
+            lasting,
+            restarts: plan.restarts,
+            is_running: Mutex::new(true),
+            ending: CancellationToken::new(),
+            dropped: CancellationToken::new(),
+            failure: watch::Sender::default(),
+        });
+        if plan.restarts {
+            let config = for_restarts(plan.config, first.addresses);
+            tokio::spawn(life.clone().supervise(Plan { config, ..plan }));
+        }
+        Ok(life)
+    }
+
+    pub(super) fn instance(&self) -> Arc<Instance> {
+        self.current.borrow().clone()
+    }
+
+    /// Restarts the member after each failure, until the life ends or restarts do not help.
+    async fn supervise(self: Arc<Self>, plan: Plan) {
+        let (mut in_a_row, mut began) = (0, Instant::now());
+        loop {
+            let instance = self.instance();
+            let Some(mut error) = self.ending.run_until_cancelled(instance.failed()).await else { return };
+            let mut is_running = self.is_running.lock().await;
+            if !std::mem::take(&mut *is_running) {
+                return;
+            }
+            let hurry = CancellationToken::new();
+            hurry.cancel();
+            instance.stop(&hurry).await;
+            drop(instance);
+            if began.elapsed() > limits::RESTARTS_FORGOTTEN {
+                in_a_row = 0;
+            }
+            let next = loop {
+                let Some(pause) = pause_before_restart(in_a_row) else { return self.fail(error) };
+                in_a_row += 1;
+                tracing::warn!(%error, ?pause, "restarting the member");
+                if self.ending.run_until_cancelled(tokio::time::sleep(pause)).await.is_none() {
+                    return;
+                }
+                match start(&plan, &self.lasting).await {
+                    Ok(next) => break next,
+                    Err(failure) => error = failure,
+                }
+            };
+            (*is_running, began) = (true, Instant::now());
+            self.link.send_modify(|link| link.local = Arc::new(next.local()));
+            self.current.send_replace(next);
+        }
+    }
+
+    fn fail(&self, error: Error) {
+        tracing::error!(%error, "restarts have not helped; the member stays down until its process restarts");
+        self.end();
+        self.failure.send_replace(Some(error));
+    }
+
+    /// Prevents further restarts.
+    fn end(&self) {
+        self.ending.cancel();
+        self.link.send_if_modified(|link| std::mem::take(&mut link.may_restart));
+    }
+
+    /// Stops the member in order.
+    pub(super) async fn stop(&self, hurry: &CancellationToken) {
+        if !self.restarts {
+            return self.instance().stop(hurry).await;
+        }
+        self.end();
+        let grace_period = self.instance().config.grace_period;
+        // A restart may have to load a large state. Dropping the node closes that instance.
+        if let Ok(mut is_running) = tokio::time::timeout(grace_period, self.is_running.lock()).await
+            && std::mem::take(&mut *is_running)
+        {
+            self.instance().stop(hurry).await;
+        }
+    }
+
+    /// Tells all tasks to end, without handing over leadership. [`Life::close`] must follow.
+    pub(super) fn cancel(&self) {
+        self.dropped.cancel();
+        self.end();
+        self.instance().cancel();
+    }
+
+    /// Closes the disk, and releases the directory.
+    pub(super) async fn close(&self) {
+        let _restart_is_over = self.is_running.lock().await;
+        self.cancel();
+        self.instance().close().await;
+    }
+
+    /// Waits until an instance serves.
+    pub(super) async fn ready(&self, deadline: Instant) -> Result<(), Error> {
+        let mut instances = self.current.subscribe();
+        loop {
+            let instance = instances.borrow_and_update().clone();
+            let error = match instance.ready(deadline).await {
+                Err(error) if self.restarts && Instant::now() < deadline => error,
+                result => return result,
+            };
+            tokio::select! {
+                _ = instances.changed() => {}
+                error = self.failed() => return Err(error),
+                () = tokio::time::sleep_until(deadline) => {
+                    return Err(Error::NotServing(format!("the member is restarting: {error}")));
+                }
+            }
+        }
+    }
+
+    /// Waits until the member has failed for good.
+    pub(super) async fn failed(&self) -> Error {
+        if !self.restarts {
+            return self.instance().failed().await;
+        }
+        let mut failure = self.failure.subscribe();
+        tokio::select! {
+            biased;
+            Ok(error) = failure.wait_for(Option::is_some) => error.clone().unwrap_or(Error::Stopped),
+            () = self.stopped() => Error::Stopped,
+        }
+    }
+
+    /// Waits until a stop has ended the last instance.
+    async fn stopped(&self) {
+        self.ending.cancelled().await;
+        drop(self.is_running.lock().await);
+    }
+}
+
+async fn start(plan: &Plan, lasting: &Lasting) -> Result<Arc<Instance>, Error> {
+    let starting =
+        Instance::start(plan.config.clone(), plan.env.clone(), plan.extras.clone(), lasting.clone());
+    // Boxed, so that the callers' futures stay small.
+    Box::pin(starting).await.map(Arc::new)
+}
+
+/// Returns the pause after `in_a_row` restarts, or `None` if there have been too many.
+fn pause_before_restart(in_a_row: u32) -> Option<std::time::Duration> {
+    (in_a_row < limits::RESTARTS).then(|| limits::RESTART_PAUSE * ((1 << in_a_row) / 2))
+}
+
+/// Returns the configuration of later instances. They keep the ports that the system chose for the first one.
+fn for_restarts(mut config: Config, bound: Addresses) -> Config {
+    if config.serve_clients && config.unix_sockets.client.is_empty() {
+        config.listen_client = bound.client;
+    }
+    if let Some(peer) = bound.peer.filter(|_| config.unix_sockets.peer.is_empty()) {
+        config.listen_peer = peer;
+    }
+    config.listen_admin = config.listen_admin.and(bound.admin);
+    if let Cluster::Initial(initial) = &mut config.cluster {
+        initial.force_new = false;
+    }
+    config
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_restart_is_at_once_and_the_sixth_never() {
+        let pauses = [0, 1, 2, 3, 4, 5].map(|count| pause_before_restart(count).map(|pause| pause.as_secs()));
+        assert_eq!(pauses, [Some(0), Some(1), Some(2), Some(4), Some(8), None]);
+    }
+}

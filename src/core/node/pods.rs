@@ -1,0 +1,230 @@
+//! The reports of all pods, for the web page of the admin port. Every pod reports about itself. This one asks
+//! the others at their peer ports, which needs neither a leader nor a quorum.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde_json::{Value, json};
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, timeout};
+use tonic::{Code, Request, Response, Status};
+
+use super::disk::LocalDisk;
+use crate::core::api::Probe;
+use crate::core::discovery::{AddressBook, Directory, Path, Peer, PeerChannels, Presence};
+use crate::core::identity::{Membership, Ordinal, OrdinalRange};
+use crate::core::limits;
+use crate::core::membership::{Answers, Local as _, StartState};
+use crate::core::proto::peer::reports_client::ReportsClient;
+use crate::core::proto::peer::reports_server::{Reports, ReportsServer};
+use crate::core::proto::peer::{ReportRequest, ReportResponse};
+
+/// The other pods, and how to ask them.
+pub(super) struct Pods {
+    disk: Arc<LocalDisk>,
+    start: watch::Receiver<StartState>,
+    /// `None` for a single node.
+    channels: Option<PeerChannels>,
+    /// Held while the pods are asked, so that concurrent callers share the answers.
+    newest: Mutex<Newest>,
+}
+
+/// The newest reports.
+#[derive(Default)]
+struct Newest {
+    reports: Option<(Instant, Value)>,
+    /// Pods that did not answer, each with the number of such rounds in a row.
+    silent: BTreeMap<Ordinal, u32>,
+}
+
+/// Returns the time for a pod that has been silent in this many rounds. The page seldom waits for it again.
+fn patience(silent_rounds: u32) -> Duration {
+    let is_due = silent_rounds.is_multiple_of(limits::REPORT_OF_SILENT_ROUNDS);
+    if is_due { limits::REPORT_TIMEOUT } else { limits::REPORT_OF_SILENT_TIMEOUT }
+}
+
+impl Pods {
+    pub(super) fn new(
+        disk: Arc<LocalDisk>,
+        start: watch::Receiver<StartState>,
+        channels: Option<PeerChannels>,
+    ) -> Self {
+        Self { disk, start, channels, newest: Mutex::default() }
+    }
+
+    /// Returns the addresses of the other pods; `None` for a single node.
+    pub(super) fn book(&self) -> Option<&Arc<AddressBook>> {
+        self.channels.as_ref().map(PeerChannels::book)
+    }
+
+    /// Returns one object for each pod, by ordinal. `own` is the report of this one.
+    pub(super) async fn reports(&self, own: impl FnOnce() -> Value) -> Value {
+        let mut newest = self.newest.lock().await;
+        if let Some((at, reports)) = &newest.reports
+            && at.elapsed() < limits::REPORT_AGE
+        {
+            return reports.clone();
+        }
+        let reports = self.ask(own(), &mut newest.silent).await;
+        newest.reports = Some((Instant::now(), reports.clone()));
+        reports
+    }
+
+    async fn ask(&self, own: Value, silent: &mut BTreeMap<Ordinal, u32>) -> Value {
+        let Some(channels) = &self.channels else {
+            return json!({ "pods": [{ "ordinal": 0, "isAnswering": true, "status": own }] });
+        };
+        let directory = channels.book().directory();
+        let (membership, desired) = (self.disk.disk().membership, self.disk.recorded());
+        let others = others(directory, &membership, desired, &self.start.borrow().answers);
+        let rounds = |ordinal| silent.get(&ordinal).copied().unwrap_or(0);
+        let asked = others.values().map(|peer| report(channels, peer, patience(rounds(peer.ordinal))));
+        let answers = join_all(asked).await;
+        let failed = others.keys().zip(&answers).filter(|(_, answer)| answer.is_err());
+        *silent = failed.map(|(ordinal, _)| (*ordinal, rounds(*ordinal).wrapping_add(1))).collect();
+        let this = directory.own().ordinal;
+        let mut pods =
+            BTreeMap::from([(this, json!({ "ordinal": this, "isAnswering": true, "status": own }))]);
+        for (peer, answer) in others.values().zip(answers) {
+            let ordinal = peer.ordinal;
+            let report = match answer {
+                Ok(status) => json!({ "ordinal": ordinal, "status": status }),
+                Err(_) if !is_expected(ordinal, &membership, desired) => continue,
+                Err(reason) => json!({ "ordinal": ordinal, "address": peer.to_string(), "reason": reason }),
+            };
+            pods.insert(ordinal, report);
+        }
+        json!({ "pods": pods.into_values().collect::<Vec<_>>() })
+    }
+}
+
+/// Returns the other pods that the membership, the desired size or the starter names.
+fn others(
+    directory: &Directory,
+    membership: &Membership,
+    desired: Option<OrdinalRange>,
+    answers: &Answers,
+) -> BTreeMap<Ordinal, Peer> {
+    let asked = answers.pods.values().map(|asked| (asked.ordinal, None));
+    let desired = desired.into_iter().flat_map(OrdinalRange::ordinals).map(|ordinal| (ordinal, None));
+    // The last entry of an ordinal counts, because only a member has an address.
+    let members = membership.members.iter();
+    let members = members.map(|member| (member.node_id.ordinal(), Some(member.peer_address.as_str())));
+    let own = directory.own().ordinal;
+    let mut others = BTreeMap::new();
+    for (ordinal, address) in asked.chain(desired).chain(members).filter(|(ordinal, _)| *ordinal != own) {
+        if let Some(peer) = directory.peer_at(ordinal, address).filter(|_| others.len() < limits::PEERS) {
+            others.insert(ordinal, peer);
+        }
+    }
+    others
+}
+
+/// Returns whether a pod that does not answer is missing. Before the first bootstrap, every pod counts.
+fn is_expected(ordinal: Ordinal, membership: &Membership, desired: Option<OrdinalRange>) -> bool {
+    membership.members.is_empty()
+        || membership.members.iter().any(|member| member.node_id.ordinal() == ordinal)
+        || desired.is_some_and(|desired| desired.contains(ordinal))
+}
+
+/// Asks a pod for its report.
+///
+/// # Errors
+/// Returns the reason why there is none, for people.
+async fn report(channels: &PeerChannels, peer: &Peer, limit: Duration) -> Result<Value, String> {
+    let mut client =
+        ReportsClient::new(channels.channel(peer, Path::Data)).max_decoding_message_size(limits::HELLO_BYTES);
+    let request = ReportRequest { asked: channels.book().directory().name_of(peer) };
+    match timeout(limit, client.report(request)).await {
+        Ok(Ok(answer)) => serde_json::from_str(&answer.into_inner().status)
+            .map_err(|error| format!("its report is invalid: {error}")),
+        Ok(Err(status)) if status.code() == Code::Unimplemented => {
+            Err("its version does not report to other pods; its own admin port does".into())
+        }
+        Ok(Err(status)) if status.code() == Code::FailedPrecondition => Err(status.message().to_owned()),
+        _ => Err(silence(channels.book(), peer)),
+    }
+}
+
+/// Returns why a pod does not answer, for people.
+fn silence(book: &AddressBook, peer: &Peer) -> String {
+    match book.presence(peer) {
+        Presence::Absent => "DNS has no such name: the pod does not run".into(),
+        Presence::Unlisted => "Kubernetes lists no such pod".into(),
+        Presence::Unknown(reason) => format!("its address is not known: {reason}"),
+        Presence::NotAsked => "its address is not known yet".into(),
+        Presence::At => match book.trouble(peer) {
+            Some(trouble) => format!("it does not answer: {trouble}"),
+            None => "it does not answer".into(),
+        },
+    }
+}
+
+/// Reports this pod's state to the others.
+#[derive(Clone)]
+pub(super) struct Reporter {
+    /// The name under which the others ask for this pod.
+    name: String,
+    probe: Arc<dyn Probe>,
+}
+
+/// Returns the service that reports what `probe` does.
+pub(super) fn reporter(channels: Option<&PeerChannels>, probe: Arc<dyn Probe>) -> ReportsServer<Reporter> {
+    let directory = channels.map(|channels| channels.book().directory());
+    let name = directory.map(|directory| directory.name_of(&directory.own())).unwrap_or_default();
+    ReportsServer::new(Reporter { name, probe })
+}
+
+#[tonic::async_trait]
+impl Reports for Reporter {
+    async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
+        let asked = &request.get_ref().asked;
+        if *asked != self.name {
+            return Err(Status::failed_precondition(format!("{} answers at its address", self.name)));
+        }
+        Ok(Response::new(ReportResponse { status: self.probe.report().status.to_string() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+    use crate::core::identity::{Member, NodeId};
+    use crate::core::membership::Asked;
+
+    fn member(ordinal: Ordinal, address: &str) -> Member {
+        Member { node_id: NodeId::new(ordinal, 7), peer_address: address.into(), ..Member::default() }
+    }
+
+    #[test]
+    fn a_distant_pod_that_was_silent_gets_its_full_time_again() {
+        let in_full: Vec<u32> =
+            (0..12).filter(|rounds| patience(*rounds) == limits::REPORT_TIMEOUT).collect();
+        assert_eq!(in_full, [0, 5, 10]);
+    }
+
+    #[test]
+    fn pods_are_known_from_members_the_size_and_the_start() {
+        let peers: Vec<String> = (0..5).map(|ordinal| format!("10.0.0.{ordinal}:2380")).collect();
+        let directory = Directory::fixed(1, &peers).unwrap();
+        let membership = Membership {
+            members: vec![member(1, "a:1"), member(2, "b:1"), member(9, "c:1")],
+            ..Membership::default()
+        };
+        let answers = Answers {
+            pods: [("x".to_owned(), Asked { ordinal: 4, ..Asked::default() })].into(),
+            ..Answers::default()
+        };
+        let desired = Some(OrdinalRange { start: 0, size: 3 });
+        let others = others(&directory, &membership, desired, &answers);
+        let found: Vec<String> = others.iter().map(|(ordinal, peer)| format!("{ordinal} {peer}")).collect();
+        assert_eq!(found, ["0 10.0.0.0:2380", "2 10.0.0.2:2380", "4 10.0.0.4:2380", "9 c:1"]);
+        let missing = |ordinal| is_expected(ordinal, &membership, desired);
+        assert_eq!([0, 2, 4, 9].map(missing), [true, true, false, true]);
+        assert!(is_expected(4, &Membership::default(), None));
+    }
+}

@@ -1,0 +1,91 @@
+//! The ports that a member listens on.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use super::Addresses;
+use crate::config::{Cluster, Config};
+use crate::core::env::{Env, Listener, real_files};
+use crate::core::error::Error;
+use crate::core::metrics::Metrics;
+use crate::core::settings::Extras;
+use crate::core::transport::descriptors::Budget;
+
+/// Bound ports. The first one of each kind is the one in [`Addresses`].
+pub(super) struct Ports {
+    pub(super) client: Vec<Box<dyn Listener>>,
+    pub(super) peer: Vec<Box<dyn Listener>>,
+    pub(super) admin: Vec<Box<dyn Listener>>,
+    /// For each client port, whether it uses the member's certificate, if there is one.
+    pub(super) client_has_tls: Vec<bool>,
+    /// The same for each admin port.
+    pub(super) admin_has_tls: Vec<bool>,
+    /// See [`Extras::hosts`].
+    pub(super) hosts: Vec<String>,
+}
+
+impl Ports {
+    pub(super) async fn bind(config: &Config, extras: &Extras, env: &Env) -> Result<Self, Error> {
+        let bind = async |name: &str, first: Option<SocketAddr>, also: &[SocketAddr], sockets: &[PathBuf]| {
+            // With each port, whether its TLS differs from what is usual for its kind.
+            let (mut bound, mut differs) = (Vec::new(), Vec::new());
+            let others = if name == "admin" { &extras.secure_admins } else { &extras.plain_clients };
+            let first = first.filter(|first| first.port() != 0 || sockets.is_empty());
+            for at in first.iter().chain(also) {
+                differs.push(others.contains(at));
+                bound.push(env.network.bind(*at).await.map_err(|error| {
+                    Error::Start(format!("cannot bind the {name} port to {at}: {error}"))
+                })?);
+            }
+            for path in sockets {
+                differs.push(extras.plain_sockets.contains(path));
+                bound.push(env.network.bind_socket(path).await.map_err(|error| {
+                    Error::Start(format!("cannot bind the {name} port to {}: {error}", path.display()))
+                })?);
+            }
+            Ok::<_, Error>((bound, differs))
+        };
+        let (also, sockets) = (&config.also_listen, &config.unix_sockets);
+        let has_peers = !matches!(config.cluster, Cluster::Single);
+        let peer = has_peers.then(|| peer_address(config));
+        let (peer, _) = bind("peer", peer, &also.peer, &sockets.peer).await?;
+        let (admin, admin_has_tls) = bind("admin", config.listen_admin, &also.admin, &[]).await?;
+        let client = config.serve_clients.then_some(config.listen_client);
+        let (client, are_plain) = bind("client", client, &also.client, &sockets.client).await?;
+        let client_has_tls = are_plain.into_iter().map(|is_plain| !is_plain).collect();
+        Ok(Self { client, peer, admin, client_has_tls, admin_has_tls, hosts: extras.hosts.clone() })
+    }
+
+    /// Limits the connections, so that they and the member's files take at most this number of descriptors.
+    pub(super) fn within(mut self, descriptors: Option<usize>, metrics: &Metrics) -> Self {
+        if let Some(budget) = descriptors.map(Budget) {
+            budget.limit_clients(&mut self.client, real_files::open_files, metrics);
+            budget.limit_peers(&mut self.peer, metrics);
+            budget.limit_admin(&mut self.admin, metrics);
+        }
+        self
+    }
+
+    pub(super) fn addresses(&self) -> Result<Addresses, Error> {
+        let of = |listeners: &[Box<dyn Listener>]| {
+            let first = listeners.first().map(|listener| listener.local_address());
+            first
+                .transpose()
+                .map_err(|error| Error::Start(format!("cannot read the address of a port: {error}")))
+        };
+        Ok(Addresses {
+            client: of(&self.client)?.unwrap_or_else(|| ([0, 0, 0, 0], 0).into()),
+            peer: of(&self.peer)?,
+            admin: of(&self.admin)?,
+        })
+    }
+}
+
+/// Returns the address of the peer port. The other members of a fixed list would never find a random port.
+fn peer_address(config: &Config) -> SocketAddr {
+    let wanted = config.listen_peer;
+    let is_random = wanted.port() == 0 && config.unix_sockets.peer.is_empty();
+    // The loopback address is only the default of `Config`.
+    let any = if wanted.ip().is_loopback() { Ipv4Addr::UNSPECIFIED.into() } else { wanted.ip() };
+    config.cluster.own_peer_address(any).filter(|_| is_random).unwrap_or(wanted)
+}

@@ -1,0 +1,166 @@
+//! The backup that a new cluster starts from. The founder fetches and checks it before it founds the cluster, so that
+//! a missing or damaged one founds nothing.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use crate::config::Seeding;
+use crate::core::backups::folder::{self, FetchError, Saved};
+use crate::core::backups::place::{Place, Places, Spool};
+use crate::core::backups::{self, Content};
+use crate::core::env::{Env, run_blocking, simulated};
+use crate::core::identity::ClusterId;
+use crate::core::limits;
+use crate::core::mvcc::restore::RestoreMode;
+
+/// The backup, and how far it is.
+pub(super) struct Seed {
+    place: Place,
+    settings: Seeding,
+    places: Places,
+    spool: Spool,
+    env: Env,
+    /// Maximum size of the content in bytes; negative if there is no limit.
+    quota: i64,
+    /// Notified when this member wants to found a cluster.
+    wanted: Notify,
+    progress: Mutex<Progress>,
+}
+
+enum Progress {
+    /// Why the backup is not here.
+    Waits(String),
+    /// `None` if the folder is empty, and may be.
+    Ready(Option<Box<Saved>>),
+    /// The backup was opened. Its copy on the volume ends with the content.
+    Used,
+}
+
+/// The content of a seed, and how it is loaded.
+pub(super) struct Opened {
+    pub(super) content: Box<dyn Content>,
+    pub(super) mode: RestoreMode,
+    /// The cluster that the new one replaces.
+    pub(super) parent: Option<ClusterId>,
+    /// Text of the event.
+    pub(super) text: String,
+}
+
+impl Opened {
+    pub(super) fn empty(text: String) -> Self {
+        Self { content: Box::new(backups::Empty::default()), mode: RestoreMode::Exact, parent: None, text }
+    }
+}
+
+impl Seed {
+    pub(super) fn new(
+        place: Place,
+        settings: Seeding,
+        directory: PathBuf,
+        env: &Env,
+        quota: i64,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            progress: Mutex::new(Progress::Waits(format!("{place} is being fetched"))),
+            place,
+            settings,
+            // The backup of a member without a disk is on the disk of this machine.
+            places: if simulated::is_running() {
+                Places::new(env.files.clone(), env.tasks.clone())
+            } else {
+                Places::real()
+            },
+            spool: Spool { files: env.files.clone(), directory },
+            env: env.clone(),
+            quota,
+            wanted: Notify::new(),
+        })
+    }
+
+    pub(super) fn place(&self) -> &Place {
+        &self.place
+    }
+
+    /// Returns why the cluster cannot be founded yet. The first call begins to fetch the backup.
+    pub(super) fn missing(&self) -> Option<String> {
+        match &*self.progress.lock() {
+            Progress::Waits(why) => {
+                self.wanted.notify_one();
+                Some(why.clone())
+            }
+            Progress::Ready(_) | Progress::Used => None,
+        }
+    }
+
+    /// Opens the backup once. It must have been fetched. Blocks.
+    pub(super) fn open(&self) -> Result<Opened, String> {
+        let Progress::Ready(saved) = std::mem::replace(&mut *self.progress.lock(), Progress::Used) else {
+            return Err("it was not fetched".into());
+        };
+        match saved {
+            Some(saved) => open(&saved, &self.place, self.settings.jumps),
+            None => {
+                Ok(Opened::empty(format!("the cluster started empty, because {} has no backup", self.place)))
+            }
+        }
+    }
+
+    /// Fetches the backup when it is wanted, and again after each failure, until `closing`.
+    pub(super) async fn run(self: Arc<Self>, closing: CancellationToken) {
+        let fetching = async {
+            self.wanted.notified().await;
+            while let Err(reason) = self.fetch().await {
+                let why = format!("{reason}; trying again. Without --seed, the cluster starts empty");
+                tracing::error!("cannot start the cluster from a backup: {why}");
+                *self.progress.lock() = Progress::Waits(why);
+                tokio::time::sleep(limits::SEED_RETRY).await;
+            }
+        };
+        tokio::select! {
+            () = fetching => {}
+            () = closing.cancelled() => {}
+        }
+    }
+
+    async fn fetch(&self) -> Result<(), String> {
+        let Seeding { wanted, may_be_empty, jumps } = self.settings;
+        let saved = match folder::fetch(&self.places, &self.place, wanted, &self.spool).await {
+            // A time or a cluster says that there were backups.
+            Err(FetchError::Empty(_)) if may_be_empty && wanted == folder::Wanted::default() => {
+                *self.progress.lock() = Progress::Ready(None);
+                return Ok(());
+            }
+            Err(error @ FetchError::Empty(_)) => {
+                return Err(format!("{error} (with --seed-may-be-empty, an empty folder is accepted)"));
+            }
+            saved => saved.map_err(|error| error.to_string())?,
+        };
+        let (copy, place, quota) = (saved.clone(), self.place.clone(), self.quota);
+        let check = move || backups::check_fit(&mut *open(&copy, &place, jumps)?.content, quota);
+        let checked = run_blocking(&*self.env.tasks, check).await.map_err(|error| error.to_string())?;
+        checked.map_err(|reason| format!("{}: {reason}", saved.path().display()))?;
+        for warning in &saved.warnings {
+            tracing::warn!(seed = %self.place, "{warning}");
+        }
+        *self.progress.lock() = Progress::Ready(Some(Box::new(saved)));
+        Ok(())
+    }
+}
+
+/// Opens the content of a backup. Blocks.
+fn open(saved: &Saved, place: &Place, jumps: Option<bool>) -> Result<Opened, String> {
+    let (revision, content, mode) = if jumps.unwrap_or(saved.origin.is_some()) {
+        let (survey, content) = saved.for_rewrite().map_err(|error| error.to_string())?;
+        (survey.head.revision, content, RestoreMode::Rewrite)
+    } else {
+        let content = saved.exact().map_err(|error| error.to_string())?;
+        (content.head().revision, content, RestoreMode::Exact)
+    };
+    let time = saved.origin.map(|origin| format!(", as of {}", folder::names::time(origin.millis)));
+    let text = format!("the cluster started from {place} at revision {revision}{}", time.unwrap_or_default());
+    Ok(Opened { content, mode, parent: saved.origin.map(|origin| origin.cluster), text })
+}

@@ -1,0 +1,22 @@
+//! Traces of calls, for OpenTelemetry.
+
+use std::sync::Arc;
+
+use super::Instance;
+use crate::core::env::system_names::SystemNames;
+use crate::core::traces::Tracer;
+
+impl Instance {
+    /// Starts to trace calls, if the configuration names a collector.
+    pub(super) fn tracer(&self) -> Option<Tracer> {
+        let traces = self.config.traces.as_ref()?;
+        let mut env = self.env.clone();
+        // A pod looks up only full names, and the collector may have any name that the system finds.
+        if self.config.dns_server.is_none() {
+            env.names = Arc::new(SystemNames::default());
+        }
+        let (tracer, exporter) = Tracer::new(traces, &env, self.metrics.lost_spans.clone());
+        self.tasks.spawn(exporter.run(self.closing.clone()));
+        Some(tracer)
+    }
+}

@@ -1,0 +1,263 @@
+//! Restore of a backup into the running cluster, and into a new one (docs/design/restore.md). The member that
+//! has the backup proposes it in pieces. All members build the new content from them, and change to it at the
+//! last entry.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use prost::Message as _;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::core::backups;
+use crate::core::env::simulated;
+use crate::core::error::Error;
+use crate::core::identity::Level;
+use crate::core::limits;
+use crate::core::mvcc::State;
+use crate::core::mvcc::auth::Principal;
+use crate::core::mvcc::cluster::ClusterEvent;
+use crate::core::mvcc::command::{Command, Reply, Request};
+use crate::core::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, digest};
+use crate::core::proto::content::{Head, Item};
+use crate::core::raft::codec;
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::store::{Items, Store as _};
+
+impl Consensus {
+    /// Replaces the content, as `Store::restore` describes.
+    pub(in crate::core::raft) async fn restore_content(
+        &self,
+        by: Principal,
+        mode: RestoreMode,
+        head: Head,
+        mut items: Items<'_>,
+    ) -> Result<(Reply, u64), Error> {
+        // In the other modes the size is that of a file, which may be mostly empty.
+        if mode == RestoreMode::Rewrite {
+            self.inner.room.check_quota(head.bytes)?;
+        }
+        self.inner.room.check_restore(head.bytes).await?;
+        self.check_restore_level().await?;
+        let mut restore = Restore::begin(self, by, mode, &head).await?;
+        loop {
+            let next = tokio::time::timeout(limits::RESTORE_IDLE, items.next()).await;
+            match next
+                .map_err(|_| Error::Invalid("the next part of the backup did not come in time".into()))?
+            {
+                Some(item) => restore.add(item?).await?,
+                None => return restore.end(&head).await,
+            }
+        }
+    }
+
+    /// Ends the following of another store, as `Store::open_for_writes` describes.
+    pub(in crate::core::raft) async fn end_following(
+        &self,
+        by: Principal,
+        revision: i64,
+    ) -> Result<(Reply, u64), Error> {
+        let event =
+            self.content_event("clients may write again: the store does not follow another one any more");
+        self.propose_restore(&by, &RestoreCommand::Open { revision, event }).await
+    }
+
+    /// Returns an event of this member.
+    pub(in crate::core::raft) fn content_event(&self, text: &str) -> ClusterEvent {
+        let (id, at) = (self.inner.random.next_u64(), self.inner.clock.unix_millis());
+        let membership = self.membership().unwrap_or_default();
+        let pod = membership.member(self.id()).map_or_else(String::new, |member| member.name.clone());
+        ClusterEvent::new(id, at, &pod, text)
+    }
+
+    /// Refuses a restore before every member can read its entries.
+    async fn check_restore_level(&self) -> Result<(), Error> {
+        if self.level() < Level::RESTORE {
+            // This member may not have applied the level yet.
+            self.read_barrier().await?;
+        }
+        // An empty cluster has nothing that an older version could go back to. A new leader knows after a moment
+        // what the others read.
+        let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
+        while self.level() < Level::RESTORE
+            && self.is_leader()
+            && self.machine().with_state(State::is_unused)
+            && Instant::now() < deadline
+        {
+            self.raise_level_at_once().await?;
+            tokio::time::sleep(limits::HEARTBEAT).await;
+        }
+        if self.level() >= Level::RESTORE {
+            return Ok(());
+        }
+        let leader = self.leader().and_then(|leader| Some(self.membership()?.member(leader)?.name.clone()));
+        Err(Error::Invalid(format!(
+            "a restore needs {}, and the cluster is at {}. All members must run this version and answer; the \
+             leader{} then raises the level after --level-delay, or at once when it restores into an empty cluster",
+            Level::RESTORE,
+            self.level(),
+            leader.map(|name| format!(", {name},")).unwrap_or_default(),
+        )))
+    }
+
+    /// Proposes a step of a restore until its outcome is known.
+    async fn propose_restore(&self, by: &Principal, command: &RestoreCommand) -> Result<(Reply, u64), Error> {
+        let deadline = Instant::now() + limits::RESTORE_PATIENCE;
+        loop {
+            let request = Request::of(by.clone(), Command::Restore(command.clone()));
+            match self.propose(request).await {
+                // A repeated step changes nothing.
+                Err(error) if may_pass(&error) && Instant::now() < deadline => {
+                    tracing::debug!(%error, "a step of a restore is repeated");
+                    tokio::time::sleep(limits::HEARTBEAT).await;
+                }
+                result => return result,
+            }
+        }
+    }
+}
+
+/// Returns the maximum number of items in a piece. A simulated store is small, and comes in several pieces too.
+pub(in crate::core::raft) fn piece_items() -> usize {
+    if simulated::is_running() { 4 } else { limits::RESTORE_PIECE_ITEMS }
+}
+
+/// Whether the same step may succeed later.
+fn may_pass(error: &Error) -> bool {
+    let waits =
+        matches!(error, Error::NoLeader | Error::NotServing(_) | Error::TooManyRequests | Error::TimedOut);
+    waits || error.is_outcome_unknown()
+}
+
+/// A restore that this member carries out. Dropping it abandons the restore.
+struct Restore<'a> {
+    consensus: &'a Consensus,
+    by: Principal,
+    id: u64,
+    /// Items of the next piece, and their size in bytes.
+    items: Vec<RestoreItem>,
+    bytes: usize,
+    /// Size of all items in bytes, as the quota counts it.
+    total: u64,
+    /// Number of pieces that were applied.
+    pieces: u64,
+    digest: u32,
+    /// Whether the store follows another one afterwards.
+    follows: bool,
+    has_ended: bool,
+}
+
+impl<'a> Restore<'a> {
+    async fn begin(
+        consensus: &'a Consensus,
+        by: Principal,
+        mode: RestoreMode,
+        head: &Head,
+    ) -> Result<Self, Error> {
+        // 0 stands for none.
+        let id = consensus.inner.random.next_u64().max(1);
+        let restore = Self {
+            consensus,
+            by,
+            id,
+            items: Vec::new(),
+            bytes: 0,
+            total: 0,
+            pieces: 0,
+            digest: 0,
+            follows: matches!(mode, RestoreMode::Follow(_)),
+            has_ended: false,
+        };
+        let command = RestoreCommand::Begin { id, mode, head: codec::head_from_content(head) };
+        consensus.propose_restore(&restore.by, &command).await?;
+        tracing::info!(revision = head.revision, bytes = head.bytes, "restoring a backup");
+        Ok(restore)
+    }
+
+    async fn add(&mut self, item: Item) -> Result<(), Error> {
+        let bytes = item.encoded_len();
+        let is_full = self.bytes + bytes > limits::RESTORE_PIECE_BYTES || self.items.len() >= piece_items();
+        if is_full && !self.items.is_empty() {
+            self.send().await?;
+        }
+        self.total += backups::counted_bytes(&item);
+        self.consensus.inner.room.check_quota(self.total)?;
+        let item = codec::item_from_content(item)
+            .map_err(|error| Error::Invalid(format!("the backup cannot be restored: {error}")))?;
+        self.digest = digest(self.digest, &item);
+        self.bytes += bytes;
+        self.items.push(item);
+        Ok(())
+    }
+
+    async fn send(&mut self) -> Result<(), Error> {
+        let items = std::mem::take(&mut self.items);
+        let command = RestoreCommand::Piece { id: self.id, number: self.pieces, items };
+        // The user was checked, and is checked again at the end.
+        self.consensus.propose_restore(&Principal::member(), &command).await?;
+        self.pieces += 1;
+        self.bytes = 0;
+        Ok(())
+    }
+
+    async fn end(mut self, head: &Head) -> Result<(Reply, u64), Error> {
+        if !self.items.is_empty() {
+            self.send().await?;
+        }
+        let follows = if self.follows { ", and the store follows its origin" } else { "" };
+        let text = format!("the content was replaced by a backup of revision {}{follows}", head.revision);
+        let event = self.consensus.content_event(&text);
+        let command = RestoreCommand::End { id: self.id, pieces: self.pieces, digest: self.digest, event };
+        let ended = self.consensus.propose_restore(&self.by, &command).await?;
+        self.has_ended = true;
+        tracing::info!(revision = ended.0.revision, pieces = self.pieces, "the backup was restored");
+        Ok(ended)
+    }
+}
+
+impl Drop for Restore<'_> {
+    fn drop(&mut self) {
+        if self.has_ended {
+            return;
+        }
+        // If this fails, the leader abandons the restore later.
+        let (consensus, id) = (self.consensus.clone(), self.id);
+        self.consensus.spawn(async move {
+            let abandon = RestoreCommand::Abandon { id, pieces: u64::MAX };
+            if let Err(error) = consensus.propose_restore(&Principal::member(), &abandon).await {
+                tracing::debug!(%error, "an interrupted restore is still open");
+            }
+        });
+    }
+}
+
+/// Abandons a restore that gets no more pieces, because its member or its client is gone. Acts while this
+/// member leads.
+pub(in crate::core::raft) async fn abandon_idle(consensus: Consensus) {
+    let mut ticks = tokio::time::interval(limits::RESTORE_LOOK_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut seen: Option<((u64, u64), Instant)> = None;
+    loop {
+        ticks.tick().await;
+        let open = consensus.machine().with_state(State::restoring).filter(|_| consensus.is_leader());
+        let Some(open) = open else {
+            seen = None;
+            continue;
+        };
+        let since = seen.filter(|(before, _)| *before == open).map_or_else(Instant::now, |(_, since)| since);
+        seen = Some((open, since));
+        if since.elapsed() > idle_limit() {
+            let (id, pieces) = open;
+            tracing::warn!("a restore got no more pieces and is abandoned; the content stays as it was");
+            let abandon = RestoreCommand::Abandon { id, pieces };
+            if let Err(error) = consensus.propose_restore(&Principal::member(), &abandon).await {
+                tracing::debug!(%error, "the restore is still open; trying again");
+            }
+        }
+    }
+}
+
+/// Time without a new piece after which the leader abandons a restore. The member that restores gives up
+/// first.
+fn idle_limit() -> Duration {
+    limits::RESTORE_IDLE + limits::RESTORE_PATIENCE
+}

@@ -1,0 +1,72 @@
+//! The level that a member needs to apply a command. No match here has a wildcard, so a new command does not
+//! compile until it has a level.
+
+use crate::core::identity::Level;
+use crate::core::limits;
+use crate::core::mvcc::auth::AuthCommand;
+use crate::core::mvcc::check;
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::Command;
+use crate::core::mvcc::lease::LeaseCommand;
+use crate::core::mvcc::restore::RestoreCommand;
+
+/// Returns the lowest level whose members can apply `command`.
+pub(super) fn of(command: &Command) -> Level {
+    match command {
+        // A follower takes the answer from its own log, where it finds the request by its stamp.
+        Command::Txn(txn) if check::nests_more_than(txn, limits::TXN_NESTING_OF_OLD_LEVELS) => Level::STAMPS,
+        Command::Put(_)
+        | Command::DeleteRange(_)
+        | Command::Txn(_)
+        | Command::Compact(_)
+        | Command::Lease(
+            LeaseCommand::Grant { .. }
+            | LeaseCommand::Revoke { .. }
+            | LeaseCommand::Expire { .. }
+            | LeaseCommand::Checkpoint { .. },
+        ) => Level::FIRST,
+        Command::Cluster(command) => of_cluster(command),
+        Command::Auth(command) => of_auth(command),
+        Command::Restore(
+            RestoreCommand::Begin { .. }
+            | RestoreCommand::Piece { .. }
+            | RestoreCommand::End { .. }
+            | RestoreCommand::Abandon { .. }
+            | RestoreCommand::Repeat(_)
+            | RestoreCommand::Open { .. },
+        ) => Level::RESTORE,
+    }
+}
+
+/// Members of the first level take `RaiseLevel` for an ordinary event.
+fn of_cluster(command: &ClusterCommand) -> Level {
+    match command {
+        ClusterCommand::Marks(_)
+        | ClusterCommand::Admit { .. }
+        | ClusterCommand::Resize(_)
+        | ClusterCommand::Note(_)
+        | ClusterCommand::RaiseLevel { .. }
+        | ClusterCommand::RaiseRevision(_)
+        | ClusterCommand::Alarm(_)
+        | ClusterCommand::Add(_)
+        | ClusterCommand::Dismiss(_)
+        | ClusterCommand::Expect { .. } => Level::FIRST,
+    }
+}
+
+fn of_auth(command: &AuthCommand) -> Level {
+    match command {
+        AuthCommand::Enable
+        | AuthCommand::Disable
+        | AuthCommand::Authenticate { .. }
+        | AuthCommand::UserAdd { .. }
+        | AuthCommand::UserDelete { .. }
+        | AuthCommand::UserChangePassword { .. }
+        | AuthCommand::UserGrantRole { .. }
+        | AuthCommand::UserRevokeRole { .. }
+        | AuthCommand::RoleAdd { .. }
+        | AuthCommand::RoleDelete { .. }
+        | AuthCommand::RoleGrantPermission { .. }
+        | AuthCommand::RoleRevokePermission { .. } => Level::FIRST,
+    }
+}

@@ -1,0 +1,279 @@
+//! [`Gate`]: the store of a node before and after consensus starts. Before that, it refuses every request
+//! with the reason.
+//!
+//! A process that was killed may have answered reads with entries that its disk does not know to be
+//! committed. To keep reads from going backwards, local reads wait until the new process has applied one read
+//! index. Until then the member also does not know the users of the cluster. etcd does not answer clients before
+//! that either.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use parking_lot::RwLock;
+use tokio::sync::watch;
+
+use super::handle::Consensus;
+use super::store::{
+    DiskUse, EventInfo, Items, LeaseQuestion, Listed, MemberInfo, Origin, Position, Store, StoreHash,
+};
+use super::values::access::AccessState;
+use super::values::backup::Backup;
+use crate::core::budget::Share;
+use crate::core::env::simulated::variation::{self, Cure};
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::State;
+use crate::core::mvcc::alarm::Alarm;
+use crate::core::mvcc::auth::Principal;
+use crate::core::mvcc::command::{Lifetime, Range, RangeResult, Reply, Request, Txn, TxnResult};
+use crate::core::mvcc::restore::RestoreMode;
+use crate::core::proto::content::Head;
+
+/// The store of a node, which opens when consensus starts. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct Gate {
+    inner: Arc<Inner>,
+}
+
+#[derive(Default)]
+struct Inner {
+    consensus: OnceLock<Consensus>,
+    is_open: watch::Sender<bool>,
+    /// Whether this process has applied a read index.
+    caught_up: AtomicBool,
+    why_closed: RwLock<String>,
+}
+
+impl Gate {
+    /// Returns a closed gate. `why` is the reason for clients.
+    pub fn new(why: &str) -> Self {
+        let gate = Self::default();
+        gate.explain(why);
+        gate
+    }
+
+    /// Changes the reason why the gate is closed.
+    pub fn explain(&self, why: &str) {
+        why.clone_into(&mut self.inner.why_closed.write());
+    }
+
+    /// Opens the gate. Call it once.
+    pub fn open(&self, consensus: Consensus) {
+        // A second call changes nothing. Consensus starts once in a process.
+        let _ = self.inner.consensus.set(consensus);
+        if let Some(consensus) = self.consensus() {
+            // Before a client needs it, so that this member can answer local reads if it loses its quorum later.
+            let gate = self.clone();
+            consensus.spawn(async move { gate.catch_up().await });
+        }
+        self.inner.is_open.send_replace(true);
+    }
+
+    /// Returns consensus, if it runs.
+    pub fn consensus(&self) -> Option<&Consensus> {
+        self.inner.consensus.get()
+    }
+
+    fn get(&self) -> Result<&Consensus, Error> {
+        self.consensus().ok_or_else(|| Error::NotServing(self.inner.why_closed.read().clone()))
+    }
+
+    /// Returns consensus after its state has everything that an earlier process can have shown.
+    async fn caught_up(&self) -> Result<&Consensus, Error> {
+        let consensus = self.get()?;
+        if !self.inner.caught_up.load(Ordering::Acquire) {
+            consensus.barrier().await?;
+            self.inner.caught_up.store(true, Ordering::Release);
+        }
+        Ok(consensus)
+    }
+
+    /// Waits until this process has applied a read index, however long that takes.
+    pub(crate) async fn catch_up(&self) {
+        while self.caught_up().await.is_err() {
+            // Some errors come at once. The pause prevents a busy loop.
+            tokio::time::sleep(limits::HEARTBEAT).await;
+        }
+    }
+}
+
+impl Store for Gate {
+    fn propose(&self, request: Request) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
+        match self.get() {
+            Ok(consensus) => consensus.propose(request),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    fn submit<'a>(&'a self, request: Request, share: &'a Share) -> Listed<'a, (Reply, u64)> {
+        match self.get() {
+            Ok(consensus) => consensus.submit(request, share),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    fn list(&self, range: Range) -> Listed<'_, RangeResult> {
+        Box::pin(async move { self.caught_up().await?.list(range).await })
+    }
+
+    fn list_txn<'a>(&'a self, txn: Txn, share: &'a Share) -> Listed<'a, TxnResult> {
+        Box::pin(async move { self.caught_up().await?.list_txn(txn, share).await })
+    }
+
+    fn busy(&self) -> Option<BoxFuture<'_, ()>> {
+        self.consensus()?.busy()
+    }
+
+    fn sick_disk(&self) -> Option<String> {
+        self.consensus()?.sick_disk()
+    }
+
+    fn grant(&self, by: Principal, id: i64, ttl: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
+        match self.get() {
+            Ok(consensus) => consensus.grant(by, id, ttl),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    fn lifetime(&self, question: LeaseQuestion) -> BoxFuture<'_, Result<Lifetime, Error>> {
+        match self.get() {
+            Ok(consensus) => consensus.lifetime(question),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    fn leases(&self) -> Vec<i64> {
+        self.get().map_or_else(|_| Vec::new(), Store::leases)
+    }
+
+    fn lease_keys(&self, id: i64) -> Vec<Bytes> {
+        self.get().map_or_else(|_| Vec::new(), |consensus| consensus.lease_keys(id))
+    }
+
+    fn barrier(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            self.get()?.barrier().await?;
+            self.inner.caught_up.store(true, Ordering::Release);
+            Ok(())
+        })
+    }
+
+    fn range(&self, range: Range) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
+        Box::pin(async move { self.caught_up().await?.range(range).await })
+    }
+
+    fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
+        Box::pin(async move { self.caught_up().await?.range_part(range, bytes).await })
+    }
+
+    fn read_txn(&self, txn: Txn) -> BoxFuture<'_, Result<Option<(TxnResult, i64)>, Error>> {
+        Box::pin(async move { self.caught_up().await?.read_txn(txn).await })
+    }
+
+    fn hash(&self, revision: i64) -> BoxFuture<'_, Result<StoreHash, Error>> {
+        Box::pin(async move { self.caught_up().await?.hash(revision).await })
+    }
+
+    fn hash_all(&self) -> BoxFuture<'_, Result<(u32, i64), Error>> {
+        Box::pin(async move { self.caught_up().await?.hash_all().await })
+    }
+
+    fn alarms(&self) -> Vec<Alarm> {
+        self.get().map_or_else(|_| Vec::new(), Store::alarms)
+    }
+
+    fn defragment(&self) -> BoxFuture<'_, Result<(), Error>> {
+        match self.get() {
+            Ok(consensus) => consensus.defragment(),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {
+        Box::pin(async move { self.caught_up().await?.backup().await })
+    }
+
+    fn restore<'a>(
+        &'a self,
+        by: Principal,
+        mode: RestoreMode,
+        head: Head,
+        items: Items<'a>,
+    ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
+        match self.get() {
+            Ok(consensus) => consensus.restore(by, mode, head, items),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    fn open_for_writes(&self, by: Principal, revision: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
+        match self.get() {
+            Ok(consensus) => consensus.open_for_writes(by, revision),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    fn opened(&self) -> BoxFuture<'_, ()> {
+        if self.consensus().is_some() {
+            return Box::pin(std::future::ready(()));
+        }
+        let mut is_open = self.inner.is_open.subscribe();
+        Box::pin(async move {
+            // The sender lives as long as the gate.
+            let _ = is_open.wait_for(|open| *open).await;
+        })
+    }
+
+    fn is_caught_up(&self) -> bool {
+        if variation::reverted(Cure::KnownUsers) {
+            return self.consensus().is_some();
+        }
+        self.inner.caught_up.load(Ordering::Acquire)
+    }
+
+    fn access(&self) -> Option<&AccessState> {
+        self.consensus().and_then(Store::access)
+    }
+
+    fn look(&self, look: &mut dyn FnMut(&State)) {
+        if let Some(consensus) = self.consensus() {
+            consensus.look(look);
+        }
+    }
+
+    fn applied(&self, index: u64) -> BoxFuture<'_, ()> {
+        match self.consensus() {
+            Some(consensus) => consensus.applied(index),
+            None => Box::pin(std::future::pending()),
+        }
+    }
+
+    fn position(&self) -> Position {
+        self.get().map_or_else(
+            |error| Position { failure: Some(error.to_string()), ..Position::default() },
+            Store::position,
+        )
+    }
+
+    fn origin(&self) -> Origin {
+        self.get().map_or_else(|_| Origin::default(), Store::origin)
+    }
+
+    fn is_held_back(&self) -> bool {
+        self.get().is_ok_and(Store::is_held_back)
+    }
+
+    fn members(&self) -> Vec<MemberInfo> {
+        self.get().map_or_else(|_| Vec::new(), Store::members)
+    }
+
+    fn events(&self) -> Vec<EventInfo> {
+        self.get().map_or_else(|_| Vec::new(), Store::events)
+    }
+
+    fn disk_use(&self) -> DiskUse {
+        self.get().map_or_else(|_| DiskUse::default(), Store::disk_use)
+    }
+}

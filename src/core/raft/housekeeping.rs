@@ -1,0 +1,244 @@
+//! Periodic tasks of every member for its own log and state: snapshots, cutting the log, physical compaction,
+//! the cache of pairs, and a record of leader changes.
+
+use std::time::Duration;
+
+use openraft::LogIdOptionExt;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use super::handle::Consensus;
+use super::machine::{MachineError, When};
+use super::membership::change::heard_within;
+use super::snapshot;
+use crate::config::Tuning;
+use crate::core::env::run_blocking;
+use crate::core::limits;
+use crate::core::metrics::Metrics;
+
+/// Time between two checks of the log's size.
+const LOG_SIZE_INTERVAL: Duration = Duration::from_millis(500);
+/// Time between two checks of the cache of pairs.
+const CACHE_INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two checks whether the key index should be copied.
+const INDEX_INTERVAL: Duration = Duration::from_secs(5);
+/// Time until the next attempt after a snapshot found the disk full or met damage, or the key index could not be copied.
+const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
+/// Time until the next attempt after compaction had to wait for a snapshot.
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Makes a snapshot when the log after the previous one has outgrown both `log_bytes_before_snapshot` and
+/// that snapshot. Also replaces a damaged snapshot, and one that wastes space.
+///
+/// Only this task cuts the log, and `duties::space` does when the volume is nearly full. openraft could do it
+/// after each snapshot, but it reports a bug if it is to cut less than what already waits to be cut.
+pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
+    let mut ticks = tokio::time::interval(LOG_SIZE_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let most = consensus.log_bytes_between_snapshots(&tuning);
+        let newest = consensus.snapshots().newest_index();
+        if let Some(upto) = consensus.last_needless_entry(&tuning) {
+            consensus.cut_log(upto).await;
+        }
+        let outgrown = consensus.log().bytes_from(newest.map_or(0, |newest| newest + 1)) > most;
+        let must_go = consensus.snapshots().is_damaged() || consensus.snapshot_wastes_space(&tuning);
+        let is_due = must_go || (outgrown && consensus.has_newer_than_snapshot());
+        if is_due && !consensus.machine().is_damaged() {
+            if !consensus.make_snapshot().await {
+                return;
+            }
+            if consensus.snapshots().has_failed() {
+                tokio::time::sleep(FULL_DISK_INTERVAL).await;
+            }
+        }
+    }
+}
+
+impl Consensus {
+    fn log_bytes_between_snapshots(&self, tuning: &Tuning) -> u64 {
+        tuning.log_bytes_before_snapshot.max(self.snapshots().bytes())
+    }
+
+    /// Returns the entry up to which the log should be cut.
+    ///
+    /// The last `log_entries_kept` entries of the snapshot stay. They take no more bytes than lie between two
+    /// snapshots, because entries can be large.
+    ///
+    /// A leader also keeps what a peer lacks, while the whole log is at most twice that size. Otherwise a peer that
+    /// receives one snapshot while the leader makes the next would need that one too, and so on.
+    pub(super) fn last_needless_entry(&self, tuning: &Tuning) -> Option<u64> {
+        let (log, newest) = (self.log(), self.snapshots().newest_index()?);
+        let most = self.log_bytes_between_snapshots(tuning);
+        let old = newest.checked_sub(tuning.log_entries_kept).max(log.excess(newest, most));
+        let Some(lacked) = self.first_entry_that_a_peer_lacks() else { return old };
+        let too_large = log.last().and_then(|last| log.excess(last.index, most.saturating_mul(2)));
+        old.min(lacked.checked_sub(1).max(too_large))
+    }
+
+    /// Returns `None` if this member does not lead, or has no peer to wait for. A silent peer counts for as long as it
+    /// may need to load the snapshot.
+    fn first_entry_that_a_peer_lacks(&self) -> Option<u64> {
+        let patience =
+            self.inner.liveness.longest_timeout() + snapshot::slowest_pass(self.snapshots().bytes());
+        let metrics = self.raft().metrics();
+        let metrics = metrics.borrow_watched();
+        let matched = metrics.replication.as_ref()?;
+        let peers = heard_within(&metrics, patience).filter(|id| *id != self.id());
+        peers.filter_map(|id| matched.get(&id)).map(LogIdOptionExt::next_index).min()
+    }
+
+    /// Whether this member has applied an entry since its newest snapshot.
+    pub(crate) fn has_newer_than_snapshot(&self) -> bool {
+        self.machine().applied().map(|id| id.index) > self.snapshots().newest_index()
+    }
+
+    /// Whether the newest snapshot keeps space that a defragmentation or a large compaction has freed in the state, or
+    /// is a copy of what it could share with the state.
+    fn snapshot_wastes_space(&self, tuning: &Tuning) -> bool {
+        let snapshots = self.snapshots();
+        if !snapshots.is_linked() {
+            return self.links_snapshots() && snapshots.bytes() > tuning.log_segment_bytes;
+        }
+        let size = || self.machine().engine().size_on_disk().unwrap_or(u64::MAX);
+        let most = || tuning.log_bytes_before_snapshot.saturating_add(size().saturating_mul(2));
+        snapshots.predates_defragmentation() || snapshots.bytes() > most()
+    }
+
+    /// Whether the next snapshot shares files with the state, and so takes next to no space.
+    pub(crate) fn links_snapshots(&self) -> bool {
+        self.snapshots().links_at(self.level())
+    }
+
+    /// Asks openraft for a snapshot; it makes one at a time. Returns false if openraft has ended.
+    pub(crate) async fn make_snapshot(&self) -> bool {
+        self.raft().trigger().snapshot().await.is_ok()
+    }
+
+    /// Cuts the log behind the newest snapshot, including the entries for followers that lag. Those get the
+    /// snapshot instead.
+    pub(crate) async fn cut_all_of_log(&self) {
+        if let Some(newest) = self.snapshots().newest_index() {
+            self.cut_log(newest).await;
+        }
+    }
+
+    /// Cuts the log up to an entry in the newest snapshot, and ends the streams to the peers that still need it. openraft
+    /// would postpone the whole cut for them, for ever if they cannot keep up.
+    pub(super) async fn cut_log(&self, upto: u64) {
+        // openraft learns of a new snapshot a little later, and silently cuts no further than the one that it knows. Streams
+        // that ended for more than that would begin at the same entry, again and again.
+        let Some(known) = self.raft().metrics().borrow_watched().snapshot.map(|id| id.index) else { return };
+        let (cut, upto) = (&self.inner.peer_state.cut, upto.min(known));
+        // Fails only if openraft has ended.
+        if Some(upto) > self.log().purged().map(|id| id.index)
+            && self.raft().trigger().purge_log(upto).await.is_ok()
+        {
+            cut.send_modify(|cut| *cut = Some(upto).max(*cut));
+        }
+    }
+}
+
+/// Copies the key index now and then, so that a start after a kill is short.
+pub(super) async fn copy_index(consensus: Consensus) {
+    let mut ticks = tokio::time::interval(INDEX_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let machine = consensus.machine().clone();
+        // It seldom is, and looking needs no thread.
+        if !machine.is_index_copy_due(When::Serving) {
+            continue;
+        }
+        let copied =
+            run_blocking(&**consensus.snapshots().tasks(), move || machine.copy_index(When::Serving));
+        if let Ok(Err(error)) = copied.await {
+            tracing::info!(%error, "the key index was not copied; a start after a kill takes longer");
+            tokio::time::sleep(FULL_DISK_INTERVAL).await;
+        }
+    }
+}
+
+/// Fits the cache of pairs to the budget, and removes it when it is idle.
+pub(super) async fn trim_cache(consensus: Consensus) {
+    loop {
+        // No event announces that ranges have stopped, and the budget changes with every call.
+        tokio::time::sleep(CACHE_INTERVAL).await;
+        let machine = consensus.machine().clone();
+        if machine.has_pair_cache() {
+            // Fails only if the member stops.
+            let _ = run_blocking(&**consensus.snapshots().tasks(), move || machine.trim_pair_cache()).await;
+        }
+    }
+}
+
+/// Removes compacted records and replaced contents from the engine in bounded steps. Writes can run between two
+/// steps.
+pub(super) async fn compact(consensus: Consensus) {
+    let mut ticks = tokio::time::interval(COMPACTION_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            _ = ticks.tick() => {}
+            () = consensus.machine().wait_to_compact() => {}
+        }
+        let (metrics, started, mut has_removed) = (&consensus.metrics().store, Instant::now(), false);
+        loop {
+            consensus.machine().wait_idle().await;
+            consensus.machine().engine().wait_for_spare_room().await;
+            let step = Instant::now();
+            match consensus.machine().compaction_step() {
+                Ok(true) => {
+                    has_removed = true;
+                    metrics.compaction_step_millis.observe(millis(step));
+                    tokio::task::yield_now().await;
+                }
+                Ok(false) => break,
+                Err(MachineError::Unreadable) => {
+                    tracing::warn!("compaction has met damage, and waits for the repair");
+                    // The scrub stops this member in its turn. Without a sound copy, a later compaction may succeed.
+                    tokio::time::sleep(limits::SCRUB_PAUSE).await;
+                }
+                Err(error) => {
+                    tracing::error!(%error, "the state could not be compacted; the store grows until a restart");
+                    return;
+                }
+            }
+        }
+        if has_removed {
+            let seconds = consensus.inner.clock.unix_millis() / 1000;
+            metrics.last_compaction.set(i64::try_from(seconds).unwrap_or(i64::MAX));
+            metrics.compaction_millis.observe(millis(started));
+        }
+        if consensus.machine().has_space_to_return() {
+            if let Err(error) = consensus.defragment_engine().await {
+                tracing::warn!(%error, "the space of the replaced content was not returned; run `setstone defrag`");
+            }
+            consensus.machine().note_space_returned();
+        }
+    }
+}
+
+fn millis(since: Instant) -> f64 {
+    since.elapsed().as_secs_f64() * 1000.0
+}
+
+/// Counts and logs changes of the leader.
+pub(super) async fn watch_leader(consensus: Consensus, metrics: Metrics) {
+    let mut leader = None;
+    loop {
+        let now = consensus.leader();
+        if now != leader {
+            if now.is_some() {
+                metrics.leader_changes.inc();
+            }
+            let text = now.map_or_else(|| "none".to_owned(), |id| id.to_string());
+            tracing::info!(leader = text, "the leader changed");
+            leader = now;
+        }
+        if !consensus.wait_for_leader_change(leader).await {
+            return;
+        }
+    }
+}

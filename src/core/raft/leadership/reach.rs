@@ -1,0 +1,86 @@
+//! Hand-over by a leader that its followers cannot reach.
+//!
+//! A leader opens the connections that carry its entries and heartbeats, so consensus works even if no
+//! follower can open a connection to the leader. Requests and reads of the followers' clients need such a
+//! connection, and would fail as long as that lasts. Therefore each follower tries to reach its leader
+//! ([`watch_leader`]), and says in its answers to heartbeats if it cannot. If a majority cannot, the leader
+//! hands over to one of them ([`hand_over_if_cut_off`]). The same holds if only small packets reach the leader, as with a
+//! wrong MTU ([`watch_large_packets`]).
+//!
+//! etcd needs no such rule: there the followers open the connections on which they hear the leader, and elect
+//! another one.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::values::majority::is_majority;
+
+/// Tries to reach the leader, again and again, while this member follows one.
+pub(in crate::core::raft) async fn watch_leader(consensus: Consensus) {
+    let mut ticks = tokio::time::interval(limits::REACH_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let delays = &consensus.inner.liveness.delays;
+    loop {
+        ticks.tick().await;
+        let leader = consensus.leader().filter(|leader| *leader != consensus.id());
+        let unreached = match leader {
+            Some(leader) if consensus.inner.peers.reach(leader, delays).await => None,
+            leader => leader,
+        };
+        consensus.inner.cut_off.set(unreached);
+    }
+}
+
+/// Tries to reach the leader with a large packet, again and again, while this member follows one.
+pub(in crate::core::raft) async fn watch_large_packets(consensus: Consensus) {
+    loop {
+        // The packets that are lost show no error, so nothing announces the fault.
+        tokio::time::sleep(limits::LARGE_REACH_INTERVAL).await;
+        let unreached = match consensus.leader().filter(|leader| *leader != consensus.id()) {
+            Some(leader) if consensus.inner.peers.reach_with_large(leader).await => None,
+            Some(leader) if would_do_better(&consensus, leader).await => Some(leader),
+            _ => None,
+        };
+        consensus.inner.cut_off_for_large.set(unreached);
+    }
+}
+
+/// Returns whether large packets of this member reach a majority without `leader`. If not, a hand-over would cure nothing.
+pub(in crate::core::raft) async fn would_do_better(consensus: &Consensus, leader: NodeId) -> bool {
+    let voters = consensus.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
+    let others: BTreeSet<NodeId> = voters.iter().flatten().copied().filter(|id| *id != leader).collect();
+    let reach =
+        async |id| (id == consensus.id() || consensus.inner.peers.reach_with_large(id).await).then_some(id);
+    let reached = join_all(others.into_iter().map(reach)).await;
+    is_majority(&voters, |id| reached.contains(&Some(id)))
+}
+
+/// Hands leadership to a follower that cannot reach this leader, once a majority cannot.
+pub(in crate::core::raft) async fn hand_over_if_cut_off(consensus: Consensus) {
+    let mut complaints = consensus.inner.peer_state.complaints.subscribe();
+    loop {
+        let complaining = complaints.borrow_and_update().clone();
+        let seen = consensus.members_seen().filter(|_| !complaining.is_empty());
+        if let Some(seen) = seen
+            && is_majority(&seen.configs, |id| complaining.contains(&id) && seen.answering.contains(&id))
+        {
+            tracing::warn!(
+                "a majority of the members cannot reach this leader, or only with small packets (a wrong MTU?); it hands over"
+            );
+            let deadline = Instant::now() + limits::HANDOVER_TIMEOUT;
+            consensus.hand_over(deadline, |id| complaining.contains(&id)).await;
+            // The next hand-over must wait until this one shows its effect.
+            tokio::time::sleep(limits::REACH_PAUSE).await;
+            continue;
+        }
+        if complaints.changed().await.is_err() {
+            return;
+        }
+    }
+}

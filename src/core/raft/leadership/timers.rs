@@ -1,0 +1,187 @@
+//! The timers of Raft: heartbeats, and elections with their pre-votes (`docs/design/time.md`).
+//!
+//! openraft's own timers are off. They are fixed at the start, and each is also the deadline of a call, so they cannot
+//! be both quick on a fast network and patient on a slow one.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt as _};
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::{VoteRequest, VoteResponse};
+use tokio::time::{MissedTickBehavior, sleep};
+
+use crate::core::identity::NodeId;
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::types::{self, TypeConfig};
+use crate::core::raft::values::majority::is_majority;
+
+/// Time for one follower to be elected on a fast network, before the next one tries.
+const TURN: Duration = Duration::from_millis(100);
+/// Number of election steps in which a member lets another candidate go first only once. That one may never win.
+const STEPS_PER_YIELD: u32 = 3;
+
+/// Sends heartbeats whenever this member leads.
+pub(in crate::core::raft) async fn send_heartbeats(consensus: Consensus, interval: Duration) {
+    let mut ticks = tokio::time::interval(interval);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while consensus.wait_until_leader().await && consensus.raft().trigger().heartbeat().await.is_ok() {
+        ticks.tick().await;
+    }
+}
+
+/// Notes each change of this member's vote as a step of an election.
+pub(in crate::core::raft) async fn watch_votes(consensus: Consensus) {
+    let (mut metrics, mut seen) = (consensus.raft().server_metrics(), None);
+    loop {
+        let vote = Some(metrics.borrow_watched().vote);
+        if std::mem::replace(&mut seen, vote) != vote {
+            consensus.inner.liveness.last_vote.note();
+        }
+        if metrics.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Campaigns whenever this member has no leader, and a majority would vote for it. Looks at least every `interval`.
+pub(in crate::core::raft) async fn hold_elections(consensus: Consensus, interval: Duration) {
+    let is_due = || consensus.until_campaign().is_some_and(|time| time.is_zero());
+    loop {
+        while !is_due() {
+            // The time changes with each message and each measurement, so nothing announces it.
+            sleep(consensus.until_campaign().map_or(interval, |time| time.min(interval))).await;
+        }
+        let superseded = async {
+            while is_due() {
+                sleep(interval).await;
+            }
+        };
+        tokio::select! {
+            () = consensus.win_pre_vote() => {}
+            () = superseded => continue,
+        }
+        if is_due() {
+            tracing::info!("there is no leader; this member asks for votes");
+            consensus.inner.liveness.last_vote.note();
+            if consensus.raft().trigger().elect(false).await.is_err() {
+                return;
+            }
+            // The only voter is due again until openraft reports its campaign.
+            sleep(interval).await;
+        }
+    }
+}
+
+/// Returns how many of `voters` try to replace `leader` before this member does.
+fn turn(voters: impl Iterator<Item = NodeId>, mine: NodeId, leader: Option<NodeId>) -> u32 {
+    voters.filter(|id| Some(*id) != leader && *id < mine).count() as u32
+}
+
+impl Consensus {
+    /// Returns the time until this member campaigns if it hears nothing; `None` if it does not. The voters take turns,
+    /// because those that start at the same time split the votes.
+    pub(in crate::core::raft) fn until_campaign(&self) -> Option<Duration> {
+        let (liveness, mine) = (&self.inner.liveness, self.id());
+        let (leader, state, effective, committed) = {
+            let metrics = self.raft().metrics();
+            let now = metrics.borrow_watched();
+            (
+                now.current_leader,
+                now.state,
+                now.membership_config.clone(),
+                now.committed_membership_config.clone(),
+            )
+        };
+        // A voter whose removal is not committed may have the longest log.
+        let votes = effective.voter_ids().chain(committed.voter_ids()).any(|id| id == mine);
+        if !votes || leader == Some(mine) || self.is_sick() {
+            return None;
+        }
+        if effective.voter_ids().eq([mine]) && !state.is_candidate() {
+            return Some(Duration::ZERO);
+        }
+        let turn = turn(effective.voter_ids(), mine, leader) * (TURN + liveness.longest_delay());
+        let after_vote = liveness.last_vote.left_of(liveness.election_step() + turn);
+        let after_contact = leader.map_or(Duration::ZERO, |leader| {
+            // A leader that refuses connections has ended. One that is only silent may be slow.
+            let doubt = if self.is_cut_off_from(leader) { Duration::ZERO } else { liveness.election_min };
+            liveness.last_contact.left_of(liveness.timeout(leader) + doubt + turn)
+        });
+        Some(after_vote.max(after_contact).max(liveness.last_yield.left_of(liveness.election_step())))
+    }
+
+    /// Asks the voters again and again, and returns when a majority would vote for this member.
+    async fn win_pre_vote(&self) {
+        let voters = self.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
+        let others: BTreeSet<NodeId> =
+            voters.iter().flatten().copied().filter(|id| *id != self.id()).collect();
+        let mut answers =
+            futures::stream::select_all(others.into_iter().map(|id| Box::pin(self.pre_votes_of(id))));
+        let mut granted = BTreeSet::from([self.id()]);
+        while !is_majority(&voters, |id| granted.contains(&id))
+            && let Some((voter, grants)) = answers.next().await
+        {
+            if grants {
+                granted.insert(voter);
+            } else {
+                granted.remove(&voter);
+            }
+        }
+    }
+
+    /// Returns whether `voter` would vote for this member, again and again.
+    fn pre_votes_of(&self, voter: NodeId) -> impl Stream<Item = (NodeId, bool)> + '_ {
+        // Older versions grant only a term above their own, which their first answer names.
+        futures::stream::unfold((0, Duration::ZERO), move |(known_term, pause)| async move {
+            sleep(pause).await;
+            let term = self.leader_and_term().1.max(known_term).saturating_add(1);
+            let last = self.log().last().map(types::log_id);
+            let answer = self.inner.peers.pre_vote(voter, term, last, &self.inner.liveness.delays).await;
+            let known_term = answer.as_ref().map_or(known_term, |answer| answer.vote.leader_id.term);
+            let grants = answer.is_some_and(|answer| answer.vote_granted);
+            Some(((voter, grants), (known_term, self.inner.liveness.election_min / 2)))
+        })
+    }
+
+    /// Answers whether this member would vote for a candidate. A term that is too low is no reason to refuse: the
+    /// candidate learns the right one from its first election.
+    pub(in crate::core::raft) fn answer_pre_vote(
+        &self,
+        request: &VoteRequest<TypeConfig>,
+    ) -> VoteResponse<TypeConfig> {
+        let last = self.log().last().map(types::log_id);
+        let liveness = &self.inner.liveness;
+        let grants = liveness.wants_election() && request.last_log_id >= last;
+        // On a slow network a candidate may still ask when the next turn begins. Both would win their pre-votes.
+        let goes_first = grants && request.vote.leader_id.voted_for < self.id();
+        if goes_first && !liveness.last_yield.within(STEPS_PER_YIELD * liveness.election_step()) {
+            liveness.last_yield.note();
+        }
+        VoteResponse::new(self.raft().server_metrics().borrow_watched().vote, last, grants)
+    }
+
+    /// Prepares a candidate's request for openraft, which refuses it during a leader's lease. That lease is longer than
+    /// this member's timeout, and a request that is marked as a transfer passes it. No read relies on the lease.
+    pub(in crate::core::raft) fn admit_vote(&self, request: &mut VoteRequest<TypeConfig>) {
+        if !self.leader_is_alive() {
+            request.leadership_transfer = true;
+            self.inner.liveness.last_vote.note();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn followers_replace_their_leader_in_turn() {
+        let id = |ordinal| NodeId::new(ordinal, 1);
+        let turns =
+            |leader: Option<u16>| [0, 1, 2].map(|mine| turn((0..3).map(id), id(mine), leader.map(id)));
+        assert_eq!(turns(Some(0))[1..], [0, 1]);
+        assert_eq!([turns(Some(1))[0], turns(Some(1))[2]], [0, 1]);
+        assert_eq!(turns(None), [0, 1, 2]);
+    }
+}

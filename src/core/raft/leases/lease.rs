@@ -1,0 +1,199 @@
+//! Leases, as far as consensus is concerned: grants, questions about the time left, and what the keeper on
+//! the leader needs.
+//!
+//! Questions and renewals do not go through the log. The keeper (`lease_keeper`) answers them from its
+//! memory; a follower forwards them to the leader (`forward`).
+
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use crate::core::env::simulated::{self, Bug};
+use crate::core::error::Error;
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::mvcc::command::{Command, Lifetime, Outcome, Refusal, Request};
+use crate::core::mvcc::lease::{LeaseCommand, MAX_TTL};
+use crate::core::raft::adapters::state_machine::wait_applied;
+use crate::core::raft::handle::{Consensus, full_or_closed};
+use crate::core::raft::peers::leader::{led_term, wait_for_leader};
+use crate::core::raft::queues::forward::{Forwarded, LeaderRequest, Waiting};
+pub(crate) use crate::core::raft::queues::lease_queue::{Lead, PendingQuestion};
+use crate::core::raft::queues::proposer::ReplyTo;
+use crate::core::raft::reads::read_index::leader_read_index;
+#[doc(hidden)]
+use crate::core::raft::store::LeaseQuestion;
+
+/// Time for one attempt on a fast network. If the leader is gone, another one leads by then, and the question can be asked
+/// again.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_600);
+
+impl Consensus {
+    /// Returns the command that grants a lease. Replaces an id of 0 by a random one, and a time to live that
+    /// is too short by the shortest one. This happens before the command is proposed, so that all members
+    /// apply the same.
+    pub(in crate::core::raft) fn grant_command(&self, id: i64, ttl: i64) -> Result<Command, Error> {
+        if ttl > MAX_TTL {
+            return Err(Refusal::LeaseTtlTooLarge.into());
+        }
+        let mut id = id;
+        while id == 0 {
+            id = (self.inner.random.next_u64() >> 1) as i64;
+        }
+        Ok(Command::Lease(LeaseCommand::Grant {
+            id,
+            ttl: ttl.max(least_ttl(self.inner.liveness.election_max)),
+        }))
+    }
+
+    /// Asks the leader about a lease, and the next leader if that one does not answer, for
+    /// [`limits::REQUEST_TIMEOUT`] at most.
+    pub(in crate::core::raft) async fn lease_lifetime(
+        &self,
+        question: LeaseQuestion,
+    ) -> Result<Lifetime, Error> {
+        let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
+        loop {
+            let leader = self.leader();
+            let attempt = match leader {
+                Some(leader) => self.ask_lease_at(leader, question, deadline).await,
+                None => Err(Error::NoLeader),
+            };
+            match attempt {
+                // The question may be asked twice: to renew a lease twice is the same as once.
+                Err(Error::NoLeader | Error::OutcomeUnknown(_) | Error::TimedOut) => {}
+                result => return result,
+            }
+            self.wait_for_another_leader(leader, deadline, Error::TimedOut).await?;
+        }
+    }
+
+    async fn ask_lease_at(
+        &self,
+        leader: NodeId,
+        question: LeaseQuestion,
+        deadline: Instant,
+    ) -> Result<Lifetime, Error> {
+        let until = deadline.min(Instant::now() + self.attempt_timeout());
+        let (reply, answer) = oneshot::channel();
+        let reply = ReplyTo::caller(reply);
+        if leader == self.inner.mine.node {
+            self.enqueue_question(question, reply);
+        } else {
+            let held = self.inner.queues.waiting.enter(limits::LEASE_QUESTION_BYTES)?;
+            let waiting = Waiting { request: LeaderRequest::Lease(question), reply, _held: held };
+            let forwarded = Forwarded { leader, waiting };
+            self.inner
+                .queues
+                .forwarded_questions
+                .try_send(forwarded)
+                .map_err(|error| full_or_closed(&error))?;
+        }
+        let answer = tokio::select! {
+            answer = tokio::time::timeout_at(until, answer) => answer,
+            // A deposed leader may never answer.
+            _ = self.wait_for_leader_change(Some(leader)) => return Err(Error::NoLeader),
+        };
+        let applied = match answer {
+            Ok(Ok(proposed)) => proposed?,
+            Ok(Err(_)) => return Err(Error::Stopped),
+            Err(_) => return Err(Error::TimedOut),
+        };
+        if !question.renew {
+            let seen = wait_applied(&self.inner.machine, applied.index);
+            tokio::time::timeout_at(deadline, seen).await.map_err(|_| Error::TimedOut)??;
+        }
+        match applied.reply?.outcome {
+            Outcome::Lifetime(lifetime) => Ok(lifetime),
+            _ => {
+                Err(Error::Invalid("the leader answered a question about a lease with another result".into()))
+            }
+        }
+    }
+
+    /// Hands a question to the keeper on this member.
+    pub(crate) fn enqueue_question(&self, question: LeaseQuestion, reply: ReplyTo) {
+        if let Err(error) = self.inner.queues.questions.try_send(PendingQuestion::new(question, reply)) {
+            let refused = full_or_closed(&error);
+            let (mpsc::error::TrySendError::Full(asked) | mpsc::error::TrySendError::Closed(asked)) = error;
+            asked.refuse(refused);
+        }
+    }
+
+    /// Confirms with a quorum that this member leads. Then waits until it has applied everything that was
+    /// acknowledged before the call, which includes an entry of its own term.
+    ///
+    /// # Errors
+    /// [`Error::NoLeader`] if this member does not lead; [`Error::TimedOut`] if no quorum answers.
+    pub(crate) async fn confirm_lead(&self) -> Result<Lead, Error> {
+        if let Some(lead) = self.believed_lead().filter(|_| simulated::planted(Bug::PromiseUnconfirmed)) {
+            return Ok(lead);
+        }
+        let confirm = async {
+            let id = leader_read_index(self.raft()).await?;
+            wait_applied(&self.inner.machine, id.index).await?;
+            Ok(Lead { term: id.leader_id.term, index: id.index })
+        };
+        tokio::time::timeout(self.attempt_timeout(), confirm).await.unwrap_or(Err(Error::TimedOut))
+    }
+
+    /// Returns the time for one attempt. It may wait for the leader's confirmation before its own.
+    fn attempt_timeout(&self) -> Duration {
+        ATTEMPT_TIMEOUT + 2 * self.inner.liveness.slack()
+    }
+
+    /// The same without a quorum, for a planted bug.
+    fn believed_lead(&self) -> Option<Lead> {
+        let term = led_term(self.raft(), self.inner.mine.node)?;
+        Some(Lead { term, index: self.inner.machine.applied().map_or(0, |id| id.index) })
+    }
+
+    /// Waits until this member believes that it leads. Returns false if openraft has ended before.
+    pub(crate) async fn wait_until_leader(&self) -> bool {
+        let mine = self.inner.mine.node;
+        wait_for_leader(self.raft(), |leader| leader == Some(mine)).await
+    }
+
+    /// Waits until this member does not lead `term` any more.
+    pub(crate) async fn wait_until_deposed(&self, term: u64) {
+        let mut metrics = self.raft().server_metrics();
+        while self.leads(term) {
+            if metrics.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Whether this member believes that it leads `term`.
+    pub(crate) fn leads(&self, term: u64) -> bool {
+        led_term(self.raft(), self.inner.mine.node) == Some(term)
+    }
+
+    /// Proposes a decision of the keeper.
+    pub(crate) async fn commit_leases(&self, command: LeaseCommand) -> Result<(), Error> {
+        let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
+        let request = Request::anonymous(Command::Lease(command));
+        self.propose_until(request, deadline).await?.reply.map(drop).map_err(Error::from)
+    }
+}
+
+/// Shortest time to live that is granted, in seconds. It must outlast an election: a client cannot renew its
+/// lease during one, and the leader renews all leases only after it. This is etcd's rule.
+fn least_ttl(election_max: Duration) -> i64 {
+    let millis = i64::try_from(election_max.as_millis()).unwrap_or(i64::MAX / 3);
+    (millis.saturating_mul(3).saturating_add(1_999) / 2_000).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_least_time_to_live_is_one_and_a_half_elections_rounded_up() {
+        for (millis, seconds) in [(800, 2), (1_000, 2), (100, 1), (1_333, 2), (1_334, 3), (4_000, 6)] {
+            assert_eq!(least_ttl(Duration::from_millis(millis)), seconds, "{millis}");
+        }
+    }
+}

@@ -1,0 +1,265 @@
+//! Application of one log entry: the state, the engine, the watchers, and the callers that wait on this member.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::own_writes::Fate;
+use super::reading::Reading;
+use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
+use crate::core::env::{Tasks, run_blocking};
+use crate::core::limits;
+use crate::core::mvcc::command::{Command, LogPosition, Refusal, Request};
+use crate::core::mvcc::{Deferred, Treatment};
+use crate::core::raft::codec::{self, Stamp};
+use crate::core::raft::types::{
+    self, Entry, EntryPayload, LogId, Membership, Replies, RequestBatch, StoredMembership,
+};
+use crate::core::raft::values::operations;
+use crate::core::storage;
+
+/// Stands for the reply to a request that only the member which sent it can answer. No applied request has this reply
+/// otherwise, because the member stops then.
+pub(in crate::core::raft) const NO_REPLY: Refusal = Refusal::Unreadable;
+
+/// The requests of an entry, with what this member does about each.
+struct Prepared {
+    id: LogId,
+    requests: Vec<Request>,
+    treatments: Vec<Treatment>,
+    /// Position and id of the requests whose callers wait on this member.
+    own: Vec<(usize, u64)>,
+    /// Whether this member has proposed the entry, and passes the replies on.
+    has_proposed: bool,
+}
+
+/// Returns how a member treats a request in an entry of `term`.
+fn treatment(stamp: Stamp, term: u64, is_own: bool, has_proposed: bool) -> Treatment {
+    match stamp.term {
+        0 if has_proposed => Treatment::Whole,
+        0 => Treatment::Silent,
+        other if other != term => Treatment::Void,
+        _ if is_own || has_proposed => Treatment::Bounded,
+        _ => Treatment::Silent,
+    }
+}
+
+/// Marks the state as busy until it is dropped.
+struct Busy(Arc<Machine>);
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        self.0.is_busy.send_replace(false);
+    }
+}
+
+impl Machine {
+    /// Applies one entry, and returns whole replies. After an error, this member must stop.
+    pub fn apply(&self, entry: &Entry) -> Result<Replies, MachineError> {
+        match &entry.payload {
+            EntryPayload::Normal(batch) => self.apply_requests(&self.prepare(entry.log_id, batch, true)?),
+            EntryPayload::Blank => self.apply_membership(entry.log_id, None),
+            EntryPayload::Membership(membership) => self.apply_membership(entry.log_id, Some(membership)),
+        }
+    }
+
+    /// Applies one entry without stopping other tasks: a long one runs on a thread of `tasks`. The replies have a
+    /// meaning only if this member `has_proposed` it.
+    pub(in crate::core::raft) async fn apply_in_task(
+        self: &Arc<Self>,
+        entry: &Entry,
+        has_proposed: bool,
+        tasks: &dyn Tasks,
+    ) -> std::io::Result<Replies> {
+        self.wait_for_engine().await;
+        let EntryPayload::Normal(batch) = &entry.payload else { return Ok(self.apply(entry)?) };
+        let prepared = self.prepare(entry.log_id, batch, has_proposed)?;
+        if batch.encoded.len() < limits::LONG_APPLY_BYTES && !self.visits_many_keys(&prepared) {
+            return Ok(self.apply_requests(&prepared)?);
+        }
+        self.is_busy.send_replace(true);
+        let busy = Busy(self.clone());
+        Ok(run_blocking(tasks, move || busy.machine().apply_requests(&prepared)).await??)
+    }
+
+    /// Waits while a long entry is applied. A task that takes the lock of the state afterwards seldom has to block.
+    pub(crate) async fn wait_idle(&self) {
+        if self.is_busy() {
+            // Boxed, because it would enlarge the future of every read. Fails only if `self` is gone.
+            let _ =
+                Box::pin(async { self.is_busy.subscribe().wait_for(|is_busy| !is_busy).await.is_ok() }).await;
+        }
+    }
+
+    /// Whether a long entry is being applied.
+    pub(in crate::core::raft) fn is_busy(&self) -> bool {
+        *self.is_busy.borrow()
+    }
+
+    /// Waits until the engine takes a batch at once, so that no commit waits for the disk under the lock of the state.
+    async fn wait_for_engine(&self) {
+        if !self.engine().has_room() {
+            *self.engine_wait.lock() = Some(Instant::now());
+            self.engine().wait_for_room().await;
+            *self.engine_wait.lock() = None;
+        }
+    }
+
+    /// Returns for how long the next entry has waited for the engine's writer.
+    pub(in crate::core::raft) fn engine_delay(&self) -> Duration {
+        self.engine_wait.lock().map(|since| since.elapsed()).unwrap_or_default()
+    }
+
+    fn prepare(&self, id: LogId, batch: &RequestBatch, has_proposed: bool) -> Result<Prepared, MachineError> {
+        let damaged = |error| MachineError::Record("log entry", error);
+        let requests = codec::decode_batch(batch).map_err(damaged)?;
+        let stamps = codec::decode_stamps(batch).map_err(damaged)?;
+        let term = id.leader_id.term;
+        let are_own = self.own_writes.begin_entry(term, &stamps);
+        let stamps = || stamps.iter().zip(&are_own);
+        let treatments =
+            stamps().map(|(stamp, is_own)| treatment(*stamp, term, *is_own, has_proposed)).collect();
+        let own =
+            stamps().enumerate().filter(|(_, (_, is_own))| **is_own).map(|(at, (stamp, _))| (at, stamp.id));
+        Ok(Prepared { id, requests, treatments, own: own.collect(), has_proposed })
+    }
+
+    fn visits_many_keys(&self, prepared: &Prepared) -> bool {
+        let all = prepared.requests.iter().zip(&prepared.treatments);
+        let mut spans = all.filter(|(request, _)| request.command.may_visit_many()).peekable();
+        if spans.peek().is_none() {
+            return false;
+        }
+        let (state, mut left) = (self.read_state(), limits::LONG_APPLY_KEYS);
+        spans.any(|(request, treatment)| {
+            left -= state.keys_visited(&request.command, *treatment == Treatment::Whole, left);
+            left == 0
+        })
+    }
+
+    /// Applies an entry without requests, which may have a membership.
+    fn apply_membership(&self, id: LogId, membership: Option<&Membership>) -> Result<Replies, MachineError> {
+        self.own_writes.begin_entry(id.leader_id.term, &[]);
+        let stored = membership.map(|membership| StoredMembership::new(Some(id), membership.clone()));
+        let (mut state, mut batch) = (self.write_state(), storage::Batch::default());
+        if let Some(stored) = &stored {
+            let changes = state.apply_membership(&types::voting(stored.membership()));
+            batch = storage::Batch { puts: changes.puts, deletes: changes.deletes };
+            batch.puts.push((Bytes::from_static(MEMBERSHIP_KEY), codec::encode_stored_membership(stored)));
+        }
+        Self::seal(&mut batch, &id, &state);
+        self.commit(batch)?;
+        if let Some(stored) = stored {
+            self.summary.update_all(&state);
+            *self.membership.write() = stored;
+        }
+        drop(state);
+        self.applied.send_replace(Some(id));
+        Ok(Vec::new())
+    }
+
+    fn apply_requests(&self, prepared: &Prepared) -> Result<Replies, MachineError> {
+        let Prepared { id, requests, treatments, .. } = prepared;
+        let mut state = self.write_state();
+        let (compacted, area) = (state.compacted(), state.area());
+        let at = LogPosition { term: id.leader_id.term, index: id.index };
+        let (granted, leases) = (state.leases().newest(), state.leases().len());
+        let (mut applied, deferred) = state.apply_as(&self.history, at, requests, treatments);
+        if applied.is_unreadable() {
+            self.mark_damaged();
+            return Err(MachineError::Unreadable);
+        }
+        let mut batch = storage::Batch { puts: applied.changes.puts, deletes: applied.changes.deletes };
+        Self::seal(&mut batch, id, &state);
+        self.commit(batch)?;
+        // Before a restore in this entry is counted, so that it ends these views.
+        let readings = self.readings(deferred);
+        let is_replaced = state.area() != area;
+        let is_of_cluster =
+            |request: &Request| matches!(request.command, Command::Cluster(_) | Command::Restore(_));
+        if requests.iter().any(is_of_cluster) {
+            self.summary.update_all(&state);
+        } else {
+            self.summary.update(&state);
+        }
+        if state.compacted() > compacted || state.has_leftovers() {
+            self.to_compact.notify_one();
+        }
+        let revision = state.revision();
+        self.access.follow(state.auth(), &applied.auth, id.index);
+        if state.leases().newest() != granted || is_replaced {
+            self.leases_granted.notify_one();
+        }
+        // The leases that a restore replaces were not revoked.
+        let left = if is_replaced { leases } else { state.leases().len() };
+        let former = state.take_former();
+        if is_replaced {
+            self.restores.fetch_add(1, Ordering::AcqRel);
+            self.publish_compacted(&state);
+        }
+        drop(state);
+        for (reply, _) in
+            applied.replies.iter_mut().zip(treatments).filter(|(_, how)| **how == Treatment::Void)
+        {
+            *reply = Err(NO_REPLY);
+        }
+        if let Some(metrics) = self.metrics() {
+            operations::count(&metrics.store, requests, &applied.replies, leases, left);
+        }
+        self.publish(if is_replaced {
+            Published::Jumped(revision)
+        } else {
+            Published::Events(&applied.events, revision)
+        });
+        self.applied.send_replace(Some(*id));
+        self.answer(prepared, &mut applied.replies, readings);
+        // Takes long for many keys, so no reader waits for it.
+        drop(former);
+        Ok(applied.replies)
+    }
+
+    /// Opens a view for each request whose reply lacks pairs. Returns them with the positions of the requests.
+    fn readings(&self, deferred: Vec<Deferred>) -> Vec<(usize, Box<Reading>)> {
+        let (mut deferred, mut readings) = (deferred.into_iter().peekable(), Vec::new());
+        while let Some(request) = deferred.peek().map(|first| first.request) {
+            let of_request = std::iter::from_fn(|| deferred.next_if(|next| next.request == request));
+            let scans: Vec<_> = of_request.map(|one| (one.place, one.scan)).collect();
+            let oldest = scans.iter().map(|(_, scan)| scan.revision()).min().unwrap_or(0);
+            readings.push((request, Box::new(Reading::new(self.open_view(oldest), scans))));
+        }
+        readings
+    }
+
+    /// Gives the callers on this member their replies. Leaves in `replies` only those that are complete.
+    fn answer(&self, prepared: &Prepared, replies: &mut Replies, mut readings: Vec<(usize, Box<Reading>)>) {
+        let at = LogPosition { term: prepared.id.leader_id.term, index: prepared.id.index };
+        let incomplete: Vec<usize> = readings.iter().map(|(position, _)| *position).collect();
+        for (position, id) in &prepared.own {
+            let found = readings.iter().position(|(of, _)| of == position);
+            let reading = found.map(|found| readings.swap_remove(found).1);
+            let fate = match replies.get(*position) {
+                Some(reply) if reading.is_some() || !prepared.has_proposed => {
+                    Fate::Applied(at, reply.clone(), reading)
+                }
+                // The proposer answers, and adds the times of the entry.
+                _ => Fate::Unknown,
+            };
+            self.own_writes.settle(*id, fate);
+        }
+        for position in incomplete {
+            if let Some(reply) = replies.get_mut(position) {
+                *reply = Err(NO_REPLY);
+            }
+        }
+    }
+}
+
+impl Busy {
+    /// Returns the state. A closure that calls this owns the mark, and not only its field.
+    fn machine(&self) -> &Machine {
+        &self.0
+    }
+}

@@ -1,0 +1,161 @@
+//! Copies of the key index on disk, in `state/index/`. A start reads the newest one, and then only the history after
+//! it. They have the format of snapshots. Small stores have none.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use super::{EngineHistory, Machine, MachineError, Pin, Visit, applied_record};
+use crate::core::env::Files;
+use crate::core::env::simulated;
+use crate::core::identity::ClusterId;
+use crate::core::mvcc::{Area, IndexCopy, State};
+use crate::core::storage::Snapshots;
+use crate::core::storage::snapshot::{SnapshotError, SnapshotHeader, SnapshotReader};
+
+/// Number of changes that a start reads in a tenth of a second. A copy that saves less is not made.
+const LEAST_CHANGES: u64 = 100_000;
+/// Number of keys that are copied at a time. Writes wait meanwhile.
+const STEP_KEYS: usize = 1_024;
+/// Bytes of a copy for each key, to see whether there is room for it.
+const KEY_BYTES: u64 = 64;
+
+/// The copies of a member's index.
+#[derive(Debug)]
+pub struct IndexCopies {
+    files: Snapshots,
+    cluster: ClusterId,
+    /// Area and revision of the newest copy.
+    newest: Mutex<Option<(Area, i64)>>,
+}
+
+/// When a copy is made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// While the member serves: when a start without it would read as many changes as the copy has keys.
+    Serving,
+    /// At a stop: when the next start would read many changes.
+    Stopping,
+}
+
+impl IndexCopies {
+    /// Opens the directory, which is created if necessary.
+    pub fn open(files: Arc<dyn Files>, directory: &Path, cluster: ClusterId) -> Result<Self, SnapshotError> {
+        Ok(Self { files: Snapshots::open_local(files, directory)?, cluster, newest: Mutex::default() })
+    }
+
+    /// Loads the state with the newest copy. Returns `None` if there is none that can be used.
+    pub(super) fn load(&self, history: &EngineHistory) -> Option<State> {
+        let file = self.files.newest().ok()??;
+        let loaded = self.files.read(&file).map_err(MachineError::from).and_then(|reader| {
+            let revision = reader.header().revision;
+            Ok((self.load_from(reader, history)?, revision))
+        });
+        match loaded {
+            Ok((state, revision)) => {
+                *self.newest.lock() = Some((state.area(), revision));
+                Some(state)
+            }
+            Err(error) => {
+                tracing::info!(%error, "the copy of the key index is not used; the whole history is read");
+                None
+            }
+        }
+    }
+
+    fn load_from(&self, mut reader: SnapshotReader, history: &EngineHistory) -> Result<State, MachineError> {
+        let header = reader.header().clone();
+        let applied = applied_record(&history.0)?.filter(|applied| applied.history_bytes != 0);
+        let fits = |applied: &crate::core::proto::log::Applied| {
+            header.cluster == self.cluster
+                && header.last.index <= applied.index
+                && header.revision <= applied.revision
+        };
+        let Some(applied) = applied.filter(fits) else {
+            return Err(SnapshotError::Invalid("it does not belong to this state".into()).into());
+        };
+        let Some(digest) = super::digest::stored(&*history.0)? else {
+            return Err(SnapshotError::Invalid("the state has no digest yet".into()).into());
+        };
+        let mut failed = None;
+        let mut items = std::iter::from_fn(|| {
+            reader.next_pair().unwrap_or_else(|error| {
+                failed = Some(error);
+                None
+            })
+        });
+        let copy =
+            IndexCopy { revision: header.revision, history_bytes: applied.history_bytes, items: &mut items };
+        let state = State::load_after(history, copy);
+        if let Some(error) = failed {
+            return Err(error.into());
+        }
+        reader.into_verified()?;
+        let mut state = state?;
+        state.resume_digest(&digest);
+        // The copy may be what is wrong. The whole history is read then.
+        super::digest::check_loaded(&*history.0, &state)?;
+        Ok(state)
+    }
+
+    fn is_due(&self, state: &State, when: When) -> bool {
+        let least = if simulated::is_running() { 8 } else { LEAST_CHANGES };
+        let keys = if when == When::Serving { state.keys() as u64 } else { 0 };
+        state.changes_to_load(*self.newest.lock()) >= least.max(keys)
+    }
+
+    fn save(&self, pin: &Pin) -> Result<(), MachineError> {
+        let Some(applied) = &pin.applied else { return Ok(()) };
+        let header = SnapshotHeader {
+            cluster: self.cluster,
+            last: super::types::stored_log_id(applied),
+            revision: pin.revision,
+            membership: Bytes::new(),
+            membership_id: None,
+        };
+        self.files.check_room(KEY_BYTES * pin.machine.with_state(State::keys) as u64)?;
+        let mut writer = self.files.write(&header)?;
+        pin.visit_index(&mut |key, value| writer.pair(key, value))?;
+        // The copy names leases as they are now, so the engine must not be found again as it was before.
+        pin.flush()?;
+        let (file, _) = writer.finish()?;
+        *self.newest.lock() = Some((pin.content, pin.revision));
+        Ok(self.files.remove_before(&file)?)
+    }
+}
+
+impl Machine {
+    /// Returns whether a copy of the key index would save the next start much time.
+    pub fn is_index_copy_due(&self, when: When) -> bool {
+        self.copies.as_ref().is_some_and(|copies| self.with_state(|state| copies.is_due(state, when)))
+    }
+
+    /// Copies the key index to a file if that saves the next start much time. Blocks.
+    pub fn copy_index(self: &Arc<Self>, when: When) -> Result<(), MachineError> {
+        match &self.copies {
+            Some(copies) if self.is_index_copy_due(when) => copies.save(&self.pin_for_index()?),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Pin {
+    /// Passes the items of a copy of the key index to `visit`.
+    fn visit_index(&self, visit: &mut Visit<'_>) -> Result<(), MachineError> {
+        let mut next = Some(Bytes::new());
+        while let Some(from) = next {
+            let copied = self.machine.with_state(|state| {
+                let is_same = state.area() == self.content && self.is_valid();
+                is_same.then(|| state.copy_index(&from, self.revision, STEP_KEYS))
+            });
+            let copied = copied.ok_or(MachineError::Torn)?;
+            for (key, value) in &copied.items {
+                visit(key, value)?;
+            }
+            next = copied.next;
+        }
+        Ok(())
+    }
+}

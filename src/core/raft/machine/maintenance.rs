@@ -1,0 +1,275 @@
+//! Figures, alarms and metrics, kept beside the state, so that probes and consensus do not wait for its lock.
+
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::{Machine, MachineError};
+use crate::core::error::Error;
+use crate::core::identity::{Level, NodeId};
+use crate::core::limits;
+use crate::core::metrics::Metrics;
+use crate::core::mvcc::alarm::{Alarm, AlarmKind};
+use crate::core::mvcc::cluster::Cluster;
+use crate::core::mvcc::command::{Command, Refusal};
+use crate::core::mvcc::{State, Survey};
+use crate::core::raft::values::quota_alarm;
+use crate::core::storage;
+
+const NO_SPACE: u8 = 1;
+const CORRUPT: u8 = 2;
+const FOLLOWS: u8 = 4;
+
+/// Figures of the state.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Figures {
+    pub(crate) revision: i64,
+    pub(crate) compacted: i64,
+    pub(crate) keys: usize,
+    pub(crate) leases: usize,
+    /// Number of keys that are attached to leases.
+    pub(crate) lease_keys: usize,
+    /// See [`State::history_bytes`].
+    pub(crate) history_bytes: u64,
+    pub(crate) level: Level,
+    /// See [`State::physically_compacted`].
+    physically_compacted: i64,
+    is_restoring: bool,
+}
+
+impl Figures {
+    /// Whether compacted records are still to be removed, and so count in `history_bytes`.
+    pub(crate) fn is_compacting(&self) -> bool {
+        self.compacted > self.physically_compacted
+    }
+}
+
+/// Values beside the state, which can be read without its lock.
+#[derive(Debug, Default)]
+pub(super) struct Summary {
+    figures: Mutex<Figures>,
+    cluster: Mutex<Arc<Cluster>>,
+    /// What may refuse a command: the kinds of raised alarms, and the following of another store, as bits. Every
+    /// write checks them, and must not wait for apply.
+    refusals: AtomicU8,
+    /// Whether the engine's files hold another content beside the present one, or the space of one.
+    has_other_content: AtomicBool,
+    /// Whether the scrub has found the state damaged.
+    is_damaged: AtomicBool,
+    /// The revision up to which compaction was complete when it last met damage that it cannot remove.
+    compaction_failed_after: Mutex<Option<i64>>,
+    /// Wakes the scrub.
+    suspected: Notify,
+    metrics: OnceLock<Metrics>,
+}
+
+impl Summary {
+    pub(super) fn of(state: &State) -> Self {
+        let summary = Self::default();
+        summary.update_all(state);
+        summary
+    }
+
+    /// Notes that the engine's files have grown by a content that is not the present one.
+    pub(super) fn note_other_content(&self) {
+        self.has_other_content.store(true, Ordering::Release);
+    }
+
+    /// Notes that compaction cannot go on beyond the revision `done`.
+    pub(super) fn note_compaction_failed(&self, done: i64) {
+        *self.compaction_failed_after.lock() = Some(done);
+    }
+
+    /// Like [`Summary::update`], after the cluster state has changed too.
+    pub(super) fn update_all(&self, state: &State) {
+        *self.cluster.lock() = Arc::new(state.cluster().clone());
+        self.update(state);
+    }
+
+    /// Updates the values. The caller holds the lock of the state.
+    pub(super) fn update(&self, state: &State) {
+        *self.figures.lock() = Figures {
+            revision: state.revision(),
+            compacted: state.compacted(),
+            keys: state.keys(),
+            leases: state.leases().len(),
+            lease_keys: state.leases().key_count(),
+            history_bytes: state.history_bytes(),
+            level: state.cluster().level,
+            physically_compacted: state.physically_compacted(),
+            is_restoring: state.restoring().is_some(),
+        };
+        if state.restoring().is_some() {
+            self.note_other_content();
+        }
+        let alarms = &state.cluster().alarms;
+        let bit = |kind, bit| if alarms.is_raised(kind) { bit } else { 0 };
+        let follows = if state.following().is_some() { FOLLOWS } else { 0 };
+        let bits = bit(AlarmKind::NoSpace, NO_SPACE) | bit(AlarmKind::Corrupt, CORRUPT) | follows;
+        self.refusals.store(bits, Ordering::Release);
+    }
+}
+
+impl Machine {
+    /// Returns the figures of the state.
+    pub(crate) fn figures(&self) -> Figures {
+        *self.summary.figures.lock()
+    }
+
+    /// Returns a copy of the cluster state.
+    pub(crate) fn cluster(&self) -> Arc<Cluster> {
+        self.summary.cluster.lock().clone()
+    }
+
+    /// Returns the refusal of a command, if an alarm forbids it, or the following of another store.
+    pub(crate) fn refuses(&self, command: &Command) -> Option<Refusal> {
+        if self.summary.refusals.load(Ordering::Acquire) == 0 {
+            return None;
+        }
+        self.with_state(|state| state.refuses(command))
+    }
+
+    /// Whether the alarm NOSPACE is raised, so that the store must not grow.
+    pub(crate) fn is_full(&self) -> bool {
+        self.summary.refusals.load(Ordering::Acquire) & NO_SPACE != 0
+    }
+
+    /// Whether the alarm CORRUPT is raised, because the states of the members differ.
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.summary.refusals.load(Ordering::Acquire) & CORRUPT != 0
+    }
+
+    /// Whether the store follows another one, which decides about writes and leases.
+    pub(crate) fn follows(&self) -> bool {
+        self.summary.refusals.load(Ordering::Acquire) & FOLLOWS != 0
+    }
+
+    /// Whether this member may compact by itself to stay below the quota: not while the store follows another one,
+    /// during a restore, or while the stores of the members differ.
+    pub(crate) fn may_make_room(&self) -> bool {
+        !(self.follows() || self.is_corrupt() || self.figures().is_restoring)
+    }
+
+    /// Finds out what compaction would free. Writes continue between the steps. Returns `None` if the history was
+    /// compacted or replaced meanwhile.
+    pub(crate) async fn survey(&self) -> Result<Option<Survey>, Error> {
+        let content = |state: &State| (self.replacements(), state.compacted(), state.physically_compacted());
+        self.wait_idle().await;
+        let (mut survey, before) = self.with_state(|state| (state.survey(), content(state)));
+        loop {
+            let step = self.with_state(|state| {
+                let is_same = content(state) == before && !self.is_installing();
+                let is_settled = state.compacted() <= state.physically_compacted();
+                (is_same && is_settled)
+                    .then(|| state.survey_step(&self.history, &mut survey, limits::COMPACTION_STEP_RECORDS))
+            });
+            match step {
+                None => return Ok(None),
+                Some(Ok(true)) => return Ok(Some(survey)),
+                Some(Ok(false)) => tokio::task::yield_now().await,
+                Some(Err(refusal)) => {
+                    self.suspect_damage();
+                    return Err(refusal.into());
+                }
+            }
+            self.wait_idle().await;
+        }
+    }
+
+    /// Wakes physical compaction, which otherwise tries again only a second after it had to pause.
+    pub(crate) fn resume_compaction(&self) {
+        self.to_compact.notify_one();
+    }
+
+    /// Size of the store in bytes, as the quota counts it. During and after a restore the engine's files hold
+    /// two contents, and only the present one counts.
+    pub(crate) fn counted_size(&self) -> u64 {
+        if self.summary.has_other_content.load(Ordering::Acquire) {
+            return self.figures().history_bytes;
+        }
+        self.engine().size_on_disk().unwrap_or(0)
+    }
+
+    /// Bytes in the engine's files that belong to the other content during and after a restore.
+    pub(crate) fn other_content_bytes(&self) -> u64 {
+        if !self.summary.has_other_content.load(Ordering::Acquire) {
+            return 0;
+        }
+        self.engine().size_on_disk().map_or(0, |size| size.saturating_sub(self.figures().history_bytes))
+    }
+
+    /// Asks the scrub to verify the state at once, because a reader that can do without it has met damage.
+    pub(crate) fn suspect_damage(&self) {
+        self.summary.suspected.notify_one();
+    }
+
+    /// Waits until damage was suspected since the last call.
+    pub(crate) async fn wait_suspected(&self) {
+        self.summary.suspected.notified().await;
+    }
+
+    /// Whether the scrub has found the state damaged.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.summary.is_damaged.load(Ordering::Relaxed)
+    }
+
+    /// Whether compaction has met damage that it cannot remove, and has completed nothing since.
+    pub(crate) fn is_compaction_stuck(&self) -> bool {
+        let failed_after = *self.summary.compaction_failed_after.lock();
+        failed_after == Some(self.with_state(State::physically_compacted))
+    }
+
+    /// Notes the result of the scrub. Returns the one before.
+    pub(crate) fn set_damaged(&self, is_damaged: bool) -> bool {
+        self.summary.is_damaged.swap(is_damaged, Ordering::Relaxed)
+    }
+
+    /// Whether another content was removed from the engine, and its files still have the space.
+    pub(crate) fn has_space_to_return(&self) -> bool {
+        self.summary.has_other_content.load(Ordering::Acquire)
+            && self.with_state(|state| state.restoring().is_none() && !state.has_leftovers())
+    }
+
+    /// Notes that the engine's files hold the present content only.
+    pub(crate) fn note_space_returned(&self) {
+        self.summary.has_other_content.store(false, Ordering::Release);
+    }
+
+    /// The raised alarms, as clients see them.
+    pub(crate) fn alarms(&self) -> Vec<Alarm> {
+        quota_alarm::visible(self.cluster().alarms.list())
+    }
+
+    /// The members that have raised an alarm because their volume is nearly full.
+    pub(crate) fn full_volumes(&self) -> Vec<NodeId> {
+        self.cluster().alarms.full_volumes()
+    }
+
+    /// Sets the metrics that count what this state does from now on. Call it once.
+    pub(crate) fn bind_metrics(&self, metrics: Metrics) {
+        // A second call changes nothing. A process has the metrics of one member.
+        let _ = self.summary.metrics.set(metrics);
+    }
+
+    /// The metrics; `None` before consensus runs.
+    pub(super) fn metrics(&self) -> Option<&Metrics> {
+        self.summary.metrics.get()
+    }
+
+    /// Writes the changes of an entry to the engine.
+    pub(super) fn commit(&self, batch: storage::Batch) -> Result<(), MachineError> {
+        let started = tokio::time::Instant::now();
+        self.history.0.commit(batch)?;
+        if let Some(metrics) = self.metrics() {
+            metrics.engine_commit_seconds.observe(started.elapsed().as_secs_f64());
+        }
+        Ok(())
+    }
+
+    /// Waits until there may be records to remove.
+    pub(crate) async fn wait_to_compact(&self) {
+        self.to_compact.notified().await;
+    }
+}

@@ -1,0 +1,207 @@
+//! Pins: the whole applied state at one entry, for snapshots, backups and hashes, while writes continue.
+//!
+//! Physical compaction waits until all pins are dropped. The installation of a snapshot waits only for the
+//! snapshots that this member makes of itself. It does not wait for a backup, which then fails with
+//! [`MachineError::Torn`].
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+
+use super::{
+    LogId, MEMBERSHIP_KEY, Machine, MachineError, PIN_INTERVAL, StoredMembership, Visit, applied_item,
+    read_applied, read_membership,
+};
+use crate::core::error::Error;
+use crate::core::identity::Level;
+use crate::core::mvcc::{Area, State};
+use crate::core::raft::codec;
+use crate::core::storage::engine::Note;
+
+/// Number of pins of each kind.
+#[derive(Debug, Default)]
+pub(super) struct Pins {
+    /// Held by snapshots that this member makes of itself.
+    snapshots: AtomicUsize,
+    /// Held by backups and hashes.
+    backups: AtomicUsize,
+}
+
+impl Pins {
+    fn of(&self, kind: Kind) -> &AtomicUsize {
+        match kind {
+            Kind::Snapshot => &self.snapshots,
+            Kind::Backup => &self.backups,
+        }
+    }
+
+    /// Whether there is a pin.
+    pub(super) fn any(&self) -> bool {
+        [&self.snapshots, &self.backups].iter().any(|count| count.load(Ordering::Acquire) > 0)
+    }
+}
+
+/// The purpose of a pin.
+#[derive(Clone, Copy, Debug)]
+enum Kind {
+    Snapshot,
+    Backup,
+}
+
+/// The state at one applied entry, until it is dropped.
+pub struct Pin {
+    pub(super) machine: Arc<Machine>,
+    kind: Kind,
+    /// `Machine::installs` when the pin was taken.
+    installs: u64,
+    /// Area of the present content.
+    pub(super) content: Area,
+    /// The entry.
+    pub applied: Option<LogId>,
+    /// The membership at that entry.
+    pub membership: StoredMembership,
+    /// The revision at that entry.
+    pub revision: i64,
+    /// Size of all items in bytes.
+    pub bytes: u64,
+    /// Where the records are.
+    spans: Vec<(Bytes, Bytes)>,
+    /// Area whose prefix the keys of the records lose.
+    area: Area,
+    small: Vec<(Bytes, Bytes)>,
+}
+
+impl Machine {
+    /// Pins the state for a snapshot that this member makes of itself. Call it between two applies.
+    pub fn pin(self: &Arc<Self>) -> Pin {
+        let installs = self.installs.load(Ordering::Acquire);
+        let state = self.read_state();
+        Pin::new(self, Kind::Snapshot, &state, installs, (self.applied(), self.membership()))
+    }
+
+    /// Pins the state for a backup or a hash, at any time.
+    ///
+    /// # Errors
+    /// [`Error::NotServing`] while a snapshot is installed, or if no entry was applied yet.
+    pub(crate) fn pin_for_backup(self: &Arc<Self>) -> Result<Pin, Error> {
+        self.pin_at_any_time(Kind::Backup)
+    }
+
+    /// Pins the state for a copy of its index, at any time. The close of the member waits for it, as for a snapshot.
+    pub(super) fn pin_for_index(self: &Arc<Self>) -> Result<Pin, MachineError> {
+        self.pin_at_any_time(Kind::Snapshot).map_err(|_| MachineError::Torn)
+    }
+
+    fn pin_at_any_time(self: &Arc<Self>, kind: Kind) -> Result<Pin, Error> {
+        let unreadable = |error: MachineError| Error::Storage(error.to_string());
+        // Reads the applied id from the engine, which agrees with the state under the lock. `self.applied` is
+        // updated after it.
+        let state = self.read_state();
+        let installs = self.readable()?;
+        let applied = read_applied(&self.history.0, &state).map_err(unreadable)?;
+        if applied.is_none() {
+            return Err(Error::NotServing("no entry was applied yet".into()));
+        }
+        let membership = read_membership(&self.history.0).map_err(unreadable)?;
+        Ok(Pin::new(self, kind, &state, installs, (applied, membership)))
+    }
+
+    /// Whether this member is making a snapshot of its state.
+    pub(crate) fn is_pinned(&self) -> bool {
+        self.pins.of(Kind::Snapshot).load(Ordering::Acquire) > 0
+    }
+
+    /// Waits until this member makes no snapshot of its state.
+    pub(crate) async fn wait_unpinned(&self) {
+        while self.is_pinned() {
+            tokio::time::sleep(PIN_INTERVAL).await;
+        }
+    }
+}
+
+impl Pin {
+    /// Writes what the engine holds at this entry to its files.
+    pub fn flush(&self) -> Result<(), MachineError> {
+        Ok(self.machine.engine().flush()?)
+    }
+
+    fn new(
+        machine: &Arc<Machine>,
+        kind: Kind,
+        state: &State,
+        installs: u64,
+        (applied, membership): (Option<LogId>, StoredMembership),
+    ) -> Self {
+        machine.pins.of(kind).fetch_add(1, Ordering::AcqRel);
+        let revision = state.revision();
+        let mut spans = state.history_spans();
+        let (area, mut small, staged, digest) = match kind {
+            Kind::Snapshot => (Area::default(), state.small_state(), state.staged_bytes(), state.digest()),
+            // A backup shows neither an open restore nor an earlier one.
+            Kind::Backup => {
+                spans.truncate(1);
+                (state.area(), state.plain_small_state(), 0, state.digest().without_restore())
+            }
+        };
+        small.push((Bytes::from_static(MEMBERSHIP_KEY), codec::encode_stored_membership(&membership)));
+        small.extend(applied.as_ref().map(|applied| applied_item(applied, revision, 0, &digest)));
+        // A snapshot needs its keys in order.
+        small.sort();
+        let bytes = small.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
+        let bytes = bytes + state.history_bytes() + staged;
+        let (machine, content) = (machine.clone(), state.area());
+        Self { machine, kind, installs, content, applied, membership, revision, bytes, spans, area, small }
+    }
+
+    /// Adds an item beside the history.
+    pub(in crate::core::raft) fn add(&mut self, item: (Bytes, Bytes)) {
+        self.bytes += (item.0.len() + item.1.len()) as u64;
+        self.small.insert(self.small.partition_point(|other| *other < item), item);
+    }
+
+    /// Returns the items beside the history, in the order of their keys.
+    pub fn small(&self) -> &[(Bytes, Bytes)] {
+        &self.small
+    }
+
+    /// Passes every item of the state to `visit`, in the order of the keys. Blocks.
+    ///
+    /// # Errors
+    /// Those of `visit`; [`MachineError::Torn`] if a snapshot was installed in the meantime.
+    pub fn visit(&self, visit: &mut Visit<'_>) -> Result<(), MachineError> {
+        let visited = self.machine.history.visit(self.area, &self.spans, &self.small, visit);
+        if self.is_valid() { visited } else { Err(MachineError::Torn) }
+    }
+
+    /// Shares the records with a snapshot in `directory`, as [`Engine::share`](crate::core::storage::Engine::share) does.
+    pub(in crate::core::raft) fn share(
+        &self,
+        directory: &Path,
+        note: &mut Note<'_>,
+    ) -> Result<bool, MachineError> {
+        Ok(self.machine.engine().share(&self.spans, directory, note)?)
+    }
+
+    /// The level of the cluster.
+    pub(in crate::core::raft) fn level(&self) -> Level {
+        self.machine.level()
+    }
+
+    /// The state that is pinned.
+    pub(in crate::core::raft) fn machine(&self) -> &Arc<Machine> {
+        &self.machine
+    }
+
+    /// Whether no snapshot was installed since.
+    pub(super) fn is_valid(&self) -> bool {
+        self.machine.installs.load(Ordering::Acquire) == self.installs
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        self.machine.pins.of(self.kind).fetch_sub(1, Ordering::AcqRel);
+    }
+}

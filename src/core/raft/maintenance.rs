@@ -1,0 +1,110 @@
+//! Maintenance of this member's store at a client's request: backups, hashes and defragmentation.
+
+use tokio::time::{Instant, timeout};
+
+use super::backups::backup_file;
+use super::handle::Consensus;
+use super::machine::MachineError;
+use super::snapshot;
+use super::store::StoreHash;
+use super::values::backup::Backup;
+use crate::core::env::run_blocking;
+use crate::core::error::Error;
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::mvcc::command::Refusal;
+use crate::core::mvcc::{HashForm, layout};
+use crate::core::storage::engine::EngineError;
+use crate::core::storage::snapshot::SnapshotError;
+
+impl Consensus {
+    /// Makes a snapshot of the local state for a client.
+    pub(super) async fn make_backup(&self) -> Result<Backup, Error> {
+        let turn = timeout(limits::SNAPSHOT_TURN, async {
+            let turn = self.inner.backups.clone().acquire_owned().await.map_err(|_| Error::Stopped)?;
+            Ok::<_, Error>((turn, self.wait_for_backup_room().await))
+        });
+        let turn = self.inner.cancel.run_until_cancelled(turn).await.ok_or(Error::Stopped)?;
+        let (turn, writing) = turn.map_err(|_| Error::TooManyRequests)??;
+        let pin = self.inner.machine.pin_for_backup()?;
+        let revision = pin.revision;
+        let (snapshots, cluster) = (self.inner.snapshots.clone(), self.inner.mine.cluster);
+        let files = snapshots.files().clone();
+        // The job goes on if the client gives up, so it holds the lock.
+        let (file, _) = self.blocking(move || (backup_file::write(&files, cluster, &pin), writing)).await?;
+        let file = file.map_err(|error| backup_error(&error))?;
+        Ok(Backup::of_file(file, snapshots.tasks().clone(), revision, turn))
+    }
+
+    /// Returns a checksum of everything that clients have stored in the local state, and its revision.
+    pub(super) async fn hash_whole(&self) -> Result<(u32, i64), Error> {
+        let pin = self.inner.machine.pin_for_backup()?;
+        let hash = move || {
+            let mut crc = 0;
+            let visited = pin.visit_verified(&mut |key, value| {
+                if layout::is_content(key) {
+                    crc = crc32c::crc32c_append(crc32c::crc32c_append(crc, key), value);
+                }
+                Ok(())
+            });
+            visited.map(|()| (crc, pin.revision)).map_err(|error| backup_error(&error))
+        };
+        let started = Instant::now();
+        let hash = self.blocking(hash).await?;
+        self.inner.metrics.store.hash_seconds.observe(started.elapsed().as_secs_f64());
+        hash
+    }
+
+    /// Hashes the local state at a revision, in the form that members compare; 0 means the newest.
+    pub(crate) async fn hash_for_members(&self, revision: i64) -> Result<StoreHash, Error> {
+        self.inner.machine.hash(revision, HashForm::Members).await
+    }
+
+    /// Asks another member for the hash of its store, as [`Self::hash_for_members`].
+    pub(crate) async fn hash_of(&self, member: NodeId, revision: i64) -> Result<StoreHash, Error> {
+        self.inner.peers.hash(member, revision).await
+    }
+
+    /// Rewrites the engine's files without dead data. Reads and writes continue.
+    pub(super) async fn defragment_engine(&self) -> Result<(), Error> {
+        let (engine, metrics) = (self.inner.machine.engine().clone(), self.inner.metrics.store.clone());
+        let defragment = move || {
+            metrics.defragmenting.inc();
+            let started = Instant::now();
+            let done = engine.defragment();
+            metrics.defragment_seconds.observe(started.elapsed().as_secs_f64());
+            metrics.defragmenting.dec();
+            done
+        };
+        let done = self.blocking(defragment).await?;
+        self.inner.room.forget_size();
+        // Also after an error: some of the files may have been rewritten.
+        self.inner.snapshots.note_defragmentation();
+        done.map_err(|error| match error {
+            EngineError::Closed => Error::Stopped,
+            EngineError::Io(error) if error.kind() == std::io::ErrorKind::StorageFull => {
+                Refusal::NoSpace.into()
+            }
+            error => Error::Storage(error.to_string()),
+        })
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let tasks = self.inner.snapshots.tasks().clone();
+        run_blocking(&*tasks, job).await.map_err(|error| Error::Storage(error.to_string()))
+    }
+}
+
+fn backup_error(error: &MachineError) -> Error {
+    match error {
+        MachineError::Torn => Error::NotServing("a snapshot was installed during the read; try again".into()),
+        error if snapshot::is_full(error) => Refusal::NoSpace.into(),
+        MachineError::Engine(EngineError::Damaged(_)) | MachineError::Snapshot(SnapshotError::Damaged(_)) => {
+            error.of_damaged_store()
+        }
+        error => Error::Storage(error.to_string()),
+    }
+}

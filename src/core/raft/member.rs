@@ -1,0 +1,568 @@
+//! Assembly of a member: builds openraft and the queues from [`Parts`], starts the tasks, and implements
+//! [`Store`] for [`Consensus`]. Everything else in `raft` is below this file, except what takes requests from
+//! outside: `gate` and `service`.
+
+use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{Config, SnapshotPolicy};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::adapters::log_store::LogStore;
+use super::adapters::state_machine::{StateMachine, wait_applied};
+use super::backups::restore;
+use super::disk::mark_writer;
+use super::handle::{Consensus, Inner, Parts, Queues};
+use super::housekeeping;
+use super::leadership::{disk_watch, reach, stall, timers};
+use super::leases::lease_keeper;
+use super::machine::{again_if, is_replaced};
+use super::membership::levels;
+use super::messages::boots::Sender;
+use super::peers::connections::{Lane, PeerChannels};
+use super::peers::leader::{CutOff, LastContact};
+use super::peers::liveness::Liveness;
+use super::peers::network::Factory;
+use super::peers::peer_state::{PeerState, RoundTrips};
+use super::queues::forward::{self, Followers};
+use super::queues::lease_book;
+use super::queues::lease_queue::PendingQuestion;
+use super::queues::proposer::{self, BytesWaiting};
+use super::queues::room::Room;
+use super::reads::read_index;
+use super::store::lists::Lists;
+use super::store::{
+    DiskUse, EventInfo, Items, LeaseQuestion, Listed, MemberInfo, Origin, Position, Store, StoreHash,
+};
+use super::types::{PeerNode, Raft};
+use super::values::access::AccessState;
+use super::values::backup::Backup;
+use super::values::entry_times::EntryTimes;
+use super::values::operations;
+use super::writes::write::Written;
+use crate::config::Tuning;
+use crate::core::budget::Share;
+use crate::core::env::{simulated, workers};
+use crate::core::error::Error;
+use crate::core::identity::{FIRST_ADDED, NodeId};
+use crate::core::limits;
+use crate::core::metrics::running::{self, Stage};
+use crate::core::mvcc::alarm::Alarm;
+use crate::core::mvcc::auth::Principal;
+use crate::core::mvcc::cluster::ClusterEvent;
+use crate::core::mvcc::command::{
+    Command, Lifetime, Outcome, Range, RangeResult, Reply, Request, Txn, TxnResult,
+};
+use crate::core::mvcc::restore::RestoreMode;
+use crate::core::mvcc::{HashForm, State};
+use crate::core::proto::content::Head;
+use crate::core::seams::consensus;
+
+/// The settings of openraft. Section "Consensus" of `docs/design/write.md` gives the measurements behind
+/// them.
+fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, Error> {
+    let millis = |duration: std::time::Duration| duration.as_millis() as u64;
+    // openraft gives a heartbeat three quarters of its interval, and a vote the minimum election timeout.
+    let deadline = millis(limits::PEER_ANSWER_TIMEOUT.max(4 * tuning.election_max)) / 3 * 4;
+    let lease = deadline + millis(limits::SLACK_MAX) / 2;
+    Config {
+        cluster_name: mine.cluster.to_string(),
+        // `timers` sends heartbeats and starts elections, so these three are only upper bounds.
+        enable_tick: false,
+        heartbeat_interval: deadline,
+        election_timeout_min: deadline + 1,
+        election_timeout_max: lease,
+        // Not used: `snapshot::send` has deadlines of its own, because a large snapshot takes long.
+        install_snapshot_timeout: 60_000,
+        // `housekeeping` makes snapshots and cuts the log. It looks at bytes, and openraft only at the number
+        // of entries.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
+        // A peer gets entries as long as the log holds what it lacks, however many that are, and a snapshot
+        // after that.
+        replication_lag_threshold: u64::MAX,
+        // A restarted leader that continues without a vote has served stale reads.
+        enable_leader_restore: Some(false),
+        broadcast_submitted_on_append: Some(true),
+        // A leader without a quorum falls silent, so that the followers that it still reaches can elect another one.
+        // Must be at least two leases.
+        quorum_loss_probe_interval: Some(2 * lease),
+        // The leader notices within 100 ms that a peer is back, so no write waits longer for a quorum.
+        // `PEER_REDIAL_MAX` bounds the cost of trying a peer that is away so often.
+        backoff: "50ms 100ms ...100ms".into(),
+        ..Config::default()
+    }
+    .validate()
+    .map_err(|error| Error::Start(format!("consensus cannot run with these timings: {error}")))
+}
+
+/// Starts openraft on the log and the state of `parts`.
+async fn start_raft(parts: &Parts, state: &PeerState, times: &EntryTimes) -> Result<Raft, Error> {
+    let config = Arc::new(raft_config(&parts.mine, &parts.tuning)?);
+    parts.machine.access().replays_up_to(parts.log.last().map_or(0, |last| last.index));
+    let store =
+        LogStore::new(parts.log.clone(), parts.committed).noting(times.clone(), state.appended.clone());
+    let machine =
+        StateMachine::new(parts.machine.clone(), parts.snapshots.clone(), &parts.log, parts.metrics.clone())
+            .noting(times.clone());
+    let (store, machine) = consensus::storages(parts.mine.node, store, machine);
+    let factory = Factory::new(
+        parts.mine,
+        parts.dial.clone(),
+        parts.boots.clone(),
+        parts.snapshots.clone(),
+        parts.machine.clone(),
+        state.clone(),
+        parts.metrics.clone(),
+    );
+    openraft::Raft::new(parts.mine.node, config, factory, store, machine)
+        .await
+        .map_err(|error| Error::Start(format!("consensus did not start: {error}")))
+}
+
+/// Makes the queues of requests, and starts the tasks that serve them. Returns the queue of the keeper of the
+/// leases too, which starts later.
+fn start_queues(
+    parts: &Parts,
+    liveness: &Arc<Liveness>,
+    peers: &PeerChannels,
+    room: &Arc<Room>,
+    times: (EntryTimes, RoundTrips),
+    tasks: &TaskTracker,
+    cancel: &CancellationToken,
+) -> (Queues, mpsc::Receiver<PendingQuestion>) {
+    let raft = &liveness.raft;
+    let (proposals, proposals_queue) = proposer::queue();
+    let (reads, reads_queue) = mpsc::channel(limits::PROPOSER_QUEUE_REQUESTS);
+    let (questions, questions_queue) = mpsc::channel(limits::PROPOSER_QUEUE_REQUESTS);
+
+    let (full, machine, of) = (room.clone(), parts.machine.clone(), raft.clone());
+    let space = (room.clone(), move || full.is_full(&machine, &of));
+    let proposing =
+        proposer::run(liveness.clone(), proposals_queue, space, parts.metrics.clone(), times, cancel.clone());
+    tasks.spawn(simulated::stoppable(proposing));
+
+    let [forwards, forwarded_questions] = [Lane::Data, Lane::Heartbeat].map(|lane| {
+        let (forwards, queue) = mpsc::channel(limits::PROPOSER_QUEUE_REQUESTS);
+        let forwarding =
+            forward::run((peers.clone(), lane), queue, room.clone(), tasks.clone(), cancel.clone());
+        tasks.spawn(simulated::stoppable(forwarding));
+        forwards
+    });
+
+    let read_rounds = Arc::new(AtomicU64::new(0));
+    let rounds = read_index::run(
+        liveness.clone(),
+        peers.clone(),
+        reads_queue,
+        read_rounds.clone(),
+        (parts.metrics.clone(), parts.tuning.election_max),
+        cancel.clone(),
+    );
+    tasks.spawn(simulated::stoppable(rounds));
+
+    let queues = Queues {
+        proposals,
+        forwards,
+        forwarded_questions,
+        reads,
+        read_rounds,
+        questions,
+        waiting: BytesWaiting::default(),
+    };
+    (queues, questions_queue)
+}
+
+impl Consensus {
+    /// Starts consensus on a log and a state that fit together. If they hold a membership, the member votes
+    /// and campaigns from now on. Otherwise it waits for [`Consensus::initialise`], or for a leader that adds
+    /// it.
+    pub async fn start(parts: Parts) -> Result<Self, Error> {
+        let (peer_state, times) = (PeerState::default(), EntryTimes::default());
+        let raft = start_raft(&parts, &peer_state, &times).await?;
+        let (tasks, cancel) = (TaskTracker::new(), CancellationToken::new());
+        let peers = PeerChannels::new(parts.mine, parts.dial.clone(), raft.clone(), parts.metrics.clone());
+        parts.machine.bind_metrics(parts.metrics.clone());
+        let room = Arc::new(Room::new(parts.tuning.maintenance.quota()));
+        let times = (times, peer_state.round_trips.clone());
+        let liveness = Arc::new(Liveness {
+            mine: parts.mine.node,
+            raft: raft.clone(),
+            log: parts.log.clone(),
+            delays: peer_state.delays.clone(),
+            election_min: parts.tuning.election_min,
+            election_max: parts.tuning.election_max,
+            last_contact: LastContact::default(),
+            last_vote: LastContact::default(),
+            last_yield: LastContact::default(),
+        });
+        let (queues, lease_questions) =
+            start_queues(&parts, &liveness, &peers, &room, times, &tasks, &cancel);
+        let inner = Inner {
+            mine: parts.mine,
+            raft,
+            log: parts.log,
+            machine: parts.machine,
+            snapshots: parts.snapshots,
+            boots: parts.boots,
+            liveness,
+            cut_off: CutOff::default(),
+            cut_off_for_large: CutOff::default(),
+            peer_state,
+            newest_level: parts.newest_level,
+            admitting: tokio::sync::Mutex::default(),
+            changing: Arc::default(),
+            claims_repair: false.into(),
+            queues,
+            next_write: AtomicU64::new(simulated::mix(
+                simulated::mix(parts.mine.node.0) ^ parts.mine.boot_random,
+            )),
+            sickness: watch::Sender::new(None),
+            lease_book: Arc::default(),
+            followers: Followers::default(),
+            random: parts.random,
+            clock: parts.clock,
+            metrics: parts.metrics.clone(),
+            room,
+            backups: Arc::new(Semaphore::new(limits::SNAPSHOT_CLIENTS)),
+            peers,
+            tasks,
+            cancel,
+        };
+        let consensus = Self { inner: Arc::new(inner) };
+        consensus.start_tasks(lease_questions, &parts.tuning);
+        Ok(consensus)
+    }
+
+    fn start_tasks(&self, lease_questions: mpsc::Receiver<PendingQuestion>, tuning: &Tuning) {
+        lease_keeper::start(self, lease_questions, tuning);
+        self.spawn(housekeeping::watch_log_size(self.clone(), tuning.clone()));
+        self.spawn(housekeeping::compact(self.clone()));
+        self.spawn(housekeeping::trim_cache(self.clone()));
+        self.spawn(housekeeping::copy_index(self.clone()));
+        self.spawn(housekeeping::watch_leader(self.clone(), self.inner.metrics.clone()));
+        self.spawn(disk_watch::run(self.clone()));
+        self.spawn(disk_watch::hand_over_while_sick(self.clone()));
+        self.spawn(mark_writer::run(self.clone()));
+        self.spawn(reach::watch_leader(self.clone()));
+        self.spawn(reach::watch_large_packets(self.clone()));
+        self.spawn(reach::hand_over_if_cut_off(self.clone()));
+        self.spawn(stall::hand_over_if_stalled(self.clone()));
+        self.spawn(levels::run(self.clone(), tuning.level_delay));
+        self.spawn(restore::abandon_idle(self.clone()));
+        self.spawn(timers::watch_votes(self.clone()));
+        self.spawn(timers::send_heartbeats(self.clone(), tuning.heartbeat));
+        self.spawn(timers::hold_elections(self.clone(), tuning.heartbeat));
+    }
+
+    /// Creates the cluster with `members` as its voters. Call it once in the life of a cluster, on one
+    /// member.
+    pub async fn initialise(&self, members: BTreeMap<NodeId, PeerNode>) -> Result<(), Error> {
+        self.inner
+            .raft
+            .initialize(members)
+            .await
+            .map_err(|error| Error::Start(format!("the cluster could not be initialised: {error}")))
+    }
+
+    async fn propose_now(&self, request: Request, share: &Share) -> Result<Written, Error> {
+        let mut timed = self.inner.metrics.request(operations::kind(&request.command));
+        let written = self.check_and_propose(request, share).await;
+        timed.ends(written.as_ref().is_ok_and(|(applied, _)| applied.reply.is_ok()));
+        written
+    }
+
+    async fn check_and_propose(&self, request: Request, share: &Share) -> Result<Written, Error> {
+        self.check_backlog()?;
+        let _room = self.check_room(&request.command).await?;
+        let physical = match &request.command {
+            Command::Compact(compact) if compact.physical => Some(compact.revision),
+            _ => None,
+        };
+        let written = self.propose_in_turn(request, share).await?;
+        if let Some(revision) = physical.filter(|_| written.0.reply.is_ok()) {
+            // As in etcd, without a time limit: a large store takes longer than a request. The client can give up.
+            tokio::select! {
+                () = self.inner.machine.wait_compacted_on_disk(revision) => {}
+                () = self.inner.cancel.cancelled() => {
+                    let why = "compacted, but this member stopped before the old records were removed";
+                    return Err(Error::OutcomeUnknown(why.into()));
+                }
+            }
+        }
+        Ok(written)
+    }
+
+    /// Stops consensus: first the queues and tasks, then openraft, then the log.
+    pub async fn shutdown(&self) {
+        self.inner.cancel.cancel();
+        self.inner.machine.own_writes().forget();
+        self.inner.tasks.close();
+        self.inner.tasks.wait().await;
+        // openraft panics if a call that waited for its end was dropped in the meantime. It has ended in that
+        // case, too.
+        match AssertUnwindSafe(self.inner.raft.shutdown()).catch_unwind().await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "consensus did not stop cleanly"),
+            Err(_) => tracing::warn!("consensus ended while calls waited for it"),
+        }
+        self.inner.log.close().await;
+    }
+}
+
+impl Store for Consensus {
+    fn propose(&self, request: Request) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
+        Box::pin(async move {
+            let written = self.propose_now(request, self.inner.machine.own_share()).await?;
+            let applied = self.completed(written).await?;
+            Ok((applied.reply?, applied.term))
+        })
+    }
+
+    fn submit<'a>(&'a self, request: Request, share: &'a Share) -> Listed<'a, (Reply, u64)> {
+        Box::pin(async move {
+            let (applied, reading) = self.propose_now(request, share).await?;
+            let lists = reading.map(|reading| Lists::new(&self.inner.machine, reading));
+            Ok(((applied.reply?, applied.term), lists))
+        })
+    }
+
+    fn list(&self, range: Range) -> Listed<'_, RangeResult> {
+        Box::pin(async move {
+            let reading = self.inner.machine.list(range).await?;
+            Ok((RangeResult::default(), Some(Lists::new(&self.inner.machine, Box::new(reading)))))
+        })
+    }
+
+    fn list_txn<'a>(&'a self, txn: Txn, share: &'a Share) -> Listed<'a, TxnResult> {
+        Box::pin(async move {
+            let _reading = running::enter(Stage::Read);
+            let (result, reading) = self.inner.machine.list_txn(&txn, share).await?;
+            Ok((result, reading.map(|reading| Lists::new(&self.inner.machine, Box::new(reading)))))
+        })
+    }
+
+    fn busy(&self) -> Option<BoxFuture<'_, ()>> {
+        self.inner.machine.is_busy().then(|| self.inner.machine.wait_idle().boxed())
+    }
+
+    fn sick_disk(&self) -> Option<String> {
+        self.inner.sickness.borrow().map(|sickness| format!("the disk of {} {sickness}", self.id()))
+    }
+
+    fn grant(&self, by: Principal, id: i64, ttl: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
+        match self.grant_command(id, ttl) {
+            Ok(command) => self.propose(Request::of(by, command)),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    fn lifetime(&self, question: LeaseQuestion) -> BoxFuture<'_, Result<Lifetime, Error>> {
+        Box::pin(self.lease_lifetime(question))
+    }
+
+    fn leases(&self) -> Vec<i64> {
+        let book = workers::lock(&self.inner.lease_book);
+        let now = Instant::now();
+        self.inner.machine.with_state(|state| {
+            let book = book
+                .as_ref()
+                .filter(|(tenure, _)| *tenure == lease_book::Tenure::of(state))
+                .map(|(_, book)| book);
+            lease_book::by_expiry(book, state.leases(), now)
+        })
+    }
+
+    fn lease_keys(&self, id: i64) -> Vec<Bytes> {
+        let keys = |state: &State| {
+            let lease = state.leases().get(id);
+            lease.map(|lease| lease.keys().map(Bytes::copy_from_slice).collect()).unwrap_or_default()
+        };
+        self.inner.machine.with_state(keys)
+    }
+
+    fn barrier(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.read_barrier())
+    }
+
+    fn range(&self, range: Range) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
+        Box::pin(async move {
+            let _reading = running::enter(Stage::Read);
+            self.inner.machine.range(&range).await
+        })
+    }
+
+    fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
+        Box::pin(async move { self.inner.machine.range_part(&range, bytes).await })
+    }
+
+    fn read_txn(&self, txn: Txn) -> BoxFuture<'_, Result<Option<(TxnResult, i64)>, Error>> {
+        Box::pin(async move {
+            let _reading = running::enter(Stage::Read);
+            if !txn.is_read_only() {
+                return Ok(None);
+            }
+            let (machine, share) = (&self.inner.machine, self.inner.machine.own_share());
+            again_if(is_replaced, || async {
+                let (result, reading) = machine.list_txn(&txn, share).await?;
+                let (revision, mut outcome) = (result.revision, Outcome::Txn(result));
+                if let Some(reading) = reading {
+                    reading.collect(machine, share, &mut outcome).await?;
+                }
+                Ok(if let Outcome::Txn(result) = outcome { Some((result, revision)) } else { None })
+            })
+            .await
+        })
+    }
+
+    fn hash(&self, revision: i64) -> BoxFuture<'_, Result<StoreHash, Error>> {
+        Box::pin(async move {
+            let started = Instant::now();
+            let hash = self.inner.machine.hash(revision, HashForm::Etcd).await?;
+            self.inner.metrics.store.hash_revision_seconds.observe(started.elapsed().as_secs_f64());
+            Ok(hash)
+        })
+    }
+
+    fn hash_all(&self) -> BoxFuture<'_, Result<(u32, i64), Error>> {
+        Box::pin(self.hash_whole())
+    }
+
+    fn alarms(&self) -> Vec<Alarm> {
+        self.inner.machine.alarms()
+    }
+
+    fn defragment(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.defragment_engine())
+    }
+
+    fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {
+        Box::pin(self.make_backup())
+    }
+
+    fn restore<'a>(
+        &'a self,
+        by: Principal,
+        mode: RestoreMode,
+        head: Head,
+        items: Items<'a>,
+    ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
+        Box::pin(self.restore_content(by, mode, head, items))
+    }
+
+    fn open_for_writes(&self, by: Principal, revision: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
+        Box::pin(self.end_following(by, revision))
+    }
+
+    fn access(&self) -> Option<&AccessState> {
+        Some(self.inner.machine.access())
+    }
+
+    fn look(&self, look: &mut dyn FnMut(&State)) {
+        self.inner.machine.with_state(look);
+    }
+
+    fn applied(&self, index: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if wait_applied(&self.inner.machine, index).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        })
+    }
+
+    fn position(&self) -> Position {
+        let leader = self.leader().filter(|_| self.leader_is_alive());
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let voters = metrics.membership_config.get_joint_config();
+        let is_learner = !voters.iter().any(|voters| voters.contains(&self.inner.mine.node));
+        let is_held_back = is_learner && self.inner.machine.cluster().is_held_back(self.id().ordinal());
+        let figures = self.inner.machine.figures();
+        Position {
+            cluster: self.inner.mine.cluster,
+            member: self.inner.mine.node,
+            leader,
+            term: metrics.current_term,
+            last_index: metrics.last_log_index.unwrap_or(0),
+            committed_index: metrics.local_committed.map_or(0, |id| id.index),
+            applied_index: self.inner.machine.applied().map_or(0, |id| id.index),
+            revision: figures.revision,
+            compacted: figures.compacted,
+            leases: figures.leases,
+            lease_keys: figures.lease_keys,
+            is_learner,
+            is_held_back,
+            failure: metrics.running_state.as_ref().err().map(ToString::to_string),
+        }
+    }
+
+    fn origin(&self) -> Origin {
+        let term = self.inner.raft.metrics().borrow_watched().current_term;
+        Origin { cluster: self.inner.mine.cluster, member: self.inner.mine.node, term }
+    }
+
+    fn is_held_back(&self) -> bool {
+        self.inner.mine.node.ordinal() >= FIRST_ADDED && self.position().is_held_back
+    }
+
+    fn members(&self) -> Vec<MemberInfo> {
+        let membership = self.inner.machine.membership();
+        let membership = membership.membership();
+        let started = membership.nodes().map(|(id, node)| MemberInfo {
+            id: *id,
+            name: node.name.clone(),
+            peer_urls: vec![self.inner.peers.url(&node.peer_address)],
+            client_urls: node.client_urls.clone(),
+            is_learner: !membership.voter_ids().any(|voter| voter == *id),
+        });
+        let mut members: Vec<MemberInfo> = started.collect();
+        // Those that were added and have not joined have no name yet, as in etcd.
+        let waiting = {
+            let cluster = self.inner.machine.cluster();
+            let waits = |ordinal| !members.iter().any(|member| member.id.ordinal() == ordinal);
+            let added = cluster.added().filter(|(ordinal, _)| waits(*ordinal));
+            let info = added.filter_map(|(ordinal, added)| {
+                Some(MemberInfo {
+                    id: cluster.admissions.get(&ordinal)?.id,
+                    name: String::new(),
+                    peer_urls: added.peer_urls.clone(),
+                    client_urls: Vec::new(),
+                    is_learner: added.learner,
+                })
+            });
+            info.collect::<Vec<_>>()
+        };
+        members.extend(waiting);
+        members
+    }
+
+    fn events(&self) -> Vec<EventInfo> {
+        let info = |(number, event): (u64, &ClusterEvent)| EventInfo {
+            number,
+            at_millis: event.at_millis,
+            source: event.source.clone(),
+            text: event.text.clone(),
+        };
+        self.inner.machine.cluster().events.iter().map(info).collect()
+    }
+
+    fn disk_use(&self) -> DiskUse {
+        let (engine, figures) = (self.inner.machine.engine(), self.inner.machine.figures());
+        DiskUse {
+            state: engine.size_on_disk().unwrap_or(0),
+            state_in_use: engine.occupied(figures.history_bytes),
+            keys: figures.keys as u64,
+            log: self.inner.log.bytes(),
+            snapshots: self.inner.snapshots.bytes(),
+        }
+    }
+}

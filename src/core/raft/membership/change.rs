@@ -1,0 +1,171 @@
+//! Changes of the membership on the leader, and what the leader knows about the members. `membership::plan`
+//! decides which change to make.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{ClientWriteError, RaftError};
+use openraft::raft::Precondition;
+use openraft::{ChangeMembers, Instant as _};
+
+use crate::core::env::simulated::{self, Seen};
+use crate::core::error::Error;
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::types::{LogId, Metrics, PeerNode, TypeConfig};
+
+/// What the leader knows about the members.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MembersSeen {
+    /// The voters: one set, or two during a joint change.
+    pub configs: Vec<BTreeSet<NodeId>>,
+    /// All members.
+    pub members: BTreeSet<NodeId>,
+    /// Whether the membership is committed, and this member is not carrying out a change of it.
+    pub committed: bool,
+    /// The log entry of the membership.
+    pub at: Option<LogId>,
+    /// Members that have answered within an election time-out, including this one.
+    pub answering: BTreeSet<NodeId>,
+    /// Members that lack at most [`limits::CAUGHT_UP_ENTRIES`] entries, including this one.
+    pub caught_up: BTreeSet<NodeId>,
+}
+
+impl Consensus {
+    /// Returns what this member knows about the members. `None` if it does not lead, or if no quorum has
+    /// answered it within an election time-out.
+    pub fn members_seen(&self) -> Option<MembersSeen> {
+        if !self.is_leader() || !self.leader_is_alive() {
+            return None;
+        }
+        let mine = self.id();
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        // Between its two steps, a joint change is committed and looks like one that an earlier leader has left. A
+        // plan to complete it would race with its second step.
+        let is_changing = Arc::strong_count(&self.inner.changing) > 1;
+        let membership = metrics.membership_config.membership();
+        let (answering, caught_up) = (self.answering(&metrics), caught_up(&metrics));
+        Some(MembersSeen {
+            configs: membership.get_joint_config().clone(),
+            members: membership.nodes().map(|(id, _)| *id).collect(),
+            committed: !is_changing
+                && metrics.membership_config.log_id() == metrics.committed_membership_config.log_id(),
+            at: *metrics.membership_config.log_id(),
+            answering: answering.chain([mine]).collect(),
+            caught_up: caught_up.map(|(id, _)| id).chain([mine]).collect(),
+        })
+    }
+
+    /// The peers that have answered this leader within their timeouts.
+    pub(in crate::core::raft) fn answering<'a>(
+        &'a self,
+        metrics: &'a Metrics,
+    ) -> impl Iterator<Item = NodeId> + 'a {
+        let peers = metrics.heartbeat.iter().flat_map(BTreeMap::keys).copied();
+        peers.filter(|id| self.inner.liveness.answers(metrics, *id))
+    }
+
+    /// Starts the first election of a cluster whose first state only this member holds (`seed`).
+    pub(crate) async fn campaign(&self) -> Result<(), Error> {
+        let started = self.inner.raft.trigger().elect(false).await;
+        started.map_err(|error| Error::Start(format!("the first election did not start: {error}")))
+    }
+
+    /// Adds a disk as a learner, unless it is a member already.
+    ///
+    /// # Errors
+    /// If another change is in progress, or if the membership has changed since `seen`.
+    pub async fn add_learner(&self, id: NodeId, node: PeerNode, seen: &MembersSeen) -> Result<(), Error> {
+        if seen.members.contains(&id) {
+            return Ok(());
+        }
+        self.change(ChangeMembers::AddNodes([(id, node)].into()), false, seen).await
+    }
+
+    /// Makes `voters` the only voters, by a joint change. Removes the previous voters that are not among
+    /// them.
+    ///
+    /// # Errors
+    /// As [`Consensus::add_learner`].
+    pub async fn set_voters(&self, voters: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
+        self.report_voters(&voters);
+        self.change(ChangeMembers::ReplaceAllVoters(voters), false, seen).await
+    }
+
+    /// Makes `voters` the only voters, by a joint change. Keeps the previous voters that are not among them
+    /// as learners.
+    ///
+    /// # Errors
+    /// As [`Consensus::add_learner`].
+    pub async fn demote_others(&self, voters: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
+        self.report_voters(&voters);
+        self.change(ChangeMembers::ReplaceAllVoters(voters), true, seen).await
+    }
+
+    /// Tells the simulator about the next voters.
+    fn report_voters(&self, voters: &BTreeSet<NodeId>) {
+        simulated::tell(|| Seen::Votes { node: self.id().0, voters: voters.iter().map(|id| id.0).collect() });
+    }
+
+    /// Removes learners.
+    ///
+    /// # Errors
+    /// As [`Consensus::add_learner`].
+    pub async fn remove_learners(&self, ids: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
+        self.change(ChangeMembers::RemoveNodes(ids), false, seen).await
+    }
+
+    /// Changes the name, address and URLs of a member.
+    ///
+    /// # Errors
+    /// As [`Consensus::add_learner`], and if `id` is not a member.
+    pub async fn describe(&self, id: NodeId, node: PeerNode, seen: &MembersSeen) -> Result<(), Error> {
+        if !seen.members.contains(&id) {
+            return Err(Error::Invalid(format!("{id} is not a member")));
+        }
+        self.change(ChangeMembers::SetNodes([(id, node)].into()), false, seen).await
+    }
+
+    async fn change(
+        &self,
+        change: ChangeMembers<NodeId, PeerNode>,
+        retain: bool,
+        seen: &MembersSeen,
+    ) -> Result<(), Error> {
+        let _changing = Arc::clone(&self.inner.changing);
+        let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: seen.at };
+        match self.inner.raft.change_membership_if(change, retain, [unchanged]).await {
+            Ok(_) => Ok(()),
+            Err(RaftError::APIError(error)) => Err(change_error(&error)),
+            Err(RaftError::Fatal(_)) => Err(Error::Stopped),
+        }
+    }
+}
+
+/// The peers that have answered this leader within `time`.
+pub(in crate::core::raft) fn heard_within(
+    metrics: &Metrics,
+    time: Duration,
+) -> impl Iterator<Item = NodeId> + '_ {
+    let heard = metrics.heartbeat.iter().flatten();
+    heard.filter(move |(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < time)).map(|(id, _)| *id)
+}
+
+/// The peers that lack at most [`limits::CAUGHT_UP_ENTRIES`] entries, each with the index of its last entry.
+pub(in crate::core::raft) fn caught_up(metrics: &Metrics) -> impl Iterator<Item = (NodeId, u64)> + '_ {
+    let least = metrics.last_log_index.unwrap_or(0).saturating_sub(limits::CAUGHT_UP_ENTRIES);
+    let matched = metrics.replication.iter().flatten();
+    let matched = matched.filter_map(|(id, last)| Some((*id, last.as_ref()?.index)));
+    matched.filter(move |(_, index)| *index >= least)
+}
+
+fn change_error(error: &ClientWriteError<TypeConfig>) -> Error {
+    match error {
+        ClientWriteError::ForwardToLeader(_) => Error::NoLeader,
+        other => Error::Invalid(other.to_string()),
+    }
+}

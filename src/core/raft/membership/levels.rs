@@ -1,0 +1,307 @@
+//! Raising the level of the cluster after an upgrade. `peer_levels` knows what each peer reads.
+//!
+//! The leader says in an event why the level does not rise yet, so that `setstone status` can show it at any member.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::sync::MutexGuard;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::core::error::Error;
+use crate::core::identity::{Level, NodeId};
+use crate::core::limits;
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::{Command, Request};
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::messages::peer_levels::TooOld;
+
+/// Time between two checks of the leader whether the level can rise.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Least time between two events about the level. A member that comes and goes must not fill the event log.
+const EVENT_PAUSE: Duration = Duration::from_secs(5);
+/// Beginning of the event with which the level rises.
+const RAISED: &str = "all members read ";
+
+/// Returns the beginning of the events with which the leader of `term` says why the level does not rise.
+fn held_in(term: u64) -> String {
+    format!("the leader of term {term} holds the level back: ")
+}
+
+/// Returns why the leader of `term` does not raise the level, from the texts of the events, oldest first. The events of
+/// earlier leaders do not count, because a leader of an older version would not correct them.
+pub(crate) fn level_held_back<'a>(texts: impl Iterator<Item = &'a str>, term: u64) -> Option<&'a str> {
+    let held = held_in(term);
+    texts.filter(|text| text.starts_with(&held) || text.starts_with(RAISED)).last()?.strip_prefix(&held)
+}
+
+/// What the leader knows about one member, voter or not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Reader {
+    name: String,
+    answers: bool,
+    /// Shows a restart between two checks.
+    boot: Option<u64>,
+    /// `None` until the process of that boot has named its level.
+    reads: Option<Level>,
+}
+
+impl Reader {
+    /// Says why this member keeps the cluster at `level`, if it does.
+    fn obstacle(&self, level: Level) -> Option<String> {
+        let name = &self.name;
+        match self.reads {
+            _ if !self.answers => Some(format!("{name} does not answer")),
+            None => Some(format!("{name} has not said which level it reads")),
+            Some(reads) if reads <= level => Some(format!("{name} reads only {reads}")),
+            Some(_) => None,
+        }
+    }
+}
+
+/// What a leader that reads more than its cluster uses knows at one check. The delay counts while this stays the same.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Readers {
+    term: u64,
+    /// Level of the cluster.
+    level: Level,
+    members: BTreeMap<NodeId, Reader>,
+}
+
+impl Readers {
+    /// Returns the level to which the cluster can rise, or which members prevent that.
+    fn next_level(&self) -> Result<Level, String> {
+        let obstacles: Vec<_> = self.members.values().filter_map(|one| one.obstacle(self.level)).collect();
+        let common = self.members.values().filter_map(|member| member.reads).min();
+        common.filter(|_| obstacles.is_empty()).ok_or_else(|| obstacles.join("; "))
+    }
+}
+
+/// The time for which the members have been as they are.
+struct Delay {
+    readers: Readers,
+    since: Instant,
+    /// Name of the member whose change started the delay again.
+    cause: Option<String>,
+}
+
+impl Delay {
+    /// Continues the delay of the check before, or starts it again.
+    fn after(before: Option<Self>, readers: Readers, now: Instant) -> Self {
+        let cause = match before.filter(|before| before.readers.term == readers.term) {
+            Some(before) if before.readers == readers => return before,
+            Some(before) => {
+                let mut members = readers.members.iter();
+                let changed = members.find(|(id, member)| before.readers.members.get(id) != Some(member));
+                changed.map(|(_, member)| member.name.clone())
+            }
+            None => None,
+        };
+        Self { readers, since: now, cause }
+    }
+
+    /// Returns the level to which the cluster rises now, or why it does not.
+    fn decide(&self, length: Duration, now: Instant) -> Result<Level, String> {
+        let next = self.readers.next_level()?;
+        if now.duration_since(self.since) >= length {
+            return Ok(next);
+        }
+        let cause = self.cause.as_ref().map(|name| format!(", which started again when {name} came back"));
+        Err(format!("{next} follows after --level-delay{}", cause.unwrap_or_default()))
+    }
+}
+
+/// Raises the level while this member leads, after all members have answered and been able to read the higher one for
+/// `length`, without a restart. Until then, an operator can take each of them back to the previous version.
+pub(in crate::core::raft) async fn run(consensus: Consensus, length: Duration) {
+    let mut ticks = tokio::time::interval(INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut delay, mut next_event) = (None, Instant::now());
+    loop {
+        ticks.tick().await;
+        let (before, now) = (delay.take(), Instant::now());
+        let Some(readers) = consensus.readers() else { continue };
+        // A new leader has not heard from all members yet.
+        let is_first = before.is_none();
+        let delay = delay.insert(Delay::after(before, readers, now));
+        match delay.decide(length, now) {
+            Ok(level) => {
+                if let Err(error) = consensus.raise_level(level).await {
+                    tracing::debug!(%error, "the level was not raised; trying again");
+                }
+            }
+            Err(reason) if !is_first && now >= next_event => {
+                if consensus.tell_held_level(delay.readers.term, &reason).await {
+                    next_event = now + EVENT_PAUSE;
+                }
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+impl Consensus {
+    /// Returns `None` if this member does not lead, reads no more than the cluster uses, or changes the membership.
+    fn readers(&self) -> Option<Readers> {
+        let level = Some(self.level()).filter(|level| *level < self.reads())?;
+        let seen = self.members_seen().filter(|seen| seen.committed && seen.configs.len() == 1)?;
+        let (membership, boots) = (self.membership()?, self.boots().seen());
+        let reader = |id: NodeId| {
+            let name = membership.member(id).map(|member| &member.name).filter(|name| !name.is_empty());
+            let boot = boots.get(&id).map(|(boot, _)| *boot);
+            let levels = &self.inner.peer_state.levels;
+            Reader {
+                name: name.map_or_else(|| id.to_string(), String::clone),
+                answers: seen.answering.contains(&id),
+                boot,
+                reads: if id == self.id() { Some(self.reads()) } else { levels.of(id, boot) },
+            }
+        };
+        let members = seen.members.iter().map(|id| (*id, reader(*id))).collect();
+        Some(Readers { term: self.leader_and_term().1, level, members })
+    }
+
+    /// The level to which this leader can raise the cluster; `None` if it does not lead, if a member does not answer,
+    /// or if there is no higher one.
+    fn next_level(&self) -> Option<Level> {
+        self.readers()?.next_level().ok()
+    }
+
+    /// Adds an event that says why the level does not rise, unless the last one says the same. Returns whether it tried.
+    async fn tell_held_level(&self, term: u64, reason: &str) -> bool {
+        let event = self.content_event(&format!("{}{reason}", held_in(term)));
+        let is_known = {
+            let cluster = self.machine().cluster();
+            // The text of an event may be cut.
+            let told = level_held_back(cluster.events.iter().map(|(_, event)| &*event.text), term);
+            told == level_held_back([&*event.text].into_iter(), term)
+        };
+        if is_known {
+            return false;
+        }
+        tracing::info!(reason, "the level of the cluster is held back");
+        let note = Request::anonymous(Command::Cluster(ClusterCommand::Note(event)));
+        if let Err(error) = self.propose_until(note, Instant::now() + limits::REQUEST_TIMEOUT).await {
+            tracing::debug!(%error, "the event about the level was not stored; trying again");
+        }
+        true
+    }
+
+    /// Raises the level as far as all members can read it, without a delay. Does nothing unless this member
+    /// leads.
+    pub(in crate::core::raft) async fn raise_level_at_once(&self) -> Result<(), Error> {
+        match self.next_level() {
+            Some(level) => self.raise_level(level).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Raises the level of the cluster. No member is admitted at the same time, because it might read less.
+    async fn raise_level(&self, level: Level) -> Result<(), Error> {
+        let _alone = self.inner.admitting.lock().await;
+        if self.next_level() != Some(level) {
+            return Ok(());
+        }
+        let event = self.content_event(&format!("{RAISED}{level}, and older versions cannot join any more"));
+        let command = Command::Cluster(ClusterCommand::RaiseLevel { level, event });
+        let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
+        self.propose_until(Request::anonymous(command), deadline).await?;
+        tracing::info!(%level, "the level of the cluster was raised");
+        Ok(())
+    }
+
+    /// Returns a guard that keeps the level of the cluster as it is while the caller admits a member that
+    /// reads up to `reads`.
+    ///
+    /// # Errors
+    /// [`TooOld`] if that is below the level of the cluster.
+    pub(crate) async fn admitting(&self, reads: Level) -> Result<MutexGuard<'_, ()>, TooOld> {
+        let alone = self.inner.admitting.lock().await;
+        let cluster = self.level();
+        if reads < cluster { Err(TooOld { reads, cluster }) } else { Ok(alone) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LENGTH: Duration = Duration::from_secs(3);
+    const SECOND: NodeId = NodeId::new(1, 1);
+
+    /// Two members that answer and read level 3, in a cluster at level 1. `change` applies to the second one.
+    fn readers(change: impl FnOnce(&mut Reader)) -> Readers {
+        let sound =
+            |name: &str| Reader { name: name.into(), answers: true, boot: Some(1), reads: Some(Level(3)) };
+        let mut second = sound("b");
+        change(&mut second);
+        Readers {
+            term: 1,
+            level: Level(1),
+            members: [(NodeId::new(0, 1), sound("a")), (SECOND, second)].into(),
+        }
+    }
+
+    /// Returns the decision after one check a second.
+    fn after(checks: impl IntoIterator<Item = Readers>) -> Option<Result<Level, String>> {
+        let (mut delay, mut now) = (None, Instant::now());
+        for readers in checks {
+            now += INTERVAL;
+            delay = Some(Delay::after(delay, readers, now));
+        }
+        Some(delay?.decide(LENGTH, now))
+    }
+
+    #[test]
+    fn the_next_level_is_the_lowest_that_all_read_while_all_answer() {
+        assert_eq!(readers(|_| {}).next_level(), Ok(Level(3)));
+        assert_eq!(readers(|b| b.reads = Some(Level(2))).next_level(), Ok(Level(2)));
+        assert_eq!(readers(|b| b.reads = Some(Level(1))).next_level(), Err("b reads only level 1".into()));
+        assert_eq!(readers(|b| b.answers = false).next_level(), Err("b does not answer".into()));
+        assert_eq!(
+            readers(|b| b.reads = None).next_level(),
+            Err("b has not said which level it reads".into())
+        );
+    }
+
+    #[test]
+    fn the_delay_starts_again_after_a_silence_a_restart_a_new_member_and_an_election() {
+        let same = |readers: Readers, count| std::iter::repeat_n(readers, count);
+        let sound = readers(|_| {});
+        let waits = "level 3 follows after --level-delay";
+        let again = format!("{waits}, which started again when b came back");
+        let mut alone = sound.clone();
+        alone.members.remove(&SECOND);
+        for (before, reason) in [
+            (readers(|b| b.answers = false), &*again),
+            (readers(|b| b.boot = Some(0)), &again),
+            (alone, &again),
+            (Readers { term: 0, ..sound.clone() }, waits),
+        ] {
+            let checks = |count| same(before.clone(), 9).chain(same(sound.clone(), count));
+            assert_eq!(after(checks(3)), Some(Err(reason.into())), "{before:?}");
+            assert_eq!(after(checks(4)), Some(Ok(Level(3))), "{before:?}");
+        }
+        let crash_loop = (0..99).map(|check| readers(|b| b.boot = Some(check / 3)));
+        assert_eq!(after(crash_loop), Some(Err(again)));
+    }
+
+    #[test]
+    fn without_a_delay_the_level_rises_at_once_but_only_while_all_answer() {
+        let now = Instant::now();
+        let decide = |readers| Delay::after(None, readers, now).decide(Duration::ZERO, now);
+        assert_eq!(decide(readers(|_| {})), Ok(Level(3)));
+        assert_eq!(decide(readers(|b| b.answers = false)), Err("b does not answer".into()));
+    }
+
+    #[test]
+    fn only_the_last_word_of_the_present_leader_counts() {
+        let (first, second) = (held_in(1) + "first", held_in(1) + "second");
+        let texts = [&*first, &second, "started", "all members read level 3"];
+        let reason = |count, term| level_held_back(texts.into_iter().take(count), term);
+        assert_eq!(
+            [reason(0, 1), reason(3, 1), reason(3, 11), reason(4, 1)],
+            [None, Some("second"), None, None]
+        );
+    }
+}

@@ -1,0 +1,237 @@
+//! Connections to other members, and the calls that openraft does not make: forwarded requests, read indexes,
+//! hashes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::{VoteRequest, VoteResponse};
+use tokio::time::Instant;
+use tonic::transport::Channel;
+
+use super::dialogue::Dialogue;
+use super::peer_state::Delays;
+use crate::core::error::Error;
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::metrics::{Metrics, PeerTraffic};
+use crate::core::mvcc::command::Refusal;
+use crate::core::proto::peer;
+use crate::core::proto::peer::raft_client::RaftClient;
+use crate::core::raft::messages::boots::Sender;
+use crate::core::raft::messages::wire;
+use crate::core::raft::store::StoreHash;
+use crate::core::raft::types::{LogId, Raft, TypeConfig, Vote};
+
+/// The connection to a peer that a message takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lane {
+    /// Entries and forwarded writes.
+    Data,
+    /// Heartbeats, votes, read indexes and renewals, which must not queue behind data.
+    Heartbeat,
+    /// Snapshots, which must not hold up data.
+    Snapshot,
+}
+
+/// Source of connections to peers. It caches them, and dials again when one fails.
+pub trait Dial: Send + Sync {
+    /// Returns the connection to the peer service of a member, at `address` (`host:port`).
+    fn channel(&self, member: NodeId, address: &str, lane: Lane) -> Channel;
+    /// Notes that `address` led to the member `by`, which refused a message for `member`.
+    fn refused(&self, _member: NodeId, _address: &str, _by: NodeId) {}
+    /// Whether connections use TLS.
+    fn is_secure(&self) -> bool {
+        false
+    }
+}
+
+pub(in crate::core::raft) fn client(channel: Channel) -> RaftClient<Channel> {
+    RaftClient::new(channel)
+        .max_decoding_message_size(limits::LARGEST_ENTRY_BYTES)
+        .max_encoding_message_size(limits::LARGEST_ENTRY_BYTES)
+}
+
+/// Makes a call that the peer may give up after `deadline`.
+pub(in crate::core::raft) fn with_deadline<T>(message: T, deadline: Duration) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.set_timeout(deadline);
+    request
+}
+
+/// Makes a call that a peer answers without its disk, and notes the time of the answer.
+async fn measured<T>(
+    peer: NodeId,
+    delays: &Delays,
+    call: impl Future<Output = Result<T, tonic::Status>>,
+) -> Result<T, tonic::Status> {
+    let sent = Instant::now();
+    let answer = tokio::time::timeout(limits::PEER_ANSWER_TIMEOUT, call).await;
+    let answer = answer.map_err(|_| tonic::Status::deadline_exceeded("the peer did not answer"))??;
+    delays.note(peer, sent.elapsed());
+    Ok(answer)
+}
+
+/// Returns whether a peer has answered `Reach`. Setstone 0.1 does not know the call, but its refusal is an answer.
+fn is_answer<T>(result: &Result<T, tonic::Status>) -> bool {
+    result.as_ref().err().is_none_or(|status| status.code() == tonic::Code::Unimplemented)
+}
+
+/// The leader that gave the last read index, and the dialogue with it.
+pub(in crate::core::raft) type LeaderDialogue = Option<(NodeId, Dialogue<peer::ReadIndexRequest>)>;
+
+/// Connections to members by node id. The addresses come from the membership.
+#[derive(Clone)]
+pub struct PeerChannels {
+    mine: Sender,
+    dial: Arc<dyn Dial>,
+    raft: Raft,
+    metrics: Metrics,
+}
+
+impl PeerChannels {
+    pub(crate) fn new(mine: Sender, dial: Arc<dyn Dial>, raft: Raft, metrics: Metrics) -> Self {
+        Self { mine, dial, raft, metrics }
+    }
+
+    /// Returns the counters of the traffic with a member.
+    pub(crate) fn traffic(&self, with: NodeId) -> PeerTraffic {
+        self.metrics.peer_traffic(with.0)
+    }
+
+    /// The URL of a peer service at `address` (`host:port`, or the URL of a Unix socket). All members use the
+    /// same scheme.
+    pub(crate) fn url(&self, address: &str) -> String {
+        if address.starts_with("unix") {
+            return address.to_owned();
+        }
+        let scheme = if self.dial.is_secure() { "https" } else { "http" };
+        format!("{scheme}://{address}")
+    }
+
+    /// Returns a connection to a member, and the envelope for messages to it.
+    pub(crate) fn connect(
+        &self,
+        to: NodeId,
+        lane: Lane,
+    ) -> Result<(RaftClient<Channel>, peer::Envelope), Error> {
+        let (channel, envelope) = self.channel_in(to, lane)?;
+        // The reply to a forwarded transaction may be as large as any answer to a client.
+        Ok((client(channel).max_decoding_message_size(limits::CALLER_ANSWER_BYTES), envelope))
+    }
+
+    /// The same, for any service of the peer port.
+    pub(in crate::core::raft) fn channel(&self, to: NodeId) -> Result<(Channel, peer::Envelope), Error> {
+        self.channel_in(to, Lane::Data)
+    }
+
+    /// The same, over a certain connection.
+    pub(in crate::core::raft) fn channel_in(
+        &self,
+        to: NodeId,
+        lane: Lane,
+    ) -> Result<(Channel, peer::Envelope), Error> {
+        let address = self.address(to).ok_or(Error::NoLeader)?;
+        Ok((self.dial.channel(to, &address, lane), self.mine.envelope(to)))
+    }
+
+    fn address(&self, of: NodeId) -> Option<String> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.membership_config.membership().get_node(&of).map(|node| node.peer_address.clone())
+    }
+
+    /// Notes that a call to `to` failed. If another member refused it, `to` is not dialled at that address
+    /// again.
+    pub(crate) fn note_refusal(&self, to: NodeId, status: &tonic::Status) {
+        if let (Some(by), Some(address)) = (wire::refused_by(status), self.address(to)) {
+            self.dial.refused(to, &address, by);
+        }
+    }
+
+    /// Whether this member can open a connection to another one and get an answer. Notes the time in `delays`.
+    pub(crate) async fn reach(&self, member: NodeId, delays: &Delays) -> bool {
+        let Ok((mut client, envelope)) = self.connect(member, Lane::Heartbeat) else { return false };
+        let call = client.reach(peer::ReachRequest { envelope: Some(envelope) });
+        is_answer(&measured(member, delays, call).await)
+    }
+
+    /// Whether a large packet reaches a member on the connection of writes, in the time that a write has.
+    pub(in crate::core::raft) async fn reach_with_large(&self, member: NodeId) -> bool {
+        // HPACK keeps the size of this letter, and every version ignores the header.
+        static PADDING: [u8; limits::LARGE_REACH_BYTES] = [b'X'; _];
+        let Ok((mut client, envelope)) = self.connect(member, Lane::Data) else { return false };
+        let mut request = tonic::Request::new(peer::ReachRequest { envelope: Some(envelope) });
+        if let Ok(padding) = PADDING.as_slice().try_into() {
+            request.metadata_mut().insert("padding", padding);
+        }
+        tokio::time::timeout(limits::REQUEST_TIMEOUT, client.reach(request))
+            .await
+            .is_ok_and(|answer| is_answer(&answer))
+    }
+
+    /// Asks whether a voter would elect this member in `term`, if its log ends at `last`. Notes the time in `delays`.
+    pub(in crate::core::raft) async fn pre_vote(
+        &self,
+        voter: NodeId,
+        term: u64,
+        last: Option<LogId>,
+        delays: &Delays,
+    ) -> Option<VoteResponse<TypeConfig>> {
+        let (mut client, envelope) = self.connect(voter, Lane::Heartbeat).ok()?;
+        let request = VoteRequest::new(Vote::new(term, self.mine.node), last);
+        let call = client.pre_vote(wire::vote_request_to_wire(envelope, &request));
+        let answer =
+            measured(voter, delays, call).await.inspect_err(|status| self.note_refusal(voter, status));
+        wire::vote_response_from_wire(answer.ok()?.get_ref()).ok()
+    }
+
+    /// Asks a member for the hash of its store.
+    pub(crate) async fn hash(&self, of: NodeId, revision: i64) -> Result<StoreHash, Error> {
+        use peer::hash_response::Outcome;
+        let (mut client, envelope) = self.connect(of, Lane::Data)?;
+        let request = peer::HashRequest { envelope: Some(envelope), revision };
+        let request = with_deadline(request, limits::CORRUPT_CHECK_TIMEOUT);
+        let response = client.hash(request).await.map_err(|status| {
+            self.note_refusal(of, &status);
+            Error::NotServing(status.message().to_owned())
+        })?;
+        match response.into_inner().outcome {
+            Some(Outcome::Hash(peer::StoreHash { hash, compact_revision, hash_revision })) => {
+                Ok(StoreHash { hash, compact_revision, hash_revision })
+            }
+            Some(Outcome::Refused(number)) => Err(match Refusal::from_number(number) {
+                Some(refusal) => refusal.into(),
+                None => Error::NotServing(format!(
+                    "{of} refused to hash its store, with the unknown reason {number}"
+                )),
+            }),
+            None => {
+                Err(Error::NotServing(format!("{of} sent an empty answer instead of the hash of its store")))
+            }
+        }
+    }
+
+    /// Asks a leader for its read index. `last` keeps the dialogue with it for the next time.
+    pub(in crate::core::raft) async fn read_index(
+        &self,
+        leader: NodeId,
+        last: &mut LeaderDialogue,
+    ) -> Result<LogId, Error> {
+        let dialogue =
+            last.take().and_then(|(with, open)| (with == leader).then_some(open)).unwrap_or_default();
+        let (channel, envelope) = self.channel_in(leader, Lane::Heartbeat)?;
+        let (response, dialogue) = dialogue
+            .ask(channel, peer::ReadIndexRequest { envelope: Some(envelope) })
+            .await
+            // The caller asks again after any failure; another member may lead by then.
+            .map_err(|status| {
+                tracing::debug!(%leader, %status, "no read index");
+                self.note_refusal(leader, &status);
+                Error::NoLeader
+            })?;
+        *last = Some((leader, dialogue));
+        let id = response.id.ok_or(Error::NoLeader)?;
+        Ok(wire::log_id_from_wire(&id))
+    }
+}

@@ -1,0 +1,145 @@
+//! Whether the leader and the peers are alive (`docs/design/time.md`).
+//!
+//! Slow is not dead: each timeout is the configured one, plus a slack that follows the measured delays.
+
+use std::time::Duration;
+
+use openraft::Instant as _;
+use openraft::async_runtime::watch::WatchReceiver;
+
+use super::leader::LastContact;
+use super::peer_state::Delays;
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::raft::types::{Metrics, Raft};
+use crate::core::raft::values::majority::is_majority;
+use crate::core::storage::Log;
+
+/// The measurements and timeouts of one member.
+pub(in crate::core::raft) struct Liveness {
+    pub(in crate::core::raft) mine: NodeId,
+    pub(in crate::core::raft) raft: Raft,
+    pub(in crate::core::raft) log: Log,
+    pub(in crate::core::raft) delays: Delays,
+    pub(in crate::core::raft) election_min: Duration,
+    pub(in crate::core::raft) election_max: Duration,
+    /// The last message of the leader that this member accepted.
+    pub(in crate::core::raft) last_contact: LastContact,
+    /// The last step of an election that this member took part in, or its start.
+    pub(in crate::core::raft) last_vote: LastContact,
+    /// When this member last let another candidate go first.
+    pub(in crate::core::raft) last_yield: LastContact,
+}
+
+/// The measurements of a member, and the timeouts that follow from them.
+pub(crate) struct Times {
+    pub(crate) flush: Duration,
+    /// Time that an election gets after each of its steps.
+    pub(crate) election_step: Duration,
+    pub(crate) peers: Vec<PeerTimes>,
+}
+
+/// The same for one peer.
+pub(crate) struct PeerTimes {
+    pub(crate) id: NodeId,
+    /// Zero without a recent answer.
+    pub(crate) round_trip: Duration,
+    /// Silence after which the peer counts as gone.
+    pub(crate) timeout: Duration,
+}
+
+/// Returns the time that a timeout gains if a peer answers after `delay`, and this member's disk after `flush`.
+///
+/// A heartbeat follows the answer to the one before, and each may wait for a flush. So a sign of life can be two such
+/// exchanges old.
+fn slack(delay: Duration, flush: Duration) -> Duration {
+    (2 * (delay + flush)).min(limits::SLACK_MAX)
+}
+
+impl Liveness {
+    /// Returns the time of the running flush of the log, or of the last one if that took longer.
+    pub(in crate::core::raft) fn flush(&self) -> Duration {
+        let times = self.log.disk_times();
+        times.pending.max(times.recent[0])
+    }
+
+    /// Returns the silence after which a peer counts as gone.
+    pub(in crate::core::raft) fn timeout(&self, peer: NodeId) -> Duration {
+        self.election_max + slack(self.delays.of(peer), self.flush())
+    }
+
+    /// Returns the longest timeout that a peer can have.
+    pub(in crate::core::raft) fn longest_timeout(&self) -> Duration {
+        self.election_max + limits::SLACK_MAX
+    }
+
+    /// Returns the delay of the slowest voter.
+    pub(in crate::core::raft) fn longest_delay(&self) -> Duration {
+        let membership = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        let others = membership.voter_ids().filter(|id| *id != self.mine);
+        others.map(|id| self.delays.of(id)).max().unwrap_or_default()
+    }
+
+    /// Returns the slack for a step that may need any voter.
+    pub(in crate::core::raft) fn slack(&self) -> Duration {
+        slack(self.longest_delay(), self.flush())
+    }
+
+    /// Returns what this member measures now: a leader all its peers, and a follower its leader.
+    pub(in crate::core::raft) fn times(&self) -> Times {
+        let (leader, membership) = {
+            let metrics = self.raft.server_metrics();
+            let now = metrics.borrow_watched();
+            (now.current_leader, now.membership_config.clone())
+        };
+        let others = membership.nodes().map(|(id, _)| *id).filter(|id| *id != self.mine);
+        let measured = others.filter(|id| leader == Some(self.mine) || leader == Some(*id));
+        let peers =
+            measured.map(|id| PeerTimes { id, round_trip: self.delays.of(id), timeout: self.timeout(id) });
+        Times { flush: self.flush(), election_step: self.election_step(), peers: peers.collect() }
+    }
+
+    /// Returns whether a peer has answered this leader within its timeout.
+    pub(in crate::core::raft) fn answers(&self, metrics: &Metrics, peer: NodeId) -> bool {
+        let sent = metrics.heartbeat.as_ref().and_then(|peers| peers.get(&peer)?.as_ref());
+        // Most answers are recent, and need no measurement.
+        sent.map(|sent| sent.elapsed()).is_some_and(|age| age < self.election_max || age < self.timeout(peer))
+    }
+
+    /// Returns whether this member has heard from the leader within its timeout. On the leader: whether a majority has
+    /// answered.
+    pub(in crate::core::raft) fn leader_is_alive(&self) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        match metrics.current_leader {
+            None => false,
+            Some(leader) if leader == self.mine => {
+                let voters = metrics.membership_config.get_joint_config();
+                is_majority(voters, |id| id == self.mine || self.answers(&metrics, id))
+            }
+            Some(leader) => self.last_contact.within(self.timeout(leader)),
+        }
+    }
+
+    /// Returns the time that an election gets after each of its steps.
+    pub(in crate::core::raft) fn election_step(&self) -> Duration {
+        self.election_min + self.slack()
+    }
+
+    /// Returns whether this member has no leader, and no election is under way.
+    pub(in crate::core::raft) fn wants_election(&self) -> bool {
+        !self.leader_is_alive() && !self.last_vote.within(self.election_step())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_slack_follows_the_ground_up_to_a_limit() {
+        let of = |delay, flush| slack(Duration::from_millis(delay), Duration::from_millis(flush));
+        assert_eq!((of(0, 0), of(400, 600)), (Duration::ZERO, Duration::from_secs(2)));
+        assert_eq!(of(1, 600_000), limits::SLACK_MAX, "a disk that hangs");
+    }
+}

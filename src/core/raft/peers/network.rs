@@ -1,0 +1,495 @@
+//! openraft's messages to peers. Appends share one stream (`pipeline`). Heartbeats and votes have another connection,
+//! and snapshots a third ([`Lane`]).
+//!
+//! Every message has an envelope with its sender and addressee ([`Sender`]), and every call has a deadline.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::OptionFuture;
+use futures::{FutureExt as _, Stream, StreamExt};
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
+use openraft::network::RPCOption;
+use openraft::network::v2::RaftNetworkV2;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::histogram::Histogram;
+use prost::Message as _;
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::transport::Channel;
+
+#[doc(hidden)]
+pub use super::connections::{Dial, Lane, PeerChannels};
+use super::connections::{client, with_deadline};
+use super::dialogue::Dialogue;
+use super::peer_state::{PeerState, Silence};
+use super::pipeline::Pipeline;
+use crate::core::env::simulated::variation::{self, Cure};
+use crate::core::identity::{Level, NodeId};
+use crate::core::limits;
+use crate::core::metrics::{Metrics, PeerLabel, PeerTraffic};
+use crate::core::proto::peer;
+use crate::core::proto::peer::raft_client::RaftClient;
+use crate::core::raft::machine::Machine;
+use crate::core::raft::messages::boots::{Boots, Sender};
+use crate::core::raft::messages::peer_levels;
+use crate::core::raft::messages::wire;
+use crate::core::raft::snapshot::{self, SnapshotFile};
+use crate::core::raft::types::{EntryPayload, LogId, PeerNode, TypeConfig, Vote};
+
+/// A call failed: the peer cannot be reached, is too slow, or sent an invalid answer.
+type RpcError = RPCError<TypeConfig>;
+
+fn unreachable(error: &(dyn std::error::Error + 'static)) -> RpcError {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        text = format!("{text}: {error}");
+        cause = error.source();
+    }
+    RPCError::Unreachable(Unreachable::from_string(text))
+}
+
+/// Returns the time for a call. `reverted_millis` is what the simulator gives it without the cure.
+fn deadline_of(option: &RPCOption, reverted_millis: u64) -> Duration {
+    if variation::reverted(Cure::FixedDeadlines) {
+        Duration::from_millis(reverted_millis)
+    } else {
+        option.soft_ttl()
+    }
+}
+
+/// Makes the clients that openraft sends with.
+#[derive(Clone)]
+pub struct Factory {
+    mine: Sender,
+    dial: Arc<dyn Dial>,
+    boots: Boots,
+    snapshots: Arc<snapshot::Store>,
+    machine: Arc<Machine>,
+    state: PeerState,
+    metrics: Metrics,
+}
+
+impl Factory {
+    /// `mine` goes into the envelope of every message.
+    pub(crate) fn new(
+        mine: Sender,
+        dial: Arc<dyn Dial>,
+        boots: Boots,
+        snapshots: Arc<snapshot::Store>,
+        machine: Arc<Machine>,
+        state: PeerState,
+        metrics: Metrics,
+    ) -> Self {
+        Self { mine, dial, boots, snapshots, machine, state, metrics }
+    }
+
+    fn peer(&self, target: NodeId, node: &PeerNode, lane: Lane) -> Peer {
+        Peer {
+            target,
+            mine: self.mine,
+            lane,
+            boots: self.boots.clone(),
+            snapshots: self.snapshots.clone(),
+            machine: self.machine.clone(),
+            state: self.state.clone(),
+            dial: self.dial.clone(),
+            address: node.peer_address.clone(),
+            channel: self.dial.channel(target, &node.peer_address, lane),
+            heartbeats: Dialogue::Closed,
+            silence: Silence::new(target),
+            metrics: PeerMetrics::new(&self.metrics, target),
+        }
+    }
+}
+
+impl RaftNetworkFactory<TypeConfig> for Factory {
+    type Network = Peer;
+
+    async fn new_client(&mut self, target: NodeId, node: &PeerNode) -> Peer {
+        self.peer(target, node, Lane::Data)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &PeerNode) -> Peer {
+        self.peer(target, node, Lane::Heartbeat)
+    }
+
+    async fn new_snapshot_client(&mut self, target: NodeId, node: &PeerNode) -> Peer {
+        self.peer(target, node, Lane::Snapshot)
+    }
+}
+
+/// The client of one peer, over one connection.
+pub struct Peer {
+    target: NodeId,
+    mine: Sender,
+    lane: Lane,
+    boots: Boots,
+    snapshots: Arc<snapshot::Store>,
+    machine: Arc<Machine>,
+    state: PeerState,
+    dial: Arc<dyn Dial>,
+    address: String,
+    channel: Channel,
+    heartbeats: Dialogue<peer::AppendRequest>,
+    silence: Silence,
+    metrics: PeerMetrics,
+}
+
+impl Drop for Peer {
+    fn drop(&mut self) {
+        if self.lane == Lane::Heartbeat {
+            self.state.round_trips.forget(self.target);
+        }
+    }
+}
+
+/// The metrics of one peer.
+struct PeerMetrics {
+    traffic: PeerTraffic,
+    round_trip_seconds: Histogram,
+    failures: Counter,
+}
+
+impl PeerMetrics {
+    fn new(metrics: &Metrics, target: NodeId) -> Self {
+        let label = PeerLabel { To: format!("{:x}", target.0) };
+        Self {
+            traffic: metrics.peer_traffic(target.0),
+            round_trip_seconds: metrics.peer_round_trip_seconds.get_or_create_owned(&label),
+            failures: metrics.peer_send_failures.get_or_create_owned(&label),
+        }
+    }
+}
+
+impl Peer {
+    fn timeout(&self, action: RPCTypes, timeout: Duration) -> RpcError {
+        RPCError::Timeout(Timeout { action, id: self.mine.node, target: self.target, timeout })
+    }
+
+    fn envelope(&self) -> peer::Envelope {
+        self.mine.envelope(self.target)
+    }
+
+    /// Returns a client for votes and hand-overs. openraft sends them on the connection of entries, where they could wait
+    /// behind data.
+    fn voter(&self) -> RaftClient<Channel> {
+        client(self.dial.channel(self.target, &self.address, Lane::Heartbeat))
+    }
+
+    /// Refuses an answer, unless it is from the newest process of the peer: an older one can acknowledge
+    /// nothing.
+    fn check_boot(&self, boot: u64, boot_random: u64) -> Result<(), RpcError> {
+        self.boots.heard(self.target, boot, boot_random).map_err(|error| unreachable(&error))
+    }
+
+    fn call_error(&self, status: &tonic::Status) -> RpcError {
+        self.note_refusal(status);
+        unreachable(status)
+    }
+
+    /// Notes a failed call. If another member refused it, the peer is not dialled at this address again.
+    fn note_refusal(&self, status: &tonic::Status) {
+        if let Some(by) = wire::refused_by(status) {
+            self.dial.refused(self.target, &self.address, by);
+        }
+    }
+
+    async fn within<T>(
+        &self,
+        action: RPCTypes,
+        deadline: Duration,
+        call: impl Future<Output = Result<T, tonic::Status>>,
+    ) -> Result<T, RpcError> {
+        match tokio::time::timeout(deadline, call).await {
+            Ok(Ok(response)) => Ok(response),
+            Ok(Err(status)) => {
+                self.metrics.failures.inc();
+                Err(self.call_error(&status))
+            }
+            Err(_) => {
+                self.metrics.failures.inc();
+                Err(self.timeout(action, deadline))
+            }
+        }
+    }
+
+    async fn send_heartbeat(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+        deadline: Duration,
+    ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
+        let message = wire::append_to_wire(self.envelope(), &request);
+        self.metrics.traffic.sent.inc_by(message.encoded_len() as u64);
+        let call = std::mem::take(&mut self.heartbeats).ask(self.channel.clone(), message);
+        let sent = Instant::now();
+        let (response, heartbeats) = self.within(RPCTypes::AppendEntries, deadline, call).await?;
+        self.heartbeats = heartbeats;
+        self.metrics.round_trip_seconds.observe(sent.elapsed().as_secs_f64());
+        self.state.round_trips.note(self.target, sent.elapsed());
+        self.state.delays.note(self.target, sent.elapsed());
+        self.metrics.traffic.received.inc_by(response.encoded_len() as u64);
+        self.check_boot(response.boot, response.boot_random)?;
+        self.state.complaints.note(self.target, response.cut_off);
+        wire::appended_from_wire(response, request.prev_log_id).map_err(|error| unreachable(&error))
+    }
+}
+
+/// The log no longer holds an entry that a peer needs.
+#[derive(Debug, thiserror::Error)]
+#[error("the log was cut behind entry {}, which the peer needs", .0.as_ref().map_or(0, |id| id.index))]
+struct CutEntries(Option<LogId>);
+
+/// Whether a request carries no entries although there are entries after the one that it names.
+///
+/// openraft sends such requests if the log was cut while it continued an old replication task. It would
+/// repeat them every 10 ms, forever, because it does not reconsider a task that always has something to send.
+/// After an error, or at the end of the stream, it does, and sends a snapshot.
+fn lacks_entries(request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    let end = request.prev_log_id.as_ref().map(|id| id.index);
+    request.entries.is_empty() && request.leader_commit.as_ref().map(|id| id.index) > end
+}
+
+/// One stream of appends.
+struct Appends<'a, S> {
+    peer: &'a Peer,
+    pipeline: Pipeline<S>,
+    /// The pipeline bounds what waits here. `None` after the last request.
+    outgoing: Option<mpsc::UnboundedSender<peer::AppendRequest>>,
+    /// Up to which entry openraft knows that the peer has the log. It does not cut the log beyond that while this stream
+    /// lasts (`try_purge_log`).
+    reported: Option<LogId>,
+    cut: watch::Receiver<Option<u64>>,
+    /// The level that the peer has named, until the first answer shows which of its processes did so.
+    reads: Option<Level>,
+}
+
+impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> {
+    fn send(&self, request: &AppendEntriesRequest<TypeConfig>) {
+        let message = wire::append_to_wire(self.peer.envelope(), request);
+        self.peer.metrics.traffic.sent.inc_by(message.encoded_len() as u64);
+        if let Some(outgoing) = &self.outgoing {
+            // If the call has ended, its answers say why.
+            let _ = outgoing.send(message);
+        }
+    }
+
+    /// Sends requests until there is an answer for openraft. `None` if the peer ended the stream without an error.
+    async fn next_answer(
+        &mut self,
+        responses: &mut tonic::Streaming<peer::AppendResponse>,
+    ) -> Option<Result<StreamAppendResult<TypeConfig>, RpcError>> {
+        loop {
+            let (deadline, reported) = (self.pipeline.deadline(), self.reported);
+            let is_behind = |cut: &Option<u64>| {
+                *cut > reported.map(|id| id.index) && !variation::reverted(Cure::PostponedPurge)
+            };
+            tokio::select! {
+                biased;
+                true = self.cut.wait_for(is_behind).map(|cut| cut.is_ok()) => {
+                    return Some(Err(unreachable(&CutEntries(reported))));
+                }
+                response = responses.next() => match self.take(response?) {
+                    Ok(Ok(matching)) if !self.pipeline.may_report(matching) => {}
+                    Ok(Ok(matching)) => {
+                        self.reported = matching;
+                        return Some(Ok(Ok(matching)));
+                    }
+                    answer => return Some(answer),
+                },
+                request = self.pipeline.next_request(), if self.outgoing.is_some() => match request {
+                    Some(request) => self.send(&request),
+                    None => self.outgoing = None,
+                },
+                // A peer that hangs sends nothing. Without an unanswered request there is no deadline.
+                Some(()) = OptionFuture::from(deadline.map(tokio::time::sleep_until)) => {
+                    return Some(Err(self.peer.timeout(RPCTypes::AppendEntries, limits::TRANSFER_PATIENCE)));
+                }
+            }
+        }
+    }
+
+    fn take(
+        &mut self,
+        response: Result<peer::AppendResponse, tonic::Status>,
+    ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
+        let response = response.map_err(|status| self.peer.call_error(&status))?;
+        let unasked = || unreachable(&tonic::Status::internal("an answer to no request"));
+        let request = self.pipeline.answered().ok_or_else(unasked)?;
+        self.peer.metrics.traffic.received.inc_by(response.encoded_len() as u64);
+        self.peer.check_boot(response.boot, response.boot_random)?;
+        if let Some(reads) = self.reads.take() {
+            self.peer.state.levels.confirm(self.peer.target, reads, response.boot);
+        }
+        wire::appended_from_wire(response, request.prev).map_err(|error| unreachable(&error))
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for Peer {
+    type SnapshotData = SnapshotFile;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+        let last = wire::last_of(&request);
+        let answer = self.send_heartbeat(request, deadline_of(&option, 75)).await;
+        match &answer {
+            Ok(_) => self.silence.ended(),
+            Err(error) => {
+                self.silence.continued(error);
+                self.state.round_trips.forget(self.target);
+            }
+        }
+        Ok(match answer? {
+            Ok(id) if id == last => AppendEntriesResponse::Success,
+            Ok(id) => AppendEntriesResponse::PartialSuccess(id),
+            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
+            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
+        })
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        mut input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        if self.lane == Lane::Heartbeat {
+            return openraft::network::stream_append_sequential(self, input, option);
+        }
+        Box::pin(async move {
+            // openraft pauses after a failure only when it hands out the first request. So this takes a
+            // request before the call: otherwise openraft would repeat a call to an unreachable peer without
+            // a pause.
+            let Some(mut first) = input.next().await else {
+                return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
+            };
+            if lacks_entries(&first) {
+                return Err(unreachable(&CutEntries(first.prev_log_id)));
+            }
+            if let Some(known) = self.state.probes.answer(self.target, &mut first) {
+                return Ok(Box::pin(futures::stream::iter([Ok(Ok(Some(known)))])) as BoxStream<'s, _>);
+            }
+            let input = input.take_while(|request| futures::future::ready(!lacks_entries(request)));
+            let mut pipeline = Pipeline::new(input, &self.state);
+            let first = pipeline.send(first);
+            let (sender, mut outgoing) = mpsc::unbounded_channel();
+            let deadline = option.soft_ttl();
+            let (reported, cut) = (first.prev_log_id, self.state.cut.subscribe());
+            let mut appends =
+                Appends { peer: self, pipeline, outgoing: Some(sender), reported, cut, reads: None };
+            appends.send(&first);
+            // Every level reads a new leader's blank entry, so that saves a round trip.
+            let is_blank = first.entries.iter().all(|entry| matches!(entry.payload, EntryPayload::Blank));
+            let ahead = is_blank.then(|| outgoing.try_recv().ok()).flatten();
+            let outgoing = UnboundedReceiverStream::new(outgoing);
+            let mut client = client(self.channel.clone());
+            // Every member reads the first level, so in such a cluster no entry waits until the peer has
+            // named its level.
+            let cluster = self.machine.level();
+            let (admit, checked) = tokio::sync::oneshot::channel();
+            let checked = (cluster > Level::FIRST).then_some(checked);
+            let outgoing = futures::stream::iter(ahead).chain(peer_levels::hold_until(checked, outgoing));
+            let response = self.within(RPCTypes::AppendEntries, deadline, client.append(outgoing)).await?;
+            let reads = peer_levels::level_in(response.metadata());
+            self.state.levels.check(self.target, reads, cluster).map_err(|error| unreachable(&error))?;
+            appends.reads = Some(reads);
+            // Fails in a cluster of the first level, where nothing waits for it.
+            let _ = admit.send(());
+            let answers = futures::stream::unfold(Some((appends, response.into_inner())), |open| async {
+                let (mut appends, mut responses) = open?;
+                let answer = appends.next_answer(&mut responses).await?;
+                let open = matches!(answer, Ok(Ok(_))).then_some((appends, responses));
+                Some((answer, open))
+            });
+            Ok(Box::pin(answers) as BoxStream<'s, _>)
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        let message = wire::vote_request_to_wire(self.envelope(), &request);
+        let deadline = deadline_of(&option, 300);
+        let mut client = self.voter();
+        let response = self
+            .within(RPCTypes::Vote, deadline, client.vote(with_deadline(message, deadline)))
+            .await?
+            .into_inner();
+        let answer = wire::vote_response_from_wire(&response).map_err(|error| unreachable(&error))?;
+        self.state.probes.note(self.target, &request, &answer);
+        Ok(answer)
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let cluster = self.machine.level();
+        let may_read = |reads| self.state.levels.check(self.target, reads, cluster);
+        let transfer = self.snapshots.metrics().sending_snapshot(self.target.0);
+        let send = snapshot::send(
+            &self.snapshots,
+            client(self.channel.clone()),
+            self.envelope(),
+            vote,
+            snapshot,
+            cluster,
+            may_read,
+        );
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            sent = send => {
+                let (vote, (boot, boot_random)) = sent.map_err(|status| {
+                    tracing::debug!(target = %self.target, %status, "a snapshot was not sent");
+                    self.note_refusal(&status);
+                    StreamingError::Unreachable(Unreachable::from_string(status.message()))
+                })?;
+                transfer.complete();
+                self.check_boot(boot, boot_random).map_err(StreamingError::from)?;
+                Ok(SnapshotResponse::new(vote))
+            }
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
+        let message = peer::TransferLeaderRequest {
+            envelope: Some(self.envelope()),
+            from_leader: Some(wire::vote_to_wire(request.from_leader())),
+            to: request.to_node_id().0,
+            last: request.last_log_id().map(wire::log_id_to_wire),
+        };
+        let deadline = option.soft_ttl();
+        let mut client = self.voter();
+        let call = client.transfer_leader(with_deadline(message, deadline));
+        // The target refuses if it has voted in the meantime, or did not get the last entry in time.
+        let answer = self.within(RPCTypes::TransferLeader, deadline, call).await;
+        let is_asked = *request.to_node_id() == self.target;
+        if is_asked && !answer.as_ref().is_ok_and(|answer| answer.get_ref().accepted) {
+            self.state.refusals.note();
+        }
+        answer.map(|_| Ok(()))
+    }
+}

@@ -1,0 +1,160 @@
+//! The appends that are on their way to one peer: which request is sent when, and which answers openraft gets.
+//!
+//! **Answers.** openraft stamps a request with the time at which it hands it out. It takes an answer as one to all
+//! requests up to the entry in it, and confirms the leader at the latest of their stamps (`InflightAppendQueue`). A
+//! request that only carries a commit ends at the same entry as the append before it. So a late answer to the append
+//! would confirm the leader at a time at which it may have been deposed, and a read would be stale. Therefore openraft
+//! gets an answer only if every request that it has handed out up to that entry is answered. One task takes the requests
+//! and passes on the answers, so that no request is handed out between this check and openraft's use of the answer.
+//!
+//! **Commits.** While requests are unanswered, another one is taken only if the log has new entries. A request without
+//! entries would hold back the answer before it. When all are answered, such a request waits up to
+//! [`limits::COMMIT_DELAY`] for the next entries, which carry the commit too. It does not wait if a client of a follower
+//! needs the commit.
+
+use std::collections::VecDeque;
+use std::future::pending;
+
+use futures::{Stream, StreamExt};
+use openraft::raft::AppendEntriesRequest;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::peer_state::PeerState;
+use crate::core::env::simulated::variation::{self, Cure};
+use crate::core::limits;
+use crate::core::raft::messages::wire;
+use crate::core::raft::types::{EntryPayload, LogId, TypeConfig};
+
+type Append = AppendEntriesRequest<TypeConfig>;
+
+/// A request without an answer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sent {
+    /// The entry before its first one.
+    pub(super) prev: Option<LogId>,
+    /// Its last entry.
+    end: Option<LogId>,
+    /// The same, or the end of an earlier request that it has replaced.
+    lowest_end: Option<LogId>,
+    /// Size of its entries.
+    bytes: usize,
+}
+
+/// A request without entries that waits for the next entries.
+#[derive(Debug)]
+struct Delayed {
+    request: Append,
+    until: Instant,
+}
+
+/// The requests to one peer. See the module.
+pub(super) struct Pipeline<S> {
+    /// `None` after the last request.
+    input: Option<S>,
+    delayed: Option<Delayed>,
+    sent: VecDeque<Sent>,
+    /// Since when the first of `sent` is the next to be answered.
+    since: Instant,
+    appended: watch::Receiver<u64>,
+    awaited: watch::Receiver<u64>,
+}
+
+impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
+    pub(super) fn new(input: S, state: &PeerState) -> Self {
+        Self {
+            input: Some(input),
+            delayed: None,
+            sent: VecDeque::new(),
+            since: Instant::now(),
+            appended: state.appended.subscribe(),
+            awaited: state.awaited.subscribe(),
+        }
+    }
+
+    /// Returns the next request, which the caller must send; `None` after the last one. Can be dropped without loss.
+    pub(super) async fn next_request(&mut self) -> Option<Append> {
+        while let Some(input) = &mut self.input {
+            let has_room = self.sent.len() < limits::APPENDS_IN_FLIGHT
+                && self.sent.iter().map(|sent| sent.bytes).sum::<usize>()
+                    < limits::PEER_STREAM_WINDOW as usize;
+            let last = self.sent.back().filter(|_| !variation::reverted(Cure::LateAnswers));
+            let next = async {
+                if !has_room {
+                    pending::<()>().await;
+                }
+                if let Some(last) = last {
+                    let end = last.end.map(|id| id.index);
+                    // Fails only when this member stops.
+                    let _ = self.appended.wait_for(|appended| Some(*appended) > end).await;
+                }
+                input.next().await
+            };
+            let next = tokio::select! {
+                biased;
+                () = is_due(self.delayed.as_ref(), &mut self.awaited) => break,
+                next = next => next,
+            };
+            match next {
+                None => self.input = None,
+                Some(request) if request.entries.is_empty() => {
+                    let until = self.delayed.as_ref().map(|delayed| delayed.until);
+                    let until = until.unwrap_or_else(|| Instant::now() + limits::COMMIT_DELAY);
+                    self.delayed = Some(Delayed { request, until });
+                }
+                Some(request) => return Some(self.send(request)),
+            }
+        }
+        let delayed = self.delayed.take()?;
+        Some(self.send(delayed.request))
+    }
+
+    /// Notes that `request` is sent. It replaces a delayed one.
+    pub(super) fn send(&mut self, request: Append) -> Append {
+        let (prev, end) = (request.prev_log_id, wire::last_of(&request));
+        let lowest_end = self.delayed.take().map_or(end, |delayed| delayed.request.prev_log_id);
+        let sizes = request.entries.iter().map(|entry| match &entry.payload {
+            EntryPayload::Normal(batch) => batch.encoded.len(),
+            EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+        });
+        let bytes = sizes.sum();
+        if self.sent.is_empty() {
+            self.since = Instant::now();
+        }
+        self.sent.push_back(Sent { prev, end, lowest_end, bytes });
+        request
+    }
+
+    /// Notes an answer, and returns its request; `None` if there is none.
+    pub(super) fn answered(&mut self) -> Option<Sent> {
+        let sent = self.sent.pop_front()?;
+        self.since = Instant::now();
+        Some(sent)
+    }
+
+    /// Returns whether openraft may learn that the peer has the entries up to `matching`. If not, it learns that from
+    /// a later answer.
+    pub(super) fn may_report(&self, matching: Option<LogId>) -> bool {
+        let delayed = self.delayed.as_ref().map(|delayed| delayed.request.prev_log_id);
+        let unanswered = self.sent.front().map(|sent| sent.lowest_end).or(delayed);
+        unanswered.is_none_or(|end| end > matching) || variation::reverted(Cure::LateAnswers)
+    }
+
+    /// Returns when the peer counts as hanging. The pings of the connection find a transfer that makes no progress.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let is_old = variation::reverted(Cure::AssumedRate);
+        let patience = if is_old { limits::PEER_ANSWER_TIMEOUT } else { limits::TRANSFER_PATIENCE };
+        self.sent.front().map(|_| self.since + patience)
+    }
+}
+
+/// Waits until a delayed request must be sent.
+async fn is_due(delayed: Option<&Delayed>, awaited: &mut watch::Receiver<u64>) {
+    let Some(Delayed { request, until }) = delayed else { return pending().await };
+    let commit = request.leader_commit.as_ref().map_or(0, |id| id.index);
+    let _ = tokio::time::timeout_at(*until, awaited.wait_for(|awaited| *awaited >= commit)).await;
+}
+
+#[cfg(test)]
+#[path = "pipeline_tests.rs"]
+mod tests;

@@ -1,0 +1,268 @@
+//! Free space for requests that make the store grow: the quota, and this member's volume. Alarms refuse
+//! requests in addition ([`crate::core::mvcc::alarm`]).
+//!
+//! As in etcd, the quota applies to the size of this member's store. The stores of the members differ a
+//! little, and the member that receives the write raises the alarm for all of them. The engine is asked for
+//! the size a few times a second at most. What the history has grown since then is added to it, and
+//! [`Headroom`] counts the writes that have no answer yet.
+//!
+//! `duties::space` checks the volume periodically, and at once if more bytes were proposed than were free at
+//! the last check.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::headroom::Headroom;
+use crate::core::backups;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::Command;
+use crate::core::raft::machine::Machine;
+use crate::core::raft::types::Raft;
+
+/// The free space of a member.
+#[derive(Debug)]
+pub(crate) struct Room {
+    /// In bytes; `None` without a quota.
+    pub(in crate::core::raft) quota: Option<u64>,
+    /// The last answer of the engine.
+    size: Mutex<Option<KnownSize>>,
+    /// Whether the volume is nearly full.
+    is_low: AtomicBool,
+    /// Number of bytes proposed since the start.
+    proposed: AtomicU64,
+    /// Maximum of `proposed` until the next check of the volume.
+    proposed_most: AtomicU64,
+    /// What the last check of the volume has found.
+    copies: Mutex<RoomForCopies>,
+    /// Held while the file of a backup waits for room or is written.
+    pub(in crate::core::raft) writing_backup: Arc<tokio::sync::Mutex<()>>,
+    check_request: Notify,
+    checked: Notify,
+    /// Held while the alarm for the quota is being raised.
+    pub(in crate::core::raft) raising: tokio::sync::Mutex<()>,
+    pub(crate) headroom: Headroom,
+}
+
+/// The sizes of the store and of its history at one time, in bytes.
+#[derive(Clone, Copy, Debug)]
+struct KnownSize {
+    at: Instant,
+    store: u64,
+    history: u64,
+}
+
+/// What backups and restores need to know about the volume, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RoomForCopies {
+    /// Size of the largest backup that can be restored beside the present content.
+    pub(crate) restorable: u64,
+    /// Free space that the files of backups must leave to writes.
+    pub(crate) floor: u64,
+    /// What the log and the snapshot give back when space is scarce.
+    pub(crate) reclaimable: u64,
+}
+
+impl Room {
+    /// `quota` is in bytes; a negative number means none.
+    pub(in crate::core::raft) fn new(quota: i64) -> Self {
+        Self {
+            quota: u64::try_from(quota).ok(),
+            size: Mutex::new(None),
+            is_low: AtomicBool::new(false),
+            proposed: AtomicU64::new(0),
+            proposed_most: AtomicU64::new(u64::MAX),
+            copies: Mutex::new(RoomForCopies { restorable: u64::MAX, ..RoomForCopies::default() }),
+            writing_backup: Arc::default(),
+            check_request: Notify::new(),
+            checked: Notify::new(),
+            raising: tokio::sync::Mutex::new(()),
+            headroom: Headroom::default(),
+        }
+    }
+
+    /// Returns the size of the store in bytes. `history` is the present size of its history, and `size` asks the engine.
+    pub(in crate::core::raft) fn used(&self, history: u64, size: impl FnOnce() -> u64) -> u64 {
+        let mut known = self.size.lock();
+        let known = match *known {
+            Some(known) if known.at.elapsed() < limits::QUOTA_SIZE_AGE => known,
+            _ => *known.insert(KnownSize { store: size(), at: Instant::now(), history }),
+        };
+        known.store.saturating_add(history.saturating_sub(known.history))
+    }
+
+    /// Refuses a backup of at most `bytes` bytes that is too large for this member's volume beside the present content.
+    /// The last check may have counted a copy that is being removed.
+    pub(in crate::core::raft) async fn check_restore(&self, bytes: u64) -> Result<(), Error> {
+        let bytes = bytes.min(self.quota.unwrap_or(u64::MAX));
+        let restorable = || if self.is_low() { 0 } else { self.for_copies().restorable };
+        let deadline = Instant::now() + limits::RESTORE_ROOM_PATIENCE;
+        while self.is_low() || bytes > restorable() {
+            let checked = self.checked.notified();
+            if tokio::time::timeout_at(deadline, checked).await.is_err() {
+                return Err(Error::Invalid(format!(
+                    "the volume of this member has no room for a backup of {bytes} bytes beside the present content, \
+                     only for {}: both are on it for a while, and the log",
+                    restorable()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a content that is too large for the quota, as [`backups::check_quota`] does.
+    pub(in crate::core::raft) fn check_quota(&self, bytes: u64) -> Result<(), Error> {
+        self.quota.map_or(Ok(()), |quota| backups::check_quota(bytes, quota).map_err(Error::Invalid))
+    }
+
+    /// Forgets the size of the store, so that the engine is asked again.
+    pub(in crate::core::raft) fn forget_size(&self) {
+        *self.size.lock() = None;
+    }
+
+    /// Sets whether the volume is nearly full.
+    pub(crate) fn set_low(&self, is_low: bool) {
+        self.is_low.store(is_low, Ordering::Relaxed);
+    }
+
+    /// Notes what a check of the volume has found.
+    pub(crate) fn set_for_copies(&self, room: RoomForCopies) {
+        *self.copies.lock() = room;
+    }
+
+    /// What the last check of the volume has found.
+    pub(in crate::core::raft) fn for_copies(&self) -> RoomForCopies {
+        *self.copies.lock()
+    }
+
+    /// Whether the volume is nearly full.
+    pub(crate) fn is_low(&self) -> bool {
+        self.is_low.load(Ordering::Relaxed)
+    }
+
+    /// Counts bytes that are about to be proposed. If they may need more than was free at the last check of
+    /// the volume, waits for the next check, which can be late on a slow machine.
+    pub(in crate::core::raft) async fn propose(&self, bytes: u64) {
+        self.proposed.fetch_add(bytes, Ordering::Relaxed);
+        loop {
+            let checked = self.checked.notified();
+            if self.proposed.load(Ordering::Relaxed) <= self.proposed_most.load(Ordering::Acquire) {
+                return;
+            }
+            self.check_request.notify_one();
+            checked.await;
+        }
+    }
+
+    /// Waits until [`Room::propose`] needs a check of the volume at once.
+    pub(crate) async fn check_requested(&self) {
+        self.check_request.notified().await;
+    }
+
+    /// Number of bytes proposed since the start. Read it before a check of the volume.
+    pub(crate) fn proposed(&self) -> u64 {
+        self.proposed.load(Ordering::Relaxed)
+    }
+
+    /// Notes a check of the volume. [`Room::proposed`] may reach `proposed_most` before the next check.
+    pub(crate) fn note_check(&self, proposed_most: u64) {
+        self.proposed_most.store(proposed_most, Ordering::Release);
+        self.checked.notify_waiters();
+    }
+
+    /// Whether the leader refuses requests that make the store grow before it proposes them. All members
+    /// would refuse them on apply, but then they would already take space in the logs.
+    pub(in crate::core::raft) fn is_full(&self, machine: &Machine, raft: &Raft) -> bool {
+        // Until this member has applied an entry of the current term, the alarm in its state may have been
+        // disarmed already.
+        let is_recent = || {
+            let term = raft.metrics().borrow_watched().current_term;
+            machine.applied().is_some_and(|applied| applied.leader_id.term == term)
+        };
+        self.is_low() || (machine.is_full() && is_recent())
+    }
+}
+
+/// The effect of a request on free space. When space gets scarce, many requests may be waiting, and must not
+/// fill the reserve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Growth {
+    /// The store grows. A waiting request is refused when space gets scarce.
+    Grows,
+    /// The store does not grow; the request may even free space.
+    Stays,
+    /// The request raises or disarms an alarm, and goes before all others.
+    Alarm,
+}
+
+impl Growth {
+    /// The effect of a command.
+    pub(crate) fn of(command: &Command) -> Self {
+        match command {
+            Command::Cluster(ClusterCommand::Alarm(_)) => Self::Alarm,
+            command if command.cost() > 0 => Self::Grows,
+            _ => Self::Stays,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_restore_is_not_refused_for_a_copy_that_is_being_removed() {
+        let room = Room::new(-1);
+        room.set_for_copies(RoomForCopies { restorable: 9, ..RoomForCopies::default() });
+        let mut asked = pin!(room.check_restore(10));
+        assert!(futures::poll!(&mut asked).is_pending());
+        room.set_for_copies(RoomForCopies { restorable: 10, ..RoomForCopies::default() });
+        room.note_check(u64::MAX);
+        assert_eq!(asked.await, Ok(()));
+        assert!(room.check_restore(11).await.is_err_and(|error| error.to_string().contains("only for 10")));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_growth_of_the_history_counts_until_the_size_is_asked_for_again() {
+        let room = Room::new(1_000);
+        assert_eq!(room.used(100, || 300), 300);
+        assert_eq!(room.used(700, || 0), 900, "also what other members have admitted");
+        assert_eq!(room.used(50, || 0), 300, "a compaction makes no file smaller at once");
+        tokio::time::advance(limits::QUOTA_SIZE_AGE).await;
+        assert_eq!(room.used(700, || 800), 800);
+        room.forget_size();
+        assert_eq!(room.used(700, || 750), 750);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn more_than_was_free_waits_for_the_next_look() {
+        let room = Room::new(-1);
+        room.propose(1_000).await;
+        room.note_check(room.proposed() + 100);
+        room.propose(100).await;
+        let (wait, mut more) = (Duration::from_secs(1), pin!(room.propose(50)));
+        assert!(tokio::time::timeout(wait, &mut more).await.is_err());
+        tokio::time::timeout(wait, room.check_requested()).await.unwrap();
+        // One that had begun before.
+        room.note_check(1_100);
+        assert!(tokio::time::timeout(wait, &mut more).await.is_err());
+        tokio::time::timeout(wait, room.check_requested()).await.unwrap();
+        room.note_check(room.proposed());
+        more.await;
+    }
+
+    #[test]
+    fn without_a_quota_everything_fits() {
+        assert_eq!(Room::new(-1).check_quota(u64::MAX), Ok(()));
+        assert!(Room::new(0).check_quota(1).is_err());
+    }
+}

@@ -1,0 +1,123 @@
+//! Heartbeats and read indexes: their answers, and the gRPC service `Confirmations`, which takes them on streams.
+
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use prost::Message as _;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::{ResponseStream, Service, first_of, malformed, split_request, stopped};
+use crate::core::discovery::Speaker;
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::proto::confirmations::confirmations_server::{Confirmations, ConfirmationsServer};
+use crate::core::proto::peer::{AppendRequest, AppendResponse, LogId, ReadIndexRequest, ReadIndexResponse};
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::messages::wire;
+use crate::core::raft::types::{self, TypeConfig};
+
+/// Hands a heartbeat to openraft, which answers after the flush of all entries before it. A read needs up to eight
+/// heartbeats in a row, so a slow disk is not awaited. One that hangs is, so that the leader learns of it.
+///
+/// The answer only says that this member has granted no later vote. openraft hands a vote to the log before it grants it.
+async fn take_heartbeat(
+    consensus: &Consensus,
+    request: AppendEntriesRequest<TypeConfig>,
+) -> Result<AppendEntriesResponse<TypeConfig>, Status> {
+    let (log, vote, is_empty) =
+        (consensus.log(), types::stored_vote(&request.vote), request.entries.is_empty());
+    let mut answer = std::pin::pin!(consensus.raft().append_entries(request));
+    match tokio::time::timeout(limits::HEARTBEAT_FLUSH_WAIT, &mut answer).await {
+        Ok(answer) => answer.map_err(stopped),
+        Err(_) if is_empty && log.vote() == Some(vote) && is_flushing(log.disk_times().pending) => {
+            Ok(AppendEntriesResponse::Success)
+        }
+        Err(_) => answer.await.map_err(stopped),
+    }
+}
+
+/// Returns whether a write that has waited this long is on its way to a disk that works.
+fn is_flushing(pending: Duration) -> bool {
+    !pending.is_zero() && pending < limits::SLACK_MAX / 2
+}
+
+impl Service {
+    pub(super) fn confirmations_server(&self) -> ConfirmationsServer<Self> {
+        ConfirmationsServer::new(self.clone()).max_decoding_message_size(limits::HELLO_BYTES)
+    }
+
+    pub(super) async fn answer_heartbeat(
+        self,
+        speaker: Speaker,
+        message: AppendRequest,
+    ) -> Result<AppendResponse, Status> {
+        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
+        let from = message.envelope.map_or(0, |envelope| envelope.from);
+        let traffic = consensus.metrics().peer_traffic(from);
+        traffic.received.inc_by(message.encoded_len() as u64);
+        let cut_off = consensus.is_cut_off_from(NodeId(from));
+        let request = wire::append_from_wire(message).map_err(|error| malformed(&error))?;
+        let (prev, last) = (request.prev_log_id, wire::last_of(&request));
+        let response = take_heartbeat(consensus, request).await?;
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            consensus.note_leader();
+        }
+        let answer = wire::appended_to_wire(&wire::appended_of(&response, prev, last));
+        let (boot, boot_random) = consensus.boot();
+        let answer = AppendResponse { boot, boot_random, cut_off, ..answer };
+        traffic.sent.inc_by(answer.encoded_len() as u64);
+        Ok(answer)
+    }
+
+    pub(super) async fn answer_read_index(
+        self,
+        speaker: Speaker,
+        message: ReadIndexRequest,
+    ) -> Result<ReadIndexResponse, Status> {
+        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
+        if !consensus.raft().is_leader() {
+            return Err(Status::unavailable("this member does not lead"));
+        }
+        let index = consensus.read_index().await.map_err(stopped)?;
+        consensus.note_awaited(index);
+        Ok(ReadIndexResponse { id: Some(LogId { term: 0, index }) })
+    }
+
+    /// Answers the questions of a stream, one after the other.
+    async fn answer_each<Q, A, F>(
+        &self,
+        request: Request<Streaming<Q>>,
+        answer: fn(Self, Speaker, Q) -> F,
+    ) -> Result<Response<ResponseStream<A>>, Status>
+    where
+        Q: Send + 'static,
+        F: Future<Output = Result<A, Status>> + Send + 'static,
+    {
+        let ((speaker, mut questions), service) = (split_request(request), self.clone());
+        let first = first_of(&mut questions, limits::PEER_ANSWER_TIMEOUT).await?;
+        let questions = futures::stream::iter([Ok(first)]).chain(questions);
+        let answers = questions.and_then(move |question| answer(service.clone(), speaker.clone(), question));
+        Ok(Response::new(Box::pin(answers)))
+    }
+}
+
+#[tonic::async_trait]
+impl Confirmations for Service {
+    type HeartbeatsStream = ResponseStream<AppendResponse>;
+    type ReadIndexesStream = ResponseStream<ReadIndexResponse>;
+
+    async fn heartbeats(
+        &self,
+        request: Request<Streaming<AppendRequest>>,
+    ) -> Result<Response<Self::HeartbeatsStream>, Status> {
+        self.answer_each(request, Self::answer_heartbeat).await
+    }
+
+    async fn read_indexes(
+        &self,
+        request: Request<Streaming<ReadIndexRequest>>,
+    ) -> Result<Response<Self::ReadIndexesStream>, Status> {
+        self.answer_each(request, Self::answer_read_index).await
+    }
+}

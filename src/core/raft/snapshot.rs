@@ -1,0 +1,471 @@
+//! Snapshots: making them from a pinned state while writes continue, sending them to a peer, receiving and
+//! installing them.
+//!
+//! All of these use the file format of `storage::snapshot`, and a peer gets the bytes of the file. An
+//! interrupted transfer continues after the last sound byte that the receiver has, also if either side has
+//! restarted. A member receives one snapshot at a time: a new transfer ends the previous one.
+//!
+//! * `build`: makes a snapshot
+//! * `sending`: sends one
+//! * `fetching`: takes one from a peer, without a leader
+//! * `scrubbing`: reads the newest one in steps
+
+mod build;
+mod fetching;
+mod scrubbing;
+mod sending;
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::{OwnedMutexGuard, Semaphore};
+use tokio_util::sync::CancellationToken;
+use tonic::{Status, Streaming};
+
+use super::codec;
+use super::machine::{Machine, MachineError};
+use super::messages::wire;
+use super::types::{self, SnapshotMeta, StoredMembership, TypeConfig, Vote};
+use crate::core::env::{Tasks, run_blocking};
+use crate::core::identity::{ClusterId, Level, Lineage};
+use crate::core::metrics::Metrics;
+use crate::core::proto::peer::{SnapshotChunk, SnapshotHead};
+use crate::core::storage::snapshot::{Incoming, SnapshotError, SnapshotHeader, SnapshotReader};
+use crate::core::storage::{self, Snapshots};
+
+pub use build::Builder;
+pub(super) use build::is_full;
+pub(super) use fetching::{Chunks, fetch, offer, stream};
+pub(crate) use scrubbing::Scrubbed;
+pub(crate) use sending::{send, slowest_pass};
+
+/// A snapshot in openraft's form.
+pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
+
+/// Maximum time between two chunks of a transfer. A link that needs longer carries less than 70 kbit/s.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A complete, verified snapshot on disk; `None` if it could not be made.
+#[derive(Clone, Debug)]
+pub struct SnapshotFile(pub(crate) Option<storage::snapshot::SnapshotFile>);
+
+impl SnapshotFile {
+    fn get(&self) -> io::Result<&storage::snapshot::SnapshotFile> {
+        self.0.as_ref().ok_or_else(|| io_error("there is no such snapshot"))
+    }
+}
+
+/// The transfer that may write to `incoming`.
+#[derive(Default)]
+struct Receiving {
+    turn: Arc<tokio::sync::Mutex<()>>,
+    newest: Mutex<CancellationToken>,
+}
+
+/// The snapshots of a member.
+pub struct Store {
+    snapshots: Snapshots,
+    /// The cluster of this disk, and earlier ones whose snapshots it can use.
+    lineage: Mutex<Lineage>,
+    tasks: Arc<dyn Tasks>,
+    metrics: Metrics,
+    /// The newest snapshot, and the length of its file in bytes.
+    newest: Mutex<Option<(Snapshot, u64)>>,
+    receiving: Receiving,
+    /// Whether the engine was defragmented after the newest snapshot had begun.
+    predates_defragmentation: AtomicBool,
+    /// Whether the last attempt to make a snapshot found the disk full.
+    lacks_room: AtomicBool,
+    /// Whether the last attempt to make a snapshot met damage.
+    met_damage: AtomicBool,
+    /// Whether a transfer to this member was refused since the newest snapshot, because it found the disk full.
+    wants_room: AtomicBool,
+    /// Whether the file of the newest snapshot is damaged.
+    is_damaged: AtomicBool,
+    /// Whether the engine and the volume can share files, as far as this process knows.
+    can_link: AtomicBool,
+    /// One permit for the snapshot that is verified for a damaged peer.
+    offering: Arc<Semaphore>,
+}
+
+fn io_error(error: impl std::fmt::Display) -> io::Error {
+    io::Error::other(error.to_string())
+}
+
+impl Store {
+    /// Finds the newest snapshot in an opened directory. Blocks.
+    pub fn new(
+        snapshots: Snapshots,
+        lineage: Lineage,
+        tasks: Arc<dyn Tasks>,
+        metrics: Metrics,
+    ) -> Result<Self, SnapshotError> {
+        Ok(Self {
+            newest: Mutex::new(newest_of(&snapshots)?),
+            snapshots,
+            lineage: Mutex::new(lineage),
+            tasks,
+            metrics,
+            receiving: Receiving::default(),
+            predates_defragmentation: AtomicBool::new(false),
+            lacks_room: AtomicBool::new(false),
+            met_damage: AtomicBool::new(false),
+            wants_room: AtomicBool::new(false),
+            is_damaged: AtomicBool::new(false),
+            can_link: AtomicBool::new(false),
+            offering: Arc::new(Semaphore::new(1)),
+        })
+    }
+
+    /// Notes whether the engine has files that snapshots can share.
+    pub(super) fn linking(self, can_link: bool) -> Self {
+        self.can_link.store(can_link, Ordering::Relaxed);
+        self
+    }
+
+    /// Ignores a snapshot that ends before the entry up to which the log is `purged`. The newer one is gone, and consensus
+    /// makes another from the state.
+    pub(super) fn continued_by(self, purged: Option<storage::LogId>) -> Self {
+        if self.newest_index() < purged.map(|id| id.index) && self.newest.lock().take().is_some() {
+            tracing::warn!(
+                "the log does not continue the newest snapshot; another one is made from the state"
+            );
+        }
+        self
+    }
+
+    /// Whether the next snapshot shares files with the engine, in a cluster at this level.
+    pub(crate) fn links_at(&self, level: Level) -> bool {
+        level >= Level::LINKED_SNAPSHOTS && self.can_link.load(Ordering::Relaxed)
+    }
+
+    /// The directories.
+    pub(crate) fn files(&self) -> &Snapshots {
+        &self.snapshots
+    }
+
+    /// The metrics of this member.
+    pub(super) fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    /// The threads for blocking work.
+    pub(crate) fn tasks(&self) -> &Arc<dyn Tasks> {
+        &self.tasks
+    }
+
+    /// The cluster for which snapshots are made, and the clusters from which they are accepted.
+    pub(super) fn lineage(&self) -> Lineage {
+        self.lineage.lock().clone()
+    }
+
+    /// Changes the cluster of this disk: a second attempt at a first bootstrap replaces the first one.
+    pub fn belongs_to(&self, cluster: ClusterId) {
+        *self.lineage.lock() = cluster.into();
+    }
+
+    /// Index of the last entry in the newest snapshot.
+    pub fn newest_index(&self) -> Option<u64> {
+        let newest = self.newest.lock();
+        newest.as_ref().and_then(|(snapshot, _)| Some(snapshot.meta.last_log_id.as_ref()?.index))
+    }
+
+    /// Length of the newest snapshot in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.newest.lock().as_ref().map_or(0, |(_, bytes)| *bytes)
+    }
+
+    /// Notes that the engine has rewritten its files.
+    pub(super) fn note_defragmentation(&self) {
+        self.predates_defragmentation.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the engine was defragmented after the newest snapshot had begun.
+    pub(super) fn predates_defragmentation(&self) -> bool {
+        self.predates_defragmentation.load(Ordering::Relaxed)
+    }
+
+    /// Whether the newest snapshot is linked. It then keeps files that the state has removed.
+    pub(crate) fn is_linked(&self) -> bool {
+        let newest = self.newest();
+        newest.and_then(|newest| newest.snapshot.0).is_some_and(|file| file.shares_files())
+    }
+
+    /// Whether the last attempt to make a snapshot found the disk full.
+    pub(crate) fn lacks_room(&self) -> bool {
+        self.lacks_room.load(Ordering::Relaxed)
+    }
+
+    /// Whether the last attempt to make a snapshot found the disk full, or met damage.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.lacks_room() || self.met_damage.load(Ordering::Relaxed)
+    }
+
+    /// Whether a transfer to this member waits for free space.
+    pub(crate) fn wants_room(&self) -> bool {
+        self.wants_room.load(Ordering::Relaxed)
+    }
+
+    /// Whether the newest snapshot is damaged, and another one must replace it.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Relaxed)
+    }
+
+    /// Notes that a snapshot is damaged, unless a newer one has replaced it.
+    fn note_damage(&self, file: &storage::snapshot::SnapshotFile, error: &SnapshotError) {
+        if self.newest().is_some_and(|newest| newest.snapshot.0.as_ref() == Some(file)) {
+            warn_unusable(error);
+            self.is_damaged.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// The newest snapshot. Its file exists until there is a newer one.
+    pub(crate) fn newest(&self) -> Option<Snapshot> {
+        self.newest.lock().as_ref().map(|(snapshot, _)| snapshot.clone())
+    }
+
+    /// Takes the right to receive, and ends the transfer that holds it. The token is cancelled when the next
+    /// transfer takes it.
+    async fn start_receiving(&self) -> (OwnedMutexGuard<()>, CancellationToken) {
+        let mine = CancellationToken::new();
+        std::mem::replace(&mut *self.receiving.newest.lock(), mine.clone()).cancel();
+        (self.receiving.turn.clone().lock_owned().await, mine)
+    }
+
+    async fn begin(&self, id: &str, length: u64) -> io::Result<Incoming> {
+        let (snapshots, id) = (self.snapshots.clone(), id.to_owned());
+        let begun = run_blocking(&*self.tasks, move || snapshots.receive(&id, length)).await?;
+        let is_full = matches!(&begun, Err(SnapshotError::Io { source, .. }) if build::lacks_room(source));
+        if !self.wants_room.swap(is_full, Ordering::Relaxed) && is_full {
+            tracing::error!(
+                length,
+                "the volume has no room for the leader's snapshot; this member lags until there is"
+            );
+        }
+        begun.map_err(io_error)
+    }
+
+    /// Number of sound bytes that this member already has of the snapshot `id` of a peer.
+    pub(crate) async fn offset(&self, id: &str) -> io::Result<u64> {
+        let length =
+            length_in(id).ok_or_else(|| io_error(format!("{id:?} is not the name of a snapshot")))?;
+        let _turn = self.start_receiving().await;
+        Ok(self.begin(id, length).await?.offset())
+    }
+
+    /// Replaces the state with a received snapshot.
+    pub(crate) async fn install(
+        self: &Arc<Self>,
+        machine: &Arc<Machine>,
+        meta: &SnapshotMeta,
+        file: SnapshotFile,
+    ) -> io::Result<()> {
+        // A running snapshot still reads the old state. No other one can start, because openraft's worker,
+        // which would start it, waits for this call.
+        machine.wait_unpinned().await;
+        let (store, machine) = (self.clone(), machine.clone());
+        let (installed, file) = (meta.clone(), file.get()?.clone());
+        self.metrics.store.installing_snapshot.set(1);
+        let done = run_blocking(&*self.tasks, move || {
+            load(&machine, &store.snapshots, &file)?;
+            store.set_newest(installed, file)
+        })
+        .await;
+        self.metrics.store.installing_snapshot.set(0);
+        done??;
+        let last = meta.last_log_id.as_ref().map_or(0, |id| id.index);
+        tracing::info!(last, "the state was replaced by a snapshot of the leader");
+        self.metrics.snapshots_received.inc();
+        Ok(())
+    }
+
+    /// Makes a complete snapshot the newest one, and removes the older ones. Blocks. Two calls never overlap:
+    /// an installation waits until this member makes no snapshot.
+    fn set_newest(
+        &self,
+        meta: SnapshotMeta,
+        file: storage::snapshot::SnapshotFile,
+    ) -> Result<Snapshot, MachineError> {
+        self.snapshots.remove_before(&file)?;
+        if let Ok(_turn) = self.receiving.turn.try_lock() {
+            // This member has advanced without the transfer that broke off.
+            self.snapshots.forget_incoming()?;
+        }
+        let bytes = self.snapshots.length(&file)?;
+        let snapshot = Snapshot { meta, snapshot: SnapshotFile(Some(file)) };
+        *self.newest.lock() = Some((snapshot.clone(), bytes));
+        self.is_damaged.store(false, Ordering::Relaxed);
+        self.wants_room.store(false, Ordering::Relaxed);
+        self.metrics.snapshot_bytes.set(bytes as i64);
+        Ok(snapshot)
+    }
+}
+
+/// Returns the name of a snapshot between members.
+fn name_of(sender: u64, file: &storage::snapshot::SnapshotFile, length: u64) -> String {
+    format!("{sender}-{}-{}-{length}", file.id.term, file.id.index)
+}
+
+/// Returns the length in the name of a snapshot.
+fn length_in(name: &str) -> Option<u64> {
+    name.rsplit('-').next()?.parse().ok()
+}
+
+fn warn_unusable(error: &SnapshotError) {
+    tracing::warn!(%error, "the newest snapshot cannot be used; another one is made from the state, which is complete");
+}
+
+/// Returns the newest snapshot of a directory, and the length of its file. `None` also if the snapshot is
+/// damaged: the state is complete without it, and consensus makes another one after the start.
+fn newest_of(snapshots: &Snapshots) -> Result<Option<(Snapshot, u64)>, SnapshotError> {
+    let Some(file) = snapshots.newest()? else { return Ok(None) };
+    let meta = match snapshots.read(&file).and_then(|reader| meta_of(reader.header())) {
+        Ok(meta) => meta,
+        Err(error @ (SnapshotError::Damaged(_) | SnapshotError::Invalid(_))) => {
+            warn_unusable(&error);
+            return Ok(None);
+        }
+        Err(SnapshotError::Io { path, source }) if source.kind() == io::ErrorKind::NotFound => {
+            warn_unusable(&SnapshotError::Io { path, source });
+            return Ok(None);
+        }
+        Err(error) => return Err(error),
+    };
+    let bytes = snapshots.length(&file)?;
+    Ok(Some((Snapshot { meta, snapshot: SnapshotFile(Some(file)) }, bytes)))
+}
+
+/// Loads a snapshot into the state. Blocks.
+pub(crate) fn load(
+    machine: &Machine,
+    snapshots: &Snapshots,
+    file: &storage::snapshot::SnapshotFile,
+) -> Result<(), MachineError> {
+    let pairs_of = |mut reader: SnapshotReader| std::iter::from_fn(move || reader.next_pair().transpose());
+    let mut pairs = pairs_of(snapshots.read(file)?);
+    if file.shares_files() {
+        machine.install_linked(&file.path, &mut pairs_of(snapshots.read_linked(file)?), &mut pairs)
+    } else {
+        machine.install(&mut pairs)
+    }
+}
+
+/// Saves the content of `machine` as the newest snapshot on a disk where consensus does not run. `parent` is the
+/// cluster that it comes from. Blocks.
+pub(super) fn save_content(
+    store: &Store,
+    machine: &Arc<Machine>,
+    parent: Option<crate::core::identity::ClusterId>,
+) -> Result<Snapshot, MachineError> {
+    let mut pin = machine.pin_for_backup().map_err(|_| MachineError::Torn)?;
+    if let Some(parent) = parent.filter(|_| machine.level() >= Level::RESTORE) {
+        pin.add(crate::core::mvcc::State::restored_item(parent.0));
+    }
+    let (file, _) = build::write(&store.snapshots, store.lineage().cluster, &pin)?.finish()?;
+    let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.membership.clone() };
+    store.set_newest(meta, file)
+}
+
+/// Replaces the state with a saved content. Blocks.
+pub(super) fn adopt_content(store: &Store, machine: &Machine, saved: &Snapshot) -> Result<(), MachineError> {
+    saved.snapshot.0.as_ref().map_or(Ok(()), |file| load(machine, &store.snapshots, file))
+}
+
+pub(super) fn meta_of(header: &SnapshotHeader) -> Result<SnapshotMeta, SnapshotError> {
+    let membership = if header.membership.is_empty() {
+        StoredMembership::default()
+    } else {
+        codec::decode_stored_membership(header.membership.clone())
+            .map_err(|error| SnapshotError::Invalid(error.to_string()))?
+    };
+    Ok(SnapshotMeta { last_log_id: Some(types::log_id(header.last)), last_membership: membership })
+}
+
+/// Receives a snapshot from [`send`] and verifies it. `level` is that of the cluster, and `committed` the last entry
+/// that this member knows to be committed.
+pub(crate) async fn receive(
+    store: &Arc<Store>,
+    head: SnapshotHead,
+    level: Level,
+    chunks: &mut Streaming<SnapshotChunk>,
+    committed: Option<storage::LogId>,
+) -> Result<(Vote, Snapshot), Status> {
+    let vote = wire::leader_vote(head.vote.as_ref(), head.envelope.as_ref())
+        .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let (_turn, replaced) = store.start_receiving().await;
+    let incoming = store.begin(&head.snapshot_id, head.length).await.map_err(unavailable)?;
+    let received = store.metrics.peer_traffic(head.envelope.map_or(0, |envelope| envelope.from)).received;
+    let incoming = fill(&*store.tasks, incoming, chunks, &received, &replaced).await?;
+    let is_linked = store.links_at(level);
+    let (lineage, term) = (store.lineage(), vote.leader_id.term);
+    let finish =
+        move || incoming.finish_as(is_linked, |header| check_header(header, &lineage, term, committed));
+    let (file, verified) =
+        run_blocking(&*store.tasks, finish).await.map_err(unavailable)?.map_err(|error| match error {
+            SnapshotError::Invalid(text) => Status::failed_precondition(text),
+            error @ SnapshotError::Damaged(_) => Status::data_loss(error.to_string()),
+            error => unavailable(error),
+        })?;
+    let meta = meta_of(&verified.header).map_err(|error| Status::data_loss(error.to_string()))?;
+    Ok((vote, Snapshot { meta, snapshot: SnapshotFile(Some(file)) }))
+}
+
+fn unavailable(error: impl std::fmt::Display) -> Status {
+    Status::unavailable(error.to_string())
+}
+
+/// Writes chunks to `incoming` until it is complete, or another transfer has `replaced` this one.
+async fn fill(
+    tasks: &dyn Tasks,
+    mut incoming: Incoming,
+    chunks: &mut Streaming<SnapshotChunk>,
+    received: &Counter,
+    replaced: &CancellationToken,
+) -> Result<Incoming, Status> {
+    while incoming.offset() < incoming.length() {
+        let chunk = tokio::select! {
+            chunk = tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()) => chunk,
+            () = replaced.cancelled() => return Err(Status::aborted("another transfer has begun")),
+        };
+        let chunk = chunk
+            .map_err(|_| Status::deadline_exceeded("the next chunk did not come"))??
+            .ok_or_else(|| Status::data_loss("the snapshot ended early"))?;
+        received.inc_by(chunk.data.len() as u64);
+        let write = move || incoming.write(chunk.offset, &chunk.data).map(|()| incoming);
+        incoming = run_blocking(tasks, write).await.map_err(unavailable)?.map_err(unavailable)?;
+    }
+    Ok(incoming)
+}
+
+/// Fails if a snapshot of the cluster `found` cannot be used on a disk with this lineage.
+pub(super) fn check_cluster(lineage: &Lineage, found: ClusterId) -> Result<(), SnapshotError> {
+    if lineage.includes(found) {
+        return Ok(());
+    }
+    Err(SnapshotError::Invalid(format!("it is of cluster {found}, not {}", lineage.cluster)))
+}
+
+/// Refuses a snapshot that no leader of this cluster can have sent. openraft would stop at it.
+fn check_header(
+    header: &SnapshotHeader,
+    lineage: &Lineage,
+    term: u64,
+    committed: Option<storage::LogId>,
+) -> Result<(), SnapshotError> {
+    check_cluster(lineage, header.cluster)?;
+    if header.last.term > term {
+        let text = format!("it ends with entry {}, its sender leads term {term}", header.last);
+        return Err(SnapshotError::Invalid(text));
+    }
+    if let Some(committed) = committed
+        && (header.last > committed) != (header.last.index > committed.index)
+    {
+        let text = format!("it ends with entry {}, but entry {committed} is committed here", header.last);
+        return Err(SnapshotError::Invalid(text));
+    }
+    meta_of(header).map(drop)
+}

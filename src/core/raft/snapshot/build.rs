@@ -1,0 +1,175 @@
+//! Making a snapshot of a pinned state.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use openraft::storage::RaftSnapshotBuilder;
+
+use super::{Snapshot, SnapshotFile, Store, io_error};
+use crate::core::env::run_blocking;
+use crate::core::identity::{ClusterId, Level};
+use crate::core::raft::codec;
+use crate::core::raft::machine::{MachineError, Pin};
+use crate::core::raft::types::{self, SnapshotMeta, TypeConfig};
+use crate::core::storage::Snapshots;
+use crate::core::storage::engine::{EngineError, is_bad_sector};
+use crate::core::storage::snapshot::{self, SnapshotError, SnapshotHeader, SnapshotWriter, Verified};
+
+/// A linked snapshot writes less than this part of the history: some 50 bytes for each page of 4 KiB.
+const LINKED_SHARE: u64 = 64;
+
+/// Makes one snapshot from a pinned state.
+pub struct Builder {
+    pin: Option<Pin>,
+    store: Arc<Store>,
+}
+
+impl Builder {
+    pub(crate) fn new(pin: Pin, store: Arc<Store>) -> Self {
+        Self { pin: Some(pin), store }
+    }
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for Builder {
+    type SnapshotData = SnapshotFile;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let pin = self.pin.take().ok_or_else(|| io_error("a builder makes one snapshot"))?;
+        if pin.applied.is_none() {
+            // The state is empty. An error would stop openraft.
+            return Ok(no_snapshot());
+        }
+        let started = tokio::time::Instant::now();
+        let (store, machine) = (self.store.clone(), pin.machine().clone());
+        let was_defragmented = store.predates_defragmentation.swap(false, Ordering::Relaxed);
+        // The job owns the pin, so compaction and the installation of another snapshot wait for the job.
+        let made = run_blocking(&*self.store.tasks, move || {
+            let (file, _) = make(&store, &pin)?;
+            // The log will be cut at this entry, and the engine's files must not be behind it.
+            pin.flush()?;
+            let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.membership.clone() };
+            store.set_newest(meta, file)
+        });
+        let made = made.await?;
+        self.store.lacks_room.store(made.as_ref().is_err_and(is_full), Ordering::Relaxed);
+        self.store.met_damage.store(made.as_ref().is_err_and(is_damage), Ordering::Relaxed);
+        let snapshot = match made {
+            Ok(snapshot) => snapshot,
+            // An error would stop openraft, but these two only mean that the log cannot be cut yet.
+            Err(error) if self.store.has_failed() => {
+                self.store.predates_defragmentation.fetch_or(was_defragmented, Ordering::Relaxed);
+                if is_full(&error) {
+                    tracing::error!(%error, "the disk has no room for a snapshot; the log grows until there is");
+                } else {
+                    tracing::warn!(%error, "a snapshot met damage, and was not made; the state is being verified");
+                    machine.suspect_damage();
+                }
+                return Ok(no_snapshot());
+            }
+            Err(error) => return Err(error.into()),
+        };
+        self.store.metrics.snapshots_made.inc();
+        self.store.metrics.snapshot_save_seconds.observe(started.elapsed().as_secs_f64());
+        let last = snapshot.meta.last_log_id.as_ref().map_or(0, |id| id.index);
+        let bytes = self.store.bytes();
+        tracing::info!(last, bytes, took = ?started.elapsed(), "a snapshot was made");
+        Ok(snapshot)
+    }
+}
+
+/// Stands for a snapshot that was not made.
+fn no_snapshot() -> Snapshot {
+    Snapshot { meta: SnapshotMeta::default(), snapshot: SnapshotFile(None) }
+}
+
+pub(in crate::core::raft) fn is_full(error: &MachineError) -> bool {
+    matches!(error, MachineError::Snapshot(SnapshotError::Io { source, .. }) if lacks_room(source))
+}
+
+fn is_damage(error: &MachineError) -> bool {
+    match error {
+        MachineError::Snapshot(SnapshotError::Io { source, .. }) => is_bad_sector(source),
+        MachineError::Snapshot(SnapshotError::Damaged(_)) | MachineError::Engine(EngineError::Damaged(_)) => {
+            true
+        }
+        _ => false,
+    }
+}
+
+pub(super) fn lacks_room(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Makes a complete snapshot of the pinned state. It shares the records with the engine, if that can, and if no member
+/// may have to read it with an older version.
+fn make(store: &Store, pin: &Pin) -> Result<(snapshot::SnapshotFile, Verified), MachineError> {
+    let (snapshots, cluster) = (&store.snapshots, store.lineage().cluster);
+    let mut linked = None;
+    if pin.level() >= Level::LINKED_SNAPSHOTS {
+        linked = link(snapshots, cluster, pin)?;
+        store.can_link.store(linked.is_some(), Ordering::Relaxed);
+    }
+    Ok(linked.map_or_else(|| write(snapshots, cluster, pin), Ok)?.finish()?)
+}
+
+/// Writes the pinned state to a linked snapshot, which the caller must finish. Blocks. Returns `None` if the engine or
+/// the file system cannot share files.
+fn link(
+    snapshots: &Snapshots,
+    cluster: ClusterId,
+    pin: &Pin,
+) -> Result<Option<SnapshotWriter>, MachineError> {
+    let small: usize = pin.small().iter().map(|(key, value)| key.len() + value.len()).sum();
+    snapshots.check_room(pin.bytes / LINKED_SHARE + small as u64)?;
+    let (mut writer, directory) = snapshots.write_linked(&header(cluster, pin)?)?;
+    let mut written = Ok(());
+    let is_shared = pin.share(&directory, &mut |first, place| {
+        written = writer.pair(first, place);
+        if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    written?;
+    if !is_shared.map_err(|error| no_room(error, &directory))? {
+        return Ok(None);
+    }
+    for (key, value) in pin.small() {
+        writer.pair(key, value)?;
+    }
+    Ok(Some(writer))
+}
+
+/// An engine that finds no room for a snapshot has not failed.
+fn no_room(error: MachineError, directory: &Path) -> MachineError {
+    match error {
+        MachineError::Engine(EngineError::Io(source)) if lacks_room(&source) => {
+            SnapshotError::Io { path: directory.to_owned(), source }.into()
+        }
+        error => error,
+    }
+}
+
+/// Writes the pinned state to a snapshot file, which the caller must finish. Blocks.
+pub(super) fn write(
+    snapshots: &Snapshots,
+    cluster: ClusterId,
+    pin: &Pin,
+) -> Result<SnapshotWriter, MachineError> {
+    let header = header(cluster, pin)?;
+    snapshots.check_room(pin.bytes)?;
+    let mut writer = snapshots.write(&header)?;
+    pin.visit(&mut |key, value| writer.pair(key, value))?;
+    Ok(writer)
+}
+
+fn header(cluster: ClusterId, pin: &Pin) -> Result<SnapshotHeader, SnapshotError> {
+    let invalid = || SnapshotError::Invalid("nothing was applied yet".into());
+    Ok(SnapshotHeader {
+        cluster,
+        last: types::stored_log_id(pin.applied.as_ref().ok_or_else(invalid)?),
+        revision: pin.revision,
+        membership: codec::encode_stored_membership(&pin.membership),
+        membership_id: pin.membership.log_id().as_ref().map(types::stored_log_id),
+    })
+}

@@ -1,0 +1,102 @@
+//! With a copy of the key index, a start does not read what is older. It reads everything if something may be missing.
+
+use std::ops::Bound;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::harness::{CLUSTER, get, put};
+use crate::core::env::simulated_files::SimulatedFiles;
+use crate::core::error::Error;
+use crate::core::raft::codec;
+use crate::core::raft::machine::{IndexCopies, Machine, When};
+use crate::core::raft::types::{self, Entry, EntryPayload};
+use crate::core::storage::{Batch, Engine, LogId, MemoryEngine};
+
+const DIRECTORY: &str = "/index";
+
+fn copies(files: &SimulatedFiles) -> IndexCopies {
+    IndexCopies::open(Arc::new(files.clone()), Path::new(DIRECTORY), CLUSTER).unwrap()
+}
+
+fn load(files: &SimulatedFiles, engine: &MemoryEngine, is_complete: bool) -> Option<Arc<Machine>> {
+    let engine = Arc::new(engine.fork());
+    Machine::load_with(engine, Some(copies(files)), is_complete).ok().map(Arc::new)
+}
+
+/// Writes `entries` times 100 changes, to 100 keys.
+fn write(machine: &Machine, entries: u64) {
+    let first = machine.applied().map_or(1, |id| id.index + 1);
+    for index in first..first + entries {
+        let requests: Vec<_> =
+            (0..100).map(|key| codec::encode_request(put(&format!("k{key:02}"), "v"))).collect();
+        let payload = EntryPayload::Normal(codec::encode_batch(&requests));
+        machine.apply(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_start_reads_what_the_copy_lacks_or_everything() {
+    let (files, engine) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
+    let machine = Arc::new(Machine::load_with(engine.clone(), Some(copies(&files)), true).unwrap());
+    write(&machine, 5);
+    machine.copy_index(When::Stopping).unwrap();
+    assert_eq!(copied(&files), 0, "little was written");
+    write(&machine, 1_000);
+    machine.copy_index(When::Serving).unwrap();
+    assert_eq!(copied(&files), 1);
+    write(&machine, 3);
+
+    // Without its first record, the history is damaged. Only a start that reads it can tell.
+    let (first, _) = engine.floor(Bound::Excluded(b"h\0\0\0\0\0\0\0\x04")).unwrap().unwrap();
+    engine.commit(Batch { deletes: vec![first], ..Batch::default() }).unwrap();
+    assert!(load(&files, &engine, false).is_none(), "something may be missing, so all is read");
+    let found = load(&files, &engine, true).unwrap();
+    assert_eq!(found.applied(), machine.applied());
+    assert_eq!(
+        found.with_state(|state| (state.revision(), state.keys(), state.history_bytes())),
+        machine.with_state(|state| (state.revision(), state.keys(), state.history_bytes()))
+    );
+    assert_eq!(found.range(&get("k42")).await.unwrap(), machine.range(&get("k42")).await.unwrap());
+
+    // A damaged copy is not used.
+    let name = crate::core::env::Files::list(&files, Path::new(DIRECTORY)).unwrap().remove(0);
+    files.corrupt(&Path::new(DIRECTORY).join(name), 300).unwrap();
+    assert!(load(&files, &engine, true).is_none(), "all is read");
+}
+
+#[tokio::test]
+async fn a_few_large_values_are_worth_a_copy() {
+    let (files, engine) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
+    let machine = Arc::new(Machine::load_with(engine, Some(copies(&files)), true).unwrap());
+    let value = "v".repeat(1 << 20);
+    for index in 1..=110 {
+        let payload = EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(put("k", &value))]));
+        machine.apply(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+    }
+    assert!(machine.is_index_copy_due(When::Serving), "a start would read 110 MiB");
+    machine.copy_index(When::Serving).unwrap();
+    assert_eq!(copied(&files), 1);
+    assert!(!machine.is_index_copy_due(When::Stopping));
+}
+
+fn copied(files: &SimulatedFiles) -> usize {
+    crate::core::env::Files::list(files, Path::new(DIRECTORY)).unwrap().len()
+}
+
+/// Damage that a start has not seen shows when the record is read. The member must stop then, because only the next
+/// start can rebuild the state.
+#[tokio::test]
+async fn a_record_that_cannot_be_read_ends_the_member() {
+    let engine = Arc::new(MemoryEngine::new());
+    let machine = Machine::load(engine.clone()).unwrap();
+    write(&machine, 1);
+    assert!(machine.range(&get("k42")).await.is_ok());
+    assert!(!machine.is_lost());
+    let (record, _) = engine.floor(Bound::Excluded(b"i")).unwrap().unwrap();
+    let none: Vec<(Bytes, Bytes)> = Vec::new();
+    engine.commit(Batch { puts: none, deletes: vec![record] }).unwrap();
+    assert!(matches!(machine.range(&get("k99")).await, Err(Error::Storage(_))));
+    machine.wait_lost().await;
+}

@@ -1,0 +1,91 @@
+//! The entries that a leader keeps for a peer that catches up.
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::harness::*;
+use super::snapshots::{compact_all, one_lags, received, small_logs};
+use crate::core::raft::store::Store;
+use crate::core::raft::{Consensus, Lane};
+
+/// A cluster in which one member answers heartbeats, and waits for a snapshot.
+struct HeldTransfer {
+    cluster: Cluster,
+    leader: Consensus,
+    away: usize,
+    /// The leader sends the snapshot here.
+    detour: TcpListener,
+    /// The first connection to `detour`. The leader has chosen its snapshot before it connects.
+    connection: TcpStream,
+}
+
+async fn held_transfer() -> HeldTransfer {
+    let (cluster, away) = one_lags().await;
+    let (leader, id) = (cluster.members[cluster.leader().await].consensus.clone(), cluster.members[away].id);
+    let detour = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    cluster.net.reroute(leader.id(), id, Lane::Snapshot, detour.local_addr().unwrap());
+    cluster.isolate(away, false);
+    let (connection, _) = tokio::time::timeout(PATIENCE, detour.accept()).await.expect("a transfer").unwrap();
+    wait_for("a heartbeat", || leader.members_seen().filter(|seen| seen.answering.contains(&id))).await;
+    HeldTransfer { cluster, leader, away, detour, connection }
+}
+
+/// Makes a snapshot after more entries than the log usually keeps. Returns the index of the previous snapshot.
+async fn next_snapshot(leader: &Consensus) -> Option<u64> {
+    let previous = leader.snapshots().newest_index();
+    for _ in 0..20 {
+        leader.propose(put("k", "v")).await.unwrap();
+    }
+    assert!(leader.make_snapshot().await);
+    wait_for("the next snapshot", || (leader.snapshots().newest_index() > previous).then_some(())).await;
+    previous
+}
+
+async fn cut_beyond(leader: &Consensus, index: Option<u64>) {
+    wait_for("the log to be cut", || leader.log().purged().filter(|purged| Some(purged.index) > index)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_that_is_made_during_a_transfer_is_not_sent_too() {
+    let HeldTransfer { cluster, leader, away, detour, mut connection } = held_transfer().await;
+    let sent = next_snapshot(&leader).await;
+    let needless = leader.last_needless_entry(&small_logs().tuning);
+    assert!(needless <= sent, "the log is cut up to {needless:?}, and the peer gets {sent:?}");
+
+    let address = cluster.members[away].address;
+    let _relay = AbortOnDropHandle::new(tokio::spawn(async move {
+        while let Ok(mut member) = TcpStream::connect(address).await {
+            // The leader connects again after an error.
+            let _ = tokio::io::copy_bidirectional(&mut connection, &mut member).await;
+            (connection, _) = detour.accept().await.unwrap();
+        }
+    }));
+    cluster.converge().await;
+    received(&cluster.members[away]).await;
+    cut_beyond(&leader, sent).await;
+    assert_eq!(cluster.members[away].metrics.snapshots_received.get(), 1);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_kept_for_a_peer_that_stays_silent() {
+    let held = held_transfer().await;
+    let sent = next_snapshot(&held.leader).await;
+    held.cluster.isolate(held.away, true);
+    cut_beyond(&held.leader, sent).await;
+    held.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_is_bounded_although_a_peer_never_catches_up() {
+    let held = held_transfer().await;
+    let (leader, value) = (&held.leader, "x".repeat(100_000));
+    // All writes are to one key, which keeps the size of the snapshots.
+    for _ in 0..4 * leader.snapshots().bytes() / value.len() as u64 {
+        leader.propose(put("key", &value)).await.unwrap();
+        leader.propose(compact_all(leader)).await.unwrap();
+    }
+    let is_bounded = || leader.log().bytes_from(0) <= 2 * leader.snapshots().bytes();
+    wait_for("the log to be cut", || is_bounded().then_some(())).await;
+    held.cluster.stop().await;
+}

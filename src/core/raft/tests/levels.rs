@@ -1,0 +1,175 @@
+//! Members of several versions in one cluster.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message as _;
+use tokio::time::Instant;
+
+use super::harness::*;
+use crate::config::Tuning;
+use crate::core::error::Error;
+use crate::core::identity::Level;
+use crate::core::limits;
+use crate::core::mvcc::command::{Command, Outcome, Range, Request, Txn, TxnOp};
+use crate::core::proto::log;
+use crate::core::raft::level_held_back;
+use crate::core::raft::queues::proposer::ReplyTo;
+use crate::core::raft::store::Store;
+
+/// The value of an entry that only members of the second level may receive.
+const PLANTED: &[u8] = b"of the second level";
+
+/// A put that needs the second level.
+fn planted() -> Bytes {
+    let put = log::Put { key: "planted".into(), value: PLANTED.into(), ..log::Put::default() };
+    let command = Some(log::request::Command::Put(put));
+    log::Request { command, level: 2, ..log::Request::default() }.encode_to_vec().into()
+}
+
+/// Proposes the put at a member, as if a follower had forwarded it.
+async fn plant(at: &Member) -> Result<(), Error> {
+    let (stream, mut answers) = tokio::sync::mpsc::unbounded_channel();
+    at.consensus.enqueue(planted(), ReplyTo::follower(1, stream)).await;
+    answers.recv().await.unwrap().1.map(drop)
+}
+
+fn holds_planted(member: &Member) -> bool {
+    let entries = member.consensus.log().read(0..u64::MAX, usize::MAX).unwrap();
+    entries.iter().any(|entry| entry.payload.windows(PLANTED.len()).any(|part| part == PLANTED))
+}
+
+fn setup(newest_level: Level) -> Setup {
+    let tuning = Tuning { level_delay: Duration::ZERO, ..Setup::default().tuning };
+    Setup { tuning, newest_level, ..Setup::default() }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_requests_pass_between_members_of_the_second_level() {
+    let cluster = Cluster::with(3, setup(Level::NEWEST)).await;
+    for member in &cluster.members {
+        wait_for("the level to rise", || (member.consensus.level() == Level::NEWEST).then_some(())).await;
+    }
+    let leader = cluster.leader().await;
+    // More than a member of the first level receives in one message.
+    let large = "x".repeat(limits::PEER_MESSAGE_BYTES + 1);
+    for member in [leader, (leader + 1) % 3] {
+        cluster.members[member].consensus.propose(put("k", &large)).await.unwrap();
+    }
+    cluster.converge().await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_member_never_gets_an_entry_of_a_higher_level() {
+    let mut cluster = Cluster::with(3, setup(Level::FIRST)).await;
+    // Upgrades the members one by one. The cluster stays at the first level, which the old members read.
+    for member in 0..3 {
+        let leader = &cluster.members[cluster.leader().await];
+        let refused = plant(leader).await.unwrap_err();
+        assert!(matches!(&refused, Error::Invalid(text) if text.contains("level 1")), "{refused}");
+        cluster.members[member].restart_with(setup(Level(2))).await;
+        cluster.members[member].consensus.propose(put("k", "v")).await.unwrap();
+    }
+    for member in &cluster.members {
+        wait_for("the level to rise", || (member.consensus.level() == Level(2)).then_some(())).await;
+    }
+    let leader = &cluster.members[cluster.leader().await].consensus;
+    assert!(leader.admitting(Level(2)).await.is_ok());
+    assert!(leader.admitting(Level::FIRST).await.is_err(), "an old one cannot join any more");
+    // Takes a follower back to the old version. The leader decides what it receives.
+    let leader = cluster.leader().await;
+    let old = (leader + 1) % 3;
+    cluster.members[old].restart_with(setup(Level::FIRST)).await;
+    let leader = cluster.leader().await;
+    assert_ne!(leader, old);
+    plant(&cluster.members[leader]).await.unwrap();
+    wait_for("the leader to refuse it", || {
+        cluster.members[leader]
+            .consensus
+            .inner
+            .peer_state
+            .levels
+            .is_too_old(cluster.members[old].id)
+            .then_some(())
+    })
+    .await;
+    assert!(holds_planted(&cluster.members[leader]) && !holds_planted(&cluster.members[old]));
+    cluster.members[old].restart_with(setup(Level(2))).await;
+    cluster.converge().await;
+    assert!(holds_planted(&cluster.members[old]));
+    cluster.stop().await;
+}
+
+/// Waits until the leader gives this reason why the cluster is still at the first level.
+async fn wait_for_reason(cluster: &Cluster, reason: &str) {
+    let says = |member: &Member| {
+        assert_eq!(member.consensus.level(), Level::FIRST, "before: {reason}");
+        let (events, term) = (member.consensus.events(), member.consensus.leader_and_term().1);
+        level_held_back(events.iter().map(|event| &*event.text), term) == Some(reason)
+    };
+    wait_for(reason, || cluster.members.iter().any(says).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_is_down_holds_the_level_back_and_can_return_with_the_old_version() {
+    let mut cluster = Cluster::with(5, setup(Level::FIRST)).await;
+    for member in 0..4 {
+        cluster.members[member].restart_with(setup(Level::NEWEST)).await;
+    }
+    until_old_member_follows(&cluster, 4).await;
+    wait_for_reason(&cluster, "test-4 reads only level 1").await;
+    // The leader knows that this member reads the new level.
+    let down = (cluster.leader().await + 1) % 4;
+    cluster.members[down].stop().await;
+    wait_for_reason(&cluster, &format!("test-{down} does not answer; test-4 reads only level 1")).await;
+    cluster.members[4].restart_with(setup(Level::NEWEST)).await;
+    wait_for_reason(&cluster, &format!("test-{down} does not answer")).await;
+    cluster.members[down].start_with(setup(Level::FIRST)).await;
+    wait_for_reason(&cluster, &format!("test-{down} reads only level 1")).await;
+    cluster.members[down].restart_with(setup(Level::NEWEST)).await;
+    for member in &cluster.members {
+        wait_for("the level to rise", || (member.consensus.level() == Level::NEWEST).then_some(())).await;
+    }
+    cluster.stop().await;
+}
+
+/// Takes leadership from a member of the old version, which would say nothing about the level.
+async fn until_old_member_follows(cluster: &Cluster, old: usize) {
+    cluster.leader().await;
+    assert!(cluster.members[old].consensus.hand_over(Instant::now() + PATIENCE, |_| true).await);
+}
+
+/// A transaction that reads the key `k` below this number of nested ones.
+fn nested(count: usize) -> Request {
+    let read = TxnOp::Range(Range { key: "k".into(), ..Range::default() });
+    let inner = (0..count).fold(read, |op, _| TxnOp::Txn(Txn { success: vec![op], ..Txn::default() }));
+    Request::anonymous(Command::Txn(Txn { success: vec![inner], ..Txn::default() }))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_are_nested_as_deeply_as_every_member_can_read() {
+    for (level, most) in
+        [(Level::RESTORE, limits::TXN_NESTING_OF_OLD_LEVELS), (Level::NEWEST, limits::TXN_NESTING)]
+    {
+        let cluster = Cluster::with(3, setup(level)).await;
+        for member in &cluster.members {
+            wait_for("the level to rise", || (member.consensus.level() == level).then_some(())).await;
+        }
+        let leader = cluster.leader().await;
+        for member in [leader, (leader + 1) % 3] {
+            let consensus = &cluster.members[member].consensus;
+            consensus.propose(put("k", "v")).await.unwrap();
+            let mut found = 0;
+            let mut answer = consensus.propose(nested(most)).await.unwrap().0.outcome;
+            crate::core::mvcc::visit_operations(&mut answer, &mut |outcome| {
+                found += if let Outcome::Range(range) = outcome { range.kvs.len() } else { 0 };
+            });
+            assert_eq!(found, 1);
+            let refused = consensus.propose(nested(most + 1)).await.unwrap_err().to_string();
+            assert!(refused.contains(&format!("the limit is {most}")), "{refused}");
+        }
+        cluster.converge().await;
+        cluster.stop().await;
+    }
+}

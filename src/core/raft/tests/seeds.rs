@@ -1,0 +1,109 @@
+//! A disk that gets the first state of a cluster from a backup.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::harness::*;
+use crate::core::env::simulated_files::{Crash, SimulatedFiles};
+use crate::core::env::tasks::Threads;
+use crate::core::identity::{Level, NodeId};
+use crate::core::mvcc::State;
+use crate::core::mvcc::cluster::ClusterEvent;
+use crate::core::proto::content::item::Item as Kind;
+use crate::core::proto::content::{Change, Head, Item};
+use crate::core::raft::disk::seed::{self, Founders, Seed, SeedError};
+use crate::core::raft::{Opened, PeerNode};
+use crate::core::storage::DataDirectory;
+use crate::core::storage::engine::state::EngineKind;
+
+const KEYS: i64 = 40;
+
+fn item(number: i64) -> Item {
+    let revision = number + 2;
+    let (key, value) = (format!("k{number:03}").into(), Bytes::from(vec![b'n'; 1 << 10]));
+    let change = Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
+    Item { item: Some(Kind::Change(change)) }
+}
+
+fn founders() -> Founders {
+    let members = BTreeMap::from([(NodeId(1), PeerNode::default()), (NodeId(2), PeerNode::default())]);
+    Founders { members, level: Level::NEWEST, event: ClusterEvent::new(7, 2, "s-0", "founded") }
+}
+
+/// Loads a backup, whose last item is `last`.
+fn load(files: &SimulatedFiles, opened: &Opened, last: Result<Item, String>) -> Result<(), SeedError> {
+    let env = env(files.clone(), Arc::new(Threads));
+    let directory =
+        DataDirectory::open(env.files.clone(), root()).map_err(|error| SeedError::Disk(error.to_string()))?;
+    let head = Head { revision: KEYS + 1, auth_revision: 1, ..Head::default() };
+    let mut items = (0..KEYS - 1).map(|number| Ok(item(number))).chain([last]);
+    let seed = Seed {
+        head,
+        mode: crate::core::mvcc::restore::RestoreMode::Exact,
+        parent: None,
+        items: &mut items,
+        event: ClusterEvent::new(1, 2, "s-0", "started"),
+    };
+    seed::load(&env, &directory, EngineKind::Memory, opened, founders(), seed)
+}
+
+/// Checks that a disk holds all of the backup, or nothing. Returns whether it holds it.
+fn holds_all(opened: &Opened) -> bool {
+    let (keys, revision) = opened.machine.with_state(|state| (state.keys() as i64, State::revision(state)));
+    match opened.machine.applied() {
+        Some(_) => assert_eq!((keys, revision, opened.machine.level()), (KEYS, KEYS + 1, Level::NEWEST)),
+        None => assert_eq!((keys, revision), (0, State::new().revision())),
+    }
+    opened.machine.applied().is_some()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_crash_the_disk_holds_all_or_nothing() {
+    for count in 0.. {
+        let files = SimulatedFiles::new(count);
+        let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+        files.stop_after(count);
+        let loaded = load(&files, &opened, Ok(item(KEYS - 1)));
+        let is_whole = !files.stopped();
+        files.crash(Crash::Seeded(count));
+        let holds = holds_all(&open_disk(&env(files, Arc::new(Threads))).unwrap());
+        assert!(holds || loaded.is_err(), "it was loaded, and lost by a crash after {count} operations");
+        if is_whole {
+            assert!(holds);
+            return;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_backup_leaves_the_disk_as_it_was() {
+    let files = SimulatedFiles::new(1);
+    let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+    let unreadable = load(&files, &opened, Err("the end is missing".into())).unwrap_err();
+    assert!(matches!(unreadable, SeedError::Content(_)), "{unreadable}");
+    // Two changes cannot have one revision and position.
+    let doubled = load(&files, &opened, Ok(item(0))).unwrap_err();
+    assert!(matches!(doubled, SeedError::Refused(_)), "{doubled}");
+    assert!(!holds_all(&opened));
+    load(&files, &opened, Ok(item(KEYS - 1))).unwrap();
+    assert!(holds_all(&opened));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_crash_an_empty_cluster_has_its_founders_and_their_level_or_neither() {
+    for count in 0..40 {
+        let files = SimulatedFiles::new(count);
+        let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+        files.stop_after(count % 3);
+        let begun = seed::begin_empty(&opened, founders()).await;
+        opened.log.close().await;
+        files.crash(Crash::Seeded(count));
+        drop(opened);
+        let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+        let held = opened.log.first_last();
+        assert!(held == Some((0, 1)) || (held.is_none() && begun.is_err()), "{count}: {held:?}");
+        assert_eq!(opened.recovered.membership.is_some(), held.is_some());
+    }
+}

@@ -1,0 +1,196 @@
+//! A snapshot for a client: a file of etcd's format (`backup_file`), cut into pieces, as etcd's clients expect
+//! it.
+//!
+//! The member first writes the snapshot to a file without a name, and then reads it as fast as the client
+//! takes it. So a slow client delays neither compaction nor other members, and costs disk space only. It also
+//! means that the first piece can tell how much follows.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use sha2::{Digest, Sha256};
+use tokio::sync::OwnedSemaphorePermit;
+
+use crate::core::env::Tasks;
+use crate::core::env::run_blocking;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::command::Refusal;
+use crate::core::storage::snapshot::RawSnapshot;
+
+/// Unit of the length without the digest. etcd's clients check it.
+const SECTOR: u64 = 512;
+
+/// One piece of a backup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Piece {
+    /// The bytes.
+    pub blob: Bytes,
+    /// Number of bytes that follow, without the digest.
+    pub remaining: u64,
+}
+
+/// A snapshot that a client fetches, piece by piece.
+pub struct Backup {
+    source: Source,
+    /// Length of the snapshot in bytes.
+    length: u64,
+    /// Revision of the store in the snapshot.
+    revision: i64,
+    /// Number of bytes in the pieces until now, with padding.
+    sent: u64,
+    /// Bytes that were read, but are not in a piece yet.
+    read: BytesMut,
+    /// Number of bytes of the snapshot that were read.
+    offset: u64,
+    digest: Sha256,
+    finished: bool,
+    _turn: Option<OwnedSemaphorePermit>,
+}
+
+enum Source {
+    File(RawSnapshot, Arc<dyn Tasks>),
+    Bytes(Bytes),
+}
+
+impl std::fmt::Debug for Backup {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Backup")
+            .field("length", &self.length)
+            .field("sent", &self.sent)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Backup {
+    fn new(source: Source, length: u64, revision: i64, turn: Option<OwnedSemaphorePermit>) -> Self {
+        Self {
+            source,
+            length,
+            revision,
+            sent: 0,
+            read: BytesMut::new(),
+            offset: 0,
+            digest: Sha256::new(),
+            finished: false,
+            _turn: turn,
+        }
+    }
+
+    /// Makes a backup of a snapshot file. `turn` is dropped with it, and lets the next client fetch one.
+    pub(in crate::core::raft) fn of_file(
+        file: RawSnapshot,
+        tasks: Arc<dyn Tasks>,
+        revision: i64,
+        turn: impl Into<Option<OwnedSemaphorePermit>>,
+    ) -> Self {
+        let length = file.length();
+        Self::new(Source::File(file, tasks), length, revision, turn.into())
+    }
+
+    /// Makes a backup of these bytes, for stores without a disk.
+    pub fn of_bytes(bytes: Bytes, revision: i64) -> Self {
+        let length = bytes.len() as u64;
+        Self::new(Source::Bytes(bytes), length, revision, None)
+    }
+
+    /// Revision of the store in the snapshot.
+    pub fn revision(&self) -> i64 {
+        self.revision
+    }
+
+    /// Number of bytes in all pieces, without the digest.
+    pub fn padded(&self) -> u64 {
+        self.length.next_multiple_of(SECTOR)
+    }
+
+    /// Returns the next piece. The last one is the SHA-256 digest of all pieces before; `None` after it.
+    ///
+    /// # Errors
+    /// [`Error::Storage`] if the file cannot be read; [`Refusal::NoSpace`] if the member has discarded it, because
+    /// writes needed its room.
+    pub async fn next(&mut self) -> Result<Option<Piece>, Error> {
+        if self.finished {
+            return Ok(None);
+        }
+        let left = self.padded() - self.sent;
+        if left == 0 {
+            self.finished = true;
+            let digest: [u8; 32] = self.digest.clone().finalize().into();
+            return Ok(Some(Piece { blob: Bytes::copy_from_slice(&digest), remaining: 0 }));
+        }
+        let wanted = left.min(limits::SNAPSHOT_PIECE_BYTES as u64) as usize;
+        while self.read.len() < wanted {
+            if self.offset >= self.length {
+                self.read.resize(wanted, 0);
+                break;
+            }
+            let bytes = self.read_some().await?;
+            if bytes.is_empty() {
+                return Err(Error::Storage(format!(
+                    "a snapshot of {} bytes ends after {}",
+                    self.length, self.offset
+                )));
+            }
+            self.offset += bytes.len() as u64;
+            self.read.extend_from_slice(&bytes);
+        }
+        let blob = self.read.split_to(wanted).freeze();
+        self.digest.update(&blob);
+        self.sent += wanted as u64;
+        Ok(Some(Piece { blob, remaining: self.padded() - self.sent }))
+    }
+
+    async fn read_some(&self) -> Result<Bytes, Error> {
+        match &self.source {
+            Source::Bytes(bytes) => Ok(bytes.get(self.offset as usize..).unwrap_or_default().to_vec().into()),
+            Source::File(file, tasks) => {
+                let (file, offset) = (file.clone(), self.offset);
+                let read = move || file.read(offset, limits::SNAPSHOT_CHUNK_BYTES);
+                let failed = |error: std::io::Error| match error.kind() {
+                    std::io::ErrorKind::StorageFull => Refusal::NoSpace.into(),
+                    _ => Error::Storage(error.to_string()),
+                };
+                run_blocking(&**tasks, read).await.map_err(failed)?.map_err(failed)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn pieces(bytes: Bytes) -> Vec<Piece> {
+        let mut backup = Backup::of_bytes(bytes, 1);
+        let mut pieces = Vec::new();
+        while let Some(piece) = backup.next().await.unwrap() {
+            pieces.push(piece);
+        }
+        pieces
+    }
+
+    #[tokio::test]
+    async fn pieces_are_what_etcds_clients_accept() {
+        for length in
+            [0, 1, 511, 512, 513, limits::SNAPSHOT_PIECE_BYTES, 3 * limits::SNAPSHOT_PIECE_BYTES + 77]
+        {
+            let bytes: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
+            let pieces = pieces(bytes.clone().into()).await;
+            let (digest, content) = pieces.split_last().unwrap();
+            let whole: Vec<u8> = content.iter().flat_map(|piece| piece.blob.to_vec()).collect();
+            assert_eq!(whole.len() % 512, 0, "{length}");
+            assert!(whole.len() - length < 512);
+            assert_eq!(whole[..length], bytes[..]);
+            assert!(whole[length..].iter().all(|byte| *byte == 0));
+            let expected: [u8; 32] = Sha256::digest(&whole).into();
+            assert_eq!((&digest.blob[..], digest.remaining), (&expected[..], 0));
+            let mut left = whole.len() as u64;
+            for piece in content {
+                left -= piece.blob.len() as u64;
+                assert_eq!(piece.remaining, left);
+                assert!(piece.blob.len() <= limits::SNAPSHOT_PIECE_BYTES);
+            }
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! The check of free space before a write is proposed, and the alarm NOSPACE when the quota is reached. With
+//! `--compact-near-quota`, a write that does not fit waits for `duties::quota` instead.
+
+use tokio::time::Instant;
+
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::metrics::running::{self, Stage};
+use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::{Command, Outcome, Refusal, Request};
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::queues::headroom::Reservation;
+use crate::core::raft::values::quota_alarm;
+
+impl Consensus {
+    /// Refuses a command that an alarm forbids, or for which this member has no room. A command that passes
+    /// may still be refused when it is applied. The caller keeps the result until the command has its answer.
+    pub(in crate::core::raft) async fn check_room(
+        &self,
+        command: &Command,
+    ) -> Result<Option<Reservation<'_>>, Error> {
+        if let Command::Cluster(ClusterCommand::Alarm(alarm)) = command {
+            // Boxed, as is the wait below, because they would enlarge the future of every write.
+            Box::pin(self.guard_alarm(*alarm)).await?;
+        }
+        if self.inner.machine.refuses(command).is_some() {
+            // This member may lag and not know yet that the alarm was disarmed. A read index shows that, and
+            // writes nothing to the log, whose volume may be full.
+            self.read_barrier().await?;
+            if let Some(refusal) = self.inner.machine.refuses(command) {
+                return Err(refusal.into());
+            }
+        }
+        let cost = command.cost();
+        if cost == 0 {
+            return Ok(None);
+        }
+        let room = &self.inner.room;
+        if room.is_low() {
+            return Err(Refusal::NoSpace.into());
+        }
+        if room.headroom.is_enabled() && !self.inner.machine.follows() {
+            let reserved = match room.headroom.reserve(cost, self.inner.machine.figures().history_bytes) {
+                None => Box::pin(self.wait_for_room(command, cost)).await?,
+                reserved => reserved,
+            };
+            if reserved.is_some() {
+                return Ok(reserved);
+            }
+        }
+        let Some(quota) = room.quota else { return Ok(None) };
+        let reserved = match room.headroom.reserve_within(quota, cost, self.used_bytes()) {
+            None => Box::pin(self.wait_for_other_writes(quota, cost)).await?,
+            reserved => reserved,
+        };
+        if reserved.is_none() {
+            self.raise_for_quota().await;
+            return Err(Refusal::NoSpace.into());
+        }
+        Ok(reserved)
+    }
+
+    /// Returns the size of the store, as the quota counts it without `--compact-near-quota`.
+    fn used_bytes(&self) -> u64 {
+        let machine = &self.inner.machine;
+        self.inner.room.used(machine.figures().history_bytes, || machine.counted_size())
+    }
+
+    /// Waits while only the reservations of other writes keep a write from fitting. They are estimates, which must not
+    /// raise the alarm. Returns `None` if the store itself has no room for the write.
+    async fn wait_for_other_writes(&self, quota: u64, cost: u64) -> Result<Option<Reservation<'_>>, Error> {
+        let headroom = &self.inner.room.headroom;
+        let _waiting = running::enter(Stage::Queue);
+        let wait = async {
+            let _first = headroom.first.lock().await;
+            loop {
+                // An entry that was being applied when the engine was asked may count twice.
+                self.inner.room.forget_size();
+                let used = self.used_bytes();
+                let reserved = headroom.reserve_within(quota, cost, used);
+                if reserved.is_some() || used.saturating_add(cost) >= quota {
+                    return reserved;
+                }
+                // Only the first waiting write polls, so that no write has to signal the end of its reservation.
+                tokio::time::sleep(limits::QUOTA_CHECK_PAUSE).await;
+            }
+        };
+        let wait = tokio::time::timeout(limits::QUOTA_WAIT, wait);
+        let waited = self.inner.cancel.run_until_cancelled(wait).await.ok_or(Error::Stopped)?;
+        waited.map_err(|_| Error::TooManyRequests)
+    }
+
+    /// Waits until a write fits. Returns `None` if this member may not make room for it.
+    async fn wait_for_room(&self, command: &Command, cost: u64) -> Result<Option<Reservation<'_>>, Error> {
+        let (machine, headroom) = (&self.inner.machine, &self.inner.room.headroom);
+        // This member may not have applied the deletes that have made room.
+        self.read_barrier().await?;
+        let since = machine.figures().revision;
+        let _waiting = running::enter(Stage::Queue);
+        let wait = async {
+            let _first = headroom.first.lock().await;
+            loop {
+                if let Some(refusal) = machine.refuses(command) {
+                    return Err(Error::from(refusal));
+                }
+                let reserved = headroom.reserve(cost, machine.figures().history_bytes);
+                if reserved.is_some() || !machine.may_make_room() {
+                    return Ok(reserved);
+                }
+                if headroom.is_too_large(cost, since) {
+                    return Err(Refusal::NoSpace.into());
+                }
+                headroom.request(cost);
+                tokio::time::sleep(limits::QUOTA_CHECK_PAUSE).await;
+            }
+        };
+        let wait = tokio::time::timeout(limits::QUOTA_WAIT, wait);
+        let waited = self.inner.cancel.run_until_cancelled(wait).await.ok_or(Error::Stopped)?;
+        waited.map_err(|_| Error::TooManyRequests)?
+    }
+
+    /// Raises or disarms the guard of a client's alarm, before the alarm itself ([`quota_alarm`]).
+    async fn guard_alarm(&self, command: AlarmCommand) -> Result<(), Error> {
+        let Some(guard) = quota_alarm::guard_of(command.alarm) else { return Ok(()) };
+        let is_left = !command.raised && self.inner.machine.cluster().alarms.list().contains(&guard);
+        if self.inner.room.headroom.is_enabled() || is_left {
+            self.set_alarm(AlarmCommand { alarm: guard, ..command }).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the alarms that members have raised for their quotas, and that may be disarmed when there is room.
+    pub(crate) fn quota_alarms(&self) -> Vec<Alarm> {
+        let machine = &self.inner.machine;
+        if !machine.is_full() {
+            return Vec::new();
+        }
+        let mut members = machine.removed();
+        members.extend(machine.membership().membership().nodes().map(|(id, _)| *id));
+        let alarms = &machine.cluster().alarms;
+        quota_alarm::of_quota(&alarms.list(), &alarms.full_volumes(), &members)
+    }
+
+    /// Raises the alarm NOSPACE. Returns at once if another caller is doing it.
+    pub(crate) async fn raise_for_quota(&self) {
+        let Ok(_raising) = self.inner.room.raising.try_lock() else { return };
+        let alarm = Alarm { kind: AlarmKind::NoSpace, member: self.inner.mine.node };
+        let until = if self.inner.room.headroom.is_enabled() {
+            "keys are deleted or the quota is raised"
+        } else {
+            "a client disarms it"
+        };
+        tracing::warn!("the store has reached its quota; the alarm NOSPACE is raised until {until}");
+        let command = AlarmCommand { alarm, cause: Cause::Held, raised: true };
+        if let Err(error) = self.set_alarm(command).await {
+            tracing::debug!(%error, "the alarm was not raised; the next write raises it");
+        }
+    }
+
+    /// Raises or disarms an alarm. Returns it, unless there was none to disarm.
+    pub(crate) async fn set_alarm(&self, command: AlarmCommand) -> Result<Vec<Alarm>, Error> {
+        let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
+        let request = Request::anonymous(Command::Cluster(ClusterCommand::Alarm(command)));
+        match self.propose_until(request, deadline).await?.reply?.outcome {
+            Outcome::Alarms(alarms) => Ok(alarms),
+            _ => Err(Error::OutcomeUnknown(
+                "the leader answered a change of an alarm with another result".into(),
+            )),
+        }
+    }
+}

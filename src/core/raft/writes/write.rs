@@ -1,0 +1,298 @@
+//! Writes: a request goes to the proposer of the leader, and its reply comes back.
+//!
+//! A request is sent again only if it certainly was not applied, and never will be: the leader did not propose it, or
+//! this member's own log shows that its term has ended without it (`machine::own_writes`). If that is uncertain, the
+//! caller gets [`Error::OutcomeUnknown`], because a second attempt could apply the request twice.
+
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use super::waiting_write::WaitingWrite;
+use crate::core::budget::{Share, Turn};
+use crate::core::env::simulated::variation::{self, Cure};
+use crate::core::error::Error;
+use crate::core::identity::{Level, NodeId};
+use crate::core::limits;
+use crate::core::metrics::running::{self, Stage};
+use crate::core::mvcc::check;
+use crate::core::mvcc::command::{Command, Request};
+use crate::core::raft::adapters::state_machine::wait_applied;
+use crate::core::raft::codec::{self, Stamp};
+use crate::core::raft::handle::{Consensus, full_or_closed};
+use crate::core::raft::machine::{Expected, Fate, Reading};
+use crate::core::raft::messages::wire::{Applied, Proposed};
+use crate::core::raft::queues::forward::{Forwarded, LeaderRequest, Waiting};
+use crate::core::raft::queues::proposer::{Pending, ReplyTo};
+use crate::core::raft::queues::room::Growth;
+use crate::core::raft::store::lists::unanswered;
+use crate::core::raft::values::entry_times::WriteTimes;
+
+/// An applied request, and the pairs that its reply lacks.
+pub(in crate::core::raft) type Written = (Applied, Option<Box<Reading>>);
+
+/// Waits for the leader's answer to a write, or for what this member's own log shows of it.
+async fn outcome(
+    consensus: &Consensus,
+    mut answer: oneshot::Receiver<Proposed>,
+    expected: Option<Expected<'_>>,
+) -> Result<Written, Error> {
+    let answered = |answer: Result<Proposed, _>| {
+        let proposed = answer.unwrap_or_else(|_| Err(Error::OutcomeUnknown("the member stopped".into())));
+        proposed.map(|applied| (applied, None))
+    };
+    let known = |fate| match fate {
+        Fate::Applied(at, reply, reading) => Some(Ok((
+            Applied { term: at.term, index: at.index, reply, times: WriteTimes::default() },
+            reading,
+        ))),
+        Fate::Missed => Some(Err(Error::NoLeader)),
+        Fate::Unknown => None,
+    };
+    let Some(mut expected) = expected else { return answered(answer.await) };
+    tokio::select! {
+        biased;
+        answer = &mut answer => match answered(answer) {
+            Err(error) if error.is_outcome_unknown() => {
+                known(Box::pin(consensus.fate_without_answer(&mut expected)).await).unwrap_or(Err(error))
+            }
+            result => result,
+        },
+        fate = expected.fate() => match known(fate) {
+            Some(result) => result,
+            None => answered(answer.await),
+        },
+    }
+}
+
+impl Consensus {
+    /// Proposes a request of this member itself, which waits for no client. Returns its reply, with the entry that
+    /// applied it. While there is no leader, it waits for one until `deadline`.
+    pub(crate) async fn propose_until(&self, request: Request, deadline: Instant) -> Result<Applied, Error> {
+        self.check_nesting(&request.command)?;
+        let growth = Growth::of(&request.command);
+        let written = self.send(codec::encode_request(request), growth, deadline).await?;
+        self.completed(written).await
+    }
+
+    /// Proposes a client's request in the client's turn.
+    pub(in crate::core::raft) async fn propose_in_turn(
+        &self,
+        request: Request,
+        share: &Share,
+    ) -> Result<Written, Error> {
+        self.check_nesting(&request.command)?;
+        let (growth, keys) = (Growth::of(&request.command), self.keys_visited(&request.command).await);
+        let request = codec::encode_request(request);
+        let (_turn, deadline) =
+            self.turn(share, request.len() + keys * limits::WRITE_COST_OF_KEY_BYTES).await?;
+        self.send(request, growth, deadline).await
+    }
+
+    /// Reads the pairs that a reply lacks into it.
+    pub(in crate::core::raft) async fn completed(
+        &self,
+        (mut applied, reading): Written,
+    ) -> Result<Applied, Error> {
+        if let (Ok(reply), Some(reading)) = (&mut applied.reply, reading) {
+            let machine = &self.inner.machine;
+            let collected = Box::pin(reading.collect(machine, machine.own_share(), &mut reply.outcome));
+            collected.await.map_err(|error| unanswered(&error))?;
+        }
+        Ok(applied)
+    }
+
+    async fn keys_visited(&self, command: &Command) -> usize {
+        if !command.may_visit_many() {
+            return 0;
+        }
+        self.inner.machine.wait_idle().await;
+        self.inner.machine.with_state(|state| state.keys_visited(command, false, limits::LONG_APPLY_KEYS))
+    }
+
+    /// Waits for a client's turn to write. Returns it with the deadline of the write. Waiting does not count towards
+    /// [`limits::REQUEST_TIMEOUT`] as long as the cluster applies other writes.
+    async fn turn(&self, share: &Share, cost: usize) -> Result<(Turn, Instant), Error> {
+        let (mut turn, came) = (pin!(share.write(cost)), Instant::now());
+        let mut deadline = came + limits::REQUEST_TIMEOUT;
+        if let Poll::Ready(turn) = futures::poll!(&mut turn) {
+            return Ok((turn, deadline));
+        }
+        let _waiting = running::enter(Stage::Queue);
+        loop {
+            let applied = self.inner.machine.applied();
+            let granted = tokio::time::timeout_at(deadline, &mut turn).await;
+            if self.inner.machine.applied() != applied && came.elapsed() < limits::UNREAD_TIMEOUT {
+                deadline = Instant::now() + limits::REQUEST_TIMEOUT;
+            }
+            if Instant::now() >= deadline {
+                return Err(if self.leader_is_alive() { Error::TooManyRequests } else { Error::NoLeader });
+            }
+            if let Ok(turn) = granted {
+                return Ok((turn, deadline));
+            }
+        }
+    }
+
+    /// Sends an encoded request to one leader after the other, until it is applied or refused.
+    async fn send(&self, mut request: Bytes, growth: Growth, deadline: Instant) -> Result<Written, Error> {
+        let length = request.len();
+        self.check_size(length)?;
+        loop {
+            let (leader, term) = self.leader_and_term();
+            let attempt = match leader {
+                Some(leader) if self.level() >= Level::STAMPS && !variation::reverted(Cure::SendAgain) => {
+                    let stamp = Stamp::new(self.inner.next_write.fetch_add(1, Ordering::Relaxed), term);
+                    request = stamp.put_on(request, length);
+                    match self.inner.machine.own_writes().expect(stamp) {
+                        None => Err(Error::NoLeader),
+                        expected => {
+                            self.propose_at(leader, request.clone(), expected, growth, deadline).await
+                        }
+                    }
+                }
+                Some(leader) => self.propose_at(leader, request.clone(), None, growth, deadline).await,
+                None => Err(Error::NoLeader),
+            };
+            match attempt {
+                // Nothing was applied, so the next leader can be asked.
+                Err(Error::NoLeader) => {}
+                result => return result,
+            }
+            self.wait_for_another_leader(leader, deadline, Error::NoLeader).await?;
+        }
+    }
+
+    /// Waits for the fate of a write whose answer is lost. If only the stream broke and the leader stays, the log
+    /// may never show it. So this gives up when the leader has had time for the write, and all that is committed by
+    /// then is applied here.
+    async fn fate_without_answer(&self, expected: &mut Expected<'_>) -> Fate {
+        let patience = self.inner.liveness.election_max + self.inner.liveness.slack();
+        if let Ok(fate) = tokio::time::timeout(patience, expected.fate()).await {
+            return fate;
+        }
+        tokio::select! {
+            fate = expected.fate() => fate,
+            // The barrier outlasts an election. Whether it passes or fails, there is nothing more to wait for.
+            _ = self.read_barrier() => expected.fate().now_or_never().unwrap_or(Fate::Unknown),
+        }
+    }
+
+    /// Refuses a transaction that a member could not decode: once in the log, it would stop that member.
+    fn check_nesting(&self, command: &Command) -> Result<(), Error> {
+        let Command::Txn(txn) = command else { return Ok(()) };
+        check::nesting(txn).map_err(|deep| Error::Invalid(deep.to_string()))?;
+        let most = limits::TXN_NESTING_OF_OLD_LEVELS;
+        if check::nests_more_than(txn, most) && self.level() < Level::STAMPS {
+            return Err(Error::Invalid(format!(
+                "too many nested transactions in txn request; the limit is {most} until the cluster has reached {}",
+                Level::STAMPS
+            )));
+        }
+        Ok(())
+    }
+
+    /// Refuses a request that another member could not receive. Members of Setstone 0.1 receive less than
+    /// those of this version.
+    fn check_size(&self, bytes: usize) -> Result<(), Error> {
+        if bytes <= limits::REQUEST_BYTES_OF_FIRST_LEVEL {
+            return Ok(());
+        }
+        let is_alone = || self.membership().is_some_and(|membership| membership.ids().len() == 1);
+        let (most, why) = if self.level() > Level::FIRST || is_alone() {
+            let overhead = limits::RECEIVED_MESSAGE_BYTES - limits::REQUEST_BYTES;
+            (limits::REQUEST_BYTES_MAX + overhead, "")
+        } else {
+            (limits::REQUEST_BYTES_OF_FIRST_LEVEL, " until the cluster has reached level 2")
+        };
+        if bytes > most {
+            return Err(Error::Invalid(format!("the request has {bytes} bytes; the limit is {most}{why}")));
+        }
+        Ok(())
+    }
+
+    async fn propose_at(
+        &self,
+        leader: NodeId,
+        request: Bytes,
+        expected: Option<Expected<'_>>,
+        growth: Growth,
+        deadline: Instant,
+    ) -> Result<Written, Error> {
+        if self.inner.cancel.is_cancelled() {
+            return Err(Error::Stopped);
+        }
+        let queues = &self.inner.queues;
+        let held = queues.waiting.enter(request.len())?;
+        let (reply, answer) = oneshot::channel();
+        let reply = ReplyTo::caller(reply);
+        let is_mine = leader == self.inner.mine.node;
+        if is_mine {
+            let pending = Pending { request, growth, reply, held };
+            queues.proposals.try_send(pending).map_err(|error| full_or_closed(&error))?;
+        } else {
+            let waiting = Waiting { request: LeaderRequest::Propose(request, growth), reply, _held: held };
+            let forwarded = Forwarded { leader, waiting };
+            queues.forwards.try_send(forwarded).map_err(|error| full_or_closed(&error))?;
+        }
+        let waiting = WaitingWrite::new(self, is_mine);
+        let Ok(written) = tokio::time::timeout_at(deadline, outcome(self, answer, expected)).await else {
+            return Err(Error::OutcomeUnknown("the deadline passed before the answer came".into()));
+        };
+        waiting.answered(written.as_ref().map(|(applied, _)| applied.times).unwrap_or_default());
+        let (applied, reading) = written?;
+        if !is_mine {
+            // The client may send a serializable read to this member next, and must find what it wrote.
+            let seen = wait_applied(&self.inner.machine, applied.index);
+            let _applying = running::enter(Stage::Apply);
+            // The write is done in any case, so a follower that lags must not turn it into an error.
+            let _ = tokio::time::timeout_at(deadline, seen).await;
+        }
+        Ok((applied, reading))
+    }
+
+    /// Refuses a new request while this member has applied far fewer entries than its log holds, as etcd
+    /// does.
+    pub(in crate::core::raft) fn check_backlog(&self) -> Result<(), Error> {
+        let applied = self.inner.machine.applied().map_or(0, |id| id.index);
+        let metrics = self.inner.raft.metrics();
+        let last = metrics.borrow_watched().last_log_index.unwrap_or(0);
+        if last.saturating_sub(applied) > limits::APPLY_GAP_ENTRIES {
+            return Err(Error::TooManyRequests);
+        }
+        Ok(())
+    }
+
+    /// Hands a request that a follower has forwarded to the proposer. Refuses a request that this version, or
+    /// a member of this cluster, does not understand: once in the log, it would stop every such member.
+    pub(crate) async fn enqueue(&self, request: Bytes, reply: ReplyTo) {
+        let growth = match codec::decode_with_level(&request) {
+            Ok((_, needed)) if needed > Level::FIRST && needed > self.level() => {
+                let text =
+                    format!("not every member can read this request; the cluster is at {}", self.level());
+                return reply.answer(Err(Error::Invalid(text)));
+            }
+            Ok((request, _)) => Growth::of(&request.command),
+            Err(error) => {
+                tracing::warn!(%error, "a member sent a request that cannot be applied");
+                return reply.answer(Err(Error::Invalid(error.to_string())));
+            }
+        };
+        match self.inner.queues.waiting.enter(request.len()) {
+            Ok(held) => {
+                let pending = Pending { request, growth, reply, held };
+                if let Err(mpsc::error::SendError(pending)) = self.inner.queues.proposals.send(pending).await
+                {
+                    pending.reply.answer(Err(Error::Stopped));
+                }
+            }
+            Err(error) => reply.answer(Err(error)),
+        }
+    }
+}

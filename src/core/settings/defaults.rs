@@ -1,0 +1,121 @@
+//! The defaults of `setstone serve` and of an embedded member, which depend on the pod.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use super::draft::{Draft, Extras, Resolved};
+use super::setting::Setting;
+use super::{Given, apply};
+use crate::config::{Cluster, Config, SizeFrom};
+use crate::core::identity::PodFacts;
+
+const CLIENT_PORT: u16 = 2379;
+const PEER_PORT: u16 = 2380;
+pub(crate) const ADMIN_PORT: u16 = 2381;
+/// Default drain delay in a pod. Kubernetes takes about that long to remove an endpoint from its services.
+const POD_DRAIN_DELAY: Duration = Duration::from_secs(3);
+/// Default grace period. It is shorter than Kubernetes' default of 30 s.
+pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(25);
+
+/// What a process knows about the place where it runs.
+pub(crate) struct Surroundings<'a> {
+    /// Returns the value of an environment variable.
+    pub(crate) variables: &'a dyn Fn(&str) -> Option<String>,
+    /// Text of `/etc/resolv.conf`. Empty if there is no such file.
+    pub(crate) resolv_conf: &'a str,
+}
+
+/// Applies the settings for which `given` has a value to the defaults.
+///
+/// # Errors
+/// A setting is invalid, and the message has its source and its value; or settings contradict each other.
+pub(crate) fn resolve(
+    given: impl Fn(&'static Setting) -> Option<Given>,
+    around: &Surroundings<'_>,
+    extras: Extras,
+) -> Result<Resolved, String> {
+    // Some defaults depend on other settings.
+    let first =
+        apply(Draft::new(Config { name: String::new(), ..Config::on_disk("") }, Extras::default()), &given)?;
+    let pod_ip = pod_ip(around)?;
+    let defaults = defaults(&first, pod_ip, around)?;
+    let mut resolved = apply(Draft::new(defaults, extras), &given)?.finish()?;
+    let config = &mut resolved.config;
+    if let Cluster::StatefulSet { pod, .. } = &mut config.cluster {
+        // All pods of a StatefulSet use the same ports.
+        (pod.client_port, pod.peer_port) = (config.listen_client.port(), config.listen_peer.port());
+    }
+    if config.advertise_client.is_empty() {
+        let scheme = if config.client_tls.is_some() { "unixs" } else { "unix" };
+        let urls = config.unix_sockets.client.iter().map(|path| format!("{scheme}://{}", path.display()));
+        config.advertise_client = urls.collect();
+    }
+    if pod_ip.is_some_and(|ip| ip.is_ipv6()) {
+        // The same manifest serves clusters of both families.
+        let ports =
+            [&mut config.listen_client, &mut config.listen_peer].into_iter().chain(&mut config.listen_admin);
+        ports.filter(|at| at.ip().is_unspecified()).for_each(|at| at.set_ip(Ipv6Addr::UNSPECIFIED.into()));
+    }
+    Ok(resolved)
+}
+
+/// Returns the defaults for a member with the settings of `given`.
+fn defaults(given: &Draft, pod_ip: Option<IpAddr>, around: &Surroundings<'_>) -> Result<Config, String> {
+    let cluster = cluster(given, around)?;
+    let is_pod = matches!(cluster, Cluster::StatefulSet { .. });
+    let has_api =
+        given.config.api_server.is_some() || (around.variables)("KUBERNETES_SERVICE_HOST").is_some();
+    let name = if given.config.name.is_empty() { default_name(&cluster) } else { given.config.name.clone() };
+    let any = pod_ip.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+    let on_disk = Config::on_disk(format!("{name}.setstone"));
+    Ok(Config {
+        name,
+        listen_client: SocketAddr::new(any, CLIENT_PORT),
+        listen_peer: cluster.own_peer_address(any).unwrap_or(SocketAddr::new(any, PEER_PORT)),
+        listen_admin: Some(SocketAddr::new(any, ADMIN_PORT)),
+        cluster,
+        size_from: match (is_pod, has_api) {
+            (true, true) => SizeFrom::StatefulSet,
+            (true, false) => SizeFrom::Setting,
+            (false, _) => SizeFrom::Fixed,
+        },
+        drain_delay: if is_pod { POD_DRAIN_DELAY } else { Duration::ZERO },
+        grace_period: GRACE_PERIOD,
+        ..on_disk
+    })
+}
+
+fn pod_ip(around: &Surroundings<'_>) -> Result<Option<IpAddr>, String> {
+    let value = (around.variables)("SETSTONE_POD_IP").filter(|text| !text.is_empty());
+    value
+        .map(|value| value.parse().map_err(|_| format!("SETSTONE_POD_IP={value:?}: not an IP address")))
+        .transpose()
+}
+
+/// Returns the name of a member that was given none.
+fn default_name(cluster: &Cluster) -> String {
+    match cluster {
+        // Only `setstone etcd` has an initial cluster.
+        Cluster::Single | Cluster::Initial(_) => "setstone-0".into(),
+        Cluster::StatefulSet { pod, .. } => pod.pod_name.clone(),
+        Cluster::Fixed { ordinal, .. } => format!("setstone-{ordinal}"),
+    }
+}
+
+/// Returns the kind of cluster. `SETSTONE_POD_NAME` makes the member a pod of a StatefulSet, `--peers` makes
+/// it a member of a fixed list. With neither, it runs alone.
+fn cluster(given: &Draft, around: &Surroundings<'_>) -> Result<Cluster, String> {
+    if (around.variables)("SETSTONE_POD_NAME").is_none_or(|name| name.is_empty()) {
+        return Ok(given.fixed_cluster()?.unwrap_or(Cluster::Single));
+    }
+    if given.peers.is_some() || given.ordinal.is_some() {
+        return Err(
+            "SETSTONE_POD_NAME is set, so this is a pod of a StatefulSet; remove --peers and --ordinal, which are for members outside one"
+                .into(),
+        );
+    }
+    let pod = PodFacts::from(around.variables, around.resolv_conf).map_err(|error| error.to_string())?;
+    let missing =
+        "SETSTONE_EXPECTED (or --expected) is not set: a pod needs the number of pods at the first install";
+    Ok(Cluster::StatefulSet { pod, expected: given.expected.ok_or(missing)? })
+}

@@ -1,0 +1,52 @@
+//! The settings of a member. Each is declared once, in `table`. The flags, variables and file keys of both command
+//! lines, [`Builder::set`](crate::core::node::Builder::set) and `docs/configuration.md` follow from it. Pure.
+//!
+//! * `setting`: what the table says about a setting
+//! * `table`: the settings
+//! * `values`: parsers for their values
+//! * `draft`: a configuration to which settings are applied; `tls`: its parts about TLS
+//! * `defaults`: the configuration that the settings change, which depends on the pod
+//! * `variables`: environment variables
+
+// Help texts, and the names in etcd's command line, have no use without the command lines.
+#![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
+
+mod defaults;
+mod draft;
+mod setting;
+mod table;
+#[cfg(test)]
+mod tests;
+mod tls;
+pub(crate) mod values;
+pub(crate) mod variables;
+
+pub(crate) use defaults::{ADMIN_PORT, GRACE_PERIOD, Surroundings, resolve};
+pub(crate) use draft::{Draft, Extras, Process, Resolved};
+pub(crate) use setting::{InEtcd, Setting};
+pub(crate) use table::{GROUPS, all, find};
+
+/// The value of a setting as text, and where it comes from.
+#[derive(Clone, Debug)]
+pub(crate) struct Given {
+    pub(crate) text: String,
+    /// The flag, variable or key, for messages.
+    pub(crate) source: String,
+}
+
+/// Applies the settings for which `given` has a value. The order is the table's, because some depend on earlier ones.
+///
+/// # Errors
+/// A value is invalid. The message has its source, and no password.
+pub(crate) fn apply(
+    mut draft: Draft,
+    given: impl Fn(&'static Setting) -> Option<Given>,
+) -> Result<Draft, String> {
+    for setting in all() {
+        let Some(Given { text, source }) = given(setting) else { continue };
+        setting.apply(&mut draft, &text).map_err(|reason| {
+            format!("{source}={:?}: {reason}", crate::core::error::urls_without_passwords(&text))
+        })?;
+    }
+    Ok(draft)
+}

@@ -1,0 +1,150 @@
+//! Sharing pages with a snapshot: their files get a second name in its directory. Pages are never changed, so the
+//! snapshot stays as it is, whatever happens to the engine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+
+use super::files::{self, Appender, Place};
+use super::tree::First;
+use super::{PageStore, edits, page, read_page};
+use crate::core::env::Files;
+use crate::core::env::files::{File, Open};
+use crate::core::env::simulated::{self, Bug};
+use crate::core::storage::engine::{Note, Result};
+
+/// Pages that are noted at a time. Commits wait meanwhile.
+const STEP_PAGES: usize = 1_024;
+
+/// Pages with their first keys.
+type Pages = Vec<(First, Place)>;
+
+/// What a snapshot gets.
+struct Shared<'a> {
+    directory: &'a Path,
+    /// Numbers of the linked files.
+    linked: BTreeSet<u32>,
+    /// Pages that are copied, because not all of their records belong to the snapshot, or because they have moved.
+    copies: Appender,
+}
+
+impl PageStore {
+    /// See [`Engine::share`](super::Engine::share).
+    pub(super) fn share_pages(
+        &self,
+        spans: &[(Bytes, Bytes)],
+        directory: &Path,
+        note: &mut Note<'_>,
+    ) -> Result<bool> {
+        self.check_synced()?;
+        let Some(mut shared) = self.link_files(directory)? else { return Ok(false) };
+        for (from, to) in spans {
+            let mut next = Some(Bytes::clone(from));
+            while let Some(from) = next {
+                let pages;
+                (pages, next) = self.next_pages(&from, to, &mut shared)?;
+                for (first, place) in pages {
+                    if note(&first, &place.encode()).is_break() {
+                        return Ok(true);
+                    }
+                }
+            }
+        }
+        shared.copies.write()?;
+        self.sync(&shared).map_err(|error| {
+            // Linux may have dropped what it could not write, and reports the next sync as a success.
+            self.has_failed_sync.store(true, Ordering::Release);
+            let _ = edits::forget(&*self.files, &self.directory);
+            std::io::Error::other(format!("the history could not be synced: {error}"))
+        })?;
+        // A clean stop syncs the same files, and Linux may have reported a failure only to that sync.
+        self.check_open()?;
+        Ok(true)
+    }
+
+    /// Links all files that have pages. Later pages go into a new one. Returns `None` if the file system cannot do this.
+    fn link_files<'a>(&self, directory: &'a Path) -> Result<Option<Shared<'a>>> {
+        let mut writer = self.writer()?;
+        self.begin_file(&mut writer)?;
+        let linked: BTreeSet<u32> = self.tree.read().older_files(|file| file.live > 0).into_iter().collect();
+        for number in &linked {
+            let (file, link) = (files::path(&self.directory, *number), files::path(directory, *number));
+            if let Err(error) = self.files.hard_link(&file, &link) {
+                tracing::debug!(%error, "the volume does not support hard links; a snapshot copies the history");
+                return Ok(None);
+            }
+        }
+        let copies = Appender::create(&*self.files, directory, writer.appender.number)?;
+        Ok(Some(Shared { directory, linked, copies }))
+    }
+
+    /// Returns the next pages with records in `from..to`, and the key at which to continue.
+    fn next_pages(&self, from: &[u8], to: &[u8], shared: &mut Shared<'_>) -> Result<(Pages, Option<Bytes>)> {
+        let tree = self.tree.read();
+        let mut pages = Vec::new();
+        let mut next = tree.holding(from);
+        while let Some((first, place)) = next.filter(|(first, _)| &first[..] < to) {
+            if pages.len() == STEP_PAGES {
+                return Ok((pages, Some(Bytes::copy_from_slice(first))));
+            }
+            let after = tree.after(first);
+            let is_whole = &first[..] >= from && after.is_some_and(|(after, _)| &after[..] <= to);
+            if is_whole && shared.linked.contains(&place.file) {
+                pages.push((first.clone(), place));
+            } else {
+                let whole = self.read(tree.file(place), first, place)?;
+                let mut part = Vec::new();
+                let mut records = whole.records().filter(|(key, _)| *key >= from && *key < to).peekable();
+                let first = records.peek().map(|(key, _)| First::from(*key));
+                records.for_each(|(key, value)| page::push(&mut part, key, value));
+                if let Some(first) = first {
+                    pages.push((first, shared.copies.append(&part)?));
+                }
+            }
+            next = after;
+        }
+        Ok((pages, None))
+    }
+
+    fn sync(&self, shared: &Shared<'_>) -> Result<()> {
+        if simulated::planted(Bug::LinkUnsynced) {
+            return Ok(());
+        }
+        for number in shared.linked.iter().chain([&shared.copies.number]) {
+            self.files.open(&files::path(shared.directory, *number), Open::Write)?.sync_data()?;
+        }
+        Ok(())
+    }
+}
+
+/// The pages in the directory of a snapshot.
+#[derive(Debug)]
+pub struct SharedPages {
+    directory: PathBuf,
+    files: BTreeMap<u32, Arc<dyn File>>,
+}
+
+impl SharedPages {
+    /// Opens the files. They stay readable if they are removed.
+    pub fn open(files: &dyn Files, directory: &Path) -> Result<Self> {
+        let mut opened = BTreeMap::new();
+        for number in files::numbers(files, directory)? {
+            opened.insert(number, Arc::from(files.open(&files::path(directory, number), Open::Read)?));
+        }
+        Ok(Self { directory: directory.to_owned(), files: opened })
+    }
+
+    /// Returns the records of the page that begins with `first`. `place` is what [`Engine::share`](super::Engine::share)
+    /// has noted.
+    ///
+    /// # Errors
+    /// Returns [`EngineError::Damaged`] if the page is missing or not as it was written.
+    pub fn records(&self, first: &[u8], place: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
+        let place = Place::decode(place)?;
+        let read = read_page(&self.directory, self.files.get(&place.file).cloned(), first, place)?;
+        Ok(read.records().map(|(key, value)| page::copy(key, value)).collect())
+    }
+}

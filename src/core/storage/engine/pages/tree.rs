@@ -1,0 +1,127 @@
+//! The tree in memory: the first key of each page, and where the page is.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::files::Place;
+use super::sizes::file_bytes;
+use crate::core::env::files::File;
+
+/// The first key of a page.
+pub(super) type First = Box<[u8]>;
+
+/// A file of pages.
+#[derive(Clone, Debug)]
+pub(super) struct Used {
+    pub(super) file: Arc<dyn File>,
+    /// Its length in bytes.
+    pub(super) total: u64,
+    /// Bytes of the pages in it that the tree names.
+    pub(super) live: u64,
+}
+
+impl Used {
+    /// Returns whether the file is so small that its pages should move to another one.
+    pub(super) fn is_small(&self) -> bool {
+        self.total < file_bytes(0)
+    }
+}
+
+/// Pages and files. A page holds the keys from its first one up to that of the next page.
+#[derive(Debug, Default)]
+pub(super) struct Tree {
+    pages: BTreeMap<First, Place>,
+    pub(super) files: BTreeMap<u32, Used>,
+    /// For each file that is being emptied, the bytes of the pages that were moved to another one.
+    pub(super) moved: BTreeMap<u32, u64>,
+}
+
+/// Changes of a tree.
+#[derive(Debug, Default)]
+pub(super) struct Edits {
+    pub(super) removed: Vec<First>,
+    pub(super) added: Vec<(First, Place)>,
+}
+
+impl Tree {
+    /// Returns the page that holds a key if it exists: the last one that begins up to `end`.
+    pub(super) fn floor(&self, end: Bound<&[u8]>) -> Option<(&First, Place)> {
+        let found = self.pages.range::<[u8], _>((Bound::Unbounded, end)).next_back();
+        found.map(|(first, place)| (first, *place))
+    }
+
+    /// Returns the page to which `key` belongs. Lower keys than that of the first page belong to it.
+    pub(super) fn holding(&self, key: &[u8]) -> Option<(&First, Place)> {
+        self.floor(Bound::Included(key))
+            .or_else(|| self.pages.first_key_value().map(|(first, place)| (first, *place)))
+    }
+
+    /// Returns the page after the one that begins with `first`.
+    pub(super) fn after(&self, first: &[u8]) -> Option<(&First, Place)> {
+        let range = (Bound::Excluded(first), Bound::Unbounded);
+        self.pages.range::<[u8], _>(range).next().map(|(first, place)| (first, *place))
+    }
+
+    /// Returns where the page is that begins with `first`.
+    pub(super) fn get(&self, first: &[u8]) -> Option<Place> {
+        self.pages.get(first).copied()
+    }
+
+    /// Returns all pages in order.
+    pub(super) fn pages(&self) -> impl DoubleEndedIterator<Item = (&First, Place)> {
+        self.pages.iter().map(|(first, place)| (first, *place))
+    }
+
+    /// Adds a page, or moves it.
+    pub(super) fn add(&mut self, first: First, place: Place) {
+        if let Some(file) = self.files.get_mut(&place.file) {
+            file.live += place.frame();
+        }
+        if let Some(before) = self.pages.insert(first, place) {
+            self.leave(before);
+        }
+    }
+
+    fn leave(&mut self, place: Place) {
+        if let Some(file) = self.files.get_mut(&place.file) {
+            file.live = file.live.saturating_sub(place.frame());
+        }
+    }
+
+    /// Makes changes. Returns the numbers of the older files that hold no page any more.
+    pub(super) fn edit(&mut self, edits: Edits) -> Vec<u32> {
+        for first in edits.removed {
+            if let Some(place) = self.pages.remove(&first) {
+                self.leave(place);
+            }
+        }
+        for (first, place) in edits.added {
+            self.add(first, place);
+        }
+        let unused = self.older_files(|file| file.live == 0);
+        for number in &unused {
+            self.files.remove(number);
+            self.moved.remove(number);
+        }
+        unused
+    }
+
+    /// Returns the file with the page at `place`.
+    pub(super) fn file(&self, place: Place) -> Option<Arc<dyn File>> {
+        self.files.get(&place.file).map(|used| used.file.clone())
+    }
+
+    /// Returns the numbers of all files but the newest that `is_meant` chooses.
+    pub(super) fn older_files(&self, is_meant: impl Fn(&Used) -> bool) -> Vec<u32> {
+        let newest = self.files.last_key_value().map(|(number, _)| *number);
+        let older = self.files.iter().filter(|(number, used)| Some(**number) != newest && is_meant(used));
+        older.map(|(number, _)| *number).collect()
+    }
+
+    /// Returns the length of all files in bytes. A page that is being moved counts once, so that giving space back never
+    /// takes a store over its quota.
+    pub(super) fn size(&self) -> u64 {
+        self.files.values().map(|file| file.total).sum::<u64>().saturating_sub(self.moved.values().sum())
+    }
+}

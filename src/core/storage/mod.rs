@@ -1,0 +1,73 @@
+//! Persistent storage: the write-ahead log, the snapshots and the state engine. The only module that uses
+//! sled.
+//!
+//! Storage knows nothing of consensus or of the state machine: an entry is a log id and bytes, a record a key
+//! and a value. Every file except sled's goes through [`crate::core::env::Files`], so that every crash can be
+//! simulated. The log and the newest snapshot are the truth; the engine is a cache of them
+//! (docs/design/README.md). Calls block unless their documentation says otherwise.
+//!
+//! * `damage`: what every check of persistent data reports
+//! * `log`: the segmented write-ahead log
+//! * `engine`: an ordered key-value store, on disk or in memory
+//! * `snapshot`: the snapshot format and the snapshot directories
+//! * `directory`: the layout of a data directory, its lock, and how it is retired
+//! * `check`: offline verification of a data directory
+
+pub mod check;
+mod damage;
+pub mod directory;
+pub mod engine;
+pub mod log;
+pub mod snapshot;
+
+#[cfg(test)]
+mod testing;
+
+pub use damage::Damage;
+pub use directory::DataDirectory;
+pub use engine::{Batch, Engine, MemoryEngine, SledEngine};
+pub use log::{Done, Entry, Log, LogId, Vote};
+pub use snapshot::{SnapshotReader, SnapshotWriter, Snapshots};
+
+use std::io;
+use std::path::Path;
+
+use crate::core::env::Files;
+use crate::core::env::files::Open;
+
+/// Suffix of the temporary file that [`replace_file`] writes.
+pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
+
+/// Returns the directory that contains this file or directory.
+pub(crate) fn parent_of(path: &Path) -> &Path {
+    match path.parent() {
+        Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
+        Some(parent) => parent,
+        None => Path::new("/"),
+    }
+}
+
+/// Replaces a file atomically: after any crash it has either the old bytes or the new ones. Writes a
+/// temporary file, syncs it, renames it and syncs the directory. A temporary file left by a crash is
+/// overwritten.
+pub fn replace_file(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(TEMPORARY_SUFFIX);
+    let temporary = Path::new(&temporary);
+    if files.exists(temporary)? {
+        files.remove_file(temporary)?;
+    }
+    let file = files.open(temporary, Open::Create)?;
+    file.write_at(bytes, 0)?;
+    file.sync_data()?;
+    files.rename(temporary, path)?;
+    files.sync_dir(parent_of(path))
+}
+
+/// Reads a small file completely.
+///
+/// # Errors
+/// Returns `FileTooLarge` if the file has more than `limit` bytes, or the operating system's error.
+pub fn read_small_file(files: &dyn Files, path: &Path, limit: usize) -> io::Result<Vec<u8>> {
+    crate::core::env::files::read_small(files, path, limit as u64)
+}

@@ -1,0 +1,171 @@
+//! A snapshot that a peer sends. Its blocks have checksums, so after a crash the valid part is found without
+//! further records.
+
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+
+use sha2::{Digest, Sha256};
+
+use super::{
+    Result, SnapshotError, SnapshotFile, SnapshotHeader, SnapshotReader, Snapshots, Verified, reader,
+};
+use crate::core::env::files::{File, Open};
+use crate::core::limits;
+
+const SUFFIX: &str = ".part";
+
+/// A snapshot that is being received. If it is dropped before [`finish`](Self::finish), the received part
+/// stays on disk, and the transfer can be resumed.
+#[derive(Debug)]
+pub struct Incoming {
+    snapshots: Snapshots,
+    path: PathBuf,
+    file: Box<dyn File>,
+    offset: u64,
+    length: u64,
+    unsynced: usize,
+}
+
+/// Returns the file name for a transfer. The peer's id may contain any characters, so it is hashed.
+fn name_of(id: &str, length: u64) -> String {
+    let digest = Sha256::digest(id.as_bytes());
+    let mut name = String::new();
+    for byte in digest.iter().take(16) {
+        let _ = write!(name, "{byte:02x}");
+    }
+    let _ = write!(name, "-{length:016x}{SUFFIX}");
+    name
+}
+
+pub(super) fn remove_all_but(snapshots: &Snapshots, kept: Option<&str>) -> Result<()> {
+    let directory = &snapshots.incoming;
+    for name in snapshots.files.list(directory).map_err(SnapshotError::io(directory))? {
+        if Some(&*name) != kept && name.ends_with(SUFFIX) {
+            let path = directory.join(name);
+            snapshots.files.remove_file(&path).map_err(SnapshotError::io(&path))?;
+        }
+    }
+    Ok(())
+}
+
+/// Syncs the received data. If that fails, the file is removed: the kernel then considers its pages clean, so
+/// neither reading them back nor another sync proves anything about the disk.
+fn sync(snapshots: &Snapshots, path: &Path, file: &dyn File) -> Result<()> {
+    file.sync_data().map_err(|error| {
+        // If the file cannot be removed, it cannot be renamed to a snapshot either: both change a directory.
+        let removed = snapshots.files.remove_file(path);
+        SnapshotError::io(path)(removed.err().unwrap_or(error))
+    })
+}
+
+impl Incoming {
+    pub(super) fn begin(snapshots: Snapshots, id: &str, length: u64) -> Result<Self> {
+        let name = name_of(id, length);
+        remove_all_but(&snapshots, Some(&name))?;
+        let path = snapshots.incoming.join(name);
+        let io = SnapshotError::io(&path);
+        let files = &snapshots.files;
+        let (file, offset) = if files.exists(&path).map_err(&io)? {
+            let offset = reader::sound_bytes(files.open(&path, Open::Read).map_err(&io)?).map_err(&io)?;
+            let file = files.open(&path, Open::Write).map_err(&io)?;
+            file.set_length(offset).map_err(&io)?;
+            sync(&snapshots, &path, &*file)?;
+            (file, offset.min(length))
+        } else {
+            let file = files.open(&path, Open::Create).map_err(&io)?;
+            files.sync_dir(&snapshots.incoming).map_err(&io)?;
+            (file, 0)
+        };
+        snapshots.check_room(length - offset)?;
+        Ok(Self { snapshots, path, file, offset, length, unsynced: 0 })
+    }
+
+    /// Returns the number of bytes received, which is the offset at which the sender continues.
+    pub fn offset(&self) -> u64 {
+        self.offset
+    }
+
+    /// Returns the total length in bytes.
+    pub fn length(&self) -> u64 {
+        self.length
+    }
+
+    /// Writes bytes at [`offset`](Self::offset). Blocks.
+    ///
+    /// # Errors
+    /// Returns [`SnapshotError::Invalid`] for another offset or data beyond the length; nothing was written
+    /// then.
+    pub fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
+        let end = offset.checked_add(bytes.len() as u64);
+        if offset != self.offset || end.is_none_or(|end| end > self.length) {
+            let text = format!(
+                "{} bytes at offset {offset}, after {} of {} bytes",
+                bytes.len(),
+                self.offset,
+                self.length
+            );
+            return Err(SnapshotError::Invalid(text));
+        }
+        let io = SnapshotError::io(&self.path);
+        self.file.write_at(bytes, offset).map_err(&io)?;
+        self.offset += bytes.len() as u64;
+        self.unsynced += bytes.len();
+        if self.unsynced >= limits::SNAPSHOT_SYNC_BYTES {
+            sync(&self.snapshots, &self.path, &*self.file)?;
+            self.unsynced = 0;
+        }
+        Ok(())
+    }
+
+    /// Verifies the received file, and makes it a durable snapshot like a local one. A damaged file is
+    /// removed, so that the peer sends it again from the start. Blocks.
+    ///
+    /// # Errors
+    /// Returns [`SnapshotError::Invalid`] if the transfer is not complete; the received part is kept.
+    pub fn finish(self) -> Result<(SnapshotFile, Verified)> {
+        self.finish_if(|_| Ok(()))
+    }
+
+    /// Like [`finish`](Self::finish), but only if `check` accepts the header. Otherwise the file is removed
+    /// and never becomes a snapshot. Blocks.
+    ///
+    /// # Errors
+    /// The same as [`finish`](Self::finish), and the errors of `check`.
+    pub fn finish_if(
+        self,
+        check: impl FnOnce(&SnapshotHeader) -> Result<()>,
+    ) -> Result<(SnapshotFile, Verified)> {
+        self.finish_as(false, check)
+    }
+
+    /// Like [`finish_if`](Self::finish_if). If `is_linked`, the result is a linked snapshot.
+    pub(crate) fn finish_as(
+        self,
+        is_linked: bool,
+        check: impl FnOnce(&SnapshotHeader) -> Result<()>,
+    ) -> Result<(SnapshotFile, Verified)> {
+        if self.offset != self.length {
+            let text = format!("only {} of {} bytes were received", self.offset, self.length);
+            return Err(SnapshotError::Invalid(text));
+        }
+        sync(&self.snapshots, &self.path, &*self.file)?;
+        let checked = SnapshotReader::open(&*self.snapshots.files, &self.path)
+            .and_then(|reader| check(reader.header()));
+        let adopted = checked.and_then(|()| {
+            if is_linked {
+                self.snapshots.unpack(&self.path, &*self.file)
+            } else {
+                self.snapshots.adopt(&self.path)
+            }
+        });
+        let is_spent = match &adopted {
+            Ok(_) => is_linked,
+            Err(error) => !matches!(error, SnapshotError::Io { .. }),
+        };
+        if is_spent {
+            let removed = self.snapshots.files.remove_file(&self.path);
+            removed.map_err(SnapshotError::io(&self.path))?;
+        }
+        adopted
+    }
+}

@@ -1,0 +1,96 @@
+//! The space that snapshots and backups take on the volume.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::unnamed::UnnamedFiles;
+use super::{Result, SnapshotError, Snapshots, WRITING_SUFFIX, linked};
+use crate::core::env::files::{File, Open};
+use crate::core::limits;
+use crate::core::storage::directory::RETIRED_PREFIX;
+use crate::core::storage::parent_of;
+
+/// Returns the number of bytes that no snapshot or backup takes on a volume of `total` bytes.
+fn spare(total: u64) -> u64 {
+    limits::SPARE_BYTES.min(total / 16)
+}
+
+impl Snapshots {
+    /// Creates an empty file without a name. It disappears when it is closed.
+    pub fn unnamed(&self) -> Result<Box<dyn File>> {
+        let path = self.temporary(WRITING_SUFFIX);
+        let io = SnapshotError::io(&path);
+        let file = self.files.open(&path, Open::Create).map_err(&io)?;
+        self.files.remove_file(&path).map_err(&io)?;
+        Ok(self.unnamed.add(file))
+    }
+
+    /// Returns the open files without a name: those of backups.
+    pub(crate) fn backups(&self) -> &UnnamedFiles {
+        &self.unnamed
+    }
+
+    /// Returns the number of bytes that a new file may take, if it must leave `floor` bytes free, and what
+    /// [`Snapshots::check_room`] keeps for the log.
+    pub(crate) fn room_above(&self, floor: u64) -> Result<u64> {
+        let space = self.files.space(&self.directory).map_err(SnapshotError::io(&self.directory))?;
+        Ok(space.free.saturating_sub(floor.max(spare(space.total))))
+    }
+
+    /// Checks that a file of about `bytes` leaves enough free space for the log while it is written. If the
+    /// log runs out of space, the member stops; without a new snapshot, it continues.
+    ///
+    /// # Errors
+    /// Returns `StorageFull` if there is too little space.
+    pub fn check_room(&self, bytes: u64) -> Result<()> {
+        let io = SnapshotError::io(&self.directory);
+        let space = self.files.space(&self.directory).map_err(&io)?;
+        if space.free < bytes.saturating_add(bytes / 16).saturating_add(spare(space.total)) {
+            return Err(io(io::Error::from(io::ErrorKind::StorageFull)));
+        }
+        Ok(())
+    }
+
+    /// Returns the bytes of the copies that are being made beside backups: transfers, snapshots in one file, and the
+    /// successor of a lost disk. What cannot be measured counts as taken for good.
+    pub(crate) fn copies_in_progress(&self) -> u64 {
+        let is_written = |path: &Path| path.to_string_lossy().ends_with(WRITING_SUFFIX);
+        self.bytes_in(&self.incoming, |_| true)
+            + self.bytes_in(&self.directory, is_written)
+            + self.retired_bytes()
+    }
+
+    /// Returns the bytes of the history in retired directories, which are removed when their successor serves.
+    fn retired_bytes(&self) -> u64 {
+        let history_in = |retired: PathBuf| {
+            // State and snapshot share their files, and either may be removed first.
+            let places = self.paths_in(&retired.join("snapshots")).chain([retired.join("state/pages")]);
+            places.map(|place| self.bytes_in(&place, |_| true)).max().unwrap_or(0)
+        };
+        let is_retired = |path: &PathBuf| {
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(RETIRED_PREFIX))
+        };
+        self.paths_in(parent_of(&self.directory)).filter(is_retired).map(history_in).sum()
+    }
+
+    /// Returns the bytes of the files that linked snapshots keep, and the state has removed. What cannot be measured
+    /// counts as shared.
+    pub(crate) fn unshared_bytes(&self) -> u64 {
+        let is_unshared = |path: &Path| {
+            !linked::is_content_file(path) && self.files.is_linked(path).is_ok_and(|linked| !linked)
+        };
+        // Also those that are being removed.
+        let linked = self.paths_in(&self.directory).filter(|path| linked::is_linked(path));
+        linked.map(|snapshot| self.bytes_in(&snapshot, is_unshared)).sum()
+    }
+
+    fn bytes_in(&self, directory: &Path, counts: impl Fn(&Path) -> bool) -> u64 {
+        let paths = self.paths_in(directory).filter(|path| counts(path));
+        paths.flat_map(|path| self.files.about(&path)).map(|about| about.bytes).sum()
+    }
+
+    fn paths_in(&self, directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+        let directory = directory.to_owned();
+        self.files.list(&directory).into_iter().flatten().map(move |name| directory.join(name))
+    }
+}

@@ -1,0 +1,3 @@
+//! The released module `setstone::proto`.
+
+pub use crate::core::proto::*;
