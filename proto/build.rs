@@ -5,7 +5,7 @@
 
 #![allow(clippy::disallowed_methods)] // A build script writes its output itself.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tonic_prost_build::Builder;
 
@@ -38,27 +38,38 @@ const SERVER: [&str; 10] = [
     "proto/setstone/repairs.proto",
 ];
 
+/// Frozen copies of what only members use, below `proto/released`.
+const RELEASED: [&str; 3] = ["setstone/auth.proto", "setstone/log.proto", "setstone/peer.proto"];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    for file in CLIENT.iter().chain(&SERVER) {
+    for file in CLIENT.iter().chain(&SERVER).chain(&["proto/released"]) {
         println!("cargo:rerun-if-changed={file}");
     }
     pack_relocations();
     write_descriptors()?;
 
-    let mut of_members = protox::compile(SERVER, ["proto"])?;
-    for imported in of_members.file.iter_mut().filter(|file| CLIENT_PACKAGES.contains(&file.package())) {
-        imported.service.clear();
-    }
-    with_messages_of_client().compile_fds(of_members)?;
+    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    write_for_members(&SERVER, &["proto"], &out)?;
+    write_for_members(&RELEASED, &["proto/released", "proto"], &out.join("released"))?;
 
     let of_clients = protox::compile(CLIENT, ["proto"])?;
     with_messages_of_client().build_client(false).compile_fds(of_clients.clone())?;
 
     // `tests/client_package.rs` compares this with the code that is checked in.
-    let expected = PathBuf::from(std::env::var("OUT_DIR")?).join("client");
+    let expected = out.join("client");
     std::fs::create_dir_all(&expected)?;
     generator().build_server(false).out_dir(expected).compile_fds(of_clients)?;
     Ok(())
+}
+
+/// Writes the messages, clients and servers of `files`, without those of the client API that they import.
+fn write_for_members(files: &[&str], folders: &[&str], out: &Path) -> Result<(), Box<dyn std::error::Error>> {
+    let mut compiled = protox::compile(files, folders)?;
+    for imported in compiled.file.iter_mut().filter(|file| CLIENT_PACKAGES.contains(&file.package())) {
+        imported.service.clear();
+    }
+    std::fs::create_dir_all(out)?;
+    Ok(with_messages_of_client().out_dir(out).compile_fds(compiled)?)
 }
 
 fn generator() -> Builder {

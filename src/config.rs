@@ -9,6 +9,7 @@
 //! * `backups`: backups that the members make by themselves; `recovery`: their changes and retention, and seeds
 //! * `slow`, `traces`: log lines about slow requests, and traces of calls
 //! * `duration`: durations as text
+//! * `member`: all settings, as the member holds them
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -26,6 +27,7 @@ mod backups;
 pub(crate) mod duration;
 mod initial;
 mod maintenance;
+mod member;
 mod recovery;
 mod slow;
 mod tls;
@@ -36,6 +38,7 @@ pub use auth::{AuthConfig, Jwt, Tokens};
 pub use backups::Backups;
 pub use initial::InitialCluster;
 pub use maintenance::{AutoCompaction, Maintenance};
+pub(crate) use member::MemberConfig;
 pub(crate) use recovery::{Keeping, Seeding, parse_cluster};
 pub use slow::SlowRequests;
 pub use tls::PeerTls;
@@ -316,72 +319,15 @@ impl RequestLimits {
 impl Config {
     /// Returns the URLs that the node advertises to clients. `bound` is the address of its client port.
     pub fn client_urls(&self, bound: SocketAddr) -> Vec<String> {
-        if !self.advertise_client.is_empty() {
-            return self.advertise_client.clone();
-        }
-        if !self.serve_clients {
-            return Vec::new();
-        }
-        let host = match &self.cluster {
-            Cluster::StatefulSet { pod, .. } => Some(pod.fqdn()),
-            // The other members find this one by its name, and so can clients.
-            Cluster::Fixed { ordinal, peers } if bound.ip().is_unspecified() => {
-                let own = peers.get(usize::from(*ordinal)).and_then(|own| own.rsplit_once(':'));
-                own.map(|(host, _)| host.to_owned())
-            }
-            Cluster::Fixed { .. } | Cluster::Single | Cluster::Initial(_) => None,
-        };
-        let place = host.map_or_else(|| reachable(bound), |host| format!("{host}:{}", bound.port()));
-        let scheme = if self.client_tls.is_some() { "https" } else { "http" };
-        vec![format!("{scheme}://{place}")]
+        MemberConfig::from(self.clone()).client_urls(bound)
     }
 
-    /// Checks that the settings are valid and consistent. [`Node::start`](crate::Node::start) calls this.
+    /// Checks that the settings are valid and consistent. [`Node::start`](crate::Node::start) does this.
     ///
     /// # Errors
     /// A description of the first problem.
     pub fn validate(&self) -> Result<(), String> {
-        if self.name.is_empty() {
-            return Err("the name is empty".into());
-        }
-        self.cluster.validate()?;
-        self.tuning.validate()?;
-        self.auth.validate()?;
-        tls::validate(self.client_tls.as_ref(), self.peer_tls.as_ref(), &self.cluster, &self.auth)?;
-        self.requests.validate()?;
-        self.traces.as_ref().map(Traces::validate).transpose()?;
-        if self.per_address.connections == 0 {
-            return Err("the limit of 0 connections per address is invalid; use at least 1".into());
-        }
-        if self.max_voters == 0 {
-            return Err("the maximum of 0 voters is invalid; use at least 1".into());
-        }
-        if !self.serve_clients && !self.also_listen.client.is_empty() {
-            return Err("there are client addresses to listen on, but `serve_clients` is false".into());
-        }
-        let mut listeners = Vec::new();
-        listeners.extend(self.serve_clients.then_some(("client", self.listen_client)));
-        listeners.extend((!matches!(self.cluster, Cluster::Single)).then_some(("peer", self.listen_peer)));
-        listeners.extend(self.listen_admin.map(|address| ("admin", address)));
-        let also = &self.also_listen;
-        for (name, addresses) in [("client", &also.client), ("peer", &also.peer), ("admin", &also.admin)] {
-            listeners.extend(addresses.iter().map(|address| (name, *address)));
-        }
-        for (index, (one, address)) in listeners.iter().enumerate() {
-            let taken =
-                listeners.iter().take(index).find(|(_, other)| other == address && address.port() != 0);
-            if let Some((other, _)) = taken {
-                return Err(format!("the {one} and the {other} listener are both at {address}"));
-            }
-        }
-        let least = self.longest_stop();
-        if self.grace_period < least || self.grace_period <= self.drain_delay {
-            return Err(format!(
-                "the grace period of {:?} is too short for a stop; with the drain delay of {:?} it needs at least {least:?}",
-                self.grace_period, self.drain_delay
-            ));
-        }
-        Ok(())
+        MemberConfig::from(self.clone()).validate()
     }
 }
 
@@ -411,23 +357,6 @@ impl Cluster {
             )),
             Self::Initial(initial) => initial.validate(),
             Self::Single | Self::StatefulSet { .. } | Self::Fixed { .. } => Ok(()),
-        }
-    }
-}
-
-impl Config {
-    /// Returns the longest duration of a regular stop, for the steps that have their own time limit. A pod
-    /// that leaves the cluster waits for its removal between these steps, until the grace period ends.
-    fn longest_stop(&self) -> Duration {
-        match self.cluster {
-            Cluster::StatefulSet { .. } => {
-                self.drain_delay
-                    + limits::OWNER_TIMEOUT
-                    + limits::EVENT_AT_STOP
-                    + limits::HANDOVER_TIMEOUT
-                    + limits::STOP_CLOSING
-            }
-            Cluster::Single | Cluster::Fixed { .. } | Cluster::Initial(_) => self.drain_delay,
         }
     }
 }

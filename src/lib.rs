@@ -43,6 +43,8 @@ pub mod client;
 pub mod config;
 mod core;
 mod lab;
+// `.ci/api` also compiles the product without it.
+#[cfg(not(core_only))]
 mod released;
 
 #[doc(inline)]
@@ -59,6 +61,7 @@ pub use self::lab::testing;
 #[cfg(feature = "simulation")]
 #[doc(hidden)]
 pub use self::lab::{fuzzing, simulation};
+#[cfg(not(core_only))]
 #[doc(hidden)]
 pub use self::released::{
     api, backups, discovery, env, error, identity, limits, membership, metrics, mvcc, node, proto, raft,

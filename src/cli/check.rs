@@ -72,9 +72,8 @@ pub(super) fn run(arguments: &Arguments, global: &Global, out: &mut dyn Write) -
     if matches!(identity, Ok(None)) && files.list(root).map_err(fail)?.iter().all(|name| name == "lock") {
         return print_blank(root, global.json, out);
     }
-    let report = check::check_with(&*files, root, Some(content_check), &mut |path| {
-        scan_state(&files, path, scratch())
-    });
+    let report =
+        check::check(&*files, root, Some(content_check), &mut |path| scan_state(&files, path, scratch()));
     let findings = Findings { identity: identity.map_err(|error| error.to_string()), report };
     if global.json {
         output::print_json(out, &findings.json())?;

@@ -5,7 +5,8 @@
 use std::path::Path;
 
 use super::settings::{Flags, gather};
-use crate::core::settings::{self, Extras, Resolved, Surroundings};
+use crate::config::MemberConfig;
+use crate::core::settings::{self, Resolved, Surroundings};
 
 /// Sources of the configuration other than the flags.
 pub(super) struct Inputs<'a> {
@@ -24,7 +25,7 @@ pub(super) struct Inputs<'a> {
 pub(super) fn resolve(flags: &Flags, inputs: &Inputs<'_>) -> Result<Resolved, String> {
     let given = gather(flags, inputs.variables, inputs.read)?;
     let surroundings = Surroundings { variables: inputs.variables, resolv_conf: inputs.resolv_conf };
-    settings::resolve(|setting| given.get(setting.name).cloned(), &surroundings, Extras::default())
+    settings::resolve(|setting| given.get(setting.name).cloned(), &surroundings, MemberConfig::default())
 }
 
 #[cfg(test)]

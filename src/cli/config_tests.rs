@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, Command, FromArgMatches};
 
 use super::*;
-use crate::config::{Cluster, Config, Data};
+use crate::config::{Cluster, Data, MemberConfig};
 use crate::core::settings::Setting;
 use crate::core::transport::tls::{Identity, Version};
 
@@ -36,7 +36,7 @@ fn with(arguments: &[&str], variables: &[(&str, &str)], file: Option<&str>) -> R
     resolve(&flags(arguments), &inputs)
 }
 
-fn config(arguments: &[&str], variables: &[(&str, &str)]) -> Config {
+fn config(arguments: &[&str], variables: &[(&str, &str)]) -> MemberConfig {
     with(arguments, variables, None).unwrap().config
 }
 

@@ -22,7 +22,7 @@ use super::config::{self, Inputs};
 use super::exit::{Exit, Failure};
 use super::settings::Flags;
 use super::signals::Signals;
-use crate::config::{Cluster, Config, Data};
+use crate::config::{Cluster, Data, MemberConfig};
 use crate::core::env::log_filter::LogFilter;
 use crate::core::env::real_files::RealFiles;
 use crate::core::error::Error;
@@ -30,7 +30,7 @@ use crate::core::identity::{DiskState, IdentityFile};
 use crate::core::limits;
 use crate::core::node::Node;
 use crate::core::settings::variables::{self, Runner};
-use crate::core::settings::{self, Extras, Process, Resolved, values};
+use crate::core::settings::{self, Process, Resolved, values};
 
 /// Run a member of a cluster
 #[derive(Args, Clone, Debug)]
@@ -213,13 +213,12 @@ fn start_log(settings: &Process) -> Result<(), Failure> {
 /// A recovery, the repair of a damaged state and the replacement of a lost disk take effect at the next start. The member
 /// makes that start itself, because there may be no supervisor, and systemd's unit takes the exit code of a disk for final.
 async fn serve(settings: Resolved, ready_message: &str) -> Result<Exit, Failure> {
-    let Resolved { mut config, extras, process, .. } = settings;
+    let Resolved { mut config, process, .. } = settings;
     // Listen for signals first, so that none is lost while the member starts.
     let mut signals = Signals::new(process.exit_with_stdin)?;
     let mut in_a_row = 0;
     loop {
-        let (began, run) =
-            (Instant::now(), run_once(config.clone(), extras.clone(), &mut signals, ready_message));
+        let (began, run) = (Instant::now(), run_once(config.clone(), &mut signals, ready_message));
         let Some(error) = Box::pin(run).await? else { return Ok(Exit::Ok) };
         in_a_row = if began.elapsed() > limits::RESTARTS_FORGOTTEN { 1 } else { in_a_row + 1 };
         if in_a_row > limits::RESTARTS {
@@ -233,7 +232,7 @@ async fn serve(settings: Resolved, ready_message: &str) -> Result<Exit, Failure>
 }
 
 /// Returns whether a member that ran, and has ended with `error`, starts again in this process.
-fn restarts(node: &Node, config: &Config, error: &Error) -> bool {
+fn restarts(node: &Node, config: &MemberConfig, error: &Error) -> bool {
     if let (Error::Storage(_), Data::Directory(_)) = (error, &config.data) {
         // Also in a pod: other damaged members wait for this one, and the kubelet may wait for minutes.
         return node.needs_repair();
@@ -253,14 +252,13 @@ fn restarts(node: &Node, config: &Config, error: &Error) -> bool {
 
 /// Starts a member, and stops it after a signal or a failure. Returns the reason if it must start again.
 async fn run_once(
-    config: Config,
-    extras: Extras,
+    config: MemberConfig,
     signals: &mut Signals,
     ready_message: &str,
 ) -> Result<Option<Error>, Failure> {
-    let is_open = is_open(&config, &extras);
+    let is_open = is_open(&config);
     let node = tokio::select! {
-        started = Node::start_plain(config.clone(), extras) => started.map_err(|error| start_failure(&error))?,
+        started = Node::start_plain(config.clone()) => started.map_err(|error| start_failure(&error))?,
         reason = signals.next() => {
             tracing::info!(reason, "stopped while starting");
             return Ok(None);
@@ -334,10 +332,10 @@ fn tell_systemd(state: NotifyState<'_>) {
 }
 
 /// Returns whether clients on other machines reach a client port, and need no certificate there.
-fn is_open(config: &Config, extras: &Extras) -> bool {
+fn is_open(config: &MemberConfig) -> bool {
     let demands_certificates = config.client_tls.as_ref().is_some_and(|tls| tls.demands_certificates);
     let is_open = |at: &SocketAddr| {
-        !at.ip().is_loopback() && (!demands_certificates || extras.plain_clients.contains(at))
+        !at.ip().is_loopback() && (!demands_certificates || config.plain_clients.contains(at))
     };
     is_open(&config.listen_client) || config.also_listen.client.iter().any(is_open)
 }
@@ -389,8 +387,7 @@ mod tests {
 
     #[test]
     fn a_port_is_open_unless_it_is_local_or_demands_certificates() {
-        let on = |ip: [u8; 4]| Config { listen_client: (ip, 2379).into(), ..Config::in_memory("a") };
-        let is_open = |config: &Config| is_open(config, &Extras::default());
+        let on = |ip: [u8; 4]| MemberConfig { listen_client: (ip, 2379).into(), ..MemberConfig::default() };
         assert!(is_open(&on([0, 0, 0, 0])) && is_open(&on([10, 0, 0, 1])));
         assert!(!is_open(&on([127, 0, 0, 1])));
     }

@@ -8,7 +8,9 @@ use super::*;
 use crate::client::{Answer, Header, KeyValue, MemberInfo, Status, Version};
 use crate::core::error::Error;
 use crate::core::identity::{ClusterId, Level, NodeId};
-use crate::core::mvcc::command::{Deleted, Outcome, Range, RangeResult, SortOrder, SortTarget, TxnResult};
+use crate::core::mvcc::command::{
+    Deleted, OperationResult, Range, RangeResult, SortOrder, SortTarget, TxnResult,
+};
 use text::Encoding;
 
 fn parse(arguments: &[&str]) -> Result<Command, clap::Error> {
@@ -235,15 +237,15 @@ fn put_and_del_print() {
 #[test]
 fn txn_prints() {
     let range = RangeResult { kvs: vec![pair("a", b"0", 3, 0)], more: false, count: 1, revision: 42 };
-    let inner = TxnResult { succeeded: false, revision: 42, outcomes: vec![Outcome::Put(None)] };
+    let inner = TxnResult { succeeded: false, revision: 42, outcomes: vec![OperationResult::Put(None)] };
     let value = TxnResult {
         succeeded: true,
         revision: 42,
         outcomes: vec![
-            Outcome::Range(range),
-            Outcome::Put(Some(pair("b", b"1", 1, 0))),
-            Outcome::DeleteRange(Deleted { deleted: 1, previous: vec![], revision: 42 }),
-            Outcome::Txn(inner),
+            OperationResult::Range(range),
+            OperationResult::Put(Some(pair("b", b"1", 1, 0))),
+            OperationResult::DeleteRange(Deleted { deleted: 1, previous: vec![], revision: 42 }),
+            OperationResult::Txn(inner),
         ],
     };
     let answer = Answer { header: header(), value };

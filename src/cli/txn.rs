@@ -14,7 +14,7 @@ use super::write_out::answers;
 use super::{del, get, txn_script};
 use crate::client::{Answer, Client};
 use crate::core::limits::REQUEST_BYTES_MAX;
-use crate::core::mvcc::command::{Outcome, TxnResult};
+use crate::core::mvcc::command::{OperationResult, TxnResult};
 
 /// Run a transaction, written as for `etcdctl txn`
 #[derive(Args, Clone, Debug)]
@@ -122,22 +122,22 @@ fn print_outcomes(
     for (index, outcome) in result.outcomes.iter().enumerate() {
         let number = format!("{prefix}{}", index + 1);
         match outcome {
-            Outcome::Range(range) => {
+            OperationResult::Range(range) => {
                 writeln!(out, "{number}. get: {}", get::extent(range))?;
                 let with_values = range.kvs.iter().any(|kv| !kv.value.is_empty());
                 get::print_range(range, encoding, with_values, out)?;
             }
-            Outcome::Put(previous) => {
+            OperationResult::Put(previous) => {
                 writeln!(out, "{number}. put: written")?;
                 if let Some(kv) = previous {
                     output::print_pairs(out, std::slice::from_ref(kv), encoding, true)?;
                 }
             }
-            Outcome::DeleteRange(deleted) => {
+            OperationResult::DeleteRange(deleted) => {
                 writeln!(out, "{number}. del: {} deleted", counted(deleted.deleted, "key"))?;
                 del::print_deleted(deleted, encoding, out)?;
             }
-            Outcome::Txn(inner) => {
+            OperationResult::Txn(inner) => {
                 writeln!(out, "{number}. txn: {}", if inner.succeeded { "success" } else { "failure" })?;
                 print_outcomes(inner, encoding, &format!("{number}."), out)?;
             }
@@ -153,11 +153,11 @@ fn txn_json(result: &TxnResult, encoding: Encoding) -> Value {
         .outcomes
         .iter()
         .map(|outcome| match outcome {
-            Outcome::Range(range) => json!({ "get": get::range_json(range, encoding, true) }),
-            Outcome::Put(None) => json!({ "put": {} }),
-            Outcome::Put(Some(kv)) => json!({ "put": { "prev_kv": pair_json(kv, encoding, true) } }),
-            Outcome::DeleteRange(deleted) => json!({ "del": del::deleted_json(deleted, encoding) }),
-            Outcome::Txn(inner) => json!({ "txn": txn_json(inner, encoding) }),
+            OperationResult::Range(range) => json!({ "get": get::range_json(range, encoding, true) }),
+            OperationResult::Put(None) => json!({ "put": {} }),
+            OperationResult::Put(Some(kv)) => json!({ "put": { "prev_kv": pair_json(kv, encoding, true) } }),
+            OperationResult::DeleteRange(deleted) => json!({ "del": del::deleted_json(deleted, encoding) }),
+            OperationResult::Txn(inner) => json!({ "txn": txn_json(inner, encoding) }),
             _ => json!({}),
         })
         .collect();

@@ -16,8 +16,6 @@ use super::{
     Txn, TxnResult, Watch, Watcher, local_watch,
 };
 use crate::core::error::Error;
-use crate::core::raft::store::SharedStore;
-use crate::core::watch::Hub;
 
 /// Client of the store in this process. [`Node::client`](crate::Node::client) returns one.
 ///
@@ -60,11 +58,6 @@ pub(super) enum Effect {
 }
 
 impl Embedded {
-    /// Creates a client of `store`. `hub` receives the store's changes.
-    pub fn new(store: SharedStore, hub: Hub) -> Self {
-        Self::linked(watch::channel(Link::new(Local::new(store, hub), false)).1, Executor::default())
-    }
-
     /// Creates the client of a node.
     pub(crate) fn linked(link: watch::Receiver<Link>, executor: Executor) -> Self {
         Self { link, executor, queues: KeyQueues::default() }

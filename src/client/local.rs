@@ -29,7 +29,8 @@ use crate::core::mvcc::command::{
     Request, Txn, TxnOp, TxnResult,
 };
 use crate::core::mvcc::lease::LeaseCommand;
-use crate::core::raft::lease::LeaseQuestion;
+use crate::core::raft::lists::whole;
+use crate::core::raft::store::LeaseQuestion;
 use crate::core::raft::store::SharedStore;
 use crate::core::watch::Hub;
 
@@ -101,18 +102,16 @@ impl Local {
     pub(super) async fn propose(&self, command: Command) -> Result<Answer<Outcome>, Error> {
         check_size(&command, self.limits.request_bytes)?;
         self.opened().await;
-        let (reply, term) = self.store.propose(Request::of(Principal::member(), command)).await?;
+        let (reply, term) =
+            self.store.write(Request::of(Principal::member(), command), None).await?.whole().await?;
         Ok(Answer { header: self.header(reply.revision, term), value: reply.outcome })
     }
 
     /// Runs a read-only transaction. It is linearizable without an entry in the log.
     async fn read_txn(&self, txn: Txn) -> Result<Answer<TxnResult>, Error> {
         self.barrier().await?;
-        let read = self.store.read_txn(txn).await?;
-        let (value, revision) = read.ok_or_else(|| {
-            Error::Invalid("the store cannot run this read-only transaction as a read".into())
-        })?;
-        Ok(Answer { header: self.header(revision, self.store.position().term), value })
+        let value = whole(|| self.store.read_txn(txn.clone(), None)).await?;
+        Ok(Answer { header: self.header(value.revision, self.store.position().term), value })
     }
 
     pub(super) fn local_answer<T>(&self, value: T) -> Answer<T> {
@@ -133,8 +132,8 @@ impl Local {
         } else {
             self.opened().await;
         }
-        let (value, revision) = self.store.range(range).await?;
-        Ok(Answer { header: self.header(revision, self.store.position().term), value })
+        let value = whole(|| self.store.range(range.clone())).await?;
+        Ok(Answer { header: self.header(value.revision, self.store.position().term), value })
     }
 
     pub(super) async fn put(&self, put: Put) -> Result<Answer<Option<KeyValue>>, Error> {
@@ -253,7 +252,7 @@ impl Local {
         let resize =
             ClusterCommand::resize(u32::from(size)).map_err(|error| Error::Invalid(error.to_string()))?;
         self.opened().await;
-        self.store.propose(Request::of(Principal::member(), Command::Cluster(resize))).await?;
+        self.store.write(Request::of(Principal::member(), Command::Cluster(resize)), None).await?;
         Ok(self.local_answer(()))
     }
 

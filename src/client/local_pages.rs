@@ -43,9 +43,9 @@ impl EmbeddedPages {
             barrier.await?;
         }
         let Some(range) = self.remaining.next(self.limit) else { return Ok(None) };
-        let (part, revision) = self.store.range_part(range, limits::RANGE_PART_BYTES).await?;
+        let part = self.store.range_part(range, limits::RANGE_PART_BYTES).await?;
         if self.remaining.revision_probe().is_some() {
-            self.remaining.set_revision(revision);
+            self.remaining.set_revision(part.revision);
         }
         self.limit = mvcc::next_part_pairs(self.limit, bytes(&part.kvs));
         Ok(self.remaining.accept(part.kvs, part.more))

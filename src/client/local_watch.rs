@@ -19,7 +19,7 @@ use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::{WatchOptions, WatchedKeys};
 use crate::core::proto::mvccpb;
-use crate::core::watch::{Budget, Create, Delivery, Outgoing, Refused, Session, Update};
+use crate::core::watch::{Create, Delivery, Outgoing, Refused, Session, Update};
 
 /// Begins a watch of the store in this process. Returns its items, and the way to ask for progress.
 ///
@@ -175,7 +175,7 @@ async fn begin_after_start(local: &Local, watch: &Watch) -> Option<Begun> {
 
 /// Opens a session with the watcher, unless the member does not serve.
 fn begin(local: &Local, watch: &Watch) -> Option<Begun> {
-    let mut session = local.hub.open(Budget::of_connection())?;
+    let mut session = local.hub.open_for(&local.hub.budget().share())?;
     session.create(create(watch));
     let first = session.next().now_or_never()?.ok()?;
     Some(Begun { first: Some(first), session, stopping: local.refusing.clone() })

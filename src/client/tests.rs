@@ -13,7 +13,7 @@ use tonic::{Code, Request, Response, Status as GrpcStatus};
 
 use super::*;
 use crate::core::env::Random;
-use crate::core::mvcc::command::{Compare, CompareResult, Operand, Outcome, TxnOp};
+use crate::core::mvcc::command::{Compare, CompareResult, Operand, OperationResult, TxnOp};
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::proto::etcdserverpb::kv_server::{Kv, KvServer};
 use crate::core::proto::etcdserverpb::lease_server::{Lease, LeaseServer};
@@ -343,7 +343,12 @@ async fn tour(client: &dyn Client) -> Vec<String> {
     let answer = client.txn(txn).await.unwrap();
     assert!(matches!(
         &answer.value.outcomes[..],
-        [Outcome::Put(_), Outcome::Range(_), Outcome::DeleteRange(_), Outcome::Txn(_)]
+        [
+            OperationResult::Put(_),
+            OperationResult::Range(_),
+            OperationResult::DeleteRange(_),
+            OperationResult::Txn(_)
+        ]
     ));
     note("txn", &(answer.header.revision, answer.value.succeeded, answer.value.outcomes.len()));
     let deleted =

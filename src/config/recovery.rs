@@ -1,4 +1,4 @@
-//! Settings of backups and seeds that [`Config`](super::Config) does not have.
+//! Settings of uploads, retention and seeds.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The error type, and the texts in it.
 
-pub(crate) use setstone_client::internal::{urls_without_passwords, without_passwords};
 pub use setstone_client::error::{Error, ErrorKind};
+pub(crate) use setstone_client::internal::{urls_without_passwords, without_passwords};
 
 /// Returns a message without its middle if it is too long. Its start names the source, and its end the reason.
 pub(crate) fn shortened(message: &str) -> String {

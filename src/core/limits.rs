@@ -17,7 +17,7 @@
 //! * `changes`: uploads between full backups
 //! * `time`: timeouts on slow links and disks
 //! * `digest`: verification and comparison of the content
-//! * `isolation`: the memory budget, steps of reads, fair queues and sick disks; `former`: what these have replaced
+//! * `isolation`: the memory budget, steps of reads, fair queues and sick disks
 
 mod admin;
 mod backups;
@@ -27,7 +27,6 @@ mod digest;
 mod embedded;
 #[cfg(feature = "cli")]
 mod etcd_files;
-mod former;
 mod gateway;
 mod isolation;
 mod large;
@@ -55,7 +54,6 @@ pub(crate) use digest::*;
 pub(crate) use embedded::*;
 #[cfg(feature = "cli")]
 pub(crate) use etcd_files::*;
-pub use former::*;
 pub use gateway::*;
 pub(crate) use isolation::*;
 pub use large::*;

@@ -160,7 +160,7 @@ pub fn requests(mut bytes: &[u8]) {
         let batch = codec::encode_batch(&[codec::encode_request(Request::anonymous(command))]);
         let log_id = types::log_id(LogId { term: 1, index });
         let entry = Entry { log_id, payload: EntryPayload::Normal(batch) };
-        let replies = [&one, &other].map(|machine| machine.apply(&entry));
+        let replies = [&one, &other].map(|machine| machine.apply_whole(&entry));
         let [Ok(first), Ok(second)] = replies else { panic!("entry {index} cannot be applied: {replies:?}") };
         assert_eq!(first, second, "entry {index}");
         while other.compaction_step().is_ok_and(|more| more) {}

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::client::{Options, Remote};
-use crate::config::{AuthConfig, Cluster, Config, Data};
+use crate::config::{AuthConfig, Cluster, Config, Data, MemberConfig};
 use crate::core::env::network::Tcp;
 use crate::core::env::{Env, Listener, Network, Stream};
 use crate::core::error::Error;
@@ -55,7 +55,7 @@ pub struct TestCluster {
 }
 
 struct Member {
-    config: Config,
+    config: MemberConfig,
     env: Env,
     node: Option<Node>,
 }
@@ -102,6 +102,7 @@ impl TestCluster {
                 auth: AuthConfig { bcrypt_cost: limits::BCRYPT_COST_MIN, ..AuthConfig::default() },
                 ..Config::in_memory(&name)
             };
+            let config = MemberConfig::from(config);
             let env = Env { network: network.clone(), ..node::real_world(&config)? };
             members.push(Member { config, env, node: None });
         }
@@ -161,7 +162,7 @@ impl TestCluster {
 
 impl Member {
     async fn start(&mut self) -> Result<(), Error> {
-        self.node = Some(Node::start_in(self.config.clone(), self.env.clone()).await?);
+        self.node = Some(Node::start_within(self.config.clone(), self.env.clone()).await?);
         Ok(())
     }
 

@@ -1,8 +1,7 @@
 //! The released module `setstone::api`.
 
 pub use crate::core::api::{
-    Api, Authenticator, CLUSTER_VERSION, Clause, ClientTls, Probe, Report, SERVER_VERSION, STORAGE_VERSION,
-    json_paths,
+    Authenticator, CLUSTER_VERSION, Clause, ClientTls, Probe, Report, SERVER_VERSION, STORAGE_VERSION,
 };
 
 pub mod auth {
@@ -42,4 +41,10 @@ pub mod texts {
 
 pub mod tokens {
     pub use crate::core::api::tokens::Signed;
+}
+
+pub use super::api_builder::Api;
+
+pub fn json_paths() -> impl Iterator<Item = (String, String)> {
+    crate::core::api::gateway::paths()
 }

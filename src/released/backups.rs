@@ -25,3 +25,9 @@ pub mod place {
 pub mod snapshot {
     pub use crate::core::backups::snapshot::{Reader, SmallItems, change, head};
 }
+
+impl place::Places {
+    pub async fn list(&self, folder: &place::Place) -> Result<Vec<place::Found>, place::PlaceError> {
+        Ok(self.contents(folder).await?.files)
+    }
+}

@@ -3,3 +3,9 @@
 pub use crate::core::discovery::{
     AddressBook, Directory, Path, Peer, PeerChannels, PeerError, Presence, ServiceAnswer, Speaker,
 };
+
+impl AddressBook {
+    pub fn new(env: &crate::core::env::Env, directory: Directory) -> std::sync::Arc<Self> {
+        Self::over(env, directory, None)
+    }
+}

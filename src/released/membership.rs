@@ -2,13 +2,33 @@
 
 pub use crate::core::membership::{
     Action, AdmitRefusal, Admitted, Answer, Answers, Applicant, Asked, Change, ConsensusView, Described,
-    Desired, Disk, Facts, Founder, Gate, Held, Journal, JournalKeeper, Lead, Leading, Local, Located, LogId,
+    Desired, Disk, Facts, Founder, Held, Journal, JournalKeeper, Lead, Leading, Local, Located, LogId,
     Member, Membership, MembershipService, Needed, Operate, Operator, Outlook, Own, PrepareLock,
     PrepareRefusal, Prepared, Readiness, Reconciler, Retiring, Rules, Service, Size, SizeKeeper, SizeSource,
     StartState, Starter, StarterConfig, Step, Update, Verdict, Vote, What, Wish, WishRefusal, below_mark,
-    decide, leave, locate, may_join, needed, peers_to_ask, plan, publish, readiness, verdict, whom_to_ask,
+    decide, leave, locate, may_join, needed, peers_to_ask, plan, publish, readiness, verdict,
 };
 
 pub mod ready {
     pub use crate::core::membership::ready::{Clause, Look, Readiness, readiness};
+}
+
+use super::proto::peer::membership_server::MembershipServer;
+use crate::core::env::owner::Seen;
+use crate::core::identity::OrdinalRange;
+use crate::core::limits;
+pub use crate::core::membership::{PrepareLock as Gate, peers_to_ask as whom_to_ask};
+
+impl Starter {
+    pub fn service(&self) -> MembershipServer<MembershipService> {
+        MembershipServer::new(self.answerer())
+            .max_decoding_message_size(limits::HELLO_BYTES)
+            .max_encoding_message_size(limits::HELLO_BYTES)
+    }
+}
+
+impl SizeSource {
+    pub async fn look(&self, recorded: Option<OrdinalRange>) -> Seen {
+        self.look_within(recorded, limits::OWNER_TIMEOUT).await
+    }
 }

@@ -7,7 +7,9 @@
 #![allow(missing_docs)]
 
 pub mod api;
+mod api_builder;
 pub mod backups;
+mod commands;
 pub mod discovery;
 pub mod env;
 pub mod identity;
@@ -16,9 +18,11 @@ pub mod membership;
 pub mod metrics;
 pub mod mvcc;
 pub mod node;
+mod peer_services;
 pub mod proto;
 pub mod raft;
 pub mod storage;
+mod store;
 pub mod transport;
 pub mod watch;
 

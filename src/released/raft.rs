@@ -1,9 +1,23 @@
 //! The released module `setstone::raft`.
 
+use super::commands::{Reply, released_replies};
+use super::proto::peer::Envelope;
+use super::store::with_revision;
+use crate::core::env::Env;
+use crate::core::error::Error;
+use crate::core::identity::{Lineage, NodeId};
+use crate::core::metrics::Metrics;
+use crate::core::mvcc::command::{Range, RangeResult, Refusal, Txn, TxnResult};
+use crate::core::proto::peer;
+use crate::core::raft;
+use crate::core::raft::types::Entry;
 pub use crate::core::raft::{
     Consensus, Dial, Gate, Lane, MembersSeen, OpenError, Opened, Parts, PeerNode, Recovered, Sender, Service,
-    open, peer_node, recovery_entries,
+    peer_node, recovery_entries,
 };
+use crate::core::storage::DataDirectory;
+use crate::core::storage::engine::state::EngineKind;
+use crate::core::storage::log::Options;
 
 pub mod access {
     pub use crate::core::raft::access::AccessState;
@@ -18,7 +32,19 @@ pub mod boots {
 }
 
 pub mod codec {
-    pub use crate::core::raft::codec::{CodecError, decode_batch, encode_batch, encode_request};
+    use crate::core::raft::codec;
+    pub use crate::core::raft::codec::{CodecError, encode_batch};
+    use crate::core::raft::types::RequestBatch;
+    use crate::released::commands::Request;
+
+    pub fn decode_batch(batch: &RequestBatch) -> Result<Vec<Request>, CodecError> {
+        let released = |request| Request::try_from(request).map_err(|_| CodecError::Missing("command"));
+        codec::decode_batch(batch)?.0.into_iter().map(released).collect()
+    }
+
+    pub fn encode_request(request: Request) -> bytes::Bytes {
+        codec::encode_request(request.into())
+    }
 }
 
 pub mod gate {
@@ -30,7 +56,7 @@ pub mod handle {
 }
 
 pub mod lease {
-    pub use crate::core::raft::lease::LeaseQuestion;
+    pub use crate::core::raft::store::LeaseQuestion;
 }
 
 pub mod machine {
@@ -52,7 +78,61 @@ pub mod snapshot {
 }
 
 pub mod store {
-    pub use crate::core::raft::store::{
+    pub use crate::released::store::{
         DiskUse, EventInfo, Items, LeaseQuestion, MemberInfo, Origin, Position, SharedStore, Store, StoreHash,
     };
+}
+
+pub fn open(
+    env: &Env,
+    directory: &DataDirectory,
+    options: Options,
+    engine: EngineKind,
+    lineage: Lineage,
+    metrics: &Metrics,
+) -> Result<Opened, OpenError> {
+    raft::open(env, directory, options, engine, lineage, metrics)?.or_lost()
+}
+
+impl Consensus {
+    #[deprecated(note = "use `wait_for_leader_change`")]
+    pub async fn another_leads_than(&self, leader: Option<NodeId>) -> bool {
+        self.wait_for_leader_change(leader).await
+    }
+}
+
+impl boots::Boots {
+    pub fn admit(&self, mine: &Sender, envelope: Option<&Envelope>) -> Result<NodeId, boots::WrongMessage> {
+        let live =
+            |envelope: &Envelope| prost::Message::decode(&prost::Message::encode_to_vec(envelope)[..]).ok();
+        let envelope: Option<peer::Envelope> = envelope.and_then(live);
+        self.check(mine, envelope.as_ref())
+    }
+}
+
+impl machine::Machine {
+    pub fn apply(&self, entry: &Entry) -> Result<Vec<Result<Reply, Refusal>>, machine::MachineError> {
+        self.apply_whole(entry).map(released_replies)
+    }
+
+    pub async fn range(&self, range: &Range) -> Result<(RangeResult, i64), Error> {
+        if range.range_end.is_empty() {
+            return self.get(range).await.map(with_revision);
+        }
+        raft::lists::again_if(raft::lists::is_replaced, || async {
+            let mut result = RangeResult::default();
+            self.list(range.clone()).await?.collect(self, self.own_share(), &mut result).await?;
+            Ok(with_revision(result))
+        })
+        .await
+    }
+
+    pub async fn range_part(&self, range: &Range, bytes: usize) -> Result<(RangeResult, i64), Error> {
+        self.first_pairs(range, bytes).await.map(with_revision)
+    }
+
+    pub fn read_txn(&self, txn: &Txn) -> Result<Option<(TxnResult, i64)>, Error> {
+        let result = if txn.is_read_only() { self.read_txn_within(txn, usize::MAX)? } else { None };
+        Ok(result.map(|result| (result.revision, result)).map(|(revision, result)| (result, revision)))
+    }
 }

@@ -6,7 +6,18 @@ pub use crate::core::storage::{
 };
 
 pub mod check {
-    pub use crate::core::storage::check::{LogReport, Report, SnapshotReport, check};
+    use std::path::Path;
+
+    use crate::core::env::Files;
+    pub use crate::core::storage::check::{LogReport, Report, SnapshotReport};
+
+    pub fn check(
+        files: &dyn Files,
+        root: &Path,
+        scan_state: &mut dyn FnMut(&Path) -> Result<String, String>,
+    ) -> Report {
+        crate::core::storage::check::check(files, root, None, scan_state)
+    }
 }
 
 pub mod directory {
@@ -48,4 +59,26 @@ pub mod snapshot {
         SnapshotWriter, Snapshots, VERSION, Verified, is_snapshot, length_without_digest, list, open_backup,
         open_verified, verify, verify_digest,
     };
+}
+
+impl Log {
+    pub fn look(
+        env: &crate::core::env::Env,
+        directory: &std::path::Path,
+    ) -> Result<log::Recovered, log::OpenError> {
+        Self::inspect(env, directory)
+    }
+}
+
+impl snapshot::Incoming {
+    pub fn finish(self) -> snapshot::Result<(snapshot::SnapshotFile, snapshot::Verified)> {
+        self.finish_if(|_| Ok(()))
+    }
+
+    pub fn finish_if(
+        self,
+        check: impl FnOnce(&snapshot::SnapshotHeader) -> snapshot::Result<()>,
+    ) -> snapshot::Result<(snapshot::SnapshotFile, snapshot::Verified)> {
+        self.finish_as(false, check)
+    }
 }

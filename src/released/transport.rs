@@ -2,17 +2,39 @@
 
 pub use crate::core::transport::{
     Afterwards, AnswerBody, Door, Ended, Failure, Inbound, Port, Refusal, Refusals, RequestBody, ended,
-    over_socket, over_tls, serve,
+    over_socket, over_tls,
 };
 
 pub use setstone_client::internal::channel;
+
+pub use self::server::serve;
 
 pub mod addresses {
     pub use crate::core::transport::addresses::{Addresses, Unwelcome, Visit};
 }
 
 pub mod answers {
-    pub use crate::core::transport::answers::{AllAnswers, Answers};
+    use std::sync::Arc;
+
+    use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+    use crate::core::budget::Budget;
+    pub use crate::core::transport::answers::Answers;
+
+    #[derive(Clone, Debug, Default)]
+    pub struct AllAnswers(Budget);
+
+    impl Answers {
+        pub fn new(all: &AllAnswers) -> Self {
+            Self::of(all.0.share())
+        }
+
+        #[deprecated(note = "the memory budget has replaced turns; the permit has no effect")]
+        pub async fn turn(&self, share: u32) -> Option<OwnedSemaphorePermit> {
+            let permit = Arc::new(Semaphore::new(share as usize)).try_acquire_many_owned(share).ok()?;
+            self.wait_for_room().await.then_some(permit)
+        }
+    }
 }
 
 pub mod body {
@@ -34,8 +56,17 @@ pub mod encoded {
 pub mod grpc {
     pub use crate::core::transport::grpc::{
         BUSY, Failure, MESSAGE, PREFIX_BYTES, STATUS, TOO_LARGE, compressed_success, encode, failure,
-        is_grpc, next_data, receive, stream, success, trailers,
+        is_grpc, next_data, stream, success, trailers,
     };
+
+    pub async fn receive<M, B>(body: B, inbound: &super::Inbound) -> Result<(M, usize), Failure>
+    where
+        M: prost::Message + Default,
+        B: http_body::Body<Data = bytes::Bytes> + Unpin,
+        B::Error: std::fmt::Display,
+    {
+        crate::core::transport::grpc::receive(body, inbound, None).await
+    }
 }
 
 pub mod gzip {
@@ -55,7 +86,30 @@ pub mod request {
 }
 
 pub mod server {
-    pub use crate::core::transport::server::{Arrival, Arrived, Port, serve};
+    use bytes::Bytes;
+    use http_body::Body;
+    use hyper::body::Incoming;
+    use hyper::service::HttpService;
+    use tokio_util::sync::CancellationToken;
+    use tower::BoxError;
+
+    use crate::core::env::Listener;
+    use crate::core::transport::server::{self, Clients};
+    pub use crate::core::transport::server::{Arrival, Port};
+
+    pub type Arrived = http::Request<Incoming>;
+
+    pub async fn serve<O, S>(listener: Box<dyn Listener>, port: Port, stopping: CancellationToken, open: O)
+    where
+        O: Fn(Arrival) -> S + Send + Sync + 'static,
+        S: HttpService<Incoming> + Send + 'static,
+        S::Future: Send + 'static,
+        S::Error: Into<BoxError>,
+        S::ResBody: Body<Data = Bytes> + Send + 'static,
+        <S::ResBody as Body>::Error: Into<BoxError>,
+    {
+        server::serve(listener, port, Clients::default(), stopping, move |arrival, _| open(arrival)).await;
+    }
 }
 
 pub mod status {

@@ -8,11 +8,13 @@ use super::founders::ip;
 use super::options::Options;
 use super::parse::Values;
 use super::values::Url;
-use crate::config::{AlsoListen, Cluster, Config, InitialCluster, Maintenance, Seeding, Tuning, UnixSockets};
+use crate::config::{
+    AlsoListen, Cluster, Config, InitialCluster, Maintenance, MemberConfig, Seeding, Tuning, UnixSockets,
+};
 use crate::core::limits;
 use crate::core::settings::GRACE_PERIOD;
 use crate::core::settings::variables::of_variable;
-use crate::core::settings::{self, Draft, Extras, Given, InEtcd, Resolved, Setting};
+use crate::core::settings::{self, Draft, Given, InEtcd, Resolved, Setting};
 
 /// Interval at which etcd records the remaining time of leases.
 const LEASE_CHECKPOINT: Duration = Duration::from_mins(5);
@@ -38,7 +40,7 @@ pub(super) fn draft(
 pub(super) fn seed_from(store: &Path, draft: &mut Draft) -> Result<(), String> {
     let place = format!("file://{}", store.display()).parse()?;
     // A time or a cluster selects from a folder.
-    draft.extras.seeding = Seeding { jumps: draft.extras.seeding.jumps, ..Seeding::default() };
+    draft.config.seeding = Seeding { jumps: draft.config.seeding.jumps, ..Seeding::default() };
     if draft.config.seed.replace(place).is_some() {
         draft.warnings.push(format!("--seed has no effect: a new cluster starts from {}", store.display()));
     }
@@ -131,7 +133,7 @@ fn defaults(options: &Options) -> Result<Draft, String> {
         ..Config::on_disk(&options.data_dir)
     };
     let plain_sockets = sockets(options.listen_client.iter().filter(|url| !url.is_secure()));
-    Ok(Draft::new(config, Extras { plain_clients, plain_sockets, secure_admins, ..Extras::default() }))
+    Ok(Draft::new(MemberConfig { plain_clients, plain_sockets, secure_admins, ..config.into() }))
 }
 
 /// Returns the minimum and maximum election timeouts for etcd's `--election-timeout`. With them, a new leader

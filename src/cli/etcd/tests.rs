@@ -10,7 +10,7 @@ use super::flags::{Effect, FLAGS};
 use super::options::Options;
 use super::parse::{Invocation, ParseError, Values};
 use super::{config, file, founders, parse};
-use crate::config::{AutoCompaction, Cluster, Config, Data, InitialCluster};
+use crate::config::{AutoCompaction, Cluster, Data, InitialCluster, MemberConfig};
 use crate::core::settings::Resolved;
 use crate::core::transport::tls::{Allowed, Identity, KeyPair, Version};
 
@@ -88,7 +88,7 @@ fn resolve(values: &Values, has_data: bool) -> Result<Resolved, String> {
     Ok(resolved)
 }
 
-fn configured(of: &[&str]) -> (Config, Vec<String>) {
+fn configured(of: &[&str]) -> (MemberConfig, Vec<String>) {
     let Resolved { config, warnings, .. } = resolve(&values(of), false).unwrap();
     (config, warnings)
 }
@@ -100,7 +100,7 @@ fn refusal(of: &[&str]) -> String {
     }
 }
 
-fn initial(config: &Config) -> &InitialCluster {
+fn initial(config: &MemberConfig) -> &InitialCluster {
     match &config.cluster {
         Cluster::Initial(initial) => initial,
         other => panic!("{other:?}"),
@@ -252,8 +252,8 @@ fn a_file_may_have_every_form_that_etcd_reads() {
 #[test]
 fn the_settings_of_serve_apply_with_the_defaults_of_etcd() {
     let flags = values(&["--seed=s", "--backup-to=b", "--backup-every=7d", "--level-delay=0"]);
-    let Resolved { config, extras, .. } = resolve(&flags, false).unwrap();
-    assert!(config.seed.is_some() && config.tuning.level_delay.is_zero() && extras.serve_when_slow);
+    let Resolved { config, .. } = resolve(&flags, false).unwrap();
+    assert!(config.seed.is_some() && config.tuning.level_delay.is_zero() && config.serve_when_slow);
     assert_eq!(config.tuning.maintenance.backups.unwrap().every, Duration::from_hours(168));
     assert_eq!(config.slow_requests.request, Duration::from_millis(300));
     assert_eq!(config.tuning.engine_cache_bytes, 9, "our variable counts");

@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use super::flags::{Flag, Kind};
-use crate::config::{Config, duration};
-use crate::core::settings::{Draft, Extras};
+use crate::config::{MemberConfig, duration};
+use crate::core::settings::Draft;
 
 /// Checks that a value is valid for its type.
 pub(super) fn check(flag: &Flag, text: &str) -> Result<(), String> {
     if let Some(setting) = flag.setting {
-        let mut trial = Draft::new(Config::on_disk(""), Extras::default());
+        let mut trial = Draft::new(MemberConfig::default());
         return if text.is_empty() { Ok(()) } else { setting.apply(&mut trial, text) };
     }
     match flag.kind {

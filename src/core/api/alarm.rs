@@ -11,6 +11,7 @@ use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Outcome, Request};
 use crate::core::proto::etcdserverpb as pb;
+use crate::core::raft::lists::Written;
 use crate::core::raft::store::Origin;
 use crate::core::transport::{Failure, grpc};
 use pb::alarm_request::AlarmAction;
@@ -41,7 +42,8 @@ pub(super) async fn alarm(
     let alarm = Alarm { kind, member: NodeId(request.member_id) };
     let command = AlarmCommand { alarm, cause: Cause::Held, raised };
     let request = Request::anonymous(Command::Cluster(ClusterCommand::Alarm(command)));
-    let (reply, term) = api.store.propose(request).await.map_err(|error| texts::failure(&error))?;
+    let Written { reply, term, .. } =
+        api.store.write(request, None).await.map_err(|error| texts::failure(&error))?;
     let Outcome::Alarms(alarms) = reply.outcome else { return Err(convert::unexpected()) };
     Ok(answer(api, alarms, Some((reply.revision, term))))
 }

@@ -16,11 +16,8 @@ use crate::core::mvcc::auth::{Access, Auth, AuthCommand, Permission, ROOT};
 use crate::core::mvcc::command::{Command, Outcome, Refusal, Request};
 use crate::core::proto::authpb;
 use crate::core::proto::etcdserverpb as pb;
+use crate::core::raft::lists::Written;
 use crate::core::transport::{Failure, grpc};
-
-fn authenticator(api: &Context) -> Result<&Authenticator, Failure> {
-    api.auth.get().ok_or_else(|| texts::STOPPED.into())
-}
 
 /// Reads users and roles after this member has applied everything that was acknowledged before the call.
 async fn look<T>(api: &Context, look: impl Fn(&Auth) -> T) -> Result<T, Failure> {
@@ -43,8 +40,8 @@ async fn propose(
     permission::check_change(api, caller).await?;
     let command = Command::Auth(command);
     let by = caller.identity(api).await?;
-    let proposed = api.store.propose(Request::of(by, command)).await;
-    let (reply, term) = proposed.map_err(|error| texts::failure(&error))?;
+    let proposed = api.store.write(Request::of(by, command), None).await;
+    let Written { reply, term, .. } = proposed.map_err(|error| texts::failure(&error))?;
     Ok(Some(api.header(reply.revision, term)))
 }
 
@@ -71,7 +68,7 @@ pub(super) async fn status(api: &Context) -> Result<Bytes, Failure> {
 /// no password.
 pub(super) async fn authenticate(api: &Context, request: pb::AuthenticateRequest) -> Result<Bytes, Failure> {
     let pb::AuthenticateRequest { name, password } = request;
-    let authenticator = authenticator(api)?;
+    let authenticator = &api.auth;
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
     for _ in 0..limits::AUTHENTICATE_ATTEMPTS {
@@ -85,11 +82,11 @@ pub(super) async fn authenticate(api: &Context, request: pb::AuthenticateRequest
         }
         let token = if authenticator.signed.is_some() { String::new() } else { authenticator.token() };
         let command = AuthCommand::Authenticate { name: name.clone(), token, revision };
-        match api.store.propose(Request::anonymous(Command::Auth(command))).await {
+        match api.store.write(Request::anonymous(Command::Auth(command)), None).await {
             // Users changed while the password was checked, so the password may be another one now.
             Err(crate::core::error::Error::Refused(Refusal::AuthRevisionOld)) => {}
             Err(error) => return Err(texts::failure(&error)),
-            Ok((reply, term)) => {
+            Ok(Written { reply, term, .. }) => {
                 let Outcome::Authenticated { token, revision } = reply.outcome else {
                     return Err(convert::unexpected());
                 };
@@ -110,7 +107,7 @@ async fn hash(api: &Context, password: String, hashed: &str) -> Result<Bytes, Fa
     if password.is_empty() && !hashed.is_empty() {
         return passwords::decode_hash(hashed);
     }
-    authenticator(api)?.passwords.hash(password).await
+    api.auth.passwords.hash(password).await
 }
 
 /// Adds a user. If the request has a hash and no password, the hash is stored; etcd takes such a request for

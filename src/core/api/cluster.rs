@@ -150,7 +150,7 @@ pub(super) async fn resize(
         .map(Command::Cluster)
         .map_err(|error| Failure::new(Code::InvalidArgument, error.to_string()))?;
     let by = caller.identity(api).await?;
-    api.store.propose(Request::of(by, command)).await.map_err(|error| texts::failure(&error))?;
+    api.store.write(Request::of(by, command), None).await.map_err(|error| texts::failure(&error))?;
     Ok(grpc::encode(&client::ResizeResponse { header: Some(api.header_of_members()) }))
 }
 

@@ -1,6 +1,6 @@
 //! What all calls share: the store, the hub, the limits and the counters of this member.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
@@ -34,11 +34,10 @@ pub(super) struct Context {
     /// Services that tonic serves: health and reflection.
     pub(super) streams: tonic::service::Routes,
     pub(super) quota_bytes: i64,
-    /// Set once, before the member serves clients.
-    pub(super) auth: OnceLock<Authenticator>,
+    pub(super) auth: Authenticator,
     pub(super) requests: RequestLimits,
     /// Names slow requests.
-    pub(super) slow: Option<SlowLog>,
+    pub(super) slow: SlowLog,
     /// Traces calls.
     pub(super) tracer: Option<Tracer>,
     /// Limits for the messages of clients, which follow from `requests`.

@@ -204,29 +204,29 @@ pub(super) fn txn_response(
     let mut responses = Vec::with_capacity(result.outcomes.len());
     for outcome in result.outcomes {
         let response = match outcome {
-            command::Outcome::Range(found) => {
+            command::OperationResult::Range(found) => {
                 OpResponse::ResponseRange(range_response(of(found.revision), found))
             }
-            command::Outcome::Put(previous) => OpResponse::ResponsePut(pb::PutResponse {
+            command::OperationResult::Put(previous) => OpResponse::ResponsePut(pb::PutResponse {
                 header: Some(of(result.revision)),
                 prev_kv: previous.map(key_value),
             }),
-            command::Outcome::DeleteRange(deleted) => {
+            command::OperationResult::DeleteRange(deleted) => {
                 OpResponse::ResponseDeleteRange(delete_response(of(deleted.revision), deleted))
             }
-            command::Outcome::Txn(nested) => {
+            command::OperationResult::Txn(nested) => {
                 OpResponse::ResponseTxn(txn_response(pb::ResponseHeader::default(), nested)?)
             }
             // No operation of a transaction has these outcomes.
-            command::Outcome::Compact
-            | command::Outcome::Granted { .. }
-            | command::Outcome::Lease
-            | command::Outcome::Lifetime(_)
-            | command::Outcome::Cluster
-            | command::Outcome::Alarms(_)
-            | command::Outcome::Admitted(_)
-            | command::Outcome::Auth
-            | command::Outcome::Authenticated { .. } => return Err(unexpected()),
+            command::OperationResult::Compact
+            | command::OperationResult::Granted { .. }
+            | command::OperationResult::Lease
+            | command::OperationResult::Lifetime(_)
+            | command::OperationResult::Cluster
+            | command::OperationResult::Alarms(_)
+            | command::OperationResult::Admitted(_)
+            | command::OperationResult::Auth
+            | command::OperationResult::Authenticated { .. } => return Err(unexpected()),
         };
         responses.push(pb::ResponseOp { response: Some(response) });
     }

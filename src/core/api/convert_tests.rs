@@ -167,9 +167,12 @@ fn headers_inside_a_transaction_have_a_revision_only() {
         succeeded: false,
         revision: 9,
         outcomes: vec![
-            command::Outcome::Put(None),
-            command::Outcome::Range(command::RangeResult { revision: 8, ..command::RangeResult::default() }),
-            command::Outcome::Txn(nested),
+            command::OperationResult::Put(None),
+            command::OperationResult::Range(command::RangeResult {
+                revision: 8,
+                ..command::RangeResult::default()
+            }),
+            command::OperationResult::Txn(nested),
         ],
     };
     let response = txn_response(header, result).unwrap();
@@ -187,7 +190,11 @@ fn headers_inside_a_transaction_have_a_revision_only() {
     let only = |revision| Some(pb::ResponseHeader { revision, ..pb::ResponseHeader::default() });
     assert_eq!(headers, [only(9), only(8), only(0)]);
 
-    let odd = command::TxnResult { succeeded: true, revision: 1, outcomes: vec![command::Outcome::Compact] };
+    let odd = command::TxnResult {
+        succeeded: true,
+        revision: 1,
+        outcomes: vec![command::OperationResult::Compact],
+    };
     assert_eq!(txn_response(header, odd).unwrap_err().code, Code::Internal);
 }
 

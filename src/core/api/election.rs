@@ -20,6 +20,7 @@ use crate::core::mvcc::queue::{self as keys, Place};
 use crate::core::mvcc::{EventKind, KeyValue, WatchOptions, WatchedKeys, check};
 use crate::core::proto::mvccpb;
 use crate::core::proto::v3electionpb as pb;
+use crate::core::raft::lists::whole;
 use crate::core::transport::answers::Answers;
 use crate::core::transport::{Failure, grpc};
 use crate::core::watch::{Create, Delivery, Session, Update};
@@ -120,7 +121,9 @@ fn check_still_reads(api: &Context, by: &Principal, name: &[u8]) -> Result<(), F
 async fn first(api: &Context, answers: &Answers, name: &[u8]) -> Result<(RangeResult, i64), Failure> {
     api.store.barrier().await.map_err(|error| queue::failed(&error))?;
     room(answers).await?;
-    api.store.range(keys::first(name)).await.map_err(|error| queue::failed(&error))
+    let found = whole(|| api.store.range(keys::first(name))).await.map_err(|error| queue::failed(&error))?;
+    let revision = found.revision;
+    Ok((found, revision))
 }
 
 fn response(api: &Context, revision: i64, kv: mvccpb::KeyValue) -> Bytes {

@@ -12,6 +12,7 @@ use crate::core::proto::client::follow_request::Step;
 use crate::core::proto::client::{FollowRequest, FollowResponse};
 use crate::core::proto::etcdserverpb::ResponseHeader;
 use crate::core::raft::codec;
+use crate::core::raft::lists::Written;
 use crate::core::transport::{Failure, grpc};
 
 /// Executes a step, or returns what the store follows.
@@ -23,7 +24,8 @@ pub(super) async fn follow(api: &Context, caller: &Caller, request: FollowReques
             let repeat = codec::repeat_from_content(repeat)
                 .map_err(|error| Failure::new(Code::InvalidArgument, format!("etcdserver: {error}")))?;
             let command = Command::Restore(RestoreCommand::Repeat(repeat));
-            let (reply, term) = api.store.propose(Request::of(by, command)).await.map_err(error)?;
+            let Written { reply, term, .. } =
+                api.store.write(Request::of(by, command), None).await.map_err(error)?;
             return Ok(answer(api.header(reply.revision, term)));
         }
         Some(Step::OpenAt(revision)) => {

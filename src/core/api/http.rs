@@ -19,6 +19,7 @@ use crate::core::error::Error;
 use crate::core::metrics::{self, ClusterView, RefusedRequest};
 use crate::core::mvcc::alarm::AlarmKind;
 use crate::core::mvcc::command::{Range, Refusal};
+use crate::core::raft::lists::whole;
 use crate::core::raft::store::EventInfo;
 use crate::core::transport::AnswerBody;
 use crate::core::transport::answers::Answers;
@@ -116,7 +117,7 @@ async fn read(api: &Context, linearizable: bool) -> Result<(), Error> {
         keys_only: true,
         ..Range::default()
     };
-    match api.store.range(range).await {
+    match whole(|| api.store.range(range.clone())).await {
         // The read succeeded, which is all that this check is about. `data_corruption` reports members whose
         // states differ.
         Ok(_) | Err(Error::Refused(Refusal::Corrupt)) => Ok(()),

@@ -12,9 +12,9 @@ use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::By;
-use crate::core::mvcc::command::{Command, Compact, Outcome, Request, Txn};
+use crate::core::mvcc::command::{Command, Compact, OperationResult, Outcome, Range, Request, Txn};
 use crate::core::proto::etcdserverpb as pb;
-use crate::core::raft::lists::{Lists, again_if};
+use crate::core::raft::lists::{Lists, Partial, Written, again_if};
 use crate::core::transport::answers::Answers;
 use crate::core::transport::encoded::encode_list;
 use crate::core::transport::{Failure, grpc};
@@ -42,19 +42,21 @@ pub(super) async fn range(
         room(answers).await?;
     }
     let answer = if range.range_end.is_empty() {
-        let (result, revision) = api.store.range(range).await.map_err(|error| texts::failure(&error))?;
-        encode(api.header(revision, 0), Outcome::Range(result), answers)
+        read(api, answers, range).await
     } else {
         // Boxed, because it would enlarge the future of every call.
-        Box::pin(again_if(is_replaced, || async {
-            let (result, lists) =
-                api.store.list(range.clone()).await.map_err(|error| texts::failure(&error))?;
-            complete(api, answers, Outcome::Range(result), lists, None).await
-        }))
-        .await
+        Box::pin(again_if(is_replaced, || read(api, answers, range.clone()))).await
     };
     permit.confirm(api)?;
     answer
+}
+
+async fn read(api: &Context, answers: &Answers, range: Range) -> Result<Answer, Failure> {
+    let Partial { result, lists } = api.store.range(range).await.map_err(|error| texts::failure(&error))?;
+    if lists.is_none() {
+        return encode(api.header(result.revision, 0), OperationResult::Range(result), answers);
+    }
+    Box::pin(complete(api, answers, OperationResult::Range(result), lists, None)).await
 }
 
 /// Returns whether a local read has failed as it does when a snapshot or a restore replaces the content.
@@ -127,9 +129,9 @@ async fn read_txn(
         room(answers).await?;
     }
     let answer = Box::pin(again_if(is_replaced, || async {
-        let read = api.store.list_txn(txn.clone(), answers.share()).await;
-        let (result, lists) = read.map_err(|error| texts::failure(&error))?;
-        complete(api, answers, Outcome::Txn(result), lists, None).await
+        let read = api.store.read_txn(txn.clone(), Some(answers.share())).await;
+        let Partial { result, lists } = read.map_err(|error| texts::failure(&error))?;
+        complete(api, answers, OperationResult::Txn(result), lists, None).await
     }))
     .await;
     permit.map_or(Ok(()), |permit| permit.confirm(api))?;
@@ -155,17 +157,17 @@ async fn write(
     answers: &Answers,
     command: Command,
 ) -> Result<Answer, Failure> {
-    let returns_pairs = match &command {
-        Command::Put(put) => put.prev_kv,
-        Command::DeleteRange(delete) => delete.prev_kv,
-        Command::Txn(txn) => mvcc::returns_pairs(txn),
-        _ => false,
-    };
-    if returns_pairs {
+    if command.returns_pairs() {
         room(answers).await?;
     }
     let (header, outcome, lists) = propose(api, caller, answers, command).await?;
-    complete(api, answers, outcome, lists, Some(header)).await
+    let result = match outcome {
+        Outcome::Put(previous) => OperationResult::Put(previous),
+        Outcome::DeleteRange(deleted) => OperationResult::DeleteRange(deleted),
+        Outcome::Txn(txn) => OperationResult::Txn(txn),
+        _ => return Err(convert::unexpected()),
+    };
+    complete(api, answers, result, lists, Some(header)).await
 }
 
 /// Proposes a command if `caller` may run it. The permission is checked again when the command is applied.
@@ -175,9 +177,9 @@ pub(super) async fn propose(
     answers: &Answers,
     command: Command,
 ) -> Result<(pb::ResponseHeader, Outcome, Option<Lists>), Failure> {
-    let by = permission::check(api, caller, |state, by| state.may_run(by, &command)).await?;
-    let proposed = api.store.submit(Request::of(by, command), answers.share()).await;
-    let ((reply, term), lists) = proposed.map_err(|error| texts::failure(&error))?;
+    let by = permission::check(api, caller, |state, by| state.may_apply(by, &command)).await?;
+    let proposed = api.store.write(Request::of(by, command), Some(answers.share())).await;
+    let Written { reply, term, lists } = proposed.map_err(|error| texts::failure(&error))?;
     Ok((api.header(reply.revision, term), reply.outcome, lists))
 }
 
@@ -185,14 +187,14 @@ pub(super) async fn propose(
 async fn complete(
     api: &Context,
     answers: &Answers,
-    mut outcome: Outcome,
+    mut outcome: OperationResult,
     lists: Option<Lists>,
     written: Option<pb::ResponseHeader>,
 ) -> Result<Answer, Failure> {
-    let header = |outcome: &Outcome| match (written, outcome) {
+    let header = |outcome: &OperationResult| match (written, outcome) {
         (Some(header), _) => Ok(header),
-        (None, Outcome::Range(range)) => Ok(api.header(range.revision, 0)),
-        (None, Outcome::Txn(txn)) => Ok(api.header(txn.revision, 0)),
+        (None, OperationResult::Range(range)) => Ok(api.header(range.revision, 0)),
+        (None, OperationResult::Txn(txn)) => Ok(api.header(txn.revision, 0)),
         (None, _) => Err(convert::unexpected()),
     };
     let Some(mut lists) = lists else { return encode(header(&outcome)?, outcome, answers) };
@@ -210,23 +212,27 @@ async fn complete(
     Answer::long(operation(header(&outcome)?, outcome)?, lists, answers, written.is_some())
 }
 
-fn operation(header: pb::ResponseHeader, outcome: Outcome) -> Result<Operation, Failure> {
+fn operation(header: pb::ResponseHeader, outcome: OperationResult) -> Result<Operation, Failure> {
     Ok(match outcome {
-        Outcome::Range(result) => Operation::ResponseRange(convert::range_response(header, result)),
-        Outcome::Put(previous) => Operation::ResponsePut(pb::PutResponse {
+        OperationResult::Range(result) => Operation::ResponseRange(convert::range_response(header, result)),
+        OperationResult::Put(previous) => Operation::ResponsePut(pb::PutResponse {
             header: Some(header),
             prev_kv: previous.map(convert::key_value),
         }),
-        Outcome::DeleteRange(deleted) => {
+        OperationResult::DeleteRange(deleted) => {
             Operation::ResponseDeleteRange(convert::delete_response(header, deleted))
         }
-        Outcome::Txn(result) => Operation::ResponseTxn(convert::txn_response(header, result)?),
+        OperationResult::Txn(result) => Operation::ResponseTxn(convert::txn_response(header, result)?),
         _ => return Err(convert::unexpected()),
     })
 }
 
 /// Encodes an outcome that has all of its pairs.
-fn encode(header: pb::ResponseHeader, outcome: Outcome, answers: &Answers) -> Result<Answer, Failure> {
+fn encode(
+    header: pb::ResponseHeader,
+    outcome: OperationResult,
+    answers: &Answers,
+) -> Result<Answer, Failure> {
     match operation(header, outcome)? {
         Operation::ResponseRange(pb::RangeResponse { header, kvs, more, count }) => {
             let before = pb::RangeResponse { header, ..pb::RangeResponse::default() };

@@ -22,7 +22,7 @@ use crate::core::mvcc::auth::By;
 use crate::core::mvcc::command::{Command, Lifetime, Outcome};
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::proto::etcdserverpb as pb;
-use crate::core::raft::lease::LeaseQuestion;
+use crate::core::raft::store::LeaseQuestion;
 use crate::core::transport::answers::Answers;
 use crate::core::transport::body::until;
 use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc};

@@ -10,6 +10,7 @@ use crate::core::mvcc::check;
 use crate::core::mvcc::command::{Command, DeleteRange, Request};
 use crate::core::mvcc::queue::Place;
 use crate::core::proto::v3lockpb as pb;
+use crate::core::raft::lists::Written;
 use crate::core::transport::{Failure, grpc};
 
 /// Waits until the caller holds the lock.
@@ -41,9 +42,9 @@ pub(super) async fn unlock(
     check::key(&request.key).map_err(|invalid| queue::without_code(texts::invalid(invalid)))?;
     let delete = DeleteRange { key: request.key, ..DeleteRange::default() };
     let command = Command::DeleteRange(delete);
-    let by = permission::check(api, caller, |state, by| state.may_run(by, &command)).await;
-    let deleted = api.store.propose(Request::of(by.map_err(queue::without_code)?, command)).await;
-    let (reply, term) = deleted.map_err(|error| queue::failed(&error))?;
+    let by = permission::check(api, caller, |state, by| state.may_apply(by, &command)).await;
+    let deleted = api.store.write(Request::of(by.map_err(queue::without_code)?, command), None).await;
+    let Written { reply, term, .. } = deleted.map_err(|error| queue::failed(&error))?;
     let header = api.header(reply.revision, term);
     Ok(grpc::encode(&pb::UnlockResponse { header: Some(header) }))
 }

@@ -1,29 +1,40 @@
-//! The unary gRPC methods, and the counters of every method.
+//! The gRPC methods, and their counters.
 
 use crate::core::metrics::{MethodMetrics, Metrics};
 
-/// Generates [`Unary`] and its table from one list.
+/// Generates [`Unary`], its table and its groups from one list.
 macro_rules! unary_methods {
-    ($($variant:ident = $service:literal $method:literal;)*) => {
+    ($($group:ident($methods:ident) { $($variant:ident = $service:literal $method:literal;)* })*) => {
         /// A unary method.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(super) enum Unary { $($variant),* }
+        pub(super) enum Unary { $($($variant,)*)* }
+
+        /// The methods by the function that dispatches them. Its match does not compile while one is missing.
+        pub(super) enum Group { $($group($methods),)* }
+
+        $(pub(super) enum $methods { $($variant,)* })*
 
         /// Service and name of each method, indexed by [`Unary`].
-        pub(super) const UNARY: &[(&str, &str)] = &[$(($service, $method)),*];
+        pub(super) const UNARY: &[(&str, &str)] = &[$($(($service, $method),)*)*];
 
         impl Unary {
+            pub(super) fn group(self) -> Group {
+                match self {
+                    $($(Self::$variant => Group::$group($methods::$variant),)*)*
+                }
+            }
+
             /// Returns the service and the name of the method.
             pub(super) fn names(self) -> (&'static str, &'static str) {
                 match self {
-                    $(Self::$variant => ($service, $method)),*
+                    $($(Self::$variant => ($service, $method),)*)*
                 }
             }
 
             /// Returns the method with this gRPC path.
             pub(super) fn of_path(path: &str) -> Option<Self> {
                 match path {
-                    $(concat!("/", $service, "/", $method) => Some(Self::$variant),)*
+                    $($(concat!("/", $service, "/", $method) => Some(Self::$variant),)*)*
                     _ => None,
                 }
             }
@@ -32,54 +43,86 @@ macro_rules! unary_methods {
 }
 
 unary_methods! {
-    Range = "etcdserverpb.KV" "Range";
-    Put = "etcdserverpb.KV" "Put";
-    DeleteRange = "etcdserverpb.KV" "DeleteRange";
-    Txn = "etcdserverpb.KV" "Txn";
-    Compact = "etcdserverpb.KV" "Compact";
-    LeaseGrant = "etcdserverpb.Lease" "LeaseGrant";
-    LeaseRevoke = "etcdserverpb.Lease" "LeaseRevoke";
-    LeaseTimeToLive = "etcdserverpb.Lease" "LeaseTimeToLive";
-    LeaseLeases = "etcdserverpb.Lease" "LeaseLeases";
-    Lock = "v3lockpb.Lock" "Lock";
-    Unlock = "v3lockpb.Lock" "Unlock";
-    Campaign = "v3electionpb.Election" "Campaign";
-    Proclaim = "v3electionpb.Election" "Proclaim";
-    Leader = "v3electionpb.Election" "Leader";
-    Resign = "v3electionpb.Election" "Resign";
-    MemberAdd = "etcdserverpb.Cluster" "MemberAdd";
-    MemberRemove = "etcdserverpb.Cluster" "MemberRemove";
-    MemberUpdate = "etcdserverpb.Cluster" "MemberUpdate";
-    MemberList = "etcdserverpb.Cluster" "MemberList";
-    MemberPromote = "etcdserverpb.Cluster" "MemberPromote";
-    Status = "etcdserverpb.Maintenance" "Status";
-    HashKv = "etcdserverpb.Maintenance" "HashKV";
-    MoveLeader = "etcdserverpb.Maintenance" "MoveLeader";
-    Alarm = "etcdserverpb.Maintenance" "Alarm";
-    Defragment = "etcdserverpb.Maintenance" "Defragment";
-    Hash = "etcdserverpb.Maintenance" "Hash";
-    Downgrade = "etcdserverpb.Maintenance" "Downgrade";
-    AuthEnable = "etcdserverpb.Auth" "AuthEnable";
-    AuthDisable = "etcdserverpb.Auth" "AuthDisable";
-    AuthStatus = "etcdserverpb.Auth" "AuthStatus";
-    Authenticate = "etcdserverpb.Auth" "Authenticate";
-    UserAdd = "etcdserverpb.Auth" "UserAdd";
-    UserGet = "etcdserverpb.Auth" "UserGet";
-    UserList = "etcdserverpb.Auth" "UserList";
-    UserDelete = "etcdserverpb.Auth" "UserDelete";
-    UserChangePassword = "etcdserverpb.Auth" "UserChangePassword";
-    UserGrantRole = "etcdserverpb.Auth" "UserGrantRole";
-    UserRevokeRole = "etcdserverpb.Auth" "UserRevokeRole";
-    RoleAdd = "etcdserverpb.Auth" "RoleAdd";
-    RoleGet = "etcdserverpb.Auth" "RoleGet";
-    RoleList = "etcdserverpb.Auth" "RoleList";
-    RoleDelete = "etcdserverpb.Auth" "RoleDelete";
-    RoleGrantPermission = "etcdserverpb.Auth" "RoleGrantPermission";
-    RoleRevokePermission = "etcdserverpb.Auth" "RoleRevokePermission";
-    Resize = "setstone.v1.Members" "Resize";
-    Events = "setstone.v1.Members" "Events";
-    Version = "setstone.v1.Members" "Version";
-    Follow = "setstone.v1.Content" "Follow";
+    Keys(KeysMethod) {
+        Range = "etcdserverpb.KV" "Range";
+        Put = "etcdserverpb.KV" "Put";
+        DeleteRange = "etcdserverpb.KV" "DeleteRange";
+        Txn = "etcdserverpb.KV" "Txn";
+    }
+    Other(OtherMethod) {
+        Compact = "etcdserverpb.KV" "Compact";
+        LeaseGrant = "etcdserverpb.Lease" "LeaseGrant";
+        LeaseRevoke = "etcdserverpb.Lease" "LeaseRevoke";
+        LeaseTimeToLive = "etcdserverpb.Lease" "LeaseTimeToLive";
+        LeaseLeases = "etcdserverpb.Lease" "LeaseLeases";
+        Lock = "v3lockpb.Lock" "Lock";
+        Unlock = "v3lockpb.Lock" "Unlock";
+        Campaign = "v3electionpb.Election" "Campaign";
+        Proclaim = "v3electionpb.Election" "Proclaim";
+        Leader = "v3electionpb.Election" "Leader";
+        Resign = "v3electionpb.Election" "Resign";
+        MemberAdd = "etcdserverpb.Cluster" "MemberAdd";
+        MemberRemove = "etcdserverpb.Cluster" "MemberRemove";
+        MemberUpdate = "etcdserverpb.Cluster" "MemberUpdate";
+        MemberList = "etcdserverpb.Cluster" "MemberList";
+        MemberPromote = "etcdserverpb.Cluster" "MemberPromote";
+        Status = "etcdserverpb.Maintenance" "Status";
+        HashKv = "etcdserverpb.Maintenance" "HashKV";
+        MoveLeader = "etcdserverpb.Maintenance" "MoveLeader";
+        Alarm = "etcdserverpb.Maintenance" "Alarm";
+        Defragment = "etcdserverpb.Maintenance" "Defragment";
+        Hash = "etcdserverpb.Maintenance" "Hash";
+        Downgrade = "etcdserverpb.Maintenance" "Downgrade";
+        Resize = "setstone.v1.Members" "Resize";
+        Events = "setstone.v1.Members" "Events";
+        Version = "setstone.v1.Members" "Version";
+        Follow = "setstone.v1.Content" "Follow";
+    }
+    Auth(AuthMethod) {
+        AuthEnable = "etcdserverpb.Auth" "AuthEnable";
+        AuthDisable = "etcdserverpb.Auth" "AuthDisable";
+        AuthStatus = "etcdserverpb.Auth" "AuthStatus";
+        Authenticate = "etcdserverpb.Auth" "Authenticate";
+        UserAdd = "etcdserverpb.Auth" "UserAdd";
+        UserGet = "etcdserverpb.Auth" "UserGet";
+        UserList = "etcdserverpb.Auth" "UserList";
+        UserDelete = "etcdserverpb.Auth" "UserDelete";
+        UserChangePassword = "etcdserverpb.Auth" "UserChangePassword";
+        UserGrantRole = "etcdserverpb.Auth" "UserGrantRole";
+        UserRevokeRole = "etcdserverpb.Auth" "UserRevokeRole";
+        RoleAdd = "etcdserverpb.Auth" "RoleAdd";
+        RoleGet = "etcdserverpb.Auth" "RoleGet";
+        RoleList = "etcdserverpb.Auth" "RoleList";
+        RoleDelete = "etcdserverpb.Auth" "RoleDelete";
+        RoleGrantPermission = "etcdserverpb.Auth" "RoleGrantPermission";
+        RoleRevokePermission = "etcdserverpb.Auth" "RoleRevokePermission";
+    }
+}
+
+/// A streaming method of the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Streaming {
+    Watch,
+    KeepAlive,
+    RangeStream,
+    Observe,
+    Snapshot,
+    Restore,
+}
+
+impl Streaming {
+    /// Returns the method with this gRPC path.
+    pub(super) fn of_path(path: &str) -> Option<Self> {
+        Some(match path {
+            "/etcdserverpb.Watch/Watch" => Self::Watch,
+            "/etcdserverpb.Lease/LeaseKeepAlive" => Self::KeepAlive,
+            "/etcdserverpb.KV/RangeStream" => Self::RangeStream,
+            "/v3electionpb.Election/Observe" => Self::Observe,
+            "/etcdserverpb.Maintenance/Snapshot" => Self::Snapshot,
+            "/setstone.v1.Content/Restore" => Self::Restore,
+            _ => return None,
+        })
+    }
 }
 
 /// Returns whether `service` has unary methods.

@@ -13,7 +13,7 @@ use tower::Service;
 use super::answer::Answer;
 use super::context::Context;
 use super::health::HealthService;
-use super::method_list::{Unary, has_unary};
+use super::method_list::{AuthMethod, Group, KeysMethod, OtherMethod, Streaming, Unary, has_unary};
 use super::permission::Caller;
 use super::probe::Probe;
 use super::slow::Watched;
@@ -32,20 +32,11 @@ use crate::core::transport::body::until;
 use crate::core::transport::{AnswerBody, Failure, Inbound, RequestBody, grpc, gzip, messages};
 
 /// Services that tonic serves.
-const STREAMING: &[&str] = &[
+const OF_TONIC: &[&str] = &[
     "grpc.health.v1.Health",
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
 ];
-
-/// Streaming methods that are served here.
-const WATCH: &str = "/etcdserverpb.Watch/Watch";
-const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
-const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
-const OBSERVE: &str = "/v3electionpb.Election/Observe";
-const RESTORE: &str = "/setstone.v1.Content/Restore";
-/// Learners serve this one too.
-const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 
 /// Builds the services that are rarely called and therefore go through tonic: health and reflection.
 pub(super) fn streams(probe: Arc<dyn Probe>) -> tonic::service::Routes {
@@ -84,16 +75,20 @@ pub(super) async fn call(
     let version = request.headers().get("client-api-version").map(HeaderValue::as_bytes);
     api.metrics.client_request(method.is_none(), version);
     let Some(method) = method else {
-        let is_read_here = [WATCH, RANGE_STREAM, OBSERVE, RESTORE].contains(&request.uri().path());
+        let method = Streaming::of_path(request.uri().path());
+        let is_read_here = !matches!(method, None | Some(Streaming::KeepAlive | Streaming::Snapshot));
         let request =
             if is_compressed && !is_read_here { request.map(messages::decompressed) } else { request };
-        return Box::pin(stream(api, answers, request)).await;
+        return match method {
+            Some(method) => Box::pin(stream(api, answers, method, request)).await,
+            None => Box::pin(call_unlisted(api, request)).await,
+        };
     };
     if let Err(failure) = leader::check(api, request.headers()) {
         return grpc::failure(&failure);
     }
     let mut counted = api.counters.of(method).map(MethodMetrics::start);
-    let mut watched = Watched::new(api.slow.as_ref(), method);
+    let mut watched = Watched::new(&api.slow, method);
     let mut traced = Traced::new(api.tracer.as_ref(), request.headers(), method);
     // Only these can wait for longer than the request time-out.
     let limit = match method {
@@ -161,23 +156,30 @@ async fn call_unary(
         window: if writes { Window::Writes } else { Window::Calls },
         held: &mut held,
     };
-    match method {
-        Unary::Range => kv::range(api, caller, answers, receive(api, body).await?.0).await,
-        Unary::Put => {
+    match method.group() {
+        Group::Keys(KeysMethod::Range) => kv::range(api, caller, answers, receive(api, body).await?.0).await,
+        Group::Keys(KeysMethod::Put) => {
             let (request, size) = receive(api, body).await?;
             kv::put(api, caller, answers, request, size).await
         }
-        Unary::DeleteRange => {
+        Group::Keys(KeysMethod::DeleteRange) => {
             let (request, size) = receive(api, body).await?;
             kv::delete_range(api, caller, answers, request, size).await
         }
-        Unary::Txn => {
+        Group::Keys(KeysMethod::Txn) => {
             let (request, size) = receive(api, body).await?;
             let request = Deep::whole(request).ok_or_else(texts::too_deep)?;
             kv::txn(api, caller, answers, request, size).await
         }
         // Boxed, because the rarer methods would enlarge the future of every read.
-        method => Box::pin(call_other(api, caller, answers, method, body)).await.map(Answer::from),
+        Group::Other(other) => {
+            let answer = Box::pin(call_other(api, caller, answers, other, body)).await?;
+            if permission::only_shows(method) {
+                Box::pin(permission::admit(api, permission::rule(method), caller)).await?;
+            }
+            Ok(answer.into())
+        }
+        Group::Auth(method) => Box::pin(call_auth(api, caller, method, body)).await.map(Answer::from),
     }
 }
 
@@ -204,81 +206,76 @@ async fn call_other(
     api: &Context,
     caller: &Caller,
     answers: &Answers,
-    method: Unary,
-    body: Arriving<'_>,
-) -> Result<Bytes, Failure> {
-    let answer = dispatch_other(api, caller, answers, method, body).await?;
-    if permission::only_shows(method) {
-        permission::admit(api, permission::rule(method), caller).await?;
-    }
-    Ok(answer)
-}
-
-async fn dispatch_other(
-    api: &Context,
-    caller: &Caller,
-    answers: &Answers,
-    method: Unary,
+    method: OtherMethod,
     body: Arriving<'_>,
 ) -> Result<Bytes, Failure> {
     match method {
-        Unary::Compact => kv::compact(api, caller, answers, receive_change(api, caller, body).await?).await,
-        Unary::LeaseGrant => lease::grant(api, caller, receive(api, body).await?.0).await,
-        Unary::LeaseRevoke => lease::revoke(api, caller, answers, receive(api, body).await?.0).await,
-        Unary::LeaseTimeToLive => {
+        OtherMethod::Compact => {
+            kv::compact(api, caller, answers, receive_change(api, caller, body).await?).await
+        }
+        OtherMethod::LeaseGrant => lease::grant(api, caller, receive(api, body).await?.0).await,
+        OtherMethod::LeaseRevoke => lease::revoke(api, caller, answers, receive(api, body).await?.0).await,
+        OtherMethod::LeaseTimeToLive => {
             lease::time_to_live(api, caller, answers, receive(api, body).await?.0).await
         }
-        Unary::LeaseLeases => {
+        OtherMethod::LeaseLeases => {
             let _: (pb::LeaseLeasesRequest, _) = receive(api, body).await?;
             lease::leases(api, caller, answers).await
         }
-        Unary::Lock => {
+        OtherMethod::Lock => {
             let (request, size) = receive(api, body).await?;
             lock::lock(api, caller, request, size).await
         }
-        Unary::Unlock => lock::unlock(api, caller, receive(api, body).await?.0).await,
-        Unary::Campaign => {
+        OtherMethod::Unlock => lock::unlock(api, caller, receive(api, body).await?.0).await,
+        OtherMethod::Campaign => {
             let (request, size) = receive(api, body).await?;
             election::campaign(api, caller, request, size).await
         }
-        Unary::Proclaim => {
+        OtherMethod::Proclaim => {
             let (request, size) = receive(api, body).await?;
             Box::pin(election::proclaim(api, caller, request, size)).await
         }
-        Unary::Leader => election::leader(api, caller, answers, receive(api, body).await?.0).await,
-        Unary::Resign => election::resign(api, caller, receive(api, body).await?.0).await,
-        Unary::MemberAdd => cluster::member_add(api, receive_change(api, caller, body).await?).await,
-        Unary::MemberRemove => cluster::member_remove(api, receive_change(api, caller, body).await?).await,
-        Unary::MemberUpdate => cluster::member_update(api, receive_change(api, caller, body).await?).await,
-        Unary::MemberPromote => cluster::member_promote(api, receive_change(api, caller, body).await?).await,
-        Unary::MoveLeader => maintenance::move_leader(api, receive_change(api, caller, body).await?).await,
-        Unary::MemberList => cluster::member_list(api, receive(api, body).await?.0).await,
-        Unary::Status => {
+        OtherMethod::Leader => election::leader(api, caller, answers, receive(api, body).await?.0).await,
+        OtherMethod::Resign => election::resign(api, caller, receive(api, body).await?.0).await,
+        OtherMethod::MemberAdd => cluster::member_add(api, receive_change(api, caller, body).await?).await,
+        OtherMethod::MemberRemove => {
+            cluster::member_remove(api, receive_change(api, caller, body).await?).await
+        }
+        OtherMethod::MemberUpdate => {
+            cluster::member_update(api, receive_change(api, caller, body).await?).await
+        }
+        OtherMethod::MemberPromote => {
+            cluster::member_promote(api, receive_change(api, caller, body).await?).await
+        }
+        OtherMethod::MoveLeader => {
+            maintenance::move_leader(api, receive_change(api, caller, body).await?).await
+        }
+        OtherMethod::MemberList => cluster::member_list(api, receive(api, body).await?.0).await,
+        OtherMethod::Status => {
             let _: (pb::StatusRequest, _) = receive(api, body).await?;
             Ok(maintenance::status(api))
         }
-        Unary::Alarm => alarm::alarm(api, caller, receive(api, body).await?.0).await,
-        Unary::Defragment => {
+        OtherMethod::Alarm => alarm::alarm(api, caller, receive(api, body).await?.0).await,
+        OtherMethod::Defragment => {
             let _: (pb::DefragmentRequest, _) = receive(api, body).await?;
             maintenance::defragment(api).await
         }
-        Unary::Hash => {
+        OtherMethod::Hash => {
             let _: (pb::HashRequest, _) = receive(api, body).await?;
             maintenance::hash(api).await
         }
-        Unary::Downgrade => maintenance::downgrade(api, receive(api, body).await?.0).await,
-        Unary::HashKv => maintenance::hash_kv(api, receive(api, body).await?.0).await,
-        Unary::Resize => cluster::resize(api, caller, receive_change(api, caller, body).await?).await,
-        Unary::Events => {
+        OtherMethod::Downgrade => maintenance::downgrade(api, receive(api, body).await?.0).await,
+        OtherMethod::HashKv => maintenance::hash_kv(api, receive(api, body).await?.0).await,
+        OtherMethod::Resize => cluster::resize(api, caller, receive_change(api, caller, body).await?).await,
+        OtherMethod::Events => {
             let _: (client::EventsRequest, _) = receive(api, body).await?;
             Ok(cluster::events(api))
         }
-        Unary::Version => {
+        OtherMethod::Version => {
             let _: (client::VersionRequest, _) = receive(api, body).await?;
             Ok(cluster::version(api))
         }
-        Unary::Follow => follow::follow(api, caller, receive_revisions(api, body).await?).await,
-        method => call_auth(api, caller, method, body).await,
+        OtherMethod::Follow => follow::follow(api, caller, receive_revisions(api, body).await?).await,
     }
 }
 
@@ -286,50 +283,48 @@ async fn dispatch_other(
 async fn call_auth(
     api: &Context,
     caller: &Caller,
-    method: Unary,
+    method: AuthMethod,
     body: Arriving<'_>,
 ) -> Result<Bytes, Failure> {
     match method {
-        Unary::AuthEnable => {
+        AuthMethod::AuthEnable => {
             let _: (pb::AuthEnableRequest, _) = receive(api, body).await?;
             auth::enable(api, caller).await
         }
-        Unary::AuthDisable => {
+        AuthMethod::AuthDisable => {
             let _: (pb::AuthDisableRequest, _) = receive(api, body).await?;
             auth::disable(api, caller).await
         }
-        Unary::AuthStatus => {
+        AuthMethod::AuthStatus => {
             let _: (pb::AuthStatusRequest, _) = receive(api, body).await?;
             auth::status(api).await
         }
-        Unary::Authenticate => auth::authenticate(api, receive(api, body).await?.0).await,
-        Unary::UserAdd => auth::user_add(api, caller, receive(api, body).await?.0).await,
-        Unary::UserGet => auth::user_get(api, caller, receive(api, body).await?.0).await,
-        Unary::UserList => {
+        AuthMethod::Authenticate => auth::authenticate(api, receive(api, body).await?.0).await,
+        AuthMethod::UserAdd => auth::user_add(api, caller, receive(api, body).await?.0).await,
+        AuthMethod::UserGet => auth::user_get(api, caller, receive(api, body).await?.0).await,
+        AuthMethod::UserList => {
             let _: (pb::AuthUserListRequest, _) = receive(api, body).await?;
             auth::user_list(api, caller).await
         }
-        Unary::UserDelete => auth::user_delete(api, caller, receive(api, body).await?.0).await,
-        Unary::UserChangePassword => {
+        AuthMethod::UserDelete => auth::user_delete(api, caller, receive(api, body).await?.0).await,
+        AuthMethod::UserChangePassword => {
             auth::user_change_password(api, caller, receive(api, body).await?.0).await
         }
-        Unary::UserGrantRole => auth::user_grant_role(api, caller, receive(api, body).await?.0).await,
-        Unary::UserRevokeRole => auth::user_revoke_role(api, caller, receive(api, body).await?.0).await,
-        Unary::RoleAdd => auth::role_add(api, caller, receive(api, body).await?.0).await,
-        Unary::RoleGet => auth::role_get(api, caller, receive(api, body).await?.0).await,
-        Unary::RoleList => {
+        AuthMethod::UserGrantRole => auth::user_grant_role(api, caller, receive(api, body).await?.0).await,
+        AuthMethod::UserRevokeRole => auth::user_revoke_role(api, caller, receive(api, body).await?.0).await,
+        AuthMethod::RoleAdd => auth::role_add(api, caller, receive(api, body).await?.0).await,
+        AuthMethod::RoleGet => auth::role_get(api, caller, receive(api, body).await?.0).await,
+        AuthMethod::RoleList => {
             let _: (pb::AuthRoleListRequest, _) = receive(api, body).await?;
             auth::role_list(api, caller).await
         }
-        Unary::RoleDelete => auth::role_delete(api, caller, receive(api, body).await?.0).await,
-        Unary::RoleGrantPermission => {
+        AuthMethod::RoleDelete => auth::role_delete(api, caller, receive(api, body).await?.0).await,
+        AuthMethod::RoleGrantPermission => {
             auth::role_grant_permission(api, caller, receive(api, body).await?.0).await
         }
-        Unary::RoleRevokePermission => {
+        AuthMethod::RoleRevokePermission => {
             auth::role_revoke_permission(api, caller, receive(api, body).await?.0).await
         }
-        // Every other method has an arm above.
-        _ => Err(Failure::new(Code::Unimplemented, "the method has no handler")),
     }
 }
 
@@ -350,7 +345,7 @@ async fn receive_within<M: Message + Default>(
     inbound: &Inbound,
 ) -> Result<(M, usize), Failure> {
     let Arriving { body, share, window, held } = body;
-    let (message, size) = grpc::receive_in(body, inbound, Some(share)).await?;
+    let (message, size) = grpc::receive(body, inbound, Some(share)).await?;
     *held = (size >= limits::CALL_BYTES).then(|| share.charge(Use::Passing(window), size));
     api.metrics.client_bytes_received.inc_by(size as u64);
     Ok((message, size))
@@ -367,65 +362,72 @@ async fn receive_change<M: Message + Default>(
     Ok(message)
 }
 
-/// Waits until this member has caught up after its start, if the path is that of a stream about the store.
+/// Waits until this member has caught up after its start.
 async fn wait_for_start_of_stream(
     api: &Context,
-    path: &str,
+    method: Streaming,
     headers: &http::HeaderMap,
 ) -> Result<(), Failure> {
-    if api.store.is_caught_up()
-        || ![WATCH, KEEP_ALIVE, RANGE_STREAM, OBSERVE, SNAPSHOT, RESTORE].contains(&path)
-    {
+    if api.store.is_caught_up() {
         return Ok(());
     }
     leader::check(api, headers)?;
     match permission::wait_until_known(api).await {
         // etcd's Go client ends its watchers after "no leader", and resumes them after any other failure with this
         // code (`run` in `client/v3/watch.go`).
-        Err(_) if path == WATCH => Err(texts::starting("it has not caught up with the cluster")),
-        Err(failure) if path == SNAPSHOT => Err(snapshot::explained(failure)),
+        Err(_) if method == Streaming::Watch => Err(texts::starting("it has not caught up with the cluster")),
+        Err(failure) if method == Streaming::Snapshot => Err(snapshot::explained(failure)),
         known => known,
     }
 }
 
-/// Answers a call of a streaming method, or of a method that does not exist.
+/// Answers a call of a streaming method.
 async fn stream(
     api: &Arc<Context>,
     answers: &Answers,
+    method: Streaming,
     request: Request<RequestBody>,
 ) -> Response<AnswerBody> {
-    let path = request.uri().path();
-    if let Err(failure) = wait_for_start_of_stream(api, path, request.headers()).await {
+    if let Err(failure) = wait_for_start_of_stream(api, method, request.headers()).await {
         return grpc::failure(&failure);
     }
-    let own = STREAMING.iter().any(|service| path.get(1..).is_some_and(|rest| rest.starts_with(service)));
-    if api.store.is_held_back() && !own && path != SNAPSHOT {
+    if api.store.is_held_back() && method != Streaming::Snapshot {
         return grpc::failure(&texts::LEARNER_NOT_SUPPORTED.into());
     }
-    match path {
-        WATCH => return watch::watch(api, answers, request),
-        KEEP_ALIVE => return lease::keep_alive(api, request).await,
-        RANGE_STREAM => {
-            let caller = Caller::of(request.headers(), request.extensions());
+    let caller = Caller::of(request.headers(), request.extensions());
+    if let Err(failure) = permission::admit(api, permission::rule_of_stream(method), &caller).await {
+        refusals::count(api, &failure, false);
+        return grpc::failure(&failure);
+    }
+    match method {
+        Streaming::Watch => watch::watch(api, answers, request),
+        Streaming::KeepAlive => lease::keep_alive(api, request).await,
+        Streaming::RangeStream => {
             let parts = |request| range_stream::parts(api.clone(), caller, answers.clone(), request);
-            return server_streaming::call(api, answers, &api.counters.range_stream, request, parts).await;
+            server_streaming::call(api, answers, &api.counters.range_stream, request, parts).await
         }
-        OBSERVE => {
-            let caller = Caller::of(request.headers(), request.extensions());
+        Streaming::Observe => {
             let observe = |request: v3electionpb::LeaderRequest| {
                 election::observe(api.clone(), caller, answers.clone(), &request.name)
             };
-            return server_streaming::call(api, answers, &api.counters.observe, request, observe).await;
+            server_streaming::call(api, answers, &api.counters.observe, request, observe).await
         }
-        SNAPSHOT => return snapshot::snapshot(api, request).await,
-        RESTORE => return restore::restore(api, answers, request).await,
-        _ => {}
+        Streaming::Snapshot => snapshot::snapshot(api, caller, request).await,
+        Streaming::Restore => restore::restore(api, caller, answers, request).await,
     }
+}
+
+/// Answers a call of a service that tonic serves, or of a method that does not exist.
+async fn call_unlisted(api: &Context, request: Request<RequestBody>) -> Response<AnswerBody> {
+    let path = request.uri().path();
     let (service, method) = path.get(1..).and_then(|rest| rest.rsplit_once('/')).unwrap_or((path, ""));
-    if STREAMING.contains(&service) {
+    if OF_TONIC.contains(&service) {
         let stopped = api.stopping.clone().cancelled_owned();
         let Ok(response) = api.streams.clone().call(request).await;
         return response.map(|body| AnswerBody::Stream(until(body, stopped, texts::STOPPED.into())));
+    }
+    if api.store.is_held_back() {
+        return grpc::failure(&texts::LEARNER_NOT_SUPPORTED.into());
     }
     // The texts are those of grpc-go.
     let known = has_unary(service) || service == "etcdserverpb.Watch";
@@ -455,12 +457,7 @@ mod tests {
         described.sort();
         let mut served: Vec<String> =
             UNARY.iter().map(|(service, method)| format!("/{service}/{method}")).collect();
-        served.push(KEEP_ALIVE.into());
-        served.push(WATCH.into());
-        served.push(RANGE_STREAM.into());
-        served.push(OBSERVE.into());
-        served.push(SNAPSHOT.into());
-        served.push(RESTORE.into());
+        served.extend(described.iter().filter(|path| Streaming::of_path(path).is_some()).cloned());
         served.sort();
         assert_eq!(described, served);
         for (number, path) in UNARY.iter().map(|(service, method)| format!("/{service}/{method}")).enumerate()

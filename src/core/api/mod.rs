@@ -74,7 +74,7 @@ mod watch;
 mod watch_encoding;
 
 use std::convert::Infallible;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::http::{Request, Response, StatusCode};
@@ -97,7 +97,7 @@ use self::queue::Queues;
 use self::slow::SlowLog;
 pub use self::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
 pub(crate) use self::watch_encoding::ENCODE as WATCH_ENCODE;
-use crate::config::{RequestLimits, SlowRequests};
+use crate::config::MemberConfig;
 use crate::core::budget::Window;
 use crate::core::env::{Clock, Listener};
 use crate::core::error::Error;
@@ -110,23 +110,35 @@ use crate::core::traces::Tracer;
 use crate::core::transport::addresses::{Addresses, Visit};
 use crate::core::transport::answers::Answers;
 use crate::core::transport::dismissal::Dismissal;
-use crate::core::transport::server::{Arrival, Client, Clients, serve_clients};
+use crate::core::transport::server::{Arrival, Client, Clients, serve};
 use crate::core::transport::tls::Acceptor;
 use crate::core::transport::{Afterwards, AnswerBody, Door, Inbound, Port, Refusals, RequestBody, grpc};
 use crate::core::watch::Hub;
 
-/// Returns the paths of the JSON gateway, each with the path of its gRPC method.
-pub fn json_paths() -> impl Iterator<Item = (String, String)> {
-    gateway::paths()
-}
-
 /// The API of one member. Cheap to clone.
 #[derive(Clone)]
-pub struct Api {
+pub(crate) struct Api {
     context: Arc<Context>,
     gateway: Arc<Gateway>,
-    has_pages: bool,
+    /// Whether browsers get a web page at `/`.
+    pub(crate) has_pages: bool,
     hosts: Hosts,
+}
+
+/// What the API needs of its member.
+pub(crate) struct Parts {
+    pub(crate) store: SharedStore,
+    pub(crate) hub: Hub,
+    pub(crate) operator: Arc<dyn Operate>,
+    pub(crate) probe: Arc<dyn Probe>,
+    pub(crate) metrics: Metrics,
+    pub(crate) authenticator: Authenticator,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) tracer: Option<Tracer>,
+    /// After it is cancelled, the client ports accept no connections, tell the open ones to finish, and end their streams.
+    /// A call that the client sent before it learned of this is answered normally: to etcd's clients, a refused write has
+    /// an unknown outcome.
+    pub(crate) stopping: CancellationToken,
 }
 
 /// TLS settings of a client port.
@@ -155,22 +167,11 @@ struct Connection {
 }
 
 impl Api {
-    /// Creates the API over `store`.
-    ///
-    /// After `stopping` is cancelled, the ports accept no connections, tell the open ones to finish, and end
-    /// their streams. A call that the client sent before it learned of this is answered normally: to etcd's
-    /// clients, a refused write has an unknown outcome.
-    pub fn new(
-        store: SharedStore,
-        hub: Hub,
-        operator: Arc<dyn Operate>,
-        probe: Arc<dyn Probe>,
-        metrics: Metrics,
-        quota_bytes: i64,
-        stopping: CancellationToken,
-    ) -> Self {
+    pub(crate) fn new(parts: Parts, config: &MemberConfig) -> Self {
+        let Parts { store, hub, operator, probe, metrics, authenticator, clock, tracer, stopping } = parts;
+        let quota_bytes = config.tuning.maintenance.quota();
         metrics.quota_bytes.set(quota_bytes);
-        let addresses = Addresses::new(PerAddress::default(), metrics.slowed_reads.clone());
+        let addresses = Addresses::new(config.per_address, metrics.slowed_reads.clone());
         let dismissal = Dismissal::new(stopping.clone());
         let context = Arc::new(Context {
             counters: MethodCounters::new(&metrics),
@@ -183,16 +184,17 @@ impl Api {
             probe,
             metrics,
             quota_bytes,
-            auth: OnceLock::new(),
-            requests: RequestLimits::default(),
-            slow: None,
-            tracer: None,
-            inbound: Inbound::default(),
+            auth: authenticator,
+            requests: config.requests,
+            slow: SlowLog::new(config.slow_requests, clock, stopping.clone()),
+            tracer,
+            inbound: Inbound::new(config.requests.request_bytes),
             addresses,
             dismissal,
             stopping,
         });
-        Self { context, gateway: Arc::default(), has_pages: true, hosts: Hosts::default() }
+        let gateway = Arc::new(Gateway::new(&config.cors));
+        Self { context, gateway, has_pages: config.pages, hosts: Hosts::new(&config.hosts) }
     }
 
     /// Returns the switch by which the member lets its clients go.
@@ -200,65 +202,14 @@ impl Api {
         self.context.dismissal.clone()
     }
 
-    /// Sets the origins of the web pages that may call the gateway and read answers; `*` and an empty list
-    /// allow all. The member's own page always may. Takes effect once, before the API serves.
-    pub fn allow_origins(&self, origins: &[String]) {
-        self.gateway.allow_origins(origins);
-    }
-
-    /// Sets whether browsers get a web page at `/`.
-    #[must_use]
-    pub fn with_pages(mut self, has_pages: bool) -> Self {
-        self.has_pages = has_pages;
-        self
-    }
-
-    /// Sets the hosts that HTTP requests to a client port without TLS may name. An empty list allows all.
-    #[must_use]
-    pub(crate) fn for_hosts(self, hosts: &[String]) -> Self {
-        Self { hosts: Hosts::new(hosts), ..self }
-    }
-
-    /// Sets how passwords are hashed and tokens are made, once, before clients are served. Until then no user
-    /// can authenticate.
-    pub fn bind_authenticator(&self, authenticator: Authenticator) {
-        // Ignores a second call: a member has one authenticator.
-        let _ = self.context.auth.set(authenticator);
-    }
-
-    /// Sets the limits on requests, and on what one address may do on all client ports together. Must be
-    /// called before the API serves.
-    #[must_use]
-    pub fn limited(mut self, requests: RequestLimits, per_address: PerAddress) -> Self {
-        if let Some(context) = Arc::get_mut(&mut self.context) {
-            context.requests = requests;
-            context.inbound = Inbound::new(requests.request_bytes);
-            context.addresses = Addresses::new(per_address, context.metrics.slowed_reads.clone());
-        }
-        self
-    }
-
-    /// Logs requests that are slow. Must be called before the API serves.
-    #[must_use]
-    pub fn logging_slow(mut self, slow: SlowRequests, clock: Arc<dyn Clock>) -> Self {
-        if let Some(context) = Arc::get_mut(&mut self.context) {
-            context.slow = Some(SlowLog::new(slow, clock, context.stopping.clone()));
-        }
-        self
-    }
-
-    /// Traces calls. Must be called before the API serves.
-    #[must_use]
-    pub(crate) fn traced_by(mut self, tracer: Option<Tracer>) -> Self {
-        if let Some(context) = Arc::get_mut(&mut self.context) {
-            context.tracer = tracer;
-        }
-        self
-    }
-
-    /// Serves gRPC and HTTP to clients, over TLS if `tls` is given. Returns when the token given to
-    /// [`Api::new`] is cancelled and the requests in flight are done, or `drain` has passed.
-    pub async fn serve_client(&self, listener: Box<dyn Listener>, tls: Option<ClientTls>, drain: Duration) {
+    /// Serves gRPC and HTTP to clients, over TLS if `tls` is given. Returns when
+    /// [`Parts::stopping`] is cancelled and the requests in flight are done, or `drain` has passed.
+    pub(crate) async fn serve_client(
+        &self,
+        listener: Box<dyn Listener>,
+        tls: Option<ClientTls>,
+        drain: Duration,
+    ) {
         let metrics = &self.context.metrics;
         let names_users = tls.as_ref().is_some_and(|tls| tls.names_users);
         let port = Port {
@@ -280,19 +231,9 @@ impl Api {
         self.context.queues.drained(limits::STOP_STEP).await;
     }
 
-    /// Serves probes, metrics and status over plain HTTP until `stopping` is cancelled. The caller cancels it
+    /// Serves probes, metrics and status until `stopping` is cancelled, over TLS if `tls` is given. The caller cancels it
     /// after the client port has stopped, so that probes are answered while that port drains.
-    pub async fn serve_admin(
-        &self,
-        listener: Box<dyn Listener>,
-        stopping: CancellationToken,
-        drain: Duration,
-    ) {
-        self.serve_admin_with(listener, None, stopping, drain).await;
-    }
-
-    /// Like [`Api::serve_admin`], over TLS if `tls` is given.
-    pub(crate) async fn serve_admin_with(
+    pub(crate) async fn serve_admin(
         &self,
         listener: Box<dyn Listener>,
         tls: Option<ClientTls>,
@@ -330,7 +271,7 @@ impl Api {
 
     /// Returns the hash of a password, for the embedded client.
     pub(crate) async fn hash_password(&self, password: String) -> Result<bytes::Bytes, Error> {
-        let hashed = self.context.auth.get().ok_or(Error::Stopped)?.passwords.hash(password).await;
+        let hashed = self.context.auth.passwords.hash(password).await;
         hashed.map_err(|failure| match failure.code {
             tonic::Code::ResourceExhausted => Error::TooManyRequests,
             _ => Error::Invalid(failure.text.into_owned()),
@@ -346,7 +287,7 @@ impl Api {
         stopping: CancellationToken,
     ) {
         let is_checked = kind == PortKind::Client && port.tls.is_none();
-        let api = if is_checked { self.clone() } else { self.clone().for_hosts(&[]) };
+        let api = if is_checked { self.clone() } else { Self { hosts: Hosts::default(), ..self.clone() } };
         let own = listener.local_address().ok().map(|own| own.ip());
         let open = move |Arrival { from, visit, certificate, afterwards }, Client { share, is_dismissed }| {
             let certificate = certificate.filter(|_| names_users);
@@ -371,7 +312,7 @@ impl Api {
         };
         let dismissal = if kind == PortKind::Client { self.dismissal() } else { Dismissal::default() };
         let clients = Clients { budget: self.context.hub.budget().clone(), dismissal };
-        serve_clients(listener, port, clients, stopping, open).await;
+        serve(listener, port, clients, stopping, open).await;
     }
 }
 

@@ -4,8 +4,8 @@
 //! A member that has not caught up since its start does not know the users (`Authentication::Unknown`). It
 //! admits no call: the call waits until the member has caught up, or fails.
 //!
-//! `rule` is the one table of what each unary method needs; it does not compile while a method is missing.
-//! A streaming method calls `admit` with its own rule. Permissions for keys are checked by the method with
+//! `rule` and `rule_of_stream` are the tables of what each method needs; they do not compile while a method is
+//! missing. Permissions for keys are checked by the method with
 //! `check`, once it has the request. Every call gets its user from a `Claim`, which alone judges tokens.
 //!
 //! Users may change between a check and what it permits, so the check is tied to the state that the call uses:
@@ -28,7 +28,7 @@ use std::borrow::Cow;
 use http::{Extensions, HeaderMap};
 
 use super::context::Context;
-use super::method_list::Unary;
+use super::method_list::{Streaming, Unary};
 use super::texts;
 use crate::core::error::Error;
 use crate::core::limits;
@@ -108,6 +108,16 @@ pub(super) fn rule(method: Unary) -> Rule {
     }
 }
 
+/// Returns what a streaming method requires at its start.
+pub(super) fn rule_of_stream(method: Streaming) -> Rule {
+    match method {
+        Streaming::Watch | Streaming::KeepAlive | Streaming::RangeStream | Streaming::Observe => {
+            Rule::ByMethod
+        }
+        Streaming::Snapshot | Streaming::Restore => Rule::Root,
+    }
+}
+
 /// Returns whether `method` only shows something, without a check of its own. Its rule must then also hold after it
 /// has read.
 pub(super) fn only_shows(method: Unary) -> bool {
@@ -169,7 +179,7 @@ impl Caller {
         // Read before the token is checked: if users change in between, the result counts as outdated.
         let revision = access.revision();
         let identity = match (&self.token, &self.common_name) {
-            (Some(token), _) => match api.auth.get().and_then(|auth| auth.signed.as_ref()) {
+            (Some(token), _) => match &api.auth.signed {
                 Some(signed) => signed.verify(api.store.origin().cluster, token),
                 None => {
                     user_of_simple_token(api, access, token).await.map(|user| Principal { user, revision })

@@ -30,6 +30,7 @@ use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::command::{Command, Compare, Operand, Outcome, Put, Request, Txn, TxnOp, TxnResult};
 use crate::core::mvcc::queue::{Joined, Place, Standing, is_created_at};
 use crate::core::mvcc::{WatchOptions, WatchedKeys};
+use crate::core::raft::lists::whole;
 use crate::core::raft::store::SharedStore;
 use crate::core::transport::Failure;
 use crate::core::transport::dismissal::Dismissal;
@@ -241,12 +242,11 @@ impl Waiter {
     async fn look(&self, created: i64) -> Result<(Standing, i64), Failure> {
         let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
         loop {
-            match self.store.read_txn(self.place.look(created)).await {
-                Ok(Some((result, revision))) => {
+            match whole(|| self.store.read_txn(self.place.look(created), None)).await {
+                Ok(result) => {
                     let standing = self.place.standing(created, &result).ok_or_else(convert::unexpected)?;
-                    return Ok((standing, revision));
+                    return Ok((standing, result.revision));
                 }
-                Ok(None) => return Err(convert::unexpected()),
                 // A snapshot is being installed.
                 Err(Error::NotServing(_)) if Instant::now() < deadline => tokio::time::sleep(AGAIN).await,
                 Err(error) => return Err(failed(&error)),
@@ -333,7 +333,8 @@ pub(super) async fn transact(
     txn: Txn,
 ) -> Result<(TxnResult, At), Failure> {
     let request = Request::of(by, Command::Txn(txn));
-    let (reply, term) = store.propose(request).await.map_err(|error| failed(&error))?;
+    let written = async { store.write(request, None).await?.whole().await };
+    let (reply, term) = written.await.map_err(|error| failed(&error))?;
     match reply.outcome {
         Outcome::Txn(result) => Ok((result, At { revision: reply.revision, term })),
         _ => Err(convert::unexpected()),

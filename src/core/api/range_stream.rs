@@ -21,6 +21,7 @@ use crate::core::mvcc;
 use crate::core::mvcc::auth::{By, Principal};
 use crate::core::mvcc::command::{Range, RangeResult, SortOrder, SortTarget};
 use crate::core::proto::etcdserverpb as pb;
+use crate::core::raft::lists::whole;
 use crate::core::transport::answers::{Answers, counted};
 use crate::core::transport::{Failure, grpc};
 
@@ -104,7 +105,8 @@ impl Reading {
         let _turn = self.answers.share().step(limits::STEP_PAIRS).await;
         let range = self.range.clone();
         let part = self.api.store.range_part(range, limits::RANGE_PART_BYTES).await;
-        let (part, revision) = part.map_err(|error| texts::failure(&error))?;
+        let part = part.map_err(|error| texts::failure(&error))?;
+        let revision = part.revision;
         if self.revision == 0 {
             self.revision = revision;
             if self.range.revision == 0 {
@@ -125,8 +127,8 @@ impl Reading {
             let mut count = self.sent;
             if response.more {
                 let rest = Range { count_only: true, limit: 0, ..self.range.clone() };
-                let rest = self.api.store.range(rest).await.map_err(|error| texts::failure(&error))?;
-                count += rest.0.count;
+                let rest = whole(|| self.api.store.range(rest.clone())).await;
+                count += rest.map_err(|error| texts::failure(&error))?.count;
             }
             response.count = count;
             response.header = Some(self.api.header(self.revision, 0));
@@ -139,9 +141,9 @@ impl Reading {
     }
 
     async fn count(&mut self) -> Result<(Bytes, bool), Failure> {
-        let counted = self.api.store.range(self.range.clone()).await;
-        let (result, revision) = counted.map_err(|error| texts::failure(&error))?;
-        let header = Some(self.api.header(revision, 0));
+        let counted = whole(|| self.api.store.range(self.range.clone())).await;
+        let result = counted.map_err(|error| texts::failure(&error))?;
+        let header = Some(self.api.header(result.revision, 0));
         let response = pb::RangeResponse { header, count: result.count, ..pb::RangeResponse::default() };
         Ok((encode(response), true))
     }

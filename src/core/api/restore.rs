@@ -7,7 +7,7 @@ use tonic::Code;
 
 use super::context::Context;
 use super::permission::{self, Caller, Rule};
-use super::{refusals, texts};
+use super::texts;
 use crate::core::env::simulated::{self, Bug};
 use crate::core::error::Error;
 use crate::core::limits;
@@ -23,14 +23,10 @@ use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc};
 /// values: from a seed, from a followed etcd, or from the time before the setting was lowered.
 pub(super) async fn restore(
     api: &Arc<Context>,
+    caller: Caller,
     answers: &Answers,
     request: http::Request<RequestBody>,
 ) -> http::Response<AnswerBody> {
-    let caller = Caller::of(request.headers(), request.extensions());
-    if let Err(failure) = permission::admit(api, Rule::Root, &caller).await {
-        refusals::count(api, &failure, false);
-        return grpc::failure(&failure);
-    }
     api.counters.restore.started();
     let counted = Counted { api: Arc::clone(api), code: Code::Cancelled };
     let result = tokio::select! {

@@ -42,7 +42,7 @@ where
     };
     let counted = metrics.start();
     let messages: Messages =
-        match grpc::receive_in(request.into_body(), &api.inbound, Some(answers.share())).await {
+        match grpc::receive(request.into_body(), &api.inbound, Some(answers.share())).await {
             Ok((message, size)) => {
                 metrics.received();
                 api.metrics.client_bytes_received.inc_by(size as u64);

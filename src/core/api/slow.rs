@@ -158,8 +158,8 @@ fn shown(time: Duration) -> Option<DebugValue<Duration>> {
 
 impl<'a> Watched<'a> {
     /// Watches a call. Locks and elections wait for other clients, so these calls are never slow.
-    pub(super) fn new(log: Option<&'a SlowLog>, method: Unary) -> Self {
-        Self { log: log.filter(|_| !matches!(method, Unary::Lock | Unary::Campaign)), method }
+    pub(super) fn new(log: &'a SlowLog, method: Unary) -> Self {
+        Self { log: (!matches!(method, Unary::Lock | Unary::Campaign)).then_some(log), method }
     }
 
     /// Ends the call with its response, or with a failure and none.

@@ -22,18 +22,14 @@ use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::backup::Backup;
 use crate::core::raft::store::Origin;
 use crate::core::transport::body::until;
-use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc};
+use crate::core::transport::{AnswerBody, Failure, RequestBody};
 
 /// Streams a snapshot at the client's pace, until this member stops or dismisses its clients.
 pub(super) async fn snapshot(
     api: &Arc<Context>,
+    caller: Caller,
     request: http::Request<RequestBody>,
 ) -> http::Response<AnswerBody> {
-    let caller = Caller::of(request.headers(), request.extensions());
-    if let Err(failure) = permission::admit(api, Rule::Root, &caller).await {
-        refusals::count(api, &failure, false);
-        return grpc::failure(&failure);
-    }
     let codec = tonic_prost::ProstCodec::<pb::SnapshotResponse, pb::SnapshotRequest>::default();
     let mut grpc = tonic::server::Grpc::new(codec).accept_compressed(CompressionEncoding::Gzip);
     let counted = Some(api.counters.snapshot.start());

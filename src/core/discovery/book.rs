@@ -107,12 +107,7 @@ impl fmt::Debug for AddressBook {
 }
 
 impl AddressBook {
-    /// Creates an empty book. The pod's life begins now.
-    pub fn new(env: &Env, directory: Directory) -> Arc<Self> {
-        Self::over(env, directory, None)
-    }
-
-    /// As [`AddressBook::new`], with connections over TLS if `tls` is given.
+    /// Creates an empty book. The pod's life begins now. Connections use TLS if `tls` is given.
     pub fn over(env: &Env, directory: Directory, tls: Option<Connector>) -> Arc<Self> {
         Self::born(Instant::now(), Arc::clone(&env.names), Arc::clone(&env.network), directory, tls)
     }

@@ -14,7 +14,6 @@ use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::mvcc::command::{Command, Compact, Refusal, Request};
 use crate::core::raft::Consensus;
-use crate::core::raft::store::Store as _;
 
 /// Number of revisions that are recorded in each period, or in each hour if the period is longer.
 const SAMPLES: u32 = 10;

@@ -99,7 +99,7 @@ impl Uploading {
         let name = own.map(|member| member.name).unwrap_or_default();
         let event = ClusterEvent::new(self.world.random.next_u64(), self.now(), &name, text);
         let note = Request::anonymous(Command::Cluster(ClusterCommand::Note(event)));
-        if let Err(error) = Store::propose(&self.consensus, note).await {
+        if let Err(error) = self.consensus.propose(note).await {
             tracing::debug!(%error, text, "an event about backups was not recorded");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{NodeId, Ordinal};
+use super::NodeId;
 
 /// A member of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,11 +65,6 @@ impl Membership {
     /// Returns the member with this id.
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.iter().find(|member| member.node_id == id)
-    }
-
-    /// Returns whether a disk of this ordinal is a member.
-    pub fn knows_ordinal(&self, ordinal: Ordinal) -> bool {
-        self.ids().iter().any(|id| id.ordinal() == ordinal)
     }
 
     /// Returns whether the voters for which `present` holds are a majority of every set. False if there is no

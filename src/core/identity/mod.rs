@@ -17,9 +17,6 @@ mod pod;
 mod range;
 mod request;
 
-/// The name in version 0.1.
-#[doc(hidden)]
-pub use disk::DiskIdentity as Identity;
 pub use disk::{Boot, DiskIdentity, DiskState, LastStop};
 pub use file::{IDENTITY_FORMAT, IdentityError, IdentityFile};
 pub use lineage::Lineage;

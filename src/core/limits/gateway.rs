@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use super::RECEIVED_MESSAGE_BYTES;
 #[cfg(doc)]
 use super::TXN_OPERATIONS;
 
 /// Maximum size of a JSON value, in sizes of the largest message. Base64 makes a message a third larger, and
 /// JSON may be indented.
 pub const GATEWAY_VALUE_SHARE: usize = 2;
-/// Maximum size of a JSON value that is converted to a message of [`RECEIVED_MESSAGE_BYTES`], in bytes.
-pub const GATEWAY_VALUE_BYTES: usize = GATEWAY_VALUE_SHARE * RECEIVED_MESSAGE_BYTES;
 /// Size up to which a JSON value does not count towards the memory budget, in bytes. Almost all
 /// values are smaller.
 pub const GATEWAY_UNCOUNTED_BYTES: usize = 64 << 10;

@@ -86,7 +86,7 @@ impl World {
 
     fn commit(&mut self, command: &ClusterCommand) -> Outcome {
         self.index += 1;
-        self.cluster.apply(command, self.index, &mut crate::core::mvcc::cluster::Touched::default())
+        self.cluster.run(command, self.index, &mut crate::core::mvcc::cluster::Touched::default())
     }
 
     fn note(&mut self) {

@@ -59,16 +59,10 @@ pub use admission::{AdmitRefusal, Applicant, may_join};
 pub use answers::{Answer, Answers, Asked, ConsensusView, Described, Service};
 pub use disk::{Disk, Held, LogId, Vote, What};
 pub use evidence::peers_to_ask;
-/// The name in version 0.1.
-#[doc(hidden)]
-pub use evidence::peers_to_ask as whom_to_ask;
 pub use facts::{Desired, Facts};
 pub use journal::{Journal, JournalKeeper};
 pub use leading::{Change, Leading, Rules};
 pub use leave::leave;
-/// The name in version 0.1.
-#[doc(hidden)]
-pub use local::PrepareLock as Gate;
 pub use local::{Admitted, Lead, Local, PrepareLock, PrepareRefusal, Prepared};
 pub use locate::{Located, locate, publish};
 pub use marks::below_mark;

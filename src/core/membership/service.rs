@@ -18,10 +18,12 @@ use super::reconcile::{Outlook, Retiring};
 use super::wire;
 use crate::core::discovery::{AddressBook, Peer, Speaker};
 use crate::core::identity::{NodeId, Ordinal};
+use crate::core::limits;
 use crate::core::proto::peer;
-use crate::core::proto::peer::membership_server::Membership;
+use crate::core::proto::peer::membership_server::{Membership, MembershipServer};
 
 /// Implementation of the membership service.
+#[derive(Clone)]
 pub struct MembershipService {
     pub(super) own: Arc<Own>,
     pub(super) local: Arc<dyn Local>,
@@ -36,6 +38,13 @@ pub struct MembershipService {
 }
 
 impl MembershipService {
+    /// Returns a tonic server with the limits for messages between pods.
+    pub(crate) fn into_server(self) -> MembershipServer<Self> {
+        MembershipServer::new(self)
+            .max_decoding_message_size(limits::HELLO_BYTES)
+            .max_encoding_message_size(limits::HELLO_BYTES)
+    }
+
     /// Handles the hello in a Describe request: remembers the sender's address and asks the sender at once.
     /// Ignores what the request says about the sender's disk. Only the answer of a pod that was asked is
     /// evidence.

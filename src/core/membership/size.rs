@@ -83,12 +83,7 @@ impl SizeSource {
         }
     }
 
-    /// Reads the source once, within [`limits::OWNER_TIMEOUT`]. `recorded` is the size in the applied state.
-    pub async fn look(&self, recorded: Option<OrdinalRange>) -> Seen {
-        self.look_within(recorded, limits::OWNER_TIMEOUT).await
-    }
-
-    /// As [`SizeSource::look`], with another time limit.
+    /// Reads the source once, within `limit`. `recorded` is the size in the applied state.
     pub(crate) async fn look_within(&self, recorded: Option<OrdinalRange>, limit: Duration) -> Seen {
         match self {
             Self::Fixed => Seen::Unknown("there is no source of the size".into()),

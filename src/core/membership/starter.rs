@@ -35,7 +35,6 @@ use crate::core::discovery::{Directory, PeerChannels};
 use crate::core::env::Random;
 use crate::core::identity::{ClusterId, Member, NodeId, Request};
 use crate::core::limits;
-use crate::core::proto::peer::membership_server::MembershipServer;
 
 /// Configuration of the starter.
 pub struct StarterConfig {
@@ -208,8 +207,8 @@ impl Starter {
 
     /// Returns the service that answers peers. The caller must serve it before [`Starter::run`] and for the
     /// life of the process.
-    pub fn service(&self) -> MembershipServer<MembershipService> {
-        MembershipServer::new(MembershipService {
+    pub(crate) fn answerer(&self) -> MembershipService {
+        MembershipService {
             own: Arc::clone(&self.own),
             local: Arc::clone(&self.local),
             lead: Arc::clone(&self.lead),
@@ -220,9 +219,7 @@ impl Starter {
             book: self.config.channels.as_ref().map(|channels| Arc::clone(channels.book())),
             wake: Arc::clone(&self.wake),
             journal: self.config.journal.clone(),
-        })
-        .max_decoding_message_size(limits::HELLO_BYTES)
-        .max_encoding_message_size(limits::HELLO_BYTES)
+        }
     }
 
     /// Asks and decides until `cancel`.

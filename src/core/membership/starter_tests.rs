@@ -94,7 +94,7 @@ fn launch(own: Own, expected: u16, book: Arc<AddressBook>, listener: TcpListener
     };
     let (starter, state) = Starter::new(config, Arc::clone(&local) as _, Arc::clone(&local) as _);
     let cancel = CancellationToken::new();
-    let service = starter.service();
+    let service = starter.answerer().into_server();
     let (stop, stopped) = (cancel.clone(), cancel.clone());
     let incoming = futures::stream::unfold(listener, |listener| async {
         Some((listener.accept().await.map(|(stream, _)| stream), listener))

@@ -8,7 +8,7 @@ use crate::core::identity::{NodeId, Ordinal};
 
 impl Cluster {
     /// Applies `command` of the log entry at `index`. Changed items are added to `touched`.
-    pub fn apply(&mut self, command: &ClusterCommand, index: u64, touched: &mut Touched) -> Outcome {
+    pub(crate) fn run(&mut self, command: &ClusterCommand, index: u64, touched: &mut Touched) -> Outcome {
         match command {
             ClusterCommand::Marks(marks) => {
                 for (node, mark) in marks {
@@ -36,9 +36,9 @@ impl Cluster {
                 }
                 Outcome::Cluster
             }
-            // `State::apply` executes these, because they can be refused.
+            // `State::apply_entry` executes these, because they can be refused.
             ClusterCommand::Alarm(_) => Outcome::Cluster,
-            // `State::apply` raises the revision, which is not part of the cluster state.
+            // `State::apply_entry` raises the revision, which is not part of the cluster state.
             ClusterCommand::RaiseRevision(_) => {
                 self.dismiss_unjoined(touched);
                 Outcome::Cluster
@@ -159,7 +159,7 @@ mod tests {
     fn admit(cluster: &mut Cluster, nonce: u64, index: u64) -> Option<NodeId> {
         let mut touched = Touched::default();
         let before = cluster.clone();
-        let outcome = cluster.apply(&ClusterCommand::Admit { ordinal: 2, nonce }, index, &mut touched);
+        let outcome = cluster.run(&ClusterCommand::Admit { ordinal: 2, nonce }, index, &mut touched);
         assert_eq!(touched.admissions.contains(&2), *cluster != before, "what changed is written");
         match outcome {
             Outcome::Admitted(id) => id,
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(admit(&mut cluster, 7, 61), Some(new), "a learner that was never heard of");
         let mut marked = cluster.clone();
         let mark = ClusterCommand::Marks(vec![(new, Mark::default())]);
-        marked.apply(&mark, 62, &mut Touched::default());
+        marked.run(&mark, 62, &mut Touched::default());
         assert_eq!(admit(&mut marked, 7, 63), Some(NodeId::new(2, 63)), "a mark names it");
         members(&mut cluster, &[(new, true)]);
         assert_eq!(admit(&mut cluster, 7, 64), Some(NodeId::new(2, 64)), "it voted");
@@ -219,7 +219,7 @@ mod tests {
         let new = admit(&mut cluster, 7, 50).unwrap();
         assert_eq!(removed(&cluster, &[OLD]), [], "admitted is not replaced");
         let mark = ClusterCommand::Marks(vec![(OLD, Mark::default()), (new, Mark::default())]);
-        cluster.apply(&mark, 51, &mut Touched::default());
+        cluster.run(&mark, 51, &mut Touched::default());
         members(&mut cluster, &[(OLD, true), (new, true)]);
         assert_eq!(removed(&cluster, &[OLD, new]), [], "the joint membership has both");
         members(&mut cluster, &[(new, true)]);

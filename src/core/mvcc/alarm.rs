@@ -21,7 +21,7 @@ use crate::core::limits;
 /// Reason why an alarm is raised.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub enum Cause {
+pub(crate) enum Cause {
     /// A client or the quota. The alarm stays until a client disarms it.
     #[default]
     Held = 0,
@@ -42,7 +42,7 @@ impl Cause {
 
 /// Raises or disarms an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AlarmCommand {
+pub(crate) struct AlarmCommand {
     /// The alarm.
     pub alarm: Alarm,
     /// Cause of the alarm. A client disarms with cause *held*, which removes the alarm whatever its cause.

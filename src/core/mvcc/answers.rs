@@ -5,14 +5,14 @@
 
 use bytes::Bytes;
 
-use super::State;
 use super::command::{Command, Range, Txn, TxnOp};
 use super::entry_run::EntryRun;
 use super::index::Span;
 use super::lease::LeaseCommand;
 use super::refusal::Refusal;
-use super::reply::{Outcome, RangeResult};
+use super::reply::{Deleted, OperationResult, Outcome, RangeResult, TxnResult};
 use super::treatment::{Deferred, Treatment};
+use super::{KeyValue, State};
 use crate::core::limits;
 
 impl EntryRun<'_> {
@@ -41,27 +41,86 @@ impl EntryRun<'_> {
         Ok(result.unwrap_or(without_pairs))
     }
 
-    /// Like [`EntryRun::answer`], for the pairs that a write is about to replace or delete.
+    /// Returns the pairs that a write is about to replace or delete. They may be left to a scan.
     pub(super) fn previous(&mut self, key: &Bytes, range_end: &Bytes) -> Result<RangeResult, Refusal> {
         self.answer(&Range { key: key.clone(), range_end: range_end.clone(), ..Range::default() })
     }
 }
 
-/// Passes the outcomes of all puts, deletes and ranges to `visit`, in the order of their places.
-pub(crate) fn visit_operations(outcome: &mut Outcome, visit: &mut dyn FnMut(&mut Outcome)) {
-    match outcome {
-        Outcome::Txn(txn) => txn.outcomes.iter_mut().for_each(|outcome| visit_operations(outcome, visit)),
-        operation => visit(operation),
+/// A result that may lack pairs.
+pub(crate) trait Fill: Send {
+    /// Calls `next` for each put, delete and range, in the order of their places, and takes the pairs that it returns.
+    fn fill(&mut self, next: &mut dyn FnMut() -> Option<RangeResult>);
+}
+
+impl Fill for RangeResult {
+    fn fill(&mut self, next: &mut dyn FnMut() -> Option<RangeResult>) {
+        if let Some(found) = next() {
+            *self = found;
+        }
     }
 }
 
-/// Completes the outcome of an operation with the result of its scan.
-pub(crate) fn complete_operation(outcome: &mut Outcome, mut result: RangeResult) {
-    match outcome {
-        Outcome::Put(previous) => *previous = result.kvs.pop(),
-        Outcome::DeleteRange(deleted) => deleted.previous = result.kvs,
-        Outcome::Range(range) => *range = result,
-        _ => {}
+/// The result of a put.
+impl Fill for Option<KeyValue> {
+    fn fill(&mut self, next: &mut dyn FnMut() -> Option<RangeResult>) {
+        if let Some(mut found) = next() {
+            *self = found.kvs.pop();
+        }
+    }
+}
+
+impl Fill for Deleted {
+    fn fill(&mut self, next: &mut dyn FnMut() -> Option<RangeResult>) {
+        if let Some(found) = next() {
+            self.previous = found.kvs;
+        }
+    }
+}
+
+impl Fill for TxnResult {
+    fn fill(&mut self, next: &mut dyn FnMut() -> Option<RangeResult>) {
+        self.outcomes.iter_mut().for_each(|result| result.fill(next));
+    }
+}
+
+impl Fill for OperationResult {
+    fn fill(&mut self, next: &mut dyn FnMut() -> Option<RangeResult>) {
+        match self {
+            Self::Put(previous) => previous.fill(next),
+            Self::DeleteRange(deleted) => deleted.fill(next),
+            Self::Range(range) => range.fill(next),
+            Self::Txn(txn) => txn.fill(next),
+            // No operation has these results.
+            Self::Compact
+            | Self::Granted { .. }
+            | Self::Lease
+            | Self::Lifetime(_)
+            | Self::Cluster
+            | Self::Alarms(_)
+            | Self::Admitted(_)
+            | Self::Auth
+            | Self::Authenticated { .. } => {}
+        }
+    }
+}
+
+impl Fill for Outcome {
+    fn fill(&mut self, next: &mut dyn FnMut() -> Option<RangeResult>) {
+        match self {
+            Self::Put(previous) => previous.fill(next),
+            Self::DeleteRange(deleted) => deleted.fill(next),
+            Self::Txn(txn) => txn.fill(next),
+            Self::Compact
+            | Self::Granted { .. }
+            | Self::Lease
+            | Self::Lifetime(_)
+            | Self::Cluster
+            | Self::Alarms(_)
+            | Self::Admitted(_)
+            | Self::Auth
+            | Self::Authenticated { .. } => {}
+        }
     }
 }
 
@@ -89,7 +148,7 @@ impl State {
         keys.min(most)
     }
 
-    /// Like [`State::keys_visited`], for both branches of a transaction.
+    /// Returns the number of keys that both branches of a transaction may visit, up to `most`.
     pub(crate) fn keys_of_txn(&self, txn: &Txn, with_ranges: bool, most: usize) -> usize {
         let mut keys = 0;
         for compare in &txn.compares {
@@ -120,6 +179,29 @@ impl State {
 }
 
 impl Command {
+    /// Returns whether the answer can hold a pair.
+    pub(crate) fn returns_pairs(&self) -> bool {
+        match self {
+            Self::Put(put) => put.prev_kv,
+            Self::DeleteRange(delete) => delete.prev_kv,
+            Self::Txn(txn) => returns_pairs(txn),
+            Self::Compact(_) | Self::Lease(_) | Self::Cluster(_) | Self::Auth(_) | Self::Restore(_) => false,
+        }
+    }
+
+    /// Returns whether this command may change the cluster state.
+    pub(crate) fn is_of_cluster(&self) -> bool {
+        match self {
+            Self::Cluster(_) | Self::Restore(_) => true,
+            Self::Put(_)
+            | Self::DeleteRange(_)
+            | Self::Txn(_)
+            | Self::Compact(_)
+            | Self::Lease(_)
+            | Self::Auth(_) => false,
+        }
+    }
+
     /// Returns whether the work of this command can grow with the store.
     pub(crate) fn may_visit_many(&self) -> bool {
         match self {

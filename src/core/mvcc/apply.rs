@@ -16,7 +16,7 @@ use super::history::History;
 use super::lease::{Granted, LeaseCommand, TouchedLeases};
 use super::record;
 use super::refusal::Refusal;
-use super::reply::{Outcome, Reply};
+use super::reply::{Outcome, Rejection, Reply};
 use super::restore::RestoreCommand;
 use super::staged::Restored;
 use super::tally::Tally;
@@ -25,43 +25,39 @@ use super::{Changes, Event, State, layout, small};
 use crate::core::identity::NodeId;
 use crate::core::limits;
 
-/// Result of one call of [`State::apply`].
+/// Result of one log entry.
 #[derive(Debug, Default)]
-pub struct Applied {
+pub(crate) struct EntryResult {
     /// One reply per request, in the same order.
-    pub replies: Vec<Result<Reply, Refusal>>,
+    pub(crate) replies: Vec<Result<Reply, Rejection>>,
+    /// Pairs that the replies lack.
+    pub(crate) deferred: Vec<Deferred>,
     /// Changes to write to the engine. Empty if any reply is [`Refusal::Unreadable`].
-    pub changes: Changes,
+    pub(crate) changes: Changes,
     /// One event per changed key, in order of revisions. Keys and values are slices of the records in
     /// `changes`.
-    pub events: Vec<Event>,
+    pub(crate) events: Vec<Event>,
     /// Events for the holders of tokens, in order.
-    pub auth: Vec<AuthEvent>,
+    pub(crate) auth: Vec<AuthEvent>,
 }
 
-impl Applied {
+impl EntryResult {
     /// Returns whether the engine could not be read. The state is lost then, and this member must stop.
-    pub fn is_unreadable(&self) -> bool {
-        self.replies.iter().any(|reply| matches!(reply, Err(Refusal::Unreadable)))
+    pub(crate) fn is_unreadable(&self) -> bool {
+        self.replies.iter().any(|reply| matches!(reply, Err(Rejection::Refused(Refusal::Unreadable))))
     }
 }
 
 impl State {
     /// Applies the commands of the log entry `at`. `history` must contain the changes that all earlier calls
-    /// returned.
-    pub fn apply(&mut self, history: &dyn History, at: LogPosition, requests: &[Request]) -> Applied {
-        self.apply_as(history, at, requests, &[]).0
-    }
-
-    /// Like [`State::apply`], with a treatment for each request; the default is [`Treatment::Whole`]. Also returns what
-    /// the replies lack.
-    pub(crate) fn apply_as(
+    /// returned. A request without a treatment gets [`Treatment::Whole`].
+    pub(crate) fn apply_entry(
         &mut self,
         history: &dyn History,
         at: LogPosition,
         requests: &[Request],
         treatments: &[Treatment],
-    ) -> (Applied, Vec<Deferred>) {
+    ) -> EntryResult {
         let allowance = limits::APPLY_READ_BYTES;
         let mut batch = EntryRun {
             engine: history,
@@ -80,19 +76,20 @@ impl State {
             answering: Answering { treatment: Treatment::Whole, place: 0, allowance, deferred: Vec::new() },
             state: self,
         };
-        let mut applied = Applied { replies: Vec::with_capacity(requests.len()), ..Applied::default() };
+        let mut applied =
+            EntryResult { replies: Vec::with_capacity(requests.len()), ..EntryResult::default() };
         for (position, request) in requests.iter().enumerate() {
             batch.answering.treatment = treatments.get(position).copied().unwrap_or(Treatment::Whole);
             let reply = batch.run(request);
             applied.replies.push(reply);
             batch.position = batch.position.saturating_add(1);
         }
-        let deferred = std::mem::take(&mut batch.answering.deferred);
+        applied.deferred = std::mem::take(&mut batch.answering.deferred);
         let EntryRun { pending, compacted, following, touched, leases, auth, auth_events, restored, .. } =
             batch;
         applied.auth = auth_events;
         if applied.is_unreadable() {
-            return (applied, deferred);
+            return applied;
         }
         record::encode(&pending, &mut applied.changes.puts, &mut applied.events);
         self.history_bytes += applied.changes.size();
@@ -110,7 +107,7 @@ impl State {
         self.write_cluster(&touched, &mut applied.changes);
         restored.write(self, &mut applied.changes);
         self.keep_digest(at.index);
-        (applied, deferred)
+        applied
     }
 
     /// Applies a membership and returns the changes to write to the engine. `members` maps each member to
@@ -124,15 +121,15 @@ impl State {
 }
 
 impl EntryRun<'_> {
-    fn run(&mut self, request: &Request) -> Result<Reply, Refusal> {
+    fn run(&mut self, request: &Request) -> Result<Reply, Rejection> {
         (self.subs, self.answering.place) = (0, 0);
         if self.answering.treatment == Treatment::Void {
-            return Ok(Reply { revision: self.state.revision, outcome: Outcome::Cluster });
+            return Err(Rejection::Unanswered);
         }
         // Checked again: permissions may have changed since the request was accepted.
-        self.state.may_run(request.by(), &request.command)?;
-        if let Some(refusal) = self.state.refuses(&request.command) {
-            return Err(refusal);
+        self.state.may_apply(request.by(), &request.command)?;
+        if let Some(refusal) = self.state.forbids(&request.command) {
+            return Err(refusal.into());
         }
         let outcome = match &request.command {
             Command::Put(put) => {
@@ -152,12 +149,12 @@ impl EntryRun<'_> {
                 self.state.revision = self.state.revision.saturating_add(i64::from(*by));
                 self.state.compacted = self.state.revision;
                 let raise = ClusterCommand::RaiseRevision(*by);
-                self.state.cluster.apply(&raise, self.at.index, &mut self.touched)
+                self.state.cluster.run(&raise, self.at.index, &mut self.touched)
             }
             Command::Cluster(ClusterCommand::Alarm(command)) => {
                 Outcome::Alarms(self.state.cluster.alarms.apply(*command, &mut self.touched.alarms)?)
             }
-            Command::Cluster(command) => self.state.cluster.apply(command, self.at.index, &mut self.touched),
+            Command::Cluster(command) => self.state.cluster.run(command, self.at.index, &mut self.touched),
         };
         self.state.revision = self.newest();
         Ok(Reply { revision: self.state.revision, outcome })

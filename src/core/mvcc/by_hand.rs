@@ -138,7 +138,7 @@ mod tests {
     fn run(cluster: &mut Cluster, command: &ClusterCommand, index: u64) -> Outcome {
         let before = cluster.clone();
         let mut touched = Touched::default();
-        let outcome = cluster.apply(command, index, &mut touched);
+        let outcome = cluster.run(command, index, &mut touched);
         for ordinal in [0, 1, FIRST_ADDED, FIRST_ADDED + 1] {
             let changed = before.by_hand.get(&ordinal) != cluster.by_hand.get(&ordinal);
             assert_eq!(touched.by_hand.contains(&ordinal), changed, "what changed is written: {ordinal}");

@@ -11,7 +11,7 @@ use crate::core::limits::PEERS;
 
 /// Change of the cluster state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ClusterCommand {
+pub(crate) enum ClusterCommand {
     /// Records what members have acknowledged as durable.
     Marks(Vec<(NodeId, Mark)>),
     /// Gives a disk the node id under which it may join.

@@ -3,17 +3,17 @@
 //! `api` builds commands, `raft` carries them through the log, and [`super::State`] applies them. `api`
 //! checks limits before it proposes. `State` refuses only what depends on the state.
 
-pub use setstone_client::mvcc::command::*;
+pub(crate) use setstone_client::mvcc::command::*;
 
 use super::auth::{AuthCommand, By, Principal};
 use super::cluster::ClusterCommand;
 use super::lease::LeaseCommand;
-pub use super::reply::Reply;
+pub(crate) use super::reply::{OperationResult, Outcome, Rejection, Reply};
 use super::restore::RestoreCommand;
 
 /// A command with its sender. Permissions are checked again when the command is applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Request {
+pub(crate) struct Request {
     /// Name of the user that sent the request. Empty while authentication is disabled, and for requests that
     /// members make themselves.
     pub user: String,
@@ -52,7 +52,7 @@ pub struct LogPosition {
 
 /// Operation of the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Command {
+pub(crate) enum Command {
     /// Writes one key.
     Put(Put),
     /// Deletes the keys of a range.

@@ -29,7 +29,7 @@ pub const MAX_TTL: i64 = 9_000_000_000;
 
 /// Change of leases.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LeaseCommand {
+pub(crate) enum LeaseCommand {
     /// Grants a lease.
     Grant {
         /// Id of the lease; not 0.

@@ -4,12 +4,12 @@
 //! through it.
 //!
 //! Rules for the caller:
-//! 1. Write the changes that [`State::apply`] returns to the engine in one atomic batch, together with the
+//! 1. Write the changes that [`State::apply_entry`] returns to the engine in one atomic batch, together with the
 //!    applied index. Do so before calling anything else of the state with that engine, because reads expect
 //!    their records there.
 //! 2. Write the changes that [`State::compaction_step`] returns before the next step.
 //! 3. A reply of [`command::Refusal::Unreadable`] means that this member's state is lost. The member must
-//!    write nothing of that [`Applied`], and stop.
+//!    write nothing of that entry, and stop.
 //! 4. The same commands give the same bytes, events and replies on every member.
 //!
 //! The values that clients also use are in `client/src/mvcc`: requests, results, refusals, their checks, and `queue`.
@@ -38,7 +38,8 @@
 //! | `index_copy` | the key index as items, with which loading is short |
 //! | `digest`, `verify` | the digest of the content, and its verification in bounded steps |
 //! | `saved` | the small state of a snapshot, for backups |
-//! | `range`, `ranking`, `scan` | reads of few keys; sorting, and reads of any size, in bounded steps |
+//! | `ranking`, `range_rules` | sorting, and what else a range means |
+//! | `range`, `scan` | reads of few keys; reads of any size, in bounded steps |
 //! | `events`, `indexed_events` | events read back from the history, and found by the index |
 //! | `hash`, `compaction` | comparison of stores, and the removal of dead revisions, in bounded steps |
 //! | `survey` | how many bytes a compaction at each revision would free |
@@ -84,6 +85,7 @@ pub mod lease;
 mod load;
 mod permit;
 mod range;
+mod range_rules;
 mod ranking;
 mod read;
 mod record;
@@ -115,8 +117,9 @@ mod versions;
 mod view;
 mod watching;
 
-pub(crate) use answers::{complete_operation, has_spans, returns_pairs, visit_operations};
-pub use apply::Applied;
+pub(crate) use answers::{Fill, has_spans, returns_pairs};
+#[cfg(test)]
+pub(crate) use apply::EntryResult;
 pub use area::{Area, AreaHistory};
 pub(crate) use digest::{Digest, DigestReader};
 pub use events::{EventsRead, read_events};

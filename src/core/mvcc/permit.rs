@@ -23,16 +23,16 @@ use super::restore::{RestoreCommand, RestoreMode};
 
 impl State {
     /// Returns the refusal of a command, if an alarm forbids it, or the following of another store.
-    pub fn refuses(&self, command: &Command) -> Option<Refusal> {
+    pub(crate) fn forbids(&self, command: &Command) -> Option<Refusal> {
         let follows = self.following.is_some() && is_write(command);
-        self.cluster.alarms.refuses(command).or(follows.then_some(Refusal::Following))
+        self.cluster.alarms.forbid(command).or(follows.then_some(Refusal::Following))
     }
 
-    /// Checks that `by` may run a command. [`State::apply`] calls this for every command.
+    /// Checks that `by` may run a command. [`State::apply_entry`] calls this for every command.
     ///
     /// # Errors
     /// The reason for the refusal.
-    pub fn may_run(&self, by: By<'_>, command: &Command) -> Result<(), Refusal> {
+    pub(crate) fn may_apply(&self, by: By<'_>, command: &Command) -> Result<(), Refusal> {
         let auth = &self.auth;
         if auth.is_free(by) {
             return Ok(());
@@ -157,7 +157,7 @@ impl Alarms {
     /// Returns the refusal of a command, if the alarms forbid it. The rules are those of etcd's appliers:
     /// CORRUPT refuses every command that reads or changes keys and leases, NOSPACE refuses commands that
     /// grow the store.
-    pub fn refuses(&self, command: &Command) -> Option<Refusal> {
+    pub(crate) fn forbid(&self, command: &Command) -> Option<Refusal> {
         if self.is_empty() {
             return None;
         }

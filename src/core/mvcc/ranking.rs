@@ -79,6 +79,11 @@ impl Ranking {
         self.best.push(ranked);
     }
 
+    /// Returns the positions among the keys that the best pairs have, in order.
+    pub(super) fn into_positions(self) -> impl Iterator<Item = usize> {
+        self.best.into_sorted_vec().into_iter().map(|(_, position, _)| position)
+    }
+
     /// Removes the last pair, and returns its revision.
     pub(super) fn pop_last(&mut self) -> Option<Revision> {
         let (rank, _, revision) = self.best.pop()?;

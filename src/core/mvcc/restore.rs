@@ -74,7 +74,7 @@ pub enum RestoreItem {
 
 /// Step of a restore. A repeated step changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RestoreCommand {
+pub(crate) enum RestoreCommand {
     /// Opens a restore. It replaces one that is open.
     Begin {
         /// Random number of the restore.

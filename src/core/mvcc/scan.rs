@@ -1,4 +1,4 @@
-//! A range of any size, read in bounded steps at one point of the history. The rules are those of [`super::range`].
+//! A range of any size, read in bounded steps at one point of the history.
 //!
 //! A step is [`Scan::pick`], under the caller's lock, and then [`Scan::read`], without it. The state may change
 //! between the steps, but physical compaction must not pass [`Scan::revision`].
@@ -11,10 +11,10 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::area::Area;
-use super::command::{Range, SortOrder, SortTarget};
+use super::command::{Range, SortTarget};
 use super::history::History;
 use super::index::Span;
-use super::range::{has_filter, key_only, order, passes};
+use super::range_rules::{self as rules, key_only, passes};
 use super::ranking::Ranking;
 use super::read::Reader;
 use super::refusal::Refusal;
@@ -104,11 +104,8 @@ impl State {
     /// As for [`State::plan_range`].
     pub(crate) fn scan(&self, range: Range) -> Result<Scan, Refusal> {
         self.check_readable()?;
-        match range.revision {
-            asked if asked > self.revision => Err(Refusal::FutureRevision),
-            asked if asked > 0 && asked < self.compacted => Err(Refusal::Compacted),
-            _ => Ok(self.scan_after(range, 0)),
-        }
+        self.revision_of(&range, self.revision)?;
+        Ok(self.scan_after(range, 0))
     }
 
     /// Begins a read of `range`, whose revision was checked, for a command that has made `changes` changes so far.
@@ -120,23 +117,15 @@ impl State {
         };
         let count = if is_counted { self.index.count(Span::new(&range.key, &range.range_end)) } else { 0 };
         let revision = self.revision + i64::from(changes > 0);
-        let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-        let order = order(&range);
-        let cut_early = order.is_none() || (range.sort_order == SortOrder::None && !has_filter(&range));
-        let enough = match (range.count_only, cut_early) {
-            (true, _) => 0,
-            (false, true) => limit.saturating_add(1),
-            (false, false) => usize::MAX,
-        };
         Scan {
             area: self.area,
             before,
             head: RangeResult { revision, count: count as i64, ..RangeResult::default() },
             is_counted,
-            limit,
-            enough,
+            limit: rules::limit(&range),
+            enough: rules::enough(&range),
             walk: Walk { next: Some(range.key.clone()), ..Walk::default() },
-            ranking: order.map(|order| Ranking::new(order, limit)),
+            ranking: rules::ranking(&range),
             sorted: (Vec::new(), 0),
             queue: VecDeque::new(),
             keys: Vec::new(),
@@ -204,7 +193,7 @@ impl Scan {
     /// Begins the second pass.
     pub(crate) fn rewind(&mut self) {
         (self.is_second_pass, self.queue, self.sorted.1) = (true, VecDeque::new(), 0);
-        if order(&self.range).is_none() {
+        if !rules::is_sorted(&self.range) {
             self.walk = Walk { next: Some(self.range.key.clone()), ..Walk::default() };
         }
     }
@@ -283,7 +272,7 @@ impl Scan {
             bytes += pair.key.len() + pair.value.len();
             match &mut self.ranking {
                 Some(ranking) => ranking.add_value(position, revision, &pair.value),
-                None => pairs.push((position, self.shown(pair))),
+                None => pairs.push((position, rules::shown(&self.range, pair))),
             }
             if bytes >= limits::STEP_BYTES {
                 break;
@@ -307,13 +296,5 @@ impl Scan {
         let most = if self.is_second_pass { limits::STEP_KEYS } else { limits::FILE_ORDER_PAIRS };
         self.queue.extend(sorted.iter().rev().skip(*queued).copied().zip(*queued..).take(most));
         *queued += self.queue.len();
-    }
-
-    fn shown(&self, pair: KeyValue) -> KeyValue {
-        if !self.range.keys_only {
-            return pair;
-        }
-        let lease = if self.range.sort_target == SortTarget::Value { pair.lease } else { 0 };
-        KeyValue { key: Bytes::copy_from_slice(&pair.key), value: Bytes::new(), lease, ..pair }
     }
 }

@@ -11,7 +11,7 @@ pub(crate) enum Treatment {
     Bounded,
     /// It reads nothing for the answer, because another member gives it.
     Silent,
-    /// It does not run the command. The reply has no meaning.
+    /// It does not run the command. The request stays unanswered.
     Void,
 }
 

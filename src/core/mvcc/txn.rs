@@ -8,9 +8,9 @@ use super::command::{Compare, CompareResult, Operand, Range, Txn, TxnOp};
 use super::entry_run::EntryRun;
 use super::history::History;
 use super::index::Span;
-use super::range::key_only;
+use super::range_rules::key_only;
 use super::refusal::Refusal;
-use super::reply::{Outcome, RangeResult, TxnResult};
+use super::reply::{OperationResult, RangeResult, TxnResult};
 use super::scan::Scan;
 use super::versions::Found;
 use super::view::View;
@@ -141,10 +141,10 @@ impl EntryRun<'_> {
         for op in ops {
             // The operations passed their checks, so a refusal means that the engine cannot be read.
             outcomes.push(match op {
-                TxnOp::Range(range) => Outcome::Range(self.answer(range)?),
-                TxnOp::Put(put) => Outcome::Put(self.put(put)?),
-                TxnOp::DeleteRange(delete) => Outcome::DeleteRange(self.delete_range(delete)?),
-                TxnOp::Txn(nested) => Outcome::Txn(self.execute(nested, path)?),
+                TxnOp::Range(range) => OperationResult::Range(self.answer(range)?),
+                TxnOp::Put(put) => OperationResult::Put(self.put(put)?),
+                TxnOp::DeleteRange(delete) => OperationResult::DeleteRange(self.delete_range(delete)?),
+                TxnOp::Txn(nested) => OperationResult::Txn(self.execute(nested, path)?),
             });
             self.answering.place += usize::from(!matches!(op, TxnOp::Txn(_)));
         }
@@ -156,23 +156,17 @@ impl EntryRun<'_> {
 fn set_revision(result: &mut TxnResult, revision: i64) {
     result.revision = revision;
     for outcome in &mut result.outcomes {
-        if let Outcome::Txn(nested) = outcome {
+        if let OperationResult::Txn(nested) = outcome {
             set_revision(nested, revision);
         }
     }
 }
 
 impl State {
-    /// Runs a read-only transaction without the log. Returns `None` if either branch contains anything but
-    /// ranges. Such a transaction must go through the log, as in etcd.
+    /// Runs a read-only transaction without the log. Returns `None` if its pairs have more than `allowance` bytes.
     ///
     /// This reads everything at once. Physical compaction must not run meanwhile, because `history` must not
     /// lose records.
-    pub fn read_txn(&self, history: &dyn History, txn: &Txn) -> Result<Option<TxnResult>, Refusal> {
-        if txn.is_read_only() { self.read_txn_within(history, txn, usize::MAX) } else { Ok(None) }
-    }
-
-    /// Runs a read-only transaction. Returns `None` if its pairs have more than `allowance` bytes.
     pub(crate) fn read_txn_within(
         &self,
         history: &dyn History,
@@ -190,7 +184,7 @@ impl State {
         for op in branch(txn, succeeded) {
             if let TxnOp::Range(range) = op {
                 let Some(result) = view.range_within(range, &mut allowance)? else { return Ok(None) };
-                outcomes.push(Outcome::Range(result));
+                outcomes.push(OperationResult::Range(result));
             }
         }
         Ok(Some(TxnResult { succeeded, revision: self.revision, outcomes }))
@@ -221,12 +215,10 @@ impl State {
 
     /// Checks the revision of a range. Unlike outside of a transaction, etcd accepts no negative revision here.
     fn check_range(&self, range: &Range, newest: i64) -> Result<(), Refusal> {
-        match range.revision {
-            0 => Ok(()),
-            revision if revision > newest => Err(Refusal::FutureRevision),
-            revision if revision < self.compacted => Err(Refusal::Compacted),
-            _ => Ok(()),
+        if range.revision < self.compacted.min(0) {
+            return Err(Refusal::Compacted);
         }
+        self.revision_of(range, newest).map(drop)
     }
 }
 

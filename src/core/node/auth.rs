@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::config::{AuthConfig, Config, Jwt, Tokens};
+use crate::config::{AuthConfig, Jwt, MemberConfig, Tokens};
 use crate::core::api::Authenticator;
 use crate::core::api::tokens::Signed;
 use crate::core::env::real_files::RealFiles;
@@ -78,7 +78,7 @@ pub(super) struct RootPassword {
 
 impl RootPassword {
     /// Reads the password, if the configuration names a file. A byte order mark and line ends after it do not count.
-    pub(super) async fn read(config: &Config, env: &Env) -> Result<Option<Self>, Error> {
+    pub(super) async fn read(config: &MemberConfig, env: &Env) -> Result<Option<Self>, Error> {
         let Some(path) = config.root_password_file.clone() else { return Ok(None) };
         let read = super::blocking(env, move || {
             let failed = |reason: String| {

@@ -7,12 +7,12 @@ use super::handle::Node;
 use super::life::Plan;
 use super::real_world;
 use super::threads::{self, Home};
-use crate::config::{Config, Data};
+use crate::config::{Config, Data, MemberConfig};
 use crate::core::env::{cgroup, process, real_files, run_blocking};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::settings::variables::{self, Runner};
-use crate::core::settings::{self, Draft, Extras, Given, Resolved, Setting, Surroundings};
+use crate::core::settings::{self, Draft, Given, Resolved, Setting, Surroundings};
 
 /// Settings of a member that is not started yet. [`Node::builder`] creates one.
 ///
@@ -43,9 +43,8 @@ use crate::core::settings::{self, Draft, Extras, Given, Resolved, Setting, Surro
 #[must_use]
 #[non_exhaustive]
 pub struct Builder {
-    config: Option<Config>,
+    config: Option<MemberConfig>,
     data_dir: Option<PathBuf>,
-    extras: Extras,
     /// Names and values of settings.
     given: BTreeMap<String, String>,
     /// Number of the member's own workers; `None` for the caller's runtime.
@@ -58,7 +57,6 @@ impl Default for Builder {
         Self {
             config: None,
             data_dir: None,
-            extras: Extras { compact_near_quota: true, ..Extras::default() },
             given: BTreeMap::new(),
             workers: Some(threads::default_workers()),
             restarts: true,
@@ -80,13 +78,12 @@ impl Node {
     /// Returns [`Error::Start`] for an invalid configuration or a port in use, and [`Error::Locked`] or
     /// [`Error::Disk`] for a data directory that cannot be used.
     pub async fn start(config: Config) -> Result<Self, Error> {
-        Self::start_plain(config, Extras::default()).await
+        Self::start_plain(config.into()).await
     }
 
     /// Starts a member without the defaults of the builder.
-    pub(crate) async fn start_plain(config: Config, extras: Extras) -> Result<Self, Error> {
-        Builder { extras, ..Builder::default() }
-            .config(config)
+    pub(crate) async fn start_plain(config: MemberConfig) -> Result<Self, Error> {
+        Builder { config: Some(config), ..Builder::default() }
             .on_caller_runtime()
             .restarts(false)
             .start()
@@ -116,7 +113,7 @@ impl Builder {
 
     /// Begins with this configuration, which also says what ports are opened. The environment is then not read.
     pub fn config(mut self, config: Config) -> Self {
-        self.config = Some(config);
+        self.config = Some(embedded(config.into()));
         self
     }
 
@@ -182,15 +179,14 @@ impl Builder {
         if self.workers == Some(0) {
             return Err(Error::Start("worker_threads is 0; use at least 1".into()));
         }
-        let Resolved { config, extras, warnings, .. } = self.resolve().map_err(Error::Start)?;
+        let Resolved { config, warnings, .. } = self.resolve().map_err(Error::Start)?;
         for warning in warnings {
             tracing::warn!("{}", crate::core::error::without_passwords(&warning));
         }
-        let extras = within_process(extras).map_err(Error::Start)?;
+        let config = within_process(config).map_err(Error::Start)?;
         let env = real_world(&config)?;
         let start = || async {
-            let (config, extras, env) = (config.clone(), extras.clone(), env.clone());
-            let plan = Plan { config, extras, env, restarts: self.restarts };
+            let plan = Plan { config: config.clone(), env: env.clone(), restarts: self.restarts };
             match self.workers {
                 Some(count) => Home::of_its_own(plan, count).await,
                 None => Home::of_caller(plan).await,
@@ -218,8 +214,7 @@ impl Builder {
             return Err(format!("an embedded member has no setting {name:?}"));
         }
         let mut resolved = if let Some(config) = self.config.clone() {
-            settings::apply(Draft::new(config, self.extras.clone()), |setting| self.given(setting))?
-                .finish()?
+            settings::apply(Draft::new(config), |setting| self.given(setting))?.finish()?
         } else {
             let variables =
                 variables::as_text(&["SETSTONE_", "KUBERNETES_SERVICE_HOST"], std::env::vars_os())?;
@@ -246,7 +241,7 @@ impl Builder {
         };
         let is_given = |name| settings::find(name).and_then(given).is_some();
         let around = Surroundings { variables: &variable, resolv_conf };
-        let mut resolved = settings::resolve(given, &around, self.extras.clone())?;
+        let mut resolved = settings::resolve(given, &around, embedded(MemberConfig::default()))?;
         let Resolved { config, warnings, .. } = &mut resolved;
         config.serve_clients = is_given("listen-client");
         config.listen_admin = config.listen_admin.filter(|_| is_given("listen-admin"));
@@ -260,17 +255,22 @@ impl Builder {
     }
 }
 
+/// Applies the builder's defaults for the settings that [`Config`] does not have.
+fn embedded(config: MemberConfig) -> MemberConfig {
+    MemberConfig { compact_near_quota: true, ..config }
+}
+
 /// Checks the member's share of the descriptors, and fills in what the process allows.
-fn within_process(mut extras: Extras) -> Result<Extras, String> {
-    if let Some(count) = extras.max_open_files.filter(|count| *count < limits::FEWEST_DESCRIPTORS) {
+fn within_process(mut config: MemberConfig) -> Result<MemberConfig, String> {
+    if let Some(count) = config.max_open_files.filter(|count| *count < limits::FEWEST_DESCRIPTORS) {
         return Err(format!("max_open_files is {count}; use at least {}", limits::FEWEST_DESCRIPTORS));
     }
     let of_process = process::max_open_files().and_then(|count| usize::try_from(count).ok());
-    extras.max_open_files = extras.max_open_files.into_iter().chain(of_process).min();
-    if extras.memory_budget.is_none() {
-        extras.memory_limit = Some(cgroup::memory_limit);
+    config.max_open_files = config.max_open_files.into_iter().chain(of_process).min();
+    if config.memory_budget.is_none() {
+        config.memory_limit = Some(cgroup::memory_limit);
     }
-    Ok(extras)
+    Ok(config)
 }
 
 #[cfg(test)]
@@ -301,13 +301,13 @@ mod tests {
             ("SETSTONE_LOG", "not a filter=="),
             ("KUBERNETES_SERVICE_HOST", "10.0.0.1"),
         ];
-        let Resolved { config, extras, warnings, .. } = resolved(&Node::builder(), &pod);
+        let Resolved { config, warnings, .. } = resolved(&Node::builder(), &pod);
         assert!(matches!(&config.cluster, Cluster::StatefulSet { pod, expected: 3 } if pod.ordinal == 2));
         assert_eq!(
             (config.size_from, config.listen_peer.to_string()),
             (SizeFrom::StatefulSet, "10.1.2.3:2380".into())
         );
-        assert!(!config.serve_clients && config.listen_admin.is_none() && extras.compact_near_quota);
+        assert!(!config.serve_clients && config.listen_admin.is_none() && config.compact_near_quota);
         assert!(matches!(&warnings[..], [warning] if warning.starts_with("SETSTONE_LOG has no effect")));
     }
 
@@ -321,9 +321,9 @@ mod tests {
         ];
         let builder =
             Node::builder().set("max-txn-ops", "8").memory_budget(64 << 20).peers(1, ["a:1", "b:2"]);
-        let Resolved { config, extras, .. } = resolved(&builder, &variables);
-        assert!(config.serve_clients && !extras.compact_near_quota);
-        assert_eq!((config.requests.txn_operations, extras.memory_budget), (8, Some(64 << 20)));
+        let Resolved { config, .. } = resolved(&builder, &variables);
+        assert!(config.serve_clients && !config.compact_near_quota);
+        assert_eq!((config.requests.txn_operations, config.memory_budget), (8, Some(64 << 20)));
         assert_eq!(config.listen_peer.port(), 2);
     }
 
@@ -350,8 +350,8 @@ mod tests {
     #[test]
     fn settings_override_the_configuration() {
         let builder = Node::builder().set("max-txn-ops", "999").set("memory-budget", "32 MiB");
-        let Resolved { config, extras, .. } = builder.config(Config::in_memory("m")).resolve().unwrap();
-        assert_eq!((config.requests.txn_operations, extras.memory_budget), (999, Some(32 << 20)));
+        let Resolved { config, .. } = builder.config(Config::in_memory("m")).resolve().unwrap();
+        assert_eq!((config.requests.txn_operations, config.memory_budget), (999, Some(32 << 20)));
     }
 
     #[tokio::test]

@@ -83,7 +83,7 @@ mod tests {
         let peers = vec!["127.0.0.1:1".to_owned(), listener.local_addr().unwrap().to_string()];
         let directory = Directory::fixed(0, &peers).unwrap();
         let config = Config { cluster: Cluster::Fixed { ordinal: 0, peers }, ..Config::in_memory("m") };
-        let env = crate::core::node::real_world(&config).unwrap();
+        let env = crate::core::node::real_world(&config.clone().into()).unwrap();
         let dial = DialPods(PeerChannels::new(AddressBook::new(&env, directory)));
         let member = NodeId::new(1, 1);
         let mut client =

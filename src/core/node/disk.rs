@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::seed::Seed;
-use crate::config::{Cluster, Config};
+use crate::config::{Cluster, MemberConfig};
 use crate::core::env::Env;
 use crate::core::env::simulated::{self, Bug, Seen};
 use crate::core::error::Error;
@@ -91,7 +91,7 @@ pub(super) fn start_error(error: impl std::fmt::Display) -> Error {
 fn check_import(
     directory: &DataDirectory,
     identity: Option<&DiskIdentity>,
-    config: &Config,
+    config: &MemberConfig,
 ) -> Result<(), Error> {
     let may_found = identity.is_none_or(|identity| matches!(identity.state, DiskState::Prepared { .. }));
     let is_arranged =
@@ -106,7 +106,7 @@ impl LocalDisk {
     /// Reads the identity of the disk. Blocks. [`LocalDisk::load`] must follow.
     pub(super) fn open(
         env: &Env,
-        config: &Config,
+        config: &MemberConfig,
         directory: DataDirectory,
         ordinal: Ordinal,
         metrics: Metrics,
@@ -224,7 +224,7 @@ impl LocalDisk {
         let began = Instant::now();
         // Open them without the lock, so that peers can be told meanwhile that the disk is being opened.
         let (env, lineage) = (&self.env, identity.lineage());
-        match raft::open_for_repair(env, &self.directory, self.options, self.engine, lineage, &self.metrics) {
+        match raft::open(env, &self.directory, self.options, self.engine, lineage, &self.metrics) {
             Ok(raft::Opening::Damaged(damaged)) => self.keep_damaged(*damaged),
             Ok(raft::Opening::Open(opened)) => {
                 self.log_opened(&opened, began);
@@ -264,7 +264,7 @@ impl LocalDisk {
     }
 
     fn open_parts(&self, lineage: Lineage) -> Result<Opened, raft::OpenError> {
-        raft::open(&self.env, &self.directory, self.options, self.engine, lineage, &self.metrics)
+        raft::open(&self.env, &self.directory, self.options, self.engine, lineage, &self.metrics)?.or_lost()
     }
 
     fn take(inner: &mut Inner, node: NodeId, opened: Opened) {

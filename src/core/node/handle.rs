@@ -10,14 +10,13 @@ use super::service::AdminService;
 use super::threads::Home;
 use super::{Addresses, auth};
 use crate::client::{Embedded, Executor};
-use crate::config::Config;
+use crate::config::MemberConfig;
 use crate::core::api::{Probe, Report};
 use crate::core::env::Env;
 use crate::core::error::Error;
 use crate::core::metrics::Metrics;
 use crate::core::raft::access::AccessState;
 use crate::core::raft::store::Store;
-use crate::core::settings::Extras;
 
 /// A running member. [`Node::builder`] and [`Node::start`] start one.
 ///
@@ -37,19 +36,10 @@ impl Node {
         Self { client: Embedded::linked(life.link.subscribe(), executor.clone()), life, executor, home }
     }
 
-    /// Starts a member in the given environment. Does not validate the configuration, because a simulated
-    /// disk has smaller segments than [`Config::validate`] allows.
-    ///
-    /// # Errors
-    /// The same as [`Node::start`].
-    #[doc(hidden)]
-    pub async fn start_in(config: Config, env: Env) -> Result<Self, Error> {
-        Self::start_in_with(config, Extras::default(), env).await
-    }
-
-    /// The same, with the settings that [`Config`] does not have.
-    pub(crate) async fn start_in_with(config: Config, extras: Extras, env: Env) -> Result<Self, Error> {
-        let life = Life::begin(Plan { config, extras, env, restarts: false }).await?;
+    /// Starts a member in the given environment. Does not validate the configuration, because a simulated disk has
+    /// smaller segments than that allows.
+    pub(crate) async fn start_within(config: MemberConfig, env: Env) -> Result<Self, Error> {
+        let life = Life::begin(Plan { config, env, restarts: false }).await?;
         Ok(Self::new(life, None))
     }
 

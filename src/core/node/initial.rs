@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::{Addresses, Place};
-use crate::config::{Cluster, Config, InitialCluster};
+use crate::config::{Cluster, InitialCluster, MemberConfig};
 use crate::core::discovery::{AddressBook, Directory, Peer, PeerChannels};
 use crate::core::env::Env;
 use crate::core::error::Error;
@@ -20,7 +20,7 @@ use crate::core::storage::{DataDirectory, replace_file};
 use crate::core::transport::tls::Connector;
 
 /// Returns the rules for adding members by hand; `None` in a `StatefulSet`.
-pub(super) fn rules(config: &Config) -> Option<Rules> {
+pub(super) fn rules(config: &MemberConfig) -> Option<Rules> {
     match &config.cluster {
         Cluster::Initial(initial) => {
             Some(Rules { strict: initial.strict, max_learners: initial.max_learners })
@@ -64,7 +64,7 @@ fn ordinal_source(
 
 /// Determines the ordinal of this process and its peers.
 pub(super) async fn place(
-    config: &Config,
+    config: &MemberConfig,
     initial: &InitialCluster,
     env: &Env,
     tls: Option<Connector>,

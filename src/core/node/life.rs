@@ -11,17 +11,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Addresses, Instance, Lasting};
 use crate::client::{Link, Starting};
-use crate::config::{Cluster, Config};
+use crate::config::{Cluster, MemberConfig};
 use crate::core::env::Env;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
-use crate::core::settings::Extras;
 
 /// What an instance starts from.
 pub(super) struct Plan {
-    pub(super) config: Config,
-    pub(super) extras: Extras,
+    pub(super) config: MemberConfig,
     pub(super) env: Env,
     pub(super) restarts: bool,
 }
@@ -186,8 +184,7 @@ impl Life {
 }
 
 async fn start(plan: &Plan, lasting: &Lasting) -> Result<Arc<Instance>, Error> {
-    let starting =
-        Instance::start(plan.config.clone(), plan.env.clone(), plan.extras.clone(), lasting.clone());
+    let starting = Instance::start(plan.config.clone(), plan.env.clone(), lasting.clone());
     // Boxed, so that the callers' futures stay small.
     Box::pin(starting).await.map(Arc::new)
 }
@@ -198,7 +195,7 @@ fn pause_before_restart(in_a_row: u32) -> Option<std::time::Duration> {
 }
 
 /// Returns the configuration of later instances. They keep the ports that the system chose for the first one.
-fn for_restarts(mut config: Config, bound: Addresses) -> Config {
+fn for_restarts(mut config: MemberConfig, bound: Addresses) -> MemberConfig {
     if config.serve_clients && config.unix_sockets.client.is_empty() {
         config.listen_client = bound.client;
     }

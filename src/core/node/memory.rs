@@ -4,12 +4,12 @@ use std::io;
 
 use tokio_util::sync::CancellationToken;
 
+use crate::config::MemberConfig;
 use crate::core::budget::Budget;
 use crate::core::limits;
-use crate::core::settings::Extras;
 
 /// Returns the budget with which a member starts.
-pub(super) fn budget(settings: &Extras) -> Budget {
+pub(super) fn budget(settings: &MemberConfig) -> Budget {
     let limit = settings.memory_limit.and_then(|read| read().ok()?);
     Budget::new(settings.memory_budget.unwrap_or_else(|| Budget::memory_for(limit)))
 }
@@ -54,10 +54,9 @@ mod tests {
             2 => Err(io::Error::other("too many open files")),
             _ => Ok(Some(1 << 30)),
         };
-        let config = Config::in_memory("resized");
-        let (env, extras) =
-            (real_world(&config).unwrap(), Extras { memory_limit: Some(limit), ..Extras::default() });
-        let life = Life::begin(Plan { config, extras, env, restarts: false }).await.unwrap();
+        let config = MemberConfig { memory_limit: Some(limit), ..Config::in_memory("resized").into() };
+        let env = real_world(&config).unwrap();
+        let life = Life::begin(Plan { config, env, restarts: false }).await.unwrap();
         let (budget, node) = (life.instance().hub.budget().clone(), Node::new(life, None));
         let mut sizes = vec![budget.memory_bytes()];
         let grown = async {

@@ -82,8 +82,8 @@ use self::health::Health;
 use self::ports::Ports;
 use self::tls::Secure;
 use crate::client::{Local, Starting};
-use crate::config::{Cluster, Config, Data, RequestLimits, SizeFrom, reachable};
-use crate::core::api::{Api, Authenticator};
+use crate::config::{Cluster, Data, MemberConfig, RequestLimits, SizeFrom, reachable};
+use crate::core::api::{self, Api, Authenticator};
 use crate::core::discovery::{AddressBook, Directory, PeerChannels};
 use crate::core::env::{Env, run_blocking, simulated};
 use crate::core::error::Error;
@@ -96,7 +96,6 @@ use crate::core::membership::{
 use crate::core::metrics::Metrics;
 use crate::core::proto::peer::membership_server::MembershipServer;
 use crate::core::raft::{Gate, Service};
-use crate::core::settings::Extras;
 use crate::core::storage::DataDirectory;
 use crate::core::storage::directory::DirectoryError;
 use crate::core::transport::tls::Connector;
@@ -109,7 +108,7 @@ struct Instance {
     health: Arc<Health>,
     disk: Arc<LocalDisk>,
     metrics: Metrics,
-    config: Config,
+    config: MemberConfig,
     addresses: Addresses,
     tasks: TaskTracker,
     /// Cancelled when new client requests are rejected.
@@ -142,7 +141,7 @@ struct Lasting {
 /// The bound ports of a node. If several are bound for one purpose, this is the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Addresses {
-    /// Port for clients. `0.0.0.0:0` if the node has none ([`Config::serve_clients`]).
+    /// Port for clients. `0.0.0.0:0` if the node has none ([`Config::serve_clients`](crate::Config::serve_clients)).
     pub client: SocketAddr,
     /// Port for members; `None` for a single node.
     pub peer: Option<SocketAddr>,
@@ -161,13 +160,13 @@ struct Place {
 }
 
 impl Instance {
-    async fn start(config: Config, env: Env, settings: Extras, lasting: Lasting) -> Result<Self, Error> {
+    async fn start(config: MemberConfig, env: Env, lasting: Lasting) -> Result<Self, Error> {
         let Lasting { metrics, watches } = lasting;
         // Take the lock first, so that a second process on the same data directory gets an error about the
         // directory, not about a port.
         let directory = lock_directory(&config, &env).await?;
         let secure = Secure::load(&config, &env, &metrics).await?;
-        let ports = Ports::bind(&config, &settings, &env).await?.within(settings.max_open_files, &metrics);
+        let ports = Ports::bind(&config, &env).await?.within(config.max_open_files, &metrics);
         let addresses = ports.addresses()?;
         let authenticator = auth::authenticator(&config.auth, &env).await?;
         let place = match &config.cluster {
@@ -207,9 +206,9 @@ impl Instance {
         let (seen, scale) = watch::channel(Vec::new());
         let pods = pods::Pods::new(disk.clone(), started.clone(), place.channels.clone());
         let health = Health::new(gate.clone(), disk.clone(), started, scale, pods, name, ready);
-        let health = Arc::new(health.serving_when_slow(settings.serve_when_slow));
+        let health = Arc::new(health.serving_when_slow(config.serve_when_slow));
         let (failure, failed) = watch::channel(None);
-        let budget = memory::budget(&settings);
+        let budget = memory::budget(&config);
         let hub = watched::hub(budget, &config.tuning, env.random.clone(), metrics.clone());
         let runner = run::Runner {
             disk: disk.clone(),
@@ -221,8 +220,8 @@ impl Instance {
             clock: env.clock.clone(),
             tuning: config.tuning.clone(),
             tasks: env.tasks.clone(),
-            keeping: settings.keeping,
-            compact_near_quota: settings.compact_near_quota,
+            keeping: config.keeping,
+            compact_near_quota: config.compact_near_quota,
             token_ttl: config.auth.token_ttl,
             root: auth::RootPassword::read(&config, &env).await?,
             metrics: metrics.clone(),
@@ -259,7 +258,14 @@ impl Instance {
             env: env.clone(),
         };
         secure.keep(&env, &node.tasks, &node.closing);
-        node.serve(ports, &secure, authenticator, &starter.service(), &runner.service, operator.clone());
+        node.serve(
+            ports,
+            &secure,
+            authenticator,
+            &starter.answerer().into_server(),
+            &runner.service,
+            operator.clone(),
+        );
         let disk = node.disk.clone();
         if let Err(error) = blocking(&env, move || disk.load()).await {
             node.abandon().await;
@@ -267,8 +273,13 @@ impl Instance {
         }
         if let Some(place) = &node.config.seed {
             let quota = node.config.tuning.maintenance.quota();
-            let seed =
-                seed::Seed::new(place.clone(), settings.seeding, node.disk.volume().directory, &env, quota);
+            let seed = seed::Seed::new(
+                place.clone(),
+                node.config.seeding,
+                node.disk.volume().directory,
+                &env,
+                quota,
+            );
             node.disk.set_seed(seed.clone());
             node.tasks.spawn(seed.run(node.closing.clone()));
         }
@@ -281,7 +292,7 @@ impl Instance {
             node.closing.clone(),
         ));
         node.tasks.spawn(simulated::stoppable(keeper.run(node.closing.clone())));
-        if let Some(limit) = settings.memory_limit {
+        if let Some(limit) = node.config.memory_limit {
             node.tasks.spawn(memory::follow(node.hub.budget().clone(), limit, node.closing.clone()));
         }
         if rules.is_some() {
@@ -318,23 +329,19 @@ impl Instance {
         service: &Service,
         operator: Arc<Operator>,
     ) {
-        let api = Api::new(
-            Arc::new(self.gate.clone()),
-            self.hub.clone(),
+        let parts = api::Parts {
+            store: Arc::new(self.gate.clone()),
+            hub: self.hub.clone(),
             operator,
-            self.health.clone(),
-            self.metrics.clone(),
-            self.config.tuning.maintenance.quota(),
-            self.refusing.clone(),
-        )
-        .limited(self.config.requests, self.config.per_address)
-        .with_pages(self.config.pages)
-        .for_hosts(&ports.hosts)
-        .logging_slow(self.config.slow_requests, self.env.clock.clone())
-        .traced_by(self.tracer());
+            probe: self.health.clone(),
+            metrics: self.metrics.clone(),
+            authenticator,
+            clock: self.env.clock.clone(),
+            tracer: self.tracer(),
+            stopping: self.refusing.clone(),
+        };
+        let api = Api::new(parts, &self.config);
         self.health.bind_dismissal(api.dismissal());
-        api.allow_origins(&self.config.cors);
-        api.bind_authenticator(authenticator);
         self.api.get_or_init(|| api.clone());
         let (tasks, closing) = (&self.tasks, &self.closing);
         let door = run::peer_door(&self.metrics);
@@ -353,7 +360,7 @@ impl Instance {
         for (listener, has_tls) in ports.admin.into_iter().zip(ports.admin_has_tls) {
             let (api, closing, tls) =
                 (api.clone(), closing.clone(), secure.client.clone().filter(|_| has_tls));
-            tasks.spawn(async move { api.serve_admin_with(listener, tls, closing, Duration::ZERO).await });
+            tasks.spawn(async move { api.serve_admin(listener, tls, closing, Duration::ZERO).await });
         }
         // No request takes longer. Clients that stay connected after that are not waited for.
         let drain = self.config.grace_period.min(limits::REQUEST_TIMEOUT + limits::STOP_STEP);
@@ -458,7 +465,7 @@ async fn remove_retired(
     }
 }
 
-fn size_source(config: &Config, env: &Env) -> Result<SizeSource, Error> {
+fn size_source(config: &MemberConfig, env: &Env) -> Result<SizeSource, Error> {
     Ok(match (config.size_from, &env.owner) {
         (SizeFrom::Fixed, _) => SizeSource::Fixed,
         (SizeFrom::Setting, _) => SizeSource::Setting,
@@ -475,7 +482,12 @@ fn size_source(config: &Config, env: &Env) -> Result<SizeSource, Error> {
     })
 }
 
-fn place(config: &Config, env: &Env, tls: Option<Connector>, client: SocketAddr) -> Result<Place, Error> {
+fn place(
+    config: &MemberConfig,
+    env: &Env,
+    tls: Option<Connector>,
+    client: SocketAddr,
+) -> Result<Place, Error> {
     let client_urls = config.client_urls(client);
     let directory = match &config.cluster {
         Cluster::Single => {
@@ -520,7 +532,7 @@ fn place(config: &Config, env: &Env, tls: Option<Connector>, client: SocketAddr)
     Ok(Place { ordinal: peer.ordinal, own, expected, named: BTreeSet::new(), channels: Some(channels) })
 }
 
-async fn lock_directory(config: &Config, env: &Env) -> Result<DataDirectory, Error> {
+async fn lock_directory(config: &MemberConfig, env: &Env) -> Result<DataDirectory, Error> {
     let root = match &config.data {
         Data::Memory => "/memory".into(),
         Data::Directory(root) => root.clone(),
@@ -536,7 +548,7 @@ async fn lock_directory(config: &Config, env: &Env) -> Result<DataDirectory, Err
 }
 
 async fn open_disk(
-    config: &Config,
+    config: &MemberConfig,
     env: &Env,
     directory: DataDirectory,
     place: &Place,

@@ -4,11 +4,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use super::Addresses;
-use crate::config::{Cluster, Config};
+use crate::config::{Cluster, MemberConfig};
 use crate::core::env::{Env, Listener, real_files};
 use crate::core::error::Error;
 use crate::core::metrics::Metrics;
-use crate::core::settings::Extras;
 use crate::core::transport::descriptors::Budget;
 
 /// Bound ports. The first one of each kind is the one in [`Addresses`].
@@ -20,16 +19,14 @@ pub(super) struct Ports {
     pub(super) client_has_tls: Vec<bool>,
     /// The same for each admin port.
     pub(super) admin_has_tls: Vec<bool>,
-    /// See [`Extras::hosts`].
-    pub(super) hosts: Vec<String>,
 }
 
 impl Ports {
-    pub(super) async fn bind(config: &Config, extras: &Extras, env: &Env) -> Result<Self, Error> {
+    pub(super) async fn bind(config: &MemberConfig, env: &Env) -> Result<Self, Error> {
         let bind = async |name: &str, first: Option<SocketAddr>, also: &[SocketAddr], sockets: &[PathBuf]| {
             // With each port, whether its TLS differs from what is usual for its kind.
             let (mut bound, mut differs) = (Vec::new(), Vec::new());
-            let others = if name == "admin" { &extras.secure_admins } else { &extras.plain_clients };
+            let others = if name == "admin" { &config.secure_admins } else { &config.plain_clients };
             let first = first.filter(|first| first.port() != 0 || sockets.is_empty());
             for at in first.iter().chain(also) {
                 differs.push(others.contains(at));
@@ -38,7 +35,7 @@ impl Ports {
                 })?);
             }
             for path in sockets {
-                differs.push(extras.plain_sockets.contains(path));
+                differs.push(config.plain_sockets.contains(path));
                 bound.push(env.network.bind_socket(path).await.map_err(|error| {
                     Error::Start(format!("cannot bind the {name} port to {}: {error}", path.display()))
                 })?);
@@ -53,7 +50,7 @@ impl Ports {
         let client = config.serve_clients.then_some(config.listen_client);
         let (client, are_plain) = bind("client", client, &also.client, &sockets.client).await?;
         let client_has_tls = are_plain.into_iter().map(|is_plain| !is_plain).collect();
-        Ok(Self { client, peer, admin, client_has_tls, admin_has_tls, hosts: extras.hosts.clone() })
+        Ok(Self { client, peer, admin, client_has_tls, admin_has_tls })
     }
 
     /// Limits the connections, so that they and the member's files take at most this number of descriptors.
@@ -82,7 +79,7 @@ impl Ports {
 }
 
 /// Returns the address of the peer port. The other members of a fixed list would never find a random port.
-fn peer_address(config: &Config) -> SocketAddr {
+fn peer_address(config: &MemberConfig) -> SocketAddr {
     let wanted = config.listen_peer;
     let is_random = wanted.port() == 0 && config.unix_sockets.peer.is_empty();
     // The loopback address is only the default of `Config`.

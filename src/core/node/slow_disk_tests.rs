@@ -11,11 +11,10 @@ use tokio::time::Instant;
 use super::life::{Life, Plan};
 use super::{Node, real_world};
 use crate::client::Kv;
-use crate::config::{Cluster, Config};
+use crate::config::{Cluster, Config, MemberConfig};
 use crate::core::env::tasks::Threads;
 use crate::core::env::{Env, Tasks, Work};
 use crate::core::limits;
-use crate::core::settings::Extras;
 use crate::lab::testing::BoundPorts;
 
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -55,13 +54,17 @@ async fn members(serve_when_slow: bool) -> Vec<Node> {
     let mut members = Vec::new();
     for (ordinal, listen_peer) in (0..).zip(peers.clone()) {
         let cluster = Cluster::Fixed { ordinal, peers: peers.iter().map(ToString::to_string).collect() };
-        let mut config = Config { cluster, listen_peer, ..Config::in_memory(&format!("m{ordinal}")) };
+        let mut config = MemberConfig {
+            cluster,
+            listen_peer,
+            serve_when_slow,
+            ..Config::in_memory(&format!("m{ordinal}")).into()
+        };
         // On a busy machine too, the slow disk must not count as one that hangs.
         config.tuning.election_max = Duration::from_secs(5);
         let env = Env { network: network.clone(), ..real_world(&config).unwrap() };
         let env = if ordinal == 0 { Env { tasks: Arc::new(SlowDisk), ..env } } else { env };
-        let extras = Extras { serve_when_slow, ..Extras::default() };
-        let life = Life::begin(Plan { config, extras, env, restarts: false }).await.unwrap();
+        let life = Life::begin(Plan { config, env, restarts: false }).await.unwrap();
         members.push(Node::new(life, None));
     }
     members

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::{Cluster, Config};
+use crate::config::{Cluster, MemberConfig};
 use crate::core::api::ClientTls;
 use crate::core::discovery::{AddressBook, Speaker};
 use crate::core::env::real_files::RealFiles;
@@ -51,7 +51,7 @@ impl Secure {
     ///
     /// # Errors
     /// Returns [`Error::Start`] with the file that cannot be read or used.
-    pub(super) async fn load(config: &Config, env: &Env, metrics: &Metrics) -> Result<Self, Error> {
+    pub(super) async fn load(config: &MemberConfig, env: &Env, metrics: &Metrics) -> Result<Self, Error> {
         let (config, clock, metrics) = (config.clone(), env.clock.clone(), metrics.clone());
         let load = move || {
             let files = Arc::new(RealFiles);
@@ -100,7 +100,7 @@ impl Secure {
 }
 
 /// Returns the host names for a certificate that this node creates itself.
-fn hosts(config: &Config, listens: SocketAddr) -> Vec<String> {
+fn hosts(config: &MemberConfig, listens: SocketAddr) -> Vec<String> {
     let mut hosts = vec!["localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()];
     let own = listens.ip().to_string();
     if !listens.ip().is_unspecified() && !hosts.contains(&own) {

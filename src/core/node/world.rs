@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::api_server::ApiServer;
-use crate::config::{Cluster, Config, Data, SizeFrom};
+use crate::config::{Cluster, Data, MemberConfig, SizeFrom};
 use crate::core::env::clock::SystemClock;
 use crate::core::env::network::Tcp;
 use crate::core::env::random::SystemRandom;
@@ -19,7 +19,7 @@ use crate::core::error::Error;
 
 /// Returns the environment for this configuration. A node that keeps its data in memory gets a file system in
 /// memory.
-pub(crate) fn real(config: &Config) -> Result<Env, Error> {
+pub(crate) fn real(config: &MemberConfig) -> Result<Env, Error> {
     let random = SystemRandom;
     let files: Arc<dyn Files> = match config.data {
         Data::Memory => Arc::new(SimulatedFiles::new(random.next_u64())),
@@ -64,7 +64,7 @@ pub(crate) fn real(config: &Config) -> Result<Env, Error> {
 
 /// Returns the source address of outgoing connections: a pod uses its own address. Otherwise the system
 /// selects one.
-fn source(config: &Config) -> Option<IpAddr> {
+fn source(config: &MemberConfig) -> Option<IpAddr> {
     match &config.cluster {
         Cluster::StatefulSet { pod, .. } => pod.pod_ip,
         Cluster::Single | Cluster::Fixed { .. } | Cluster::Initial(_) => None,

@@ -14,9 +14,10 @@ use prost::Message;
 
 use self::auth::{auth_from_log, auth_to_log};
 pub use self::error::CodecError;
+pub(crate) use self::level::of as level_of;
 pub(crate) use self::restore::{head_from_content, item_from_content, repeat_from_content};
 use self::restore::{restore_from_log, restore_to_log};
-pub(crate) use self::stamp::{Stamp, decode_stamps};
+pub(crate) use self::stamp::Stamp;
 use super::types::{self, EntryPayload, Membership, PeerNode, RequestBatch, StoredMembership};
 use crate::core::identity::{Level, NodeId, OrdinalRange};
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
@@ -58,11 +59,14 @@ fn decode_deep<M: Nested + Default>(encoded: &Bytes) -> Result<M, CodecError> {
     Deep::decode(encoded.clone())?.whole().ok_or(CodecError::Missing("innermost transaction"))
 }
 
-/// Decodes the requests of a batch. Their keys and values are slices of its bytes.
-pub fn decode_batch(batch: &RequestBatch) -> Result<Vec<Request>, CodecError> {
+/// Decodes the requests of a batch, and the stamp of each. Keys and values are slices of its bytes.
+pub(crate) fn decode_batch(batch: &RequestBatch) -> Result<(Vec<Request>, Vec<Stamp>), CodecError> {
     match decode_deep::<log::Payload>(&batch.encoded)?.payload {
         Some(log::payload::Payload::Batch(batch)) => {
-            batch.requests.into_iter().map(request_from_log).collect()
+            let stamps =
+                batch.requests.iter().map(|request| Stamp::new(request.stamp_id, request.stamp_term));
+            let stamps = stamps.collect();
+            Ok((batch.requests.into_iter().map(request_from_log).collect::<Result<_, _>>()?, stamps))
         }
         _ => Err(CodecError::Missing("batch")),
     }
@@ -138,7 +142,7 @@ pub(crate) fn membership_from_log(membership: log::Membership) -> Result<Members
 }
 
 /// Encodes one request.
-pub fn encode_request(request: Request) -> Bytes {
+pub(crate) fn encode_request(request: Request) -> Bytes {
     let request = request_to_log(request);
     let mut encoded = Vec::with_capacity(request.encoded_len() + stamp::STAMP_BYTES);
     // A vector has room for everything.
@@ -178,7 +182,8 @@ fn request_to_log(request: Request) -> log::Request {
         Command::Auth(command) => Log::Auth(auth_to_log(command)),
         Command::Restore(command) => Log::Restore(restore_to_log(command)),
     };
-    log::Request { user: request.user, auth_revision: request.auth_revision, command: Some(command), level }
+    let Request { user, auth_revision, .. } = request;
+    log::Request { user, auth_revision, command: Some(command), level, stamp_id: 0, stamp_term: 0 }
 }
 
 fn request_from_log(request: log::Request) -> Result<Request, CodecError> {

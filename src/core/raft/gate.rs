@@ -15,8 +15,9 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use super::handle::Consensus;
+use super::store::lists::{Partial, Written};
 use super::store::{
-    DiskUse, EventInfo, Items, LeaseQuestion, Listed, MemberInfo, Origin, Position, Store, StoreHash,
+    DiskUse, EventInfo, Items, LeaseQuestion, MemberInfo, Origin, Position, Store, StoreHash,
 };
 use super::values::access::AccessState;
 use super::values::backup::Backup;
@@ -100,26 +101,15 @@ impl Gate {
 }
 
 impl Store for Gate {
-    fn propose(&self, request: Request) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
+    fn write<'a>(
+        &'a self,
+        request: Request,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<Written, Error>> {
         match self.get() {
-            Ok(consensus) => consensus.propose(request),
+            Ok(consensus) => consensus.write(request, share),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
-    }
-
-    fn submit<'a>(&'a self, request: Request, share: &'a Share) -> Listed<'a, (Reply, u64)> {
-        match self.get() {
-            Ok(consensus) => consensus.submit(request, share),
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-        }
-    }
-
-    fn list(&self, range: Range) -> Listed<'_, RangeResult> {
-        Box::pin(async move { self.caught_up().await?.list(range).await })
-    }
-
-    fn list_txn<'a>(&'a self, txn: Txn, share: &'a Share) -> Listed<'a, TxnResult> {
-        Box::pin(async move { self.caught_up().await?.list_txn(txn, share).await })
     }
 
     fn busy(&self) -> Option<BoxFuture<'_, ()>> {
@@ -160,16 +150,20 @@ impl Store for Gate {
         })
     }
 
-    fn range(&self, range: Range) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
+    fn range(&self, range: Range) -> BoxFuture<'_, Result<Partial<RangeResult>, Error>> {
         Box::pin(async move { self.caught_up().await?.range(range).await })
     }
 
-    fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
+    fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<RangeResult, Error>> {
         Box::pin(async move { self.caught_up().await?.range_part(range, bytes).await })
     }
 
-    fn read_txn(&self, txn: Txn) -> BoxFuture<'_, Result<Option<(TxnResult, i64)>, Error>> {
-        Box::pin(async move { self.caught_up().await?.read_txn(txn).await })
+    fn read_txn<'a>(
+        &'a self,
+        txn: Txn,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<Partial<TxnResult>, Error>> {
+        Box::pin(async move { self.caught_up().await?.read_txn(txn, share).await })
     }
 
     fn hash(&self, revision: i64) -> BoxFuture<'_, Result<StoreHash, Error>> {

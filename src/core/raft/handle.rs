@@ -211,7 +211,7 @@ impl Consensus {
 
     /// Checks the envelope of a message; returns its sender.
     pub(crate) fn admit(&self, envelope: Option<&Envelope>) -> Result<NodeId, WrongMessage> {
-        self.inner.boots.admit(&self.inner.mine, envelope)
+        self.inner.boots.check(&self.inner.mine, envelope)
     }
 
     /// Highest level that this member reads.
@@ -243,7 +243,7 @@ impl Consensus {
         self.inner.raft.server_metrics().borrow_watched().current_leader
     }
 
-    /// Like [`Consensus::leader`], with the term.
+    /// The leader, if this member knows one, and the term.
     pub(crate) fn leader_and_term(&self) -> (Option<NodeId>, u64) {
         let metrics = self.inner.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -280,12 +280,6 @@ impl Consensus {
     /// openraft has ended before.
     pub async fn wait_for_leader_change(&self, leader: Option<NodeId>) -> bool {
         wait_for_leader(&self.inner.raft, |now| now != leader).await
-    }
-
-    /// Former name of [`Self::wait_for_leader_change`].
-    #[deprecated(note = "use `wait_for_leader_change`")]
-    pub async fn another_leads_than(&self, leader: Option<NodeId>) -> bool {
-        self.wait_for_leader_change(leader).await
     }
 
     /// Waits before a request is tried again: until the leader is not `leader` any more, and for one

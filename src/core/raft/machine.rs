@@ -205,14 +205,13 @@ pub struct Machine {
     lost: CancellationToken,
 }
 
-pub(super) use apply::NO_REPLY;
 pub(crate) use damage::Holes;
 pub(crate) use digest::content_check;
 pub use index_copy::{IndexCopies, When};
 pub(crate) use own_writes::{Expected, Fate, OwnWrites};
 pub use pin::Pin;
 pub(crate) use reading::{List, PairSize, Reading};
-pub(super) use views::is_replaced;
+pub(crate) use views::is_replaced;
 pub(crate) use views::{View, again_if};
 
 impl Machine {
@@ -277,7 +276,7 @@ impl Machine {
     }
 
     /// Returns the share of the callers that have no connection.
-    pub(super) fn own_share(&self) -> &Share {
+    pub(crate) fn own_share(&self) -> &Share {
         self.own_share.get_or_init(|| Budget::default().share())
     }
 
@@ -464,8 +463,14 @@ fn log_id_of(applied: &log::Applied) -> LogId {
 
 /// `history_bytes` is 0 in snapshots, because the history in them may be compacted further.
 fn applied_item(id: &LogId, revision: i64, history_bytes: u64, content: &mvcc::Digest) -> (Bytes, Bytes) {
-    let applied = log::Applied { term: id.leader_id.term, index: id.index, revision, history_bytes };
-    (Bytes::from_static(APPLIED_KEY), digest::encode(&applied, content))
+    let applied = log::Applied {
+        term: id.leader_id.term,
+        index: id.index,
+        revision,
+        history_bytes,
+        digest: content.numbers(),
+    };
+    (Bytes::from_static(APPLIED_KEY), applied.encode_to_vec().into())
 }
 
 fn read_membership(engine: &Arc<dyn Engine>) -> Result<StoredMembership, MachineError> {

@@ -25,7 +25,6 @@ use super::handle::{Consensus, Inner, Parts, Queues};
 use super::housekeeping;
 use super::leadership::{disk_watch, reach, stall, timers};
 use super::leases::lease_keeper;
-use super::machine::{again_if, is_replaced};
 use super::membership::levels;
 use super::messages::boots::Sender;
 use super::peers::connections::{Lane, PeerChannels};
@@ -39,16 +38,16 @@ use super::queues::lease_queue::PendingQuestion;
 use super::queues::proposer::{self, BytesWaiting};
 use super::queues::room::Room;
 use super::reads::read_index;
-use super::store::lists::Lists;
+use super::store::lists::{Lists, Partial, Written};
 use super::store::{
-    DiskUse, EventInfo, Items, LeaseQuestion, Listed, MemberInfo, Origin, Position, Store, StoreHash,
+    DiskUse, EventInfo, Items, LeaseQuestion, MemberInfo, Origin, Position, Store, StoreHash,
 };
 use super::types::{PeerNode, Raft};
 use super::values::access::AccessState;
 use super::values::backup::Backup;
 use super::values::entry_times::EntryTimes;
 use super::values::operations;
-use super::writes::write::Written;
+use super::writes::write::Sent;
 use crate::config::Tuning;
 use crate::core::budget::Share;
 use crate::core::env::{simulated, workers};
@@ -59,9 +58,7 @@ use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc::alarm::Alarm;
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::ClusterEvent;
-use crate::core::mvcc::command::{
-    Command, Lifetime, Outcome, Range, RangeResult, Reply, Request, Txn, TxnResult,
-};
+use crate::core::mvcc::command::{Command, Lifetime, Range, RangeResult, Reply, Request, Txn, TxnResult};
 use crate::core::mvcc::restore::RestoreMode;
 use crate::core::mvcc::{HashForm, State};
 use crate::core::proto::content::Head;
@@ -274,19 +271,18 @@ impl Consensus {
             .map_err(|error| Error::Start(format!("the cluster could not be initialised: {error}")))
     }
 
-    async fn propose_now(&self, request: Request, share: &Share) -> Result<Written, Error> {
-        let mut timed = self.inner.metrics.request(operations::kind(&request.command));
-        let written = self.check_and_propose(request, share).await;
-        timed.ends(written.as_ref().is_ok_and(|(applied, _)| applied.reply.is_ok()));
-        written
+    /// Proposes a request of this member itself, and returns the whole reply with its term.
+    pub(crate) async fn propose(&self, request: Request) -> Result<(Reply, u64), Error> {
+        self.write(request, None).await?.whole().await
     }
 
-    async fn check_and_propose(&self, request: Request, share: &Share) -> Result<Written, Error> {
+    async fn check_and_propose(&self, request: Request, share: &Share) -> Result<Sent, Error> {
         self.check_backlog()?;
         let _room = self.check_room(&request.command).await?;
-        let physical = match &request.command {
-            Command::Compact(compact) if compact.physical => Some(compact.revision),
-            _ => None,
+        let physical = if let Command::Compact(compact) = &request.command {
+            compact.physical.then_some(compact.revision)
+        } else {
+            None
         };
         let written = self.propose_in_turn(request, share).await?;
         if let Some(revision) = physical.filter(|_| written.0.reply.is_ok()) {
@@ -320,34 +316,19 @@ impl Consensus {
 }
 
 impl Store for Consensus {
-    fn propose(&self, request: Request) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
+    fn write<'a>(
+        &'a self,
+        request: Request,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<Written, Error>> {
         Box::pin(async move {
-            let written = self.propose_now(request, self.inner.machine.own_share()).await?;
-            let applied = self.completed(written).await?;
-            Ok((applied.reply?, applied.term))
-        })
-    }
-
-    fn submit<'a>(&'a self, request: Request, share: &'a Share) -> Listed<'a, (Reply, u64)> {
-        Box::pin(async move {
-            let (applied, reading) = self.propose_now(request, share).await?;
-            let lists = reading.map(|reading| Lists::new(&self.inner.machine, reading));
-            Ok(((applied.reply?, applied.term), lists))
-        })
-    }
-
-    fn list(&self, range: Range) -> Listed<'_, RangeResult> {
-        Box::pin(async move {
-            let reading = self.inner.machine.list(range).await?;
-            Ok((RangeResult::default(), Some(Lists::new(&self.inner.machine, Box::new(reading)))))
-        })
-    }
-
-    fn list_txn<'a>(&'a self, txn: Txn, share: &'a Share) -> Listed<'a, TxnResult> {
-        Box::pin(async move {
-            let _reading = running::enter(Stage::Read);
-            let (result, reading) = self.inner.machine.list_txn(&txn, share).await?;
-            Ok((result, reading.map(|reading| Lists::new(&self.inner.machine, Box::new(reading)))))
+            let machine = &self.inner.machine;
+            let mut timed = self.inner.metrics.request(operations::kind(&request.command));
+            let sent = self.check_and_propose(request, share.unwrap_or_else(|| machine.own_share())).await;
+            timed.ends(sent.as_ref().is_ok_and(|(applied, _)| applied.reply.is_ok()));
+            let (applied, reading) = sent?;
+            let lists = reading.map(|reading| Lists::new(machine, reading));
+            Ok(Written { reply: applied.reply?, term: applied.term, lists })
         })
     }
 
@@ -361,7 +342,7 @@ impl Store for Consensus {
 
     fn grant(&self, by: Principal, id: i64, ttl: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
         match self.grant_command(id, ttl) {
-            Ok(command) => self.propose(Request::of(by, command)),
+            Ok(command) => Box::pin(self.propose(Request::of(by, command))),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
     }
@@ -394,33 +375,34 @@ impl Store for Consensus {
         Box::pin(self.read_barrier())
     }
 
-    fn range(&self, range: Range) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
+    fn range(&self, range: Range) -> BoxFuture<'_, Result<Partial<RangeResult>, Error>> {
         Box::pin(async move {
-            let _reading = running::enter(Stage::Read);
-            self.inner.machine.range(&range).await
+            let (_reading, machine) = (running::enter(Stage::Read), &self.inner.machine);
+            if range.range_end.is_empty() {
+                return Ok(Partial { result: machine.get(&range).await?, lists: None });
+            }
+            let lists = Lists::new(machine, Box::new(machine.list(range).await?));
+            Ok(Partial { result: RangeResult::default(), lists: Some(lists) })
         })
     }
 
-    fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<(RangeResult, i64), Error>> {
-        Box::pin(async move { self.inner.machine.range_part(&range, bytes).await })
+    fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<RangeResult, Error>> {
+        Box::pin(async move { self.inner.machine.first_pairs(&range, bytes).await })
     }
 
-    fn read_txn(&self, txn: Txn) -> BoxFuture<'_, Result<Option<(TxnResult, i64)>, Error>> {
+    fn read_txn<'a>(
+        &'a self,
+        txn: Txn,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<Partial<TxnResult>, Error>> {
         Box::pin(async move {
-            let _reading = running::enter(Stage::Read);
             if !txn.is_read_only() {
-                return Ok(None);
+                return Err(Error::Invalid("the transaction is not read-only".into()));
             }
-            let (machine, share) = (&self.inner.machine, self.inner.machine.own_share());
-            again_if(is_replaced, || async {
-                let (result, reading) = machine.list_txn(&txn, share).await?;
-                let (revision, mut outcome) = (result.revision, Outcome::Txn(result));
-                if let Some(reading) = reading {
-                    reading.collect(machine, share, &mut outcome).await?;
-                }
-                Ok(if let Outcome::Txn(result) = outcome { Some((result, revision)) } else { None })
-            })
-            .await
+            let (_reading, machine) = (running::enter(Stage::Read), &self.inner.machine);
+            let (result, reading) =
+                machine.list_txn(&txn, share.unwrap_or_else(|| machine.own_share())).await?;
+            Ok(Partial { result, lists: reading.map(|reading| Lists::new(machine, Box::new(reading))) })
         })
     }
 
@@ -461,6 +443,15 @@ impl Store for Consensus {
 
     fn open_for_writes(&self, by: Principal, revision: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
         Box::pin(self.end_following(by, revision))
+    }
+
+    fn opened(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
+    /// Only the gate knows what an earlier process may have shown.
+    fn is_caught_up(&self) -> bool {
+        true
     }
 
     fn access(&self) -> Option<&AccessState> {

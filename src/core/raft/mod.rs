@@ -59,17 +59,12 @@ pub(crate) mod types;
 mod values;
 mod writes;
 
-/// Questions about leases.
-pub mod lease {
-    pub use super::store::LeaseQuestion;
-}
-
 pub(crate) use crate::core::seams::consensus::founding_level;
 pub(crate) use adapters::log_store;
 #[cfg(feature = "cli")]
 pub(crate) use backups::backup_offline;
-pub(crate) use disk::open::{Damaged, Opening, open_for_repair};
-pub use disk::open::{OpenError, Opened, Recovered, open};
+pub(crate) use disk::open::{Damaged, Opening, open};
+pub use disk::open::{OpenError, Opened, Recovered};
 pub use disk::recovery::recovery_entries;
 pub(crate) use disk::seed;
 pub use gate::Gate;

@@ -1,8 +1,7 @@
 //! The gRPC service `Raft`, which receives the messages of peers. It refuses messages for another member
 //! before openraft sees them, and all messages before consensus runs.
 //!
-//! The services `confirmations`, `digests`, `disks` and `repairs` admit messages in the same way. Programs may implement
-//! `Raft` and name every field of its messages, so new calls belong to such services.
+//! The services `confirmations`, `digests`, `disks` and `repairs` admit messages in the same way.
 
 mod confirmations;
 mod digests;
@@ -61,7 +60,7 @@ impl Service {
     }
 
     /// Returns a tonic server with the limits for messages between members.
-    pub fn into_server(self) -> RaftServer<Self> {
+    pub(crate) fn raft_server(self) -> RaftServer<Self> {
         RaftServer::new(self)
             .max_decoding_message_size(limits::LARGEST_ENTRY_BYTES)
             // Only answers to forwarded requests are larger than other messages between members.
@@ -74,7 +73,7 @@ impl Service {
             .add_service(self.confirmations_server())
             .add_service(self.disks_server())
             .add_service(self.repairs_server())
-            .add_service(self.into_server())
+            .add_service(self.raft_server())
     }
 
     fn consensus(&self) -> Result<&Consensus, Status> {

@@ -1,4 +1,4 @@
-//! [`Store`]: the replicated store, as `api`, `client` and `membership` use it.
+//! [`Store`]: the replicated store, as `api` and the embedded client use it.
 
 pub(crate) mod lists;
 
@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 pub use setstone_client::client::{EventInfo, MemberInfo, StoreHash};
 
-use self::lists::Lists;
+use self::lists::{Partial, Written};
 use super::values::access::{AccessState, Authentication};
 use super::values::backup::Backup;
 use crate::core::budget::Share;
@@ -98,51 +98,33 @@ pub struct LeaseQuestion {
     pub renew: bool,
 }
 
-/// A call whose result may lack the pairs of some lists.
-pub(super) type Listed<'a, T> = BoxFuture<'a, Result<(T, Option<Lists>), Error>>;
-
 /// Items of a content, in the order that `content.proto` states. After an error, a restore is abandoned.
 pub type Items<'a> = BoxStream<'a, Result<Item, Error>>;
 
 /// The replicated store. Every call returns within [`crate::core::limits::REQUEST_TIMEOUT`], unless its
 /// documentation says otherwise. The time for which it waits for its turn behind other calls, and the time to read a
 /// large answer, come on top.
-pub trait Store: Send + Sync + 'static {
-    /// Proposes a request at the leader, and waits until it is applied. Returns the reply of the state
-    /// machine and the term of the entry. A physical compaction returns when this member has removed the old
+pub(crate) trait Store: Send + Sync + 'static {
+    /// Proposes a request at the leader, and waits until it is applied. It waits for the turn of the client that has
+    /// `share`, or else for that of the member itself. A physical compaction returns when this member has removed the old
     /// records, and has no time limit.
     ///
     /// # Errors
-    /// Any [`Error`] except `Invalid`, `Start` and `Remote`.
-    fn propose(&self, request: Request) -> BoxFuture<'_, Result<(Reply, u64), Error>>;
-    /// Like [`Store::propose`], in the turn of a client. If there are lists, the reply lacks their pairs.
-    fn submit<'a>(&'a self, request: Request, share: &'a Share) -> Listed<'a, (Reply, u64)> {
-        let _ = share;
-        Box::pin(async move { Ok((self.propose(request).await?, None)) })
-    }
-    /// Like [`Store::range`], for a range of any size. If there are lists, they have the result.
-    fn list(&self, range: Range) -> Listed<'_, RangeResult> {
-        Box::pin(async move { Ok((self.range(range).await?.0, None)) })
-    }
-    /// Like [`Store::read_txn`], for a read-only transaction of any size. If there are lists, they have its ranges.
-    fn list_txn<'a>(&'a self, txn: Txn, share: &'a Share) -> Listed<'a, TxnResult> {
-        let _ = share;
-        let writes = || Error::Invalid("the transaction is not read-only".into());
-        Box::pin(async move { Ok((self.read_txn(txn).await?.ok_or_else(writes)?.0, None)) })
-    }
+    /// Any [`Error`] except `Start` and `Remote`.
+    fn write<'a>(
+        &'a self,
+        request: Request,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<Written, Error>>;
     /// Returns a wait if [`Store::look`] would block now, because a long entry is being applied.
-    fn busy(&self) -> Option<BoxFuture<'_, ()>> {
-        None
-    }
+    fn busy(&self) -> Option<BoxFuture<'_, ()>>;
     /// Describes this member's disk, if it is sick while those of a majority are sound.
-    fn sick_disk(&self) -> Option<String> {
-        None
-    }
+    fn sick_disk(&self) -> Option<String>;
     /// Grants a lease for the caller `by`, with a time to live in seconds. Replaces an id of 0 by a random
     /// one, and a time that is shorter than an election by the shortest one that a leader can keep.
     ///
     /// # Errors
-    /// As [`Store::propose`].
+    /// As [`Store::write`].
     fn grant(&self, by: Principal, id: i64, ttl: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>>;
     /// Asks the leader for the time left of a lease. The leader first confirms with a quorum that it still
     /// leads. Unless the question renews the lease, the call also waits until this member has applied what
@@ -155,15 +137,20 @@ pub trait Store: Send + Sync + 'static {
     /// Waits until this member has applied everything that was acknowledged before the call, by a read index.
     /// A read after it is linearizable.
     fn barrier(&self) -> BoxFuture<'_, Result<(), Error>>;
-    /// Reads a range from the local state. Also returns the revision of the store at that moment.
-    fn range(&self, range: Range) -> BoxFuture<'_, Result<(RangeResult, i64), Error>>;
+    /// Reads a range of any size from the local state.
+    fn range(&self, range: Range) -> BoxFuture<'_, Result<Partial<RangeResult>, Error>>;
     /// Reads the first pairs of a range from the local state, in the order of their keys. Stops at the limit
-    /// of the range, or after the pair that fills `bytes` bytes; the count does not include the rest. Also
-    /// returns the revision of the store.
-    fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<(RangeResult, i64), Error>>;
-    /// Runs a read-only transaction on the local state, without the log. Also returns the revision of the
-    /// store. `None` if the transaction must be proposed, because one of its branches holds more than ranges.
-    fn read_txn(&self, txn: Txn) -> BoxFuture<'_, Result<Option<(TxnResult, i64)>, Error>>;
+    /// of the range, or after the pair that fills `bytes` bytes; the count does not include the rest.
+    fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<RangeResult, Error>>;
+    /// Runs a transaction of any size on the local state, without the log. `share` is as for [`Store::write`].
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if one of its branches holds more than ranges.
+    fn read_txn<'a>(
+        &'a self,
+        txn: Txn,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<Partial<TxnResult>, Error>>;
     /// Hashes the local state at a revision as etcd's `HashKV` does; 0 means the newest.
     fn hash(&self, revision: i64) -> BoxFuture<'_, Result<StoreHash, Error>>;
     /// Returns a checksum of what clients have stored as the engine records it, and its revision. It is the
@@ -199,55 +186,32 @@ pub trait Store: Send + Sync + 'static {
         mode: RestoreMode,
         head: Head,
         items: Items<'a>,
-    ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
-        let _ = (by, mode, head, items);
-        let why = Error::NotServing("this store cannot restore a backup".into());
-        Box::pin(std::future::ready(Err(why)))
-    }
+    ) -> BoxFuture<'a, Result<(Reply, u64), Error>>;
     /// Ends the following of another store, if this one has the given revision; 0 stands for any. Clients may then
     /// write. Changes nothing if the store follows none.
     ///
     /// # Errors
-    /// As [`Store::propose`].
-    fn open_for_writes(&self, by: Principal, revision: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
-        let _ = (by, revision);
-        let why = Error::NotServing("this store cannot follow another one".into());
-        Box::pin(std::future::ready(Err(why)))
-    }
+    /// As [`Store::write`].
+    fn open_for_writes(&self, by: Principal, revision: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>>;
     /// Waits until the member has started and no longer refuses requests for that reason.
-    fn opened(&self) -> BoxFuture<'_, ()> {
-        Box::pin(std::future::ready(()))
-    }
+    fn opened(&self) -> BoxFuture<'_, ()>;
     /// Whether this member has applied what was acknowledged before its process started. All later changes of
     /// the local state are new.
-    fn is_caught_up(&self) -> bool {
-        true
-    }
+    fn is_caught_up(&self) -> bool;
     /// The tokens and the status of authentication in the local state; `None` if the store has no users. The
     /// result says nothing about the cluster before [`Store::is_caught_up`].
-    fn access(&self) -> Option<&AccessState> {
-        None
-    }
+    fn access(&self) -> Option<&AccessState>;
     /// Calls `look` once with the local applied state, which does not change during the call. Does nothing
     /// before consensus runs.
-    fn look(&self, look: &mut dyn FnMut(&State)) {
-        let _ = look;
-    }
+    fn look(&self, look: &mut dyn FnMut(&State));
     /// Waits until this member has applied the entry `index`.
-    fn applied(&self, index: u64) -> BoxFuture<'_, ()> {
-        let _ = index;
-        Box::pin(std::future::pending())
-    }
+    fn applied(&self, index: u64) -> BoxFuture<'_, ()>;
     /// The progress of this member.
     fn position(&self) -> Position;
     /// The origin of an answer, cheap enough for every request.
-    fn origin(&self) -> Origin {
-        Origin::from(&self.position())
-    }
+    fn origin(&self) -> Origin;
     /// [`Position::is_held_back`], cheap enough for every request.
-    fn is_held_back(&self) -> bool {
-        false
-    }
+    fn is_held_back(&self) -> bool;
     /// The members in the local applied state.
     fn members(&self) -> Vec<MemberInfo>;
     /// The latest events in the local applied state; the oldest first.
@@ -286,4 +250,4 @@ impl dyn Store {
 }
 
 /// A shared [`Store`].
-pub type SharedStore = Arc<dyn Store>;
+pub(crate) type SharedStore = Arc<dyn Store>;

@@ -8,7 +8,7 @@ use openraft::alias::CommittedLeaderIdOf;
 use openraft::raft::responder::Responder;
 
 use crate::core::identity::{self, Member, NodeId};
-use crate::core::mvcc::command::{Refusal, Reply};
+use crate::core::mvcc::command::{Rejection, Reply};
 use crate::core::seams::consensus;
 use crate::core::storage;
 
@@ -79,7 +79,7 @@ impl fmt::Display for RequestBatch {
 }
 
 /// The results of one log entry: one for each request, in order.
-pub type Replies = Vec<Result<Reply, Refusal>>;
+pub type Replies = Vec<Result<Reply, Rejection>>;
 
 /// A function that openraft calls with the outcome of a proposal. When openraft stops, it may drop the
 /// function without a call.

@@ -3,10 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use super::draft::{Draft, Extras, Resolved};
+use super::draft::{Draft, Resolved};
 use super::setting::Setting;
 use super::{Given, apply};
-use crate::config::{Cluster, Config, SizeFrom};
+use crate::config::{Cluster, Data, MemberConfig, SizeFrom};
 use crate::core::identity::PodFacts;
 
 const CLIENT_PORT: u16 = 2379;
@@ -25,21 +25,20 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) resolv_conf: &'a str,
 }
 
-/// Applies the settings for which `given` has a value to the defaults.
+/// Applies the settings for which `given` has a value to the defaults. Those that depend on nothing come from `base`.
 ///
 /// # Errors
 /// A setting is invalid, and the message has its source and its value; or settings contradict each other.
 pub(crate) fn resolve(
     given: impl Fn(&'static Setting) -> Option<Given>,
     around: &Surroundings<'_>,
-    extras: Extras,
+    base: MemberConfig,
 ) -> Result<Resolved, String> {
     // Some defaults depend on other settings.
-    let first =
-        apply(Draft::new(Config { name: String::new(), ..Config::on_disk("") }, Extras::default()), &given)?;
+    let first = apply(Draft::new(MemberConfig { name: String::new(), ..base.clone() }), &given)?;
     let pod_ip = pod_ip(around)?;
-    let defaults = defaults(&first, pod_ip, around)?;
-    let mut resolved = apply(Draft::new(defaults, extras), &given)?.finish()?;
+    let defaults = defaults(&first, pod_ip, around, base)?;
+    let mut resolved = apply(Draft::new(defaults), &given)?.finish()?;
     let config = &mut resolved.config;
     if let Cluster::StatefulSet { pod, .. } = &mut config.cluster {
         // All pods of a StatefulSet use the same ports.
@@ -60,15 +59,20 @@ pub(crate) fn resolve(
 }
 
 /// Returns the defaults for a member with the settings of `given`.
-fn defaults(given: &Draft, pod_ip: Option<IpAddr>, around: &Surroundings<'_>) -> Result<Config, String> {
+fn defaults(
+    given: &Draft,
+    pod_ip: Option<IpAddr>,
+    around: &Surroundings<'_>,
+    base: MemberConfig,
+) -> Result<MemberConfig, String> {
     let cluster = cluster(given, around)?;
     let is_pod = matches!(cluster, Cluster::StatefulSet { .. });
     let has_api =
         given.config.api_server.is_some() || (around.variables)("KUBERNETES_SERVICE_HOST").is_some();
     let name = if given.config.name.is_empty() { default_name(&cluster) } else { given.config.name.clone() };
     let any = pod_ip.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-    let on_disk = Config::on_disk(format!("{name}.setstone"));
-    Ok(Config {
+    Ok(MemberConfig {
+        data: Data::Directory(format!("{name}.setstone").into()),
         name,
         listen_client: SocketAddr::new(any, CLIENT_PORT),
         listen_peer: cluster.own_peer_address(any).unwrap_or(SocketAddr::new(any, PEER_PORT)),
@@ -81,7 +85,7 @@ fn defaults(given: &Draft, pod_ip: Option<IpAddr>, around: &Surroundings<'_>) ->
         },
         drain_delay: if is_pod { POD_DRAIN_DELAY } else { Duration::ZERO },
         grace_period: GRACE_PERIOD,
-        ..on_disk
+        ..base
     })
 }
 

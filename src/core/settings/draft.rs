@@ -1,34 +1,8 @@
 //! A configuration while settings are applied to it.
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
-
 use super::tls::TlsParts;
 use crate::client::Endpoint;
-use crate::config::{Cluster, Config, Keeping, Seeding};
-
-/// The settings of a member that [`Config`] does not have. It cannot grow, because programs may name all its fields.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Extras {
-    /// Maximum number of file descriptors; `None` if there is no limit.
-    pub(crate) max_open_files: Option<usize>,
-    /// Size of the memory budget in bytes; `None` for that of a process without a memory limit.
-    pub(crate) memory_budget: Option<usize>,
-    /// Reads the memory limit that the budget follows; `None` if the budget is fixed.
-    pub(crate) memory_limit: Option<fn() -> std::io::Result<Option<u64>>>,
-    pub(crate) serve_when_slow: bool,
-    pub(crate) compact_near_quota: bool,
-    pub(crate) keeping: Keeping,
-    pub(crate) seeding: Seeding,
-    /// The client addresses that have no TLS, although the others have.
-    pub(crate) plain_clients: Vec<SocketAddr>,
-    /// The same for Unix sockets.
-    pub(crate) plain_sockets: Vec<PathBuf>,
-    /// The admin addresses that have the TLS of the client port.
-    pub(crate) secure_admins: Vec<SocketAddr>,
-    /// The hosts that HTTP requests to a client port without TLS may name. Empty allows all.
-    pub(crate) hosts: Vec<String>,
-}
+use crate::config::{Cluster, MemberConfig};
 
 /// The settings of a process that runs one member.
 #[derive(Clone, Debug)]
@@ -42,8 +16,7 @@ pub(crate) struct Process {
 /// A complete and valid configuration.
 #[derive(Clone, Debug)]
 pub(crate) struct Resolved {
-    pub(crate) config: Config,
-    pub(crate) extras: Extras,
+    pub(crate) config: MemberConfig,
     pub(crate) process: Process,
     /// What the log should say about the settings.
     pub(crate) warnings: Vec<String>,
@@ -52,8 +25,7 @@ pub(crate) struct Resolved {
 /// A configuration, and the settings that have a meaning only together.
 #[derive(Clone, Debug)]
 pub(crate) struct Draft {
-    pub(crate) config: Config,
-    pub(crate) extras: Extras,
+    pub(crate) config: MemberConfig,
     pub(crate) process: Process,
     pub(crate) warnings: Vec<String>,
     pub(crate) peers: Option<Vec<String>>,
@@ -69,10 +41,9 @@ pub(crate) struct Draft {
 
 impl Draft {
     /// Begins with the caller's defaults.
-    pub(crate) fn new(config: Config, extras: Extras) -> Self {
+    pub(crate) fn new(config: MemberConfig) -> Self {
         Self {
             config,
-            extras,
             process: Process { log: "info".into(), logs_json: false, exit_with_stdin: false },
             warnings: Vec::new(),
             peers: None,
@@ -106,7 +77,7 @@ impl Draft {
     /// They contradict each other.
     pub(crate) fn finish(self) -> Result<Resolved, String> {
         let fixed = self.fixed_cluster()?;
-        let Self { mut config, extras, process, warnings, .. } = self;
+        let Self { mut config, process, warnings, .. } = self;
         config.cluster = fixed.unwrap_or(config.cluster);
         if let (Cluster::StatefulSet { expected, .. }, Some(given)) = (&mut config.cluster, self.expected) {
             *expected = given;
@@ -118,10 +89,10 @@ impl Draft {
             let url = |at: &Endpoint| at.for_client(has_tls).0.to_string().trim_end_matches('/').to_owned();
             config.advertise_client = self.advertised.iter().map(url).collect();
         }
-        if let Some(at) = extras.secure_admins.first().filter(|_| !has_tls) {
+        if let Some(at) = config.secure_admins.first().filter(|_| !has_tls) {
             return Err(format!("TLS at {at} needs a certificate; set --cert-file and --key-file"));
         }
         config.validate()?;
-        Ok(Resolved { config, extras, process, warnings })
+        Ok(Resolved { config, process, warnings })
     }
 }

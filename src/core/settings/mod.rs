@@ -22,7 +22,7 @@ pub(crate) mod values;
 pub(crate) mod variables;
 
 pub(crate) use defaults::{ADMIN_PORT, GRACE_PERIOD, Surroundings, resolve};
-pub(crate) use draft::{Draft, Extras, Process, Resolved};
+pub(crate) use draft::{Draft, Process, Resolved};
 pub(crate) use setting::{InEtcd, Setting};
 pub(crate) use table::{GROUPS, all, find};
 

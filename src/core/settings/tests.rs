@@ -12,7 +12,7 @@ fn with(settings: &[(&str, &str)]) -> Result<Resolved, String> {
         let (name, text) = settings.iter().find(|(name, _)| *name == setting.name)?;
         Some(Given { text: (*text).to_owned(), source: (*name).to_owned() })
     };
-    apply(Draft::new(config, Extras::default()), given)?.finish()
+    apply(Draft::new(config.into()), given)?.finish()
 }
 
 #[test]

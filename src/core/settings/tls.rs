@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::{Config, PeerTls};
+use crate::config::{MemberConfig, PeerTls};
 use crate::core::limits;
 use crate::core::transport::tls::{Allowed, Identity, KeyPair, Protocol, Tls};
 
@@ -96,7 +96,7 @@ impl TlsParts {
     }
 
     /// Configures the ports. A restriction on a port without a certificate is an error: the port would be open.
-    pub(super) fn put_into(&self, config: &mut Config) -> Result<(), String> {
+    pub(super) fn put_into(&self, config: &mut MemberConfig) -> Result<(), String> {
         if *self == Self::default() {
             return Ok(());
         }

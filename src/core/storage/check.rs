@@ -65,17 +65,8 @@ impl Report {
 }
 
 /// Checks the log and the snapshots of the data directory `root`. `scan_state` receives the engine directory
-/// and returns one line: a summary of its content, or the problem. Blocks.
-pub fn check(
-    files: &dyn Files,
-    root: &Path,
-    scan_state: &mut dyn FnMut(&Path) -> Result<String, String>,
-) -> Report {
-    check_with(files, root, None, scan_state)
-}
-
-/// Like [`check`], and checks the content of each snapshot, too.
-pub(crate) fn check_with(
+/// and returns one line: a summary of its content, or the problem. `content` checks that of each snapshot. Blocks.
+pub(crate) fn check(
     files: &dyn Files,
     root: &Path,
     content: Option<NewContentCheck>,

@@ -5,17 +5,10 @@
 //! written to the socket. While a connection has no room, its further responses with values wait. Long lists are counted
 //! apart: a client that reads one can write and read single keys beside it.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::core::budget::{Budget, Held, Share, Use, Window};
+use crate::core::budget::{Held, Share, Use, Window};
 use crate::core::limits;
-
-/// The memory of all connections of a port. Cheap to clone.
-#[derive(Clone, Debug, Default)]
-pub struct AllAnswers(Budget);
 
 /// Unread bytes on one connection. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -43,11 +36,6 @@ pub(crate) fn counted(bytes: Bytes, mut held: Held) -> Bytes {
 }
 
 impl Answers {
-    /// Creates the count of a new connection.
-    pub fn new(all: &AllAnswers) -> Self {
-        Self::of(all.0.share())
-    }
-
     /// Counts the answers of the client that has `share`.
     pub(crate) fn of(share: Share) -> Self {
         Self { share, window: Window::Answers }
@@ -86,14 +74,6 @@ impl Answers {
     pub(crate) async fn wait_for_room(&self) -> bool {
         self.share.wait_for_room(self.window).await
     }
-
-    /// Waits until the client has read enough of the earlier responses. Returns `None` if it has not within
-    /// [`limits::UNREAD_TIMEOUT`].
-    #[deprecated(note = "the memory budget has replaced turns; the permit has no effect")]
-    pub async fn turn(&self, share: u32) -> Option<OwnedSemaphorePermit> {
-        let permit = Arc::new(Semaphore::new(share as usize)).try_acquire_many_owned(share).ok()?;
-        self.wait_for_room().await.then_some(permit)
-    }
 }
 
 #[cfg(test)]
@@ -104,7 +84,7 @@ mod tests {
 
     #[test]
     fn answers_count_until_the_last_of_them_is_dropped() {
-        let answers = Answers::new(&AllAnswers::default());
+        let answers = Answers::of(crate::core::budget::Budget::default().share());
         let size = limits::UNREAD_ANSWER_BYTES / 2 + 1;
         let first = answers.count(Bytes::from(vec![1; size]));
         assert!(!answers.is_exhausted());
@@ -121,21 +101,21 @@ mod tests {
 
     #[test]
     fn many_connections_that_do_not_read_do_not_add_up_and_harm_none_that_does() {
-        let all = AllAnswers(Budget::new(16 << 20));
+        let all = crate::core::budget::Budget::new(16 << 20);
         let answer = Bytes::from(vec![0; 64 << 10]);
         let lazy = |answers: Answers| -> Vec<_> {
             std::iter::from_fn(|| (!answers.is_exhausted()).then(|| answers.count(answer.clone()))).collect()
         };
-        let unread: Vec<_> = (0..100).map(|_| lazy(Answers::new(&all))).collect();
-        assert!(all.0.used_bytes() <= (16 << 20) + 100 * limits::SHARE_MIN_BYTES);
-        assert!(!Answers::new(&all).is_exhausted());
+        let unread: Vec<_> = (0..100).map(|_| lazy(Answers::of(all.share()))).collect();
+        assert!(all.used_bytes() <= (16 << 20) + 100 * limits::SHARE_MIN_BYTES);
+        assert!(!Answers::of(all.share()).is_exhausted());
         drop(unread);
-        assert_eq!(all.0.used_bytes(), 0);
+        assert_eq!(all.used_bytes(), 0);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_list_waits_until_the_client_has_read_and_single_keys_do_not() {
-        let answers = Answers::new(&AllAnswers::default());
+        let answers = Answers::of(crate::core::budget::Budget::default().share());
         let lists = answers.in_window(Window::Reads);
         let unread = lists.count(Bytes::from(vec![1; limits::READ_BYTES_PER_CONNECTION]));
         assert_eq!(answers.wait_for_room().now_or_never(), Some(true));

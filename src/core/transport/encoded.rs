@@ -92,7 +92,6 @@ pub fn encode_list<M: Message, T: Message>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::transport::answers::AllAnswers;
     use crate::core::transport::grpc;
 
     #[derive(Clone, PartialEq, Message)]
@@ -122,7 +121,7 @@ mod tests {
 
     #[test]
     fn the_pieces_are_the_message() {
-        let all = AllAnswers::default();
+        let all = crate::core::budget::Budget::default();
         let most = PIECE_BYTES;
         for (lengths, expected) in [
             (vec![], 1),
@@ -132,7 +131,7 @@ mod tests {
             (vec![1_000; 1_000], 8),
             (vec![9, 3 * most, 9, most, 9], 5),
         ] {
-            let answers = Answers::new(&all);
+            let answers = Answers::of(all.share());
             let (list, whole) = encoded(&lengths, &answers);
             assert_eq!(list.length(), whole.len());
             assert_eq!(list.contents().collect::<Vec<_>>().concat(), whole[PREFIX_BYTES..]);

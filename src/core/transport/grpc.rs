@@ -44,21 +44,12 @@ pub fn is_grpc<B>(request: &Request<B>) -> bool {
             .is_some_and(|kind| kind.as_bytes().starts_with(MEDIA_TYPE.as_bytes()))
 }
 
-/// Receives the one message of a unary call. Returns it with its size in bytes.
+/// Receives the one message of a unary call. Returns it with its size in bytes. While it arrives, it counts towards
+/// `share`.
 ///
 /// # Errors
 /// If the message is malformed or too large, or does not arrive within [`limits::REQUEST_BODY_TIMEOUT`].
-pub async fn receive<M, B>(body: B, inbound: &Inbound) -> Result<(M, usize), Failure>
-where
-    M: Message + Default,
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: fmt::Display,
-{
-    receive_in(body, inbound, None).await
-}
-
-/// Like [`receive`]. While the message arrives, it counts towards `share`.
-pub(crate) async fn receive_in<M, B>(
+pub(crate) async fn receive<M, B>(
     body: B,
     inbound: &Inbound,
     share: Option<&Share>,
@@ -225,7 +216,6 @@ mod tests {
     use http_body_util::StreamBody;
 
     use super::*;
-    use crate::core::transport::answers::AllAnswers;
 
     #[derive(Clone, PartialEq, Message)]
     struct Sample {
@@ -245,7 +235,7 @@ mod tests {
     where
         B: Body<Data = Bytes, Error = std::io::Error> + Unpin,
     {
-        receive(body, &Inbound::default()).await
+        receive(body, &Inbound::default(), None).await
     }
 
     fn sample() -> Sample {
@@ -273,7 +263,7 @@ mod tests {
 
     #[test]
     fn a_compressed_response_counts_until_it_is_dropped() {
-        let answers = Answers::new(&AllAnswers::default());
+        let answers = Answers::of(crate::core::budget::Budget::default().share());
         let mut random = 1;
         // Half of it can be compressed.
         let value = std::iter::repeat_with(|| {

@@ -62,6 +62,6 @@ pub use door::Door;
 pub use inbound::Inbound;
 pub use refusals::{Refusal, Refusals};
 pub use request::RequestBody;
-pub use server::{Port, serve};
+pub use server::Port;
 pub use setstone_client::internal::{Ended, ended};
 pub use status::Failure;

@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use http::Request;
 use http_body::Body;
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
@@ -122,21 +121,8 @@ struct Shared {
 
 /// Serves `listener` until `stopping` is cancelled. Then accepts no more connections, tells the open ones to
 /// finish (GOAWAY), waits up to [`Port::drain`] for requests in flight, and drops the rest. `open` makes the
-/// service of a new connection.
-pub async fn serve<O, S>(listener: Box<dyn Listener>, port: Port, stopping: CancellationToken, open: O)
-where
-    O: Fn(Arrival) -> S + Send + Sync + 'static,
-    S: HttpService<Incoming> + Send + 'static,
-    S::Future: Send + 'static,
-    S::Error: Into<BoxError>,
-    S::ResBody: Body<Data = Bytes> + Send + 'static,
-    <S::ResBody as Body>::Error: Into<BoxError>,
-{
-    serve_clients(listener, port, Clients::default(), stopping, move |arrival, _| open(arrival)).await;
-}
-
-/// Like [`serve`]. Open connections are also told to finish when `clients` are dismissed.
-pub(crate) async fn serve_clients<O, S>(
+/// service of a new connection. Open connections are also told to finish when `clients` are dismissed.
+pub(crate) async fn serve<O, S>(
     listener: Box<dyn Listener>,
     port: Port,
     clients: Clients,
@@ -421,9 +407,6 @@ impl fmt::Debug for Shared {
         f.debug_struct("Shared").finish_non_exhaustive()
     }
 }
-
-/// A request as it arrives.
-pub type Arrived = Request<Incoming>;
 
 #[cfg(test)]
 #[path = "server_tests.rs"]

@@ -56,8 +56,9 @@ async fn a_port_that_stops_says_goodbye_to_whoever_waits_there() {
     client.write_all(HELLO).await.unwrap();
     let stopping = CancellationToken::new();
     stopping.cancel();
-    let service = |_| service_fn(|_| async { Ok::<_, Infallible>(Response::new(Full::<Bytes>::default())) });
-    let served = tokio::spawn(serve(listener, port(), stopping, service));
+    let service =
+        |_, _| service_fn(|_| async { Ok::<_, Infallible>(Response::new(Full::<Bytes>::default())) });
+    let served = tokio::spawn(serve(listener, port(), Clients::default(), stopping, service));
     let mut sent = Vec::new();
     // What the server does not read must not reset the connection either.
     while client.read_buf(&mut sent).await.expect("the connection was reset") > 0 {
@@ -90,8 +91,9 @@ impl Listener for OneConnection {
 fn connected(name: &'static str) -> (tokio::io::DuplexStream, tokio_util::sync::DropGuard) {
     let (client, server) = tokio::io::duplex(4_096);
     let (listener, stopping) = (Box::new(OneConnection(Some(server).into())), CancellationToken::new());
-    let service = |_| service_fn(|_| async { Ok::<_, Infallible>(Response::new(Full::<Bytes>::default())) });
-    tokio::spawn(serve(listener, Port { name, ..port() }, stopping.clone(), service));
+    let service =
+        |_, _| service_fn(|_| async { Ok::<_, Infallible>(Response::new(Full::<Bytes>::default())) });
+    tokio::spawn(serve(listener, Port { name, ..port() }, Clients::default(), stopping.clone(), service));
     (client, stopping.drop_guard())
 }
 

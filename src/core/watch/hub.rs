@@ -111,20 +111,15 @@ pub(super) struct Taken {
 
 /// Limit on the memory of some watchers, beside that of the member's memory budget.
 #[derive(Clone, Debug)]
-pub struct Budget {
+pub struct WatcherLimit {
     used: Arc<AtomicUsize>,
     most: usize,
 }
 
-impl Budget {
-    /// Returns a budget of `most` bytes.
+impl WatcherLimit {
+    /// Returns a limit of `most` bytes.
     pub fn new(most: usize) -> Self {
         Self { used: Arc::default(), most }
-    }
-
-    /// Returns a budget without a limit of its own.
-    pub fn of_connection() -> Self {
-        Self::new(usize::MAX)
     }
 
     /// Takes `bytes` bytes of the budget. Returns `false`, and takes nothing, if fewer are left.
@@ -143,12 +138,7 @@ impl Budget {
 }
 
 impl Hub {
-    /// Returns a hub. It opens no streams until it is bound.
-    pub fn new(encode: Encode, settings: Settings, random: Arc<dyn Random>, metrics: Metrics) -> Self {
-        Self::within(budget::Budget::default(), encode, settings, random, metrics)
-    }
-
-    /// Like [`Hub::new`], with the member's budget.
+    /// Returns a hub that takes its memory from `budget`. It opens no streams until it is bound.
     pub(crate) fn within(
         budget: budget::Budget,
         encode: Encode,

@@ -37,7 +37,7 @@ mod tests;
 
 pub use delivery::{Delivery, Message, Outgoing, Receiver};
 pub use event::{Encode, SharedEvent};
-pub use hub::{Budget, Hub, Settings, WeakHub};
+pub use hub::{Hub, Settings, WatcherLimit, WeakHub};
 pub use session::{Create, Refused, Session, Update};
 pub(crate) use source::Earlier;
 pub use source::{ReadFailure, Source};

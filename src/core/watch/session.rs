@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::delivery::{Delivery, Prepared, Read};
 use super::event::SharedEvent;
-use super::hub::{Budget, Hub, StreamHandle};
+use super::hub::{Hub, StreamHandle, WatcherLimit};
 use super::source::{ReadFailure, Source};
 use super::table::{Feed, Table, WATCHER_BYTES, Watcher};
 use crate::core::budget::{Held, Share, Use};
@@ -126,7 +126,7 @@ pub struct Session {
     /// Size of the next step through the history, in bytes, if it has proved too large for the free memory.
     pub(super) lacks: Option<usize>,
     pub(super) ready: VecDeque<Update>,
-    connection: Budget,
+    connection: WatcherLimit,
     pub(super) share: Share,
     /// Counts the watchers.
     held: Held,
@@ -145,18 +145,13 @@ pub struct Session {
 }
 
 impl Hub {
-    /// Opens a stream whose watchers count towards `connection`. Returns `None` before the hub is bound, and
-    /// after it is closed.
-    pub fn open(&self, connection: Budget) -> Option<Session> {
-        self.open_within(connection, self.budget().share())
-    }
-
-    /// Like [`Hub::open`], for the client that has `share`.
+    /// Opens a stream for the client that has `share`. Returns `None` before the hub is bound, and after it is closed.
     pub(crate) fn open_for(&self, share: &Share) -> Option<Session> {
-        self.open_within(Budget::of_connection(), share.clone())
+        self.open_within(WatcherLimit::new(usize::MAX), share.clone())
     }
 
-    fn open_within(&self, connection: Budget, share: Share) -> Option<Session> {
+    /// Opens a stream whose watchers also count towards `connection`.
+    pub(crate) fn open_within(&self, connection: WatcherLimit, share: Share) -> Option<Session> {
         let (handle, source, handled) = self.add_stream(&share)?;
         Some(Session {
             table: Table::default(),
@@ -472,7 +467,7 @@ impl Session {
 }
 
 /// Releases the memory budget and the hub registration of a watcher.
-fn release(handle: &StreamHandle, connection: &Budget, held: &mut Held, watcher: &Watcher) {
+fn release(handle: &StreamHandle, connection: &WatcherLimit, held: &mut Held, watcher: &Watcher) {
     let bytes = WATCHER_BYTES + watcher.keys.bytes();
     handle.remove(&watcher.keys);
     held.resize(held.bytes() - bytes);

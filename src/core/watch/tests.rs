@@ -155,7 +155,7 @@ impl World {
         let (mut state, mut store) = (self.state.lock(), self.store.lock());
         *self.index.lock() += 1;
         let at = LogPosition { term: 1, index: *self.index.lock() };
-        let applied = state.apply(&Store(&store), at, &requests);
+        let applied = state.apply_entry(&Store(&store), at, &requests, &[]);
         assert!(!applied.is_unreadable());
         for key in &applied.changes.deletes {
             store.remove(key);
@@ -191,7 +191,7 @@ impl World {
     }
 
     fn open(&self) -> Session {
-        self.hub.open(Budget::of_connection()).unwrap()
+        self.hub.open_for(&self.hub.budget().share()).unwrap()
     }
 }
 

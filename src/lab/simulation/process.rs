@@ -11,12 +11,12 @@ use tokio_util::sync::CancellationToken;
 use super::shared::{Heard, Process, Report, Shared};
 use super::volumes;
 use super::world::Pod;
+use crate::config::MemberConfig;
 use crate::core::env::Env;
 use crate::core::env::simulated::{Seen, stoppable};
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::node::Node;
-use crate::core::settings::Extras;
 
 /// Maximum delay of a start, so that the processes of a set do not start together.
 const BEGIN_MILLIS: u64 = 300;
@@ -55,8 +55,9 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
     check_membership_is_known(shared, pod);
     shared.damage.before_start(shared, pod);
     // Each client knows one member, and a disk that is always slow would send it away for ever.
-    let extras = Extras { serve_when_slow: shared.ground.has_unequal_disks(), ..Extras::default() };
-    let node = match Node::start_in_with(shared.config(ordinal), extras, env).await {
+    let config =
+        MemberConfig { serve_when_slow: shared.ground.has_unequal_disks(), ..shared.config(ordinal).into() };
+    let node = match Node::start_within(config, env).await {
         Ok(node) => node,
         Err(error) => {
             check_disk_is_recognised(shared, ordinal, &error.to_string());

@@ -8,7 +8,7 @@ use crate::client::{
     Remote, Snapshot, Status, StoreHash, Watch, Watcher,
 };
 use crate::core::mvcc::command::{
-    Compact, DeleteRange, Deleted, Outcome, Put, Range, RangeResult, Txn, TxnResult,
+    Compact, DeleteRange, Deleted, OperationResult, Put, Range, RangeResult, Txn, TxnResult,
 };
 
 /// Client for one attempt to take a lock. Only its first look at the queue shows the keys before its own.
@@ -41,7 +41,7 @@ impl Client for QueueJumper {
             let mut answer = call.await?;
             if is_look
                 && self.has_looked.swap(true, Ordering::Relaxed)
-                && let [_, Outcome::Range(before)] = answer.value.outcomes.as_mut_slice()
+                && let [_, OperationResult::Range(before)] = answer.value.outcomes.as_mut_slice()
             {
                 before.kvs.clear();
             }

@@ -2,7 +2,6 @@
 
 use std::io;
 
-use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
@@ -86,12 +85,12 @@ impl WatchedState {
         };
         let before = self.machine().with_state(Before::of);
         let replies = if simulated::planted(Bug::ApplyBeforeSync) {
-            self.machine().apply(&run)?
+            self.machine().apply_whole(&run)?
         } else {
             self.inner.apply_entry(&run, has_proposed).await?
         };
         if let EntryPayload::Normal(batch) = &run.payload {
-            let requests = codec::decode_batch(batch).unwrap_or_default();
+            let (requests, _) = codec::decode_batch(batch).unwrap_or_default();
             let at = LogPosition { term: entry.log_id.leader_id.term, index };
             self.machine().with_state(|state| before.tell_ended(state, at, &requests, &replies));
         }
@@ -250,13 +249,14 @@ fn keep_content(request: &mut Request) {
 fn rewritten(entry: &Entry, change: impl Fn(&mut Request)) -> Entry {
     let mut rewritten = entry.clone();
     if let EntryPayload::Normal(batch) = &entry.payload
-        && let Ok(mut requests) = codec::decode_batch(batch)
-        && let Ok(stamps) = codec::decode_stamps(batch)
+        && let Ok((mut requests, stamps)) = codec::decode_batch(batch)
     {
         requests.iter_mut().for_each(change);
-        let stamped = |(request, stamp): (Bytes, codec::Stamp)| stamp.put_on(request, usize::MAX);
-        let requests: Vec<_> =
-            requests.into_iter().map(codec::encode_request).zip(stamps).map(stamped).collect();
+        let stamped = |(request, stamp): (Request, codec::Stamp)| {
+            let needs = codec::level_of(&request.command);
+            stamp.put_on(codec::encode_request(request), usize::MAX, needs)
+        };
+        let requests: Vec<_> = requests.into_iter().zip(stamps).map(stamped).collect();
         rewritten.payload = EntryPayload::Normal(codec::encode_batch(&requests));
     }
     rewritten

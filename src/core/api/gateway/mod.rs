@@ -52,21 +52,17 @@ use crate::core::transport::answers::Answers;
 use crate::core::transport::{Afterwards, AnswerBody, Failure, RequestBody};
 
 /// State that all calls of the gateway share.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Gateway {
     /// Decoded at the first call; `None` if that failed.
     descriptors: OnceLock<Option<DescriptorPool>>,
-    origins: OnceLock<Origins>,
+    origins: Origins,
 }
 
 impl Gateway {
-    /// See [`super::Api::allow_origins`].
-    pub(super) fn allow_origins(&self, origins: &[String]) {
-        self.origins.get_or_init(|| Origins::new(origins));
-    }
-
-    fn origins(&self) -> &Origins {
-        self.origins.get_or_init(Origins::default)
+    /// Returns a gateway that web pages of these origins may call.
+    pub(super) fn new(origins: &[String]) -> Self {
+        Self { descriptors: OnceLock::new(), origins: Origins::new(origins) }
     }
 
     fn method(&self, route: Route) -> Result<MethodDescriptor, Failure> {
@@ -120,8 +116,8 @@ impl Call<'_> {
     }
 }
 
-/// See [`super::json_paths`].
-pub(super) fn paths() -> impl Iterator<Item = (String, String)> {
+/// Returns the paths of the gateway, each with the path of its gRPC method.
+pub(crate) fn paths() -> impl Iterator<Item = (String, String)> {
     routes::all().map(|(name, route)| (format!("/v3/{name}"), route.path()))
 }
 
@@ -134,7 +130,7 @@ pub(super) async fn answer(
     afterwards: &Afterwards,
     request: Request<Incoming>,
 ) -> Response<AnswerBody> {
-    let allowed = gateway.origins().allowed(request.headers());
+    let allowed = gateway.origins.allowed(request.headers());
     let mut response = if request.method() == Method::OPTIONS {
         // As in etcd, every OPTIONS request gets the headers and no body.
         Response::new(AnswerBody::Plain(Bytes::new()))
@@ -142,7 +138,7 @@ pub(super) async fn answer(
         elsewhere
     } else if let Some(name) = routes::name_of(request.uri().path()) {
         match (routes::find(name), request.method() == Method::POST) {
-            _ if !gateway.origins().may_call(&request) => {
+            _ if !gateway.origins.may_call(&request) => {
                 api.metrics.refused(RefusedRequest::Permission);
                 let text = "etcdserver: the origin of this web page is not permitted; add it to --cors";
                 status::response(&Failure::new(Code::PermissionDenied, text), Form::Bare)
@@ -197,7 +193,7 @@ mod tests {
     /// What is served and has a path in etcd can be reached.
     #[test]
     fn routes_lead_to_methods() {
-        let gateway = Gateway::default();
+        let gateway = Gateway::new(&[]);
         let mut unknown = Vec::new();
         for (_, route) in routes::all() {
             match gateway.method(route) {

@@ -234,10 +234,11 @@ mod tests {
     #[tokio::test]
     async fn large_values_are_bounded_each_and_together() {
         let open = |bytes: usize| vec![b"{\"a\":\"".to_vec(), vec![b'x'; bytes]];
-        let failure = all(open(limits::GATEWAY_VALUE_BYTES)).await.unwrap_err();
+        let failure =
+            all(open(limits::GATEWAY_VALUE_SHARE * limits::RECEIVED_MESSAGE_BYTES)).await.unwrap_err();
         assert_eq!(failure.code, Code::ResourceExhausted);
         let (all, mut held) = (room(), Vec::new());
-        let each = limits::GATEWAY_VALUE_BYTES / 2;
+        let each = (limits::GATEWAY_VALUE_SHARE * limits::RECEIVED_MESSAGE_BYTES) / 2;
         for _ in 0..BUDGET / each {
             let frames = stream::iter(
                 open(each).into_iter().map(|piece| Ok::<_, std::io::Error>(Frame::data(Bytes::from(piece)))),

@@ -3,18 +3,13 @@
 use super::{Found, Kind, Listing, Place, PlaceError, Places, Remedy, local};
 
 impl Places {
-    /// Returns the files or objects of a folder, sorted by name, without subfolders. A folder that cannot be listed is
-    /// an error: a missing directory or bucket too. In an existing bucket, every folder exists.
-    pub async fn list(&self, folder: &Place) -> Result<Vec<Found>, PlaceError> {
-        Ok(self.contents(folder).await?.files)
-    }
-
-    /// Like [`Places::list`], and also returns the names of the subfolders.
+    /// Returns the files or objects of a folder, sorted by name, and the names of its subfolders. A folder that cannot be
+    /// listed is an error: a missing directory or bucket too. In an existing bucket, every folder exists.
     pub(crate) async fn contents(&self, folder: &Place) -> Result<Listing, PlaceError> {
         self.listing(folder, None).await
     }
 
-    /// Like [`Places::list`], but returns only names that sort after `after`, and none for a missing directory.
+    /// Returns the files or objects whose names sort after `after`, and none for a missing directory.
     pub(crate) async fn list_after(&self, folder: &Place, after: &str) -> Result<Vec<Found>, PlaceError> {
         Ok(self.listing(folder, Some(after)).await?.files)
     }

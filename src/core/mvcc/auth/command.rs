@@ -13,7 +13,7 @@ use crate::core::limits;
 
 /// Change of users, roles or permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AuthCommand {
+pub(crate) enum AuthCommand {
     /// Enables the checks of requests.
     Enable,
     /// Disables the checks of requests.

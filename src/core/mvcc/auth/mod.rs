@@ -30,13 +30,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+pub(crate) use self::command::AuthCommand;
+pub use self::command::AuthEvent;
 pub(super) use self::command::TouchedAuth;
-pub use self::command::{AuthCommand, AuthEvent};
 use self::ranges::KeySet;
 pub(super) use self::stored::{Item, Pieces, read as read_item};
-/// Name of this type in version 0.1.
-#[doc(hidden)]
-pub use self::values::Principal as Identity;
 pub use self::values::{Access, By, Permission, Principal, ROOT, User};
 use super::refusal::Refusal;
 

@@ -10,8 +10,8 @@ use super::super::command::{
     Refusal, Reply, Request, Txn, TxnOp,
 };
 use super::super::lease::LeaseCommand;
-use super::super::tests::Store;
-use super::super::{Applied, State};
+use super::super::tests::{Store, refusal};
+use super::super::{EntryResult, State};
 use super::{Access, AuthCommand, AuthEvent, By, Permission, Principal, ROOT};
 use crate::core::limits;
 
@@ -51,16 +51,21 @@ fn forbid(role: &str, key: &str, range_end: &str) -> AuthCommand {
 }
 
 impl Store {
-    fn all_as(&mut self, by: &Principal, commands: Vec<Command>) -> Applied {
+    fn all_as(&mut self, by: &Principal, commands: Vec<Command>) -> EntryResult {
         let requests: Vec<_> = commands.into_iter().map(|command| Request::of(by.clone(), command)).collect();
         self.entries += 1;
-        let applied = self.state.apply(&self.engine, LogPosition { term: 1, index: self.entries }, &requests);
+        let applied = self.state.apply_entry(
+            &self.engine,
+            LogPosition { term: 1, index: self.entries },
+            &requests,
+            &[],
+        );
         self.engine.write(&applied.changes);
         applied
     }
 
     fn run_as(&mut self, by: &Principal, command: Command) -> Result<Reply, Refusal> {
-        self.all_as(by, vec![command]).replies.remove(0)
+        self.all_as(by, vec![command]).replies.remove(0).map_err(refusal)
     }
 
     /// Runs a command as a user that may administer.
@@ -186,7 +191,7 @@ fn those_who_keep_tokens_hear_which_are_made_and_which_are_void() {
     store.auth(add("alice")).unwrap();
     let mut run = |command| {
         let mut applied = store.all_as(&Principal::ANONYMOUS, vec![Command::Auth(command)]);
-        (applied.replies.remove(0).map(|reply| reply.outcome), applied.auth)
+        (applied.replies.remove(0).map(|reply| reply.outcome).map_err(refusal), applied.auth)
     };
     let revision = 5;
     let authenticate = |name: &str, token: &str, revision| AuthCommand::Authenticate {
@@ -386,7 +391,7 @@ fn what_was_permitted_when_it_was_asked_is_refused_when_it_is_applied() {
         let mut store = with_alice();
         let alice = store.user("alice");
         let command = Command::Put(put("w"));
-        assert_eq!(store.state.may_run(alice.by(), &command), Ok(()));
+        assert_eq!(store.state.may_apply(alice.by(), &command), Ok(()));
         store.auth(change.clone()).unwrap();
         assert_eq!(store.run_as(&alice, command.clone()), Err(Refusal::AuthRevisionOld), "{change:?}");
         // With a new token.
@@ -402,9 +407,9 @@ fn what_was_permitted_when_it_was_asked_is_refused_when_it_is_applied() {
         Request::of(root, change),
         Request::of(alice, Command::Put(put("w"))),
     ];
-    let applied = store.state.apply(&store.engine, LogPosition { term: 1, index: 99 }, &requests);
+    let applied = store.state.apply_entry(&store.engine, LogPosition { term: 1, index: 99 }, &requests, &[]);
     assert!(applied.replies[0].is_ok() && applied.replies[1].is_ok());
-    assert_eq!(applied.replies[2], Err(Refusal::AuthRevisionOld));
+    assert_eq!(applied.replies[2], Err(Refusal::AuthRevisionOld.into()));
 }
 
 #[test]

@@ -58,10 +58,6 @@ impl Principal {
     /// A sender without a token.
     pub const ANONYMOUS: Self = Self { user: String::new(), revision: 0 };
 
-    /// The name of [`Self::ANONYMOUS`] in version 0.1.
-    #[doc(hidden)]
-    pub const NOBODY: Self = Self::ANONYMOUS;
-
     /// Returns the sender for the member itself, or for the program in the same process. It has all
     /// permissions. No client can be this sender, because a token always names a user.
     pub fn member() -> Self {

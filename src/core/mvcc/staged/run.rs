@@ -107,7 +107,7 @@ impl State {
             RestoreCommand::End { id, pieces, digest, event } => {
                 if self.restored != *id {
                     self.end_restore(*id, *pieces, *digest, restored)?;
-                    self.cluster.apply(&ClusterCommand::Note(event.clone()), index, touched);
+                    self.cluster.run(&ClusterCommand::Note(event.clone()), index, touched);
                     return Ok(true);
                 }
             }
@@ -116,11 +116,11 @@ impl State {
                     self.abandon();
                 }
             }
-            // `State::apply` executes this, because it writes to the history.
+            // `State::apply_entry` executes this, because it writes to the history.
             RestoreCommand::Repeat(_) => {}
             RestoreCommand::Open { revision, event } => {
                 if self.open(*revision)? {
-                    self.cluster.apply(&ClusterCommand::Note(event.clone()), index, touched);
+                    self.cluster.run(&ClusterCommand::Note(event.clone()), index, touched);
                 }
             }
         }

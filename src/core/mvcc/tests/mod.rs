@@ -18,6 +18,7 @@ mod reads;
 mod restores;
 mod scans;
 mod surveys;
+mod treatments;
 mod txns;
 mod writes;
 
@@ -27,9 +28,10 @@ use std::ops::{Bound, ControlFlow};
 use bytes::Bytes;
 
 use super::command::{
-    Command, Compact, DeleteRange, LogPosition, Outcome, Put, Range, RangeResult, Refusal, Reply, Request,
+    Command, Compact, DeleteRange, LogPosition, Outcome, Put, Range, RangeResult, Refusal, Rejection, Reply,
+    Request,
 };
-use super::{Applied, Changes, Event, History, HistoryError, State};
+use super::{Changes, EntryResult, Event, History, HistoryError, State};
 
 /// Log position of all entries in these tests, unless it matters.
 pub(super) const AT: LogPosition = LogPosition { term: 1, index: 1 };
@@ -109,11 +111,11 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    pub fn apply(&mut self, commands: impl IntoIterator<Item = Command>) -> Applied {
+    pub fn apply(&mut self, commands: impl IntoIterator<Item = Command>) -> EntryResult {
         let requests: Vec<_> = commands.into_iter().map(Request::anonymous).collect();
         self.entries += 1;
         let at = LogPosition { index: self.entries, ..AT };
-        let applied = self.state.apply(&self.engine, at, &requests);
+        let applied = self.state.apply_entry(&self.engine, at, &requests, &[]);
         self.engine.write(&applied.changes);
         applied
     }
@@ -121,7 +123,7 @@ impl Store {
     pub fn one(&mut self, command: Command) -> Result<Reply, Refusal> {
         let mut applied = self.apply([command]);
         assert_eq!(applied.replies.len(), 1);
-        applied.replies.remove(0)
+        applied.replies.remove(0).map_err(refusal)
     }
 
     /// Puts a key, and returns the revision after it.
@@ -166,6 +168,12 @@ impl Store {
         self.state = State::load(&self.engine).unwrap();
         assert_eq!(self.state.digest(), kept_up);
     }
+}
+
+/// Returns the reason of a request that was refused.
+pub(super) fn refusal(rejection: Rejection) -> Refusal {
+    let Rejection::Refused(refusal) = rejection else { panic!("{rejection:?}") };
+    refusal
 }
 
 pub(crate) fn put(key: &str, value: &str) -> Command {

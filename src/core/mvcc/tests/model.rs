@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::core::mvcc::command::{
-    Command, Compare, CompareResult, DeleteRange, Deleted, Operand, Outcome, Put, Range, RangeResult,
-    Refusal, Reply, SortOrder, SortTarget, Txn, TxnOp, TxnResult,
+    Command, Compare, CompareResult, DeleteRange, Deleted, Operand, OperationResult, Outcome, Put, Range,
+    RangeResult, Refusal, Reply, SortOrder, SortTarget, Txn, TxnOp, TxnResult,
 };
 use crate::core::mvcc::lease::{Granted, LeaseCommand, MAX_TTL};
 use crate::core::mvcc::{Event, EventKind, KeyValue};
@@ -296,10 +296,10 @@ impl Model {
         let mut outcomes = Vec::new();
         for op in ops {
             outcomes.push(match op {
-                TxnOp::Range(range) => Outcome::Range(self.range(range, self.newest(begin)).unwrap()),
-                TxnOp::Put(put) => Outcome::Put(self.put(put, begin)),
-                TxnOp::DeleteRange(delete) => Outcome::DeleteRange(self.delete(delete, begin)),
-                TxnOp::Txn(nested) => Outcome::Txn(self.run(nested, before, begin)),
+                TxnOp::Range(range) => OperationResult::Range(self.range(range, self.newest(begin)).unwrap()),
+                TxnOp::Put(put) => OperationResult::Put(self.put(put, begin)),
+                TxnOp::DeleteRange(delete) => OperationResult::DeleteRange(self.delete(delete, begin)),
+                TxnOp::Txn(nested) => OperationResult::Txn(self.run(nested, before, begin)),
             });
         }
         TxnResult { succeeded, revision: 0, outcomes }
@@ -334,7 +334,7 @@ impl Model {
 fn set_revision(result: &mut TxnResult, revision: i64) {
     result.revision = revision;
     for outcome in &mut result.outcomes {
-        if let Outcome::Txn(nested) = outcome {
+        if let OperationResult::Txn(nested) = outcome {
             set_revision(nested, revision);
         }
     }

@@ -1,6 +1,7 @@
 //! The transactions of queues, against the state machine.
 
 use super::Store;
+use crate::core::mvcc::command::OperationResult;
 use crate::core::mvcc::command::{Command, Outcome, Txn, TxnResult};
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::queue::{Joined, Place, Standing, all};
@@ -91,7 +92,7 @@ fn what_was_created_again_is_somebody_elses() {
 #[test]
 fn an_answer_to_something_else_is_none() {
     let place = Place::new(b"q", 1);
-    let result = TxnResult { succeeded: true, revision: 1, outcomes: vec![Outcome::Lease] };
+    let result = TxnResult { succeeded: true, revision: 1, outcomes: vec![OperationResult::Lease] };
     assert_eq!(place.joined(&result), None);
     assert_eq!(place.standing(1, &result), None);
 }

@@ -211,7 +211,7 @@ impl Trio {
                 prop_assert_eq!(self.store.range(range), expected);
             }
             Action::ReadTxn(txn) => {
-                let read = self.store.state.read_txn(&self.store.engine, txn);
+                let read = self.store.state.read_txn_within(&self.store.engine, txn, usize::MAX);
                 let (reply, events) = self.model.apply(&Command::Txn(txn.clone()), Granted::default());
                 prop_assert_eq!(events.len(), 0);
                 let outcome =
@@ -249,7 +249,7 @@ impl Trio {
         let index = self.store.entries;
         for ((command, reply), position) in commands.iter().zip(&applied.replies).zip(0..) {
             let (expected, new) = self.model.apply(command, Granted { index, position });
-            prop_assert_eq!(reply, &expected, "{:?}", command);
+            prop_assert_eq!(reply, &expected.map_err(Into::into), "{:?}", command);
             events.extend(new);
         }
         prop_assert_eq!(&applied.events, &events);
@@ -354,7 +354,7 @@ proptest! {
         for (commands, later) in after.into_iter().zip(1..) {
             let at = LogPosition { term: 1, index: store.entries + later };
             let requests: Vec<_> = commands.into_iter().map(Request::anonymous).collect();
-            let applied = store.state.apply(&store.engine, at, &requests);
+            let applied = store.state.apply_entry(&store.engine, at, &requests, &[]);
             store.engine.write(&applied.changes);
         }
         let (from, to) = crate::core::mvcc::layout::history_span(revision);

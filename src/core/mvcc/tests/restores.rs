@@ -277,8 +277,8 @@ fn users_and_their_status_come_from_the_backup_and_old_tokens_end() {
     for (user, refusal) in [("alice", Refusal::PermissionDenied), ("", Refusal::UserEmpty)] {
         let by = Principal { user: user.into(), revision: restored.revision() };
         let request = Request::of(by, Command::Restore(steps[0].clone()));
-        let applied = State::load(&store.engine).unwrap().apply(&store.engine, AT, &[request]);
-        assert_eq!(applied.replies, [Err(refusal)]);
+        let applied = State::load(&store.engine).unwrap().apply_entry(&store.engine, AT, &[request], &[]);
+        assert_eq!(applied.replies, [Err(refusal.into())]);
     }
 }
 

@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use super::random::{command, range as any_range};
 use super::*;
 use crate::core::limits;
+use crate::core::mvcc::Fill as _;
 use crate::core::mvcc::command::{SortOrder, SortTarget, Txn, TxnOp};
 use crate::core::mvcc::{KeyValue, RecentPairs, Revision, Scan, Treatment, WatchedKeys, read_events};
 
@@ -112,6 +113,20 @@ fn a_long_scan_is_a_range_in_every_order() {
     }
 }
 
+/// Reads the pairs that the replies of an entry lack.
+pub(super) fn complete(store: &mut Store, applied: &mut EntryResult) {
+    let mut deferred = applied.deferred.iter_mut().peekable();
+    for (request, reply) in applied.replies.iter_mut().enumerate() {
+        let (Ok(reply), mut places) = (reply, 0..) else { continue };
+        reply.outcome.fill(&mut || {
+            let at = (request, places.next()?);
+            let next = deferred.next_if(|next| (next.request, next.place) == at)?;
+            Some(scanned(store, &mut next.scan, |_| ()))
+        });
+    }
+    assert!(deferred.next().is_none());
+}
+
 #[test]
 fn what_apply_leaves_to_scans_is_what_it_would_have_read() {
     let all = || TxnOp::Range(range("k", "l"));
@@ -122,21 +137,13 @@ fn what_apply_leaves_to_scans_is_what_it_would_have_read() {
     let expected = lived().one(txn.clone()).unwrap();
     for (treatment, scans) in [(Treatment::Silent, 0), (Treatment::Bounded, 4)] {
         let (mut store, requests) = (lived(), [Request::anonymous(txn.clone())]);
-        let (mut applied, mut deferred) = store.state.apply_as(&store.engine, AT, &requests, &[treatment]);
+        let mut applied = store.state.apply_entry(&store.engine, AT, &requests, &[treatment]);
         store.engine.write(&applied.changes);
-        let mut reply = applied.replies.remove(0).unwrap();
-        assert_eq!((reply.revision, deferred.len()), (expected.revision, scans));
+        assert_eq!(applied.deferred.len(), scans);
         store.delete("k", "l");
-        let mut place = 0;
-        crate::core::mvcc::visit_operations(&mut reply.outcome, &mut |operation| {
-            if let Some(deferred) = deferred.iter_mut().find(|deferred| deferred.place == place) {
-                crate::core::mvcc::complete_operation(
-                    operation,
-                    scanned(&mut store, &mut deferred.scan, |_| ()),
-                );
-            }
-            place += 1;
-        });
+        complete(&mut store, &mut applied);
+        let reply = applied.replies.remove(0).unwrap();
+        assert_eq!(reply.revision, expected.revision);
         assert_eq!(reply == expected, treatment == Treatment::Bounded);
     }
 }

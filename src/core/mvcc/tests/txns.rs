@@ -1,6 +1,7 @@
 //! Transactions: etcd's rules, one by one.
 
 use super::*;
+use crate::core::mvcc::command::OperationResult;
 use crate::core::mvcc::command::{Compare, CompareResult, Operand, Txn, TxnOp, TxnResult};
 use CompareResult::{Equal, Greater, Less, NotEqual};
 
@@ -97,7 +98,7 @@ fn operations_see_earlier_ones_and_carry_the_revision_they_saw() {
         .outcomes
         .iter()
         .filter_map(|outcome| match outcome {
-            Outcome::Range(range) => Some((range.revision, &range.kvs[0].value[..])),
+            OperationResult::Range(range) => Some((range.revision, &range.kvs[0].value[..])),
             _ => None,
         })
         .collect();
@@ -106,7 +107,7 @@ fn operations_see_earlier_ones_and_carry_the_revision_they_saw() {
         .outcomes
         .iter()
         .filter_map(|outcome| match outcome {
-            Outcome::DeleteRange(deleted) => Some((deleted.deleted, deleted.revision)),
+            OperationResult::DeleteRange(deleted) => Some((deleted.deleted, deleted.revision)),
             _ => None,
         })
         .collect();
@@ -152,7 +153,7 @@ fn nested_compares_see_the_state_before_the_whole_transaction() {
     };
     let txn = success(vec![op(put("k", "1")), TxnOp::Txn(inner.clone()), read(range("inner", ""))]);
     let result = run(&mut store, txn).unwrap();
-    let Outcome::Txn(nested) = &result.outcomes[1] else { panic!() };
+    let OperationResult::Txn(nested) = &result.outcomes[1] else { panic!() };
     assert!(nested.succeeded, "k was not there when the transaction began");
     assert_eq!(nested.revision, 2);
     let outer = Txn {
@@ -205,7 +206,7 @@ fn a_value_that_a_txn_deleted_is_nothing_to_keep() {
         Err(crate::core::mvcc::check::Invalid::DuplicateKey)
     );
     let result = run(&mut store, txn).unwrap();
-    assert_eq!(result.outcomes[1], Outcome::Put(None));
+    assert_eq!(result.outcomes[1], OperationResult::Put(None));
     let kv = &store.range(&range("k", "")).unwrap().kvs[0];
     assert_eq!((kv.version, kv.create_revision, kv.value.len()), (1, 3, 0));
 }

@@ -115,7 +115,7 @@ fn commands_of_one_entry_see_each_other() {
     ]);
     let revisions: Vec<_> =
         applied.replies.iter().map(|reply| reply.as_ref().map(|reply| reply.revision)).collect();
-    assert_eq!(revisions, [Ok(2), Ok(3), Ok(4), Err(&Refusal::KeyNotFound), Ok(5)]);
+    assert_eq!(revisions, [Ok(2), Ok(3), Ok(4), Err(&Refusal::KeyNotFound.into()), Ok(5)]);
     assert_eq!(values(&applied.events), [&b"1"[..], b"1", b"", b"2"]);
     assert_eq!(applied.changes.puts.len(), 1, "one record for the entry");
 }
@@ -372,8 +372,8 @@ fn an_engine_that_cannot_be_read_yields_nothing_to_write() {
     let mut store = Store::default();
     store.put("k", "v");
     let requests = [put("a", "1"), with(|put| put.prev_kv = true)].map(Request::anonymous);
-    let applied = store.state.apply(&Broken, AT, &requests);
-    assert_eq!(applied.replies[1], Err(Refusal::Unreadable));
+    let applied = store.state.apply_entry(&Broken, AT, &requests, &[]);
+    assert_eq!(applied.replies[1], Err(Refusal::Unreadable.into()));
     assert!(applied.is_unreadable() && applied.changes.is_empty() && applied.events.is_empty());
     store.state.compacted = 2;
     assert_eq!(store.state.compaction_step(&Broken, 1), Err(Refusal::Unreadable));

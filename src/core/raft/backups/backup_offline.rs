@@ -254,7 +254,7 @@ impl Found<'_> {
             while let Some(entry) = read(next)? {
                 let payload = codec::decode_payload(entry.payload);
                 let payload = payload.map_err(|error| MachineError::Record("log entry", error))?;
-                machine.apply(&types::Entry { log_id: types::log_id(entry.id), payload })?;
+                machine.apply_whole(&types::Entry { log_id: types::log_id(entry.id), payload })?;
                 next += 1;
             }
         }

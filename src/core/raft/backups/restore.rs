@@ -21,7 +21,7 @@ use crate::core::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, diges
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::codec;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::store::{Items, Store as _};
+use crate::core::raft::store::Items;
 
 impl Consensus {
     /// Replaces the content, as `Store::restore` describes.

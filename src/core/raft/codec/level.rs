@@ -11,7 +11,7 @@ use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::restore::RestoreCommand;
 
 /// Returns the lowest level whose members can apply `command`.
-pub(super) fn of(command: &Command) -> Level {
+pub(crate) fn of(command: &Command) -> Level {
     match command {
         // A follower takes the answer from its own log, where it finds the request by its stamp.
         Command::Txn(txn) if check::nests_more_than(txn, limits::TXN_NESTING_OF_OLD_LEVELS) => Level::STAMPS,

@@ -20,7 +20,7 @@ pub(in crate::core::raft) fn add(marks: &mut BTreeMap<NodeId, Mark>, id: NodeId,
 /// Adds the marks that a log entry holds. A mark is true from the moment it is written, so the entry need not
 /// be committed.
 pub(super) fn add_from(batch: &RequestBatch, marks: &mut BTreeMap<NodeId, Mark>) -> Result<(), String> {
-    for request in codec::decode_batch(batch).map_err(|error| error.to_string())? {
+    for request in codec::decode_batch(batch).map_err(|error| error.to_string())?.0 {
         if let Command::Cluster(ClusterCommand::Marks(found)) = request.command {
             for (id, mark) in found {
                 add(marks, id, mark);

@@ -114,6 +114,16 @@ pub(crate) enum Opening {
     Damaged(Box<Damaged>),
 }
 
+impl Opening {
+    /// Returns the opened disk, for a caller that cannot have it repaired.
+    pub(crate) fn or_lost(self) -> Result<Opened, OpenError> {
+        match self {
+            Self::Open(opened) => Ok(*opened),
+            Self::Damaged(damaged) => Err(OpenError::Lost(damaged.reason)),
+        }
+    }
+}
+
 /// A disk that keeps its log and its vote, and needs the state of another member (`docs/design/repair.md`).
 pub(crate) struct Damaged {
     parts: Parts,
@@ -166,23 +176,8 @@ fn refused_at(path: &Path) -> impl Fn(std::io::Error) -> OpenError {
     move |error| refused(format_args!("{}: {error}", path.display()))
 }
 
-/// Opens the log and the state of a disk. Blocks.
-pub fn open(
-    env: &Env,
-    directory: &DataDirectory,
-    options: Options,
-    engine: EngineKind,
-    lineage: Lineage,
-    metrics: &Metrics,
-) -> Result<Opened, OpenError> {
-    match open_for_repair(env, directory, options, engine, lineage, metrics)? {
-        Opening::Open(opened) => Ok(*opened),
-        Opening::Damaged(damaged) => Err(OpenError::Lost(damaged.reason)),
-    }
-}
-
-/// Like [`open`], but a disk is not lost while another member's state can repair it.
-pub(crate) fn open_for_repair(
+/// Opens the log and the state of a disk. A disk is not lost while another member's state can repair it. Blocks.
+pub(crate) fn open(
     env: &Env,
     directory: &DataDirectory,
     options: Options,

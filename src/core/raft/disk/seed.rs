@@ -15,7 +15,7 @@ use crate::core::env::Env;
 use crate::core::identity::{ClusterId, Level, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
-use crate::core::mvcc::command::{Command, Refusal, Request};
+use crate::core::mvcc::command::{Command, Refusal, Rejection, Request};
 use crate::core::mvcc::restore::{RestoreCommand, RestoreMode, digest};
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::adapters::log_store::{LogStore, durable};
@@ -176,11 +176,16 @@ struct Build {
 impl Build {
     fn apply(&mut self, payload: EntryPayload) -> Result<types::Replies, SeedError> {
         self.index += 1;
-        Ok(self.machine.apply(&first_entry(self.index, payload))?)
+        Ok(self.machine.apply_whole(&first_entry(self.index, payload))?)
     }
 
     fn restore(&mut self, command: RestoreCommand) -> Result<(), SeedError> {
         let replies = self.apply(batch_of(Command::Restore(command)))?;
-        replies.into_iter().try_for_each(|reply| reply.map(drop)).map_err(SeedError::Refused)
+        replies.into_iter().try_for_each(|reply| reply.map(drop)).map_err(|rejection| match rejection {
+            Rejection::Refused(refusal) => SeedError::Refused(refusal),
+            other @ Rejection::Unanswered => {
+                SeedError::Content(crate::core::error::Error::from(other).to_string())
+            }
+        })
     }
 }

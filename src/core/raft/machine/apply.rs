@@ -12,7 +12,7 @@ use super::reading::Reading;
 use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::limits;
-use crate::core::mvcc::command::{Command, LogPosition, Refusal, Request};
+use crate::core::mvcc::command::{LogPosition, Rejection, Request};
 use crate::core::mvcc::{Deferred, Treatment};
 use crate::core::raft::codec::{self, Stamp};
 use crate::core::raft::types::{
@@ -20,10 +20,6 @@ use crate::core::raft::types::{
 };
 use crate::core::raft::values::operations;
 use crate::core::storage;
-
-/// Stands for the reply to a request that only the member which sent it can answer. No applied request has this reply
-/// otherwise, because the member stops then.
-pub(in crate::core::raft) const NO_REPLY: Refusal = Refusal::Unreadable;
 
 /// The requests of an entry, with what this member does about each.
 struct Prepared {
@@ -58,7 +54,7 @@ impl Drop for Busy {
 
 impl Machine {
     /// Applies one entry, and returns whole replies. After an error, this member must stop.
-    pub fn apply(&self, entry: &Entry) -> Result<Replies, MachineError> {
+    pub(crate) fn apply_whole(&self, entry: &Entry) -> Result<Replies, MachineError> {
         match &entry.payload {
             EntryPayload::Normal(batch) => self.apply_requests(&self.prepare(entry.log_id, batch, true)?),
             EntryPayload::Blank => self.apply_membership(entry.log_id, None),
@@ -75,7 +71,7 @@ impl Machine {
         tasks: &dyn Tasks,
     ) -> std::io::Result<Replies> {
         self.wait_for_engine().await;
-        let EntryPayload::Normal(batch) = &entry.payload else { return Ok(self.apply(entry)?) };
+        let EntryPayload::Normal(batch) = &entry.payload else { return Ok(self.apply_whole(entry)?) };
         let prepared = self.prepare(entry.log_id, batch, has_proposed)?;
         if batch.encoded.len() < limits::LONG_APPLY_BYTES && !self.visits_many_keys(&prepared) {
             return Ok(self.apply_requests(&prepared)?);
@@ -114,9 +110,8 @@ impl Machine {
     }
 
     fn prepare(&self, id: LogId, batch: &RequestBatch, has_proposed: bool) -> Result<Prepared, MachineError> {
-        let damaged = |error| MachineError::Record("log entry", error);
-        let requests = codec::decode_batch(batch).map_err(damaged)?;
-        let stamps = codec::decode_stamps(batch).map_err(damaged)?;
+        let (requests, stamps) =
+            codec::decode_batch(batch).map_err(|error| MachineError::Record("log entry", error))?;
         let term = id.leader_id.term;
         let are_own = self.own_writes.begin_entry(term, &stamps);
         let stamps = || stamps.iter().zip(&are_own);
@@ -167,7 +162,7 @@ impl Machine {
         let (compacted, area) = (state.compacted(), state.area());
         let at = LogPosition { term: id.leader_id.term, index: id.index };
         let (granted, leases) = (state.leases().newest(), state.leases().len());
-        let (mut applied, deferred) = state.apply_as(&self.history, at, requests, treatments);
+        let mut applied = state.apply_entry(&self.history, at, requests, treatments);
         if applied.is_unreadable() {
             self.mark_damaged();
             return Err(MachineError::Unreadable);
@@ -176,11 +171,9 @@ impl Machine {
         Self::seal(&mut batch, id, &state);
         self.commit(batch)?;
         // Before a restore in this entry is counted, so that it ends these views.
-        let readings = self.readings(deferred);
+        let readings = self.readings(applied.deferred);
         let is_replaced = state.area() != area;
-        let is_of_cluster =
-            |request: &Request| matches!(request.command, Command::Cluster(_) | Command::Restore(_));
-        if requests.iter().any(is_of_cluster) {
+        if requests.iter().any(|request| request.command.is_of_cluster()) {
             self.summary.update_all(&state);
         } else {
             self.summary.update(&state);
@@ -201,11 +194,6 @@ impl Machine {
             self.publish_compacted(&state);
         }
         drop(state);
-        for (reply, _) in
-            applied.replies.iter_mut().zip(treatments).filter(|(_, how)| **how == Treatment::Void)
-        {
-            *reply = Err(NO_REPLY);
-        }
         if let Some(metrics) = self.metrics() {
             operations::count(&metrics.store, requests, &applied.replies, leases, left);
         }
@@ -251,7 +239,7 @@ impl Machine {
         }
         for position in incomplete {
             if let Some(reply) = replies.get_mut(position) {
-                *reply = Err(NO_REPLY);
+                *reply = Err(Rejection::Unanswered);
             }
         }
     }

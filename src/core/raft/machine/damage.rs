@@ -95,7 +95,7 @@ impl Machine {
         let changes = salvage.mend(&history, applied.revision)?;
         let mut batch = Batch { puts: changes.puts, deletes: changes.deletes };
         // Without revision and digest, which are those of the whole state.
-        let applied = crate::core::proto::log::Applied { revision: 0, ..applied };
+        let applied = crate::core::proto::log::Applied { revision: 0, digest: Vec::new(), ..applied };
         batch.puts.push((Bytes::from_static(APPLIED_KEY), prost::Message::encode_to_vec(&applied).into()));
         engine.commit(batch)?;
         let machine = Self::load(engine)?;

@@ -15,27 +15,10 @@ use crate::core::storage::engine::EngineError;
 use crate::core::storage::snapshot::{ContentCheck, SnapshotError};
 use crate::core::storage::{Damage, Engine};
 
-/// The field that follows those of `log::Applied` in the same item. A version without digests ignores it, and drops it
-/// with its first change of the engine. So a stored digest is never out of date.
-#[derive(Clone, PartialEq, Message)]
-struct Stored {
-    #[prost(fixed64, repeated, tag = "5")]
-    numbers: Vec<u64>,
-}
-
-/// Encodes the item of the applied entry.
-pub(super) fn encode(applied: &log::Applied, digest: &Digest) -> Bytes {
-    let stored = Stored { numbers: digest.numbers() };
-    let mut item = Vec::with_capacity(applied.encoded_len() + stored.encoded_len());
-    // A vector has room for everything.
-    let _ = applied.encode(&mut item).and_then(|()| stored.encode(&mut item));
-    item.into()
-}
-
 /// Returns the digest in the item of the applied entry; `None` if a version without digests wrote it.
 fn decode(item: &[u8]) -> Result<Option<Digest>, String> {
     let damaged = || "the digest of the content cannot be decoded".to_owned();
-    let Stored { numbers } = Stored::decode(item).map_err(|_| damaged())?;
+    let numbers = log::Applied::decode(item).map_err(|_| damaged())?.digest;
     if numbers.is_empty() { Ok(None) } else { Digest::from_numbers(&numbers).map(Some).ok_or_else(damaged) }
 }
 

@@ -128,7 +128,7 @@ impl Machine {
         if self.summary.refusals.load(Ordering::Acquire) == 0 {
             return None;
         }
-        self.with_state(|state| state.refuses(command))
+        self.with_state(|state| state.forbids(command))
     }
 
     /// Whether the alarm NOSPACE is raised, so that the store must not grow.

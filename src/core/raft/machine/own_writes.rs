@@ -9,14 +9,14 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::reading::Reading;
-use crate::core::mvcc::command::{LogPosition, Refusal, Reply};
+use crate::core::mvcc::command::{LogPosition, Rejection, Reply};
 use crate::core::raft::codec::Stamp;
 
 /// What became of a write.
 #[derive(Debug)]
 pub(crate) enum Fate {
     /// It was applied. The reading has the pairs that the reply lacks.
-    Applied(LogPosition, Result<Reply, Refusal>, Option<Box<Reading>>),
+    Applied(LogPosition, Result<Reply, Rejection>, Option<Box<Reading>>),
     /// It was not applied, and never will be.
     Missed,
     /// Only the leader's answer can tell.

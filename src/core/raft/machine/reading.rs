@@ -10,8 +10,8 @@ use super::views::View;
 use crate::core::budget::{Held, Read, Share, Window};
 use crate::core::error::Error;
 use crate::core::limits;
-use crate::core::mvcc::command::{Compare, Outcome, RangeResult};
-use crate::core::mvcc::{self, KeyValue, Scan};
+use crate::core::mvcc::command::{Compare, RangeResult};
+use crate::core::mvcc::{self, Fill, KeyValue, Scan};
 
 /// Returns the size of a pair in a message, in bytes.
 pub(crate) type PairSize = fn(&KeyValue) -> usize;
@@ -137,7 +137,7 @@ impl Reading {
         mut self,
         machine: &Machine,
         share: &Share,
-        outcome: &mut Outcome,
+        outcome: &mut dyn Fill,
     ) -> Result<(), Error> {
         for list in &mut self.lists {
             while !list.scan.is_done() {
@@ -150,14 +150,13 @@ impl Reading {
     }
 
     /// Puts the counts of the lists into `outcome`, and `with_pairs` also the pairs that were kept.
-    pub(crate) fn complete(&mut self, outcome: &mut Outcome, with_pairs: bool) {
-        let (mut lists, mut place) = (self.lists.iter_mut().peekable(), 0);
-        mvcc::visit_operations(outcome, &mut |operation| {
-            if let Some(list) = lists.next_if(|list| list.place == place) {
-                let kvs = if with_pairs { std::mem::take(&mut list.kept).into() } else { Vec::new() };
-                mvcc::complete_operation(operation, RangeResult { kvs, ..list.scan.head().clone() });
-            }
-            place += 1;
+    pub(crate) fn complete(&mut self, outcome: &mut dyn Fill, with_pairs: bool) {
+        let (mut lists, mut places) = (self.lists.iter_mut().peekable(), 0..);
+        outcome.fill(&mut || {
+            let place = places.next();
+            let list = lists.next_if(|list| Some(list.place) == place)?;
+            let kvs = if with_pairs { std::mem::take(&mut list.kept).into() } else { Vec::new() };
+            Some(RangeResult { kvs, ..list.scan.head().clone() })
         });
     }
 

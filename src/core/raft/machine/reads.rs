@@ -5,34 +5,21 @@ use std::sync::atomic::Ordering;
 
 use super::Machine;
 use super::reading::{self, Reading};
-use super::views::{again_if, is_replaced};
 use crate::core::budget::Share;
 use crate::core::error::Error;
 use crate::core::limits;
-use crate::core::mvcc::command::{Outcome, Range, RangeResult, Refusal, Txn, TxnResult};
+use crate::core::mvcc::command::{OperationResult, Range, RangeResult, Refusal, Txn, TxnResult};
 use crate::core::mvcc::{self, HashForm, Scan, State, WatchedKeys};
 use crate::core::raft::values::operations::Operations;
 
 impl Machine {
-    /// Reads a range. One of several keys is read in steps, between which other tasks run.
-    pub async fn range(&self, range: &Range) -> Result<(RangeResult, i64), Error> {
-        if range.range_end.is_empty() {
-            return self.read(range, |state| state.plan_range(range)).await;
-        }
-        // Boxed, because it would enlarge the future of every read of one key.
-        Box::pin(again_if(is_replaced, || async {
-            let (reading, mut outcome) =
-                (self.list(range.clone()).await?, Outcome::Range(RangeResult::default()));
-            reading.collect(self, self.own_share(), &mut outcome).await?;
-            let Outcome::Range(result) = outcome else { return Err(Refusal::Unreadable.into()) };
-            let revision = result.revision;
-            Ok((result, revision))
-        }))
-        .await
+    /// Reads a range of one key.
+    pub(crate) async fn get(&self, range: &Range) -> Result<RangeResult, Error> {
+        self.read(range, |state| state.plan_range(range)).await
     }
 
     /// Begins a read of a range of any size.
-    pub(in crate::core::raft) async fn list(&self, range: Range) -> Result<Reading, Error> {
+    pub(crate) async fn list(&self, range: Range) -> Result<Reading, Error> {
         if let Some(metrics) = self.metrics() {
             metrics.store.ranges.inc();
         }
@@ -52,7 +39,7 @@ impl Machine {
         self.wait_idle().await;
         let is_short = |state: &State| state.keys_of_txn(txn, true, limits::STEP_PAIRS) < limits::STEP_PAIRS;
         if (!mvcc::has_spans(txn) || self.with_state(is_short))
-            && let Some((result, _)) = self.read_txn_within(txn, limits::STEP_BYTES)?
+            && let Some(result) = self.read_txn_within(txn, limits::STEP_BYTES)?
         {
             return Ok((result, None));
         }
@@ -69,7 +56,7 @@ impl Machine {
             succeeded = succeeded && reading::holds(self, &view, compare, share).await?;
         }
         let ranges = if succeeded { scans.success } else { scans.failure }?;
-        let outcomes = vec![Outcome::Range(RangeResult::default()); ranges.len()];
+        let outcomes = vec![OperationResult::Range(RangeResult::default()); ranges.len()];
         let result = TxnResult { succeeded, revision, outcomes };
         self.count_txn(txn, &result);
         Ok((result, Some(Reading::new(view, ranges.into_iter().enumerate()))))
@@ -82,7 +69,7 @@ impl Machine {
     }
 
     /// Reads the first pairs of a range, as [`mvcc::State::plan_part`] describes.
-    pub async fn range_part(&self, range: &Range, bytes: usize) -> Result<(RangeResult, i64), Error> {
+    pub(crate) async fn first_pairs(&self, range: &Range, bytes: usize) -> Result<RangeResult, Error> {
         self.read(range, |state| state.plan_part(range, bytes)).await
     }
 
@@ -90,16 +77,16 @@ impl Machine {
         &self,
         range: &Range,
         planned: impl Fn(&State) -> Result<mvcc::RangePlan, Refusal>,
-    ) -> Result<(RangeResult, i64), Error> {
+    ) -> Result<RangeResult, Error> {
         if let Some(metrics) = self.metrics() {
             metrics.store.ranges.inc();
         }
         loop {
             self.wait_idle().await;
-            let (plan, revision, compacted, installs) = {
+            let (plan, compacted, installs) = {
                 let state = self.read_state();
                 let installs = self.readable()?;
-                (planned(&state)?, state.revision(), state.compacted(), installs)
+                (planned(&state)?, state.compacted(), installs)
             };
             let found = self.run_plan(plan).await;
             if self.installs.load(Ordering::Acquire) != installs {
@@ -114,7 +101,7 @@ impl Machine {
                 // named one is gone.
                 Err(Refusal::Compacted) if range.revision <= 0 => {}
                 Err(refusal) => return Err(self.refused(refusal)),
-                Ok(result) => return Ok((result, revision)),
+                Ok(result) => return Ok(result),
             }
         }
     }
@@ -137,7 +124,7 @@ impl Machine {
         self.checked_events(from, installs, read)
     }
 
-    /// Like [`Machine::events`], by the key index. Returns `None` if reading the history is quicker.
+    /// Reads some events of `keys` by the key index. Returns `None` if reading the history is quicker.
     pub(crate) fn events_of(
         &self,
         from: i64,
@@ -188,14 +175,9 @@ impl Machine {
         Ok(installs)
     }
 
-    /// Runs a read-only transaction; `None` if it also writes. Reads all its ranges under one read lock,
-    /// which delays apply and compaction, however large they are.
-    pub fn read_txn(&self, txn: &Txn) -> Result<Option<(TxnResult, i64)>, Error> {
-        if txn.is_read_only() { self.read_txn_within(txn, usize::MAX) } else { Ok(None) }
-    }
-
-    /// Like [`Machine::read_txn`]; `None` if the pairs have more than `allowance` bytes.
-    fn read_txn_within(&self, txn: &Txn, allowance: usize) -> Result<Option<(TxnResult, i64)>, Error> {
+    /// Runs a read-only transaction under one read lock, which delays apply and compaction. Returns `None` if the pairs
+    /// have more than `allowance` bytes.
+    pub(crate) fn read_txn_within(&self, txn: &Txn, allowance: usize) -> Result<Option<TxnResult>, Error> {
         let state = self.read_state();
         let installs = self.readable()?;
         let result = state.read_txn_within(&self.history, txn, allowance);
@@ -203,7 +185,7 @@ impl Machine {
             return Err(Error::NotServing("a snapshot was installed during the read; try again".into()));
         }
         let result = result.map_err(|refusal| self.refused(refusal))?;
-        Ok(result.inspect(|result| self.count_txn(txn, result)).map(|result| (result, state.revision())))
+        Ok(result.inspect(|result| self.count_txn(txn, result)))
     }
 
     async fn run_plan(&self, mut plan: mvcc::RangePlan) -> Result<RangeResult, Refusal> {

@@ -158,6 +158,6 @@ where
 }
 
 /// Returns whether a read has failed because the content was replaced, or is being replaced.
-pub(in crate::core::raft) fn is_replaced(error: &Error) -> bool {
+pub(crate) fn is_replaced(error: &Error) -> bool {
     matches!(error, Error::NotServing(_))
 }

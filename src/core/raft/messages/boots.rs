@@ -62,7 +62,7 @@ pub struct Boots(Arc<Mutex<BTreeMap<NodeId, (u64, u64)>>>);
 
 impl Boots {
     /// Checks the envelope of a message to `mine`, and notes the boot in it. Returns the sender.
-    pub fn admit(&self, mine: &Sender, envelope: Option<&Envelope>) -> Result<NodeId, WrongMessage> {
+    pub(crate) fn check(&self, mine: &Sender, envelope: Option<&Envelope>) -> Result<NodeId, WrongMessage> {
         let envelope = envelope.ok_or(WrongMessage::NoEnvelope)?;
         if envelope.cluster_id != mine.cluster.0 {
             return Err(WrongMessage::Cluster(envelope.cluster_id, mine.cluster.0));
@@ -117,21 +117,21 @@ mod tests {
     #[test]
     fn refuses_what_is_not_for_this_member() {
         let boots = Boots::default();
-        assert_eq!(boots.admit(&ME, None), Err(WrongMessage::NoEnvelope));
+        assert_eq!(boots.check(&ME, None), Err(WrongMessage::NoEnvelope));
         let foreign = Envelope { cluster_id: 8, ..from(2, 1, 1) };
-        assert_eq!(boots.admit(&ME, Some(&foreign)), Err(WrongMessage::Cluster(8, 7)));
+        assert_eq!(boots.check(&ME, Some(&foreign)), Err(WrongMessage::Cluster(8, 7)));
         let other = Envelope { to: 3, ..from(2, 1, 1) };
-        assert_eq!(boots.admit(&ME, Some(&other)), Err(WrongMessage::Addressee(NodeId(3), NodeId(1))));
+        assert_eq!(boots.check(&ME, Some(&other)), Err(WrongMessage::Addressee(NodeId(3), NodeId(1))));
         assert!(boots.seen().is_empty());
     }
 
     #[test]
     fn the_newest_boot_counts_and_of_twins_the_first() {
         let boots = Boots::default();
-        assert_eq!(boots.admit(&ME, Some(&from(2, 5, 50))), Ok(NodeId(2)));
-        assert_eq!(boots.admit(&ME, Some(&from(2, 5, 51))), Err(WrongMessage::Twin(NodeId(2), 5)));
-        assert_eq!(boots.admit(&ME, Some(&from(2, 6, 60))), Ok(NodeId(2)));
-        assert_eq!(boots.admit(&ME, Some(&from(2, 5, 50))), Err(WrongMessage::OldBoot(NodeId(2), 5, 6)));
+        assert_eq!(boots.check(&ME, Some(&from(2, 5, 50))), Ok(NodeId(2)));
+        assert_eq!(boots.check(&ME, Some(&from(2, 5, 51))), Err(WrongMessage::Twin(NodeId(2), 5)));
+        assert_eq!(boots.check(&ME, Some(&from(2, 6, 60))), Ok(NodeId(2)));
+        assert_eq!(boots.check(&ME, Some(&from(2, 5, 50))), Err(WrongMessage::OldBoot(NodeId(2), 5, 6)));
         assert_eq!(boots.heard(NodeId(2), 7, 70), Ok(()));
         assert_eq!(boots.heard(NodeId(2), 0, 0), Ok(()));
         assert_eq!(boots.heard(NodeId(2), 7, 71), Err(WrongMessage::Twin(NodeId(2), 7)));

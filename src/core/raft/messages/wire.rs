@@ -14,7 +14,9 @@ use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::mvcc::KeyValue;
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
-use crate::core::mvcc::command::{Deleted, Lifetime, Outcome, RangeResult, Refusal, Reply, TxnResult};
+use crate::core::mvcc::command::{
+    Deleted, Lifetime, OperationResult, Outcome, RangeResult, Refusal, Rejection, Reply, TxnResult,
+};
 use crate::core::proto::peer;
 use crate::core::raft::codec::{self, CodecError};
 use crate::core::raft::types::{self, Entry, LogId, TypeConfig, Vote};
@@ -205,7 +207,7 @@ pub(crate) type Proposed = Result<Applied, Error>;
 pub(crate) struct Applied {
     pub(crate) term: u64,
     pub(crate) index: u64,
-    pub(crate) reply: Result<Reply, Refusal>,
+    pub(crate) reply: Result<Reply, Rejection>,
     pub(crate) times: WriteTimes,
 }
 
@@ -213,8 +215,8 @@ pub(crate) fn proposed_to_wire(proposed: Proposed) -> peer::Reply {
     use peer::reply::Outcome as Wire;
     match proposed {
         // The follower could not decode it, and takes it from its own log.
-        Ok(Applied { reply: Ok(reply), .. })
-            if nests_more_than(&reply.outcome, limits::TXN_NESTING_OF_OLD_LEVELS + 1) =>
+        Ok(Applied { reply: Ok(Reply { outcome: Outcome::Txn(txn), .. }), .. })
+            if nests_more_than(&txn, limits::TXN_NESTING_OF_OLD_LEVELS) =>
         {
             proposed_to_wire(Err(Error::OutcomeUnknown(
                 "the answer is nested too deeply to be forwarded".into(),
@@ -223,7 +225,8 @@ pub(crate) fn proposed_to_wire(proposed: Proposed) -> peer::Reply {
         Ok(Applied { term, index, reply, times }) => {
             let (revision, outcome) = match reply {
                 Ok(reply) => (reply.revision, Wire::Done(outcome_to_wire(reply.outcome))),
-                Err(refusal) => (0, Wire::Refused(refusal as u32)),
+                Err(Rejection::Refused(refusal)) => (0, Wire::Refused(refusal as u32)),
+                Err(unanswered @ Rejection::Unanswered) => return proposed_to_wire(Err(unanswered.into())),
             };
             let times = times_to_wire(times);
             peer::Reply { revision, term, applied_index: index, outcome: Some(outcome), times }
@@ -240,10 +243,10 @@ pub(crate) fn proposed_to_wire(proposed: Proposed) -> peer::Reply {
     }
 }
 
-/// Returns whether more than `most` transactions are nested one in another, the outermost one included.
-fn nests_more_than(outcome: &Outcome, most: usize) -> bool {
-    let Outcome::Txn(txn) = outcome else { return false };
-    most == 0 || txn.outcomes.iter().any(|inner| nests_more_than(inner, most - 1))
+/// Returns whether more than `most` transactions are nested one in another, beside `txn`.
+fn nests_more_than(txn: &TxnResult, most: usize) -> bool {
+    let is_deep = |result: &OperationResult| matches!(result, OperationResult::Txn(nested) if most == 0 || nests_more_than(nested, most - 1));
+    txn.outcomes.iter().any(is_deep)
 }
 
 /// Decodes the outcome of a forwarded request. `None`: the leader did not propose it, so the caller can
@@ -260,7 +263,7 @@ pub(crate) fn proposed_from_wire(reply: peer::Reply) -> Result<Option<Applied>, 
         }
         Wire::Refused(number) => {
             let refusal = Refusal::from_number(number).ok_or_else(|| lost("it is an unknown refusal"))?;
-            Ok(Some(applied(Err(refusal))))
+            Ok(Some(applied(Err(refusal.into()))))
         }
         Wire::NotProposed(text) if text == Error::TooManyRequests.to_string() => Err(Error::TooManyRequests),
         Wire::NotProposed(_) => Ok(None),
@@ -284,23 +287,9 @@ fn times_from_wire(times: Option<peer::WriteTimes>) -> WriteTimes {
 fn outcome_to_wire(outcome: Outcome) -> peer::Outcome {
     use peer::outcome::Outcome as Wire;
     let outcome = match outcome {
-        Outcome::Put(previous) => Wire::Put(peer::PutOutcome { previous: previous.map(kv_to_wire) }),
-        Outcome::DeleteRange(deleted) => Wire::Delete(peer::DeleteOutcome {
-            deleted: deleted.deleted,
-            revision: deleted.revision,
-            previous: deleted.previous.into_iter().map(kv_to_wire).collect(),
-        }),
-        Outcome::Range(range) => Wire::Range(peer::RangeOutcome {
-            kvs: range.kvs.into_iter().map(kv_to_wire).collect(),
-            more: range.more,
-            revision: range.revision,
-            count: range.count,
-        }),
-        Outcome::Txn(txn) => Wire::Txn(peer::TxnOutcome {
-            succeeded: txn.succeeded,
-            revision: txn.revision,
-            outcomes: txn.outcomes.into_iter().map(outcome_to_wire).collect(),
-        }),
+        Outcome::Put(previous) => return operation_to_wire(OperationResult::Put(previous)),
+        Outcome::DeleteRange(deleted) => return operation_to_wire(OperationResult::DeleteRange(deleted)),
+        Outcome::Txn(txn) => return operation_to_wire(OperationResult::Txn(txn)),
         Outcome::Compact => Wire::Compact(peer::Blank {}),
         Outcome::Cluster => Wire::Cluster(peer::Blank {}),
         Outcome::Alarms(alarms) => Wire::Alarms(alarms_to_wire(&alarms)),
@@ -320,22 +309,9 @@ fn outcome_from_wire(outcome: peer::Outcome) -> Result<Outcome, CodecError> {
     use peer::outcome::Outcome as Wire;
     Ok(match outcome.outcome.ok_or(CodecError::Missing("outcome"))? {
         Wire::Put(put) => Outcome::Put(put.previous.map(kv_from_wire)),
-        Wire::Delete(delete) => Outcome::DeleteRange(Deleted {
-            deleted: delete.deleted,
-            revision: delete.revision,
-            previous: delete.previous.into_iter().map(kv_from_wire).collect(),
-        }),
-        Wire::Range(range) => Outcome::Range(RangeResult {
-            kvs: range.kvs.into_iter().map(kv_from_wire).collect(),
-            more: range.more,
-            revision: range.revision,
-            count: range.count,
-        }),
-        Wire::Txn(txn) => Outcome::Txn(TxnResult {
-            succeeded: txn.succeeded,
-            revision: txn.revision,
-            outcomes: txn.outcomes.into_iter().map(outcome_from_wire).collect::<Result<_, _>>()?,
-        }),
+        Wire::Delete(delete) => Outcome::DeleteRange(deleted_from_wire(delete)),
+        Wire::Txn(txn) => Outcome::Txn(txn_from_wire(txn)?),
+        Wire::Range(_) => return Err(CodecError::Missing("outcome of a command")),
         Wire::Compact(_) => Outcome::Compact,
         Wire::Cluster(_) => Outcome::Cluster,
         Wire::Alarms(alarms) => Outcome::Alarms(alarms_from_wire(&alarms)?),
@@ -348,6 +324,55 @@ fn outcome_from_wire(outcome: peer::Outcome) -> Result<Outcome, CodecError> {
         Wire::Lifetime(peer::LeaseLifetime { ttl, granted }) => Outcome::Lifetime(Lifetime { ttl, granted }),
         Wire::Admitted(id) => Outcome::Admitted((id != 0).then_some(NodeId(id))),
     })
+}
+
+fn operation_to_wire(result: OperationResult) -> peer::Outcome {
+    use peer::outcome::Outcome as Wire;
+    let outcome = match result {
+        OperationResult::Put(previous) => Wire::Put(peer::PutOutcome { previous: previous.map(kv_to_wire) }),
+        OperationResult::DeleteRange(deleted) => Wire::Delete(peer::DeleteOutcome {
+            deleted: deleted.deleted,
+            revision: deleted.revision,
+            previous: deleted.previous.into_iter().map(kv_to_wire).collect(),
+        }),
+        OperationResult::Range(range) => Wire::Range(peer::RangeOutcome {
+            kvs: range.kvs.into_iter().map(kv_to_wire).collect(),
+            more: range.more,
+            revision: range.revision,
+            count: range.count,
+        }),
+        OperationResult::Txn(txn) => Wire::Txn(peer::TxnOutcome {
+            succeeded: txn.succeeded,
+            revision: txn.revision,
+            outcomes: txn.outcomes.into_iter().map(operation_to_wire).collect(),
+        }),
+        // No operation has another result. The receiver refuses an empty one.
+        _ => return peer::Outcome::default(),
+    };
+    peer::Outcome { outcome: Some(outcome) }
+}
+
+fn deleted_from_wire(delete: peer::DeleteOutcome) -> Deleted {
+    let previous = delete.previous.into_iter().map(kv_from_wire).collect();
+    Deleted { deleted: delete.deleted, revision: delete.revision, previous }
+}
+
+fn txn_from_wire(txn: peer::TxnOutcome) -> Result<TxnResult, CodecError> {
+    use peer::outcome::Outcome as Wire;
+    let operation = |operation: peer::Outcome| {
+        Ok(match operation.outcome {
+            Some(Wire::Put(put)) => OperationResult::Put(put.previous.map(kv_from_wire)),
+            Some(Wire::Delete(delete)) => OperationResult::DeleteRange(deleted_from_wire(delete)),
+            Some(Wire::Range(peer::RangeOutcome { kvs, more, count, revision })) => {
+                let kvs = kvs.into_iter().map(kv_from_wire).collect();
+                OperationResult::Range(RangeResult { kvs, more, count, revision })
+            }
+            Some(Wire::Txn(nested)) => OperationResult::Txn(txn_from_wire(nested)?),
+            _ => return Err(CodecError::Missing("outcome of an operation")),
+        })
+    };
+    let outcomes = txn.outcomes.into_iter().map(operation).collect::<Result<_, _>>()?;
+    Ok(TxnResult { succeeded: txn.succeeded, revision: txn.revision, outcomes })
 }
 
 fn alarms_to_wire(alarms: &[Alarm]) -> peer::Alarms {

@@ -350,8 +350,12 @@ mod tests {
         fn apply(&mut self, command: LeaseCommand) {
             self.index += 1;
             let at = LogPosition { term: 1, index: self.index };
-            let applied =
-                self.state.apply(&Memory::default(), at, &[Request::anonymous(Command::Lease(command))]);
+            let applied = self.state.apply_entry(
+                &Memory::default(),
+                at,
+                &[Request::anonymous(Command::Lease(command))],
+                &[],
+            );
             assert!(applied.replies.iter().all(Result::is_ok), "{:?}", applied.replies);
         }
 
@@ -516,7 +520,7 @@ mod tests {
             Request::anonymous(Command::Put(Put { key, lease: 1, ..Put::default() }))
         };
         let requests: Vec<_> = (0..limits::EXPIRE_KEYS).map(put).collect();
-        world.state.apply(&Memory::default(), LogPosition { term: 1, index: 99 }, &requests);
+        world.state.apply_entry(&Memory::default(), LogPosition { term: 1, index: 99 }, &requests, &[]);
         assert_eq!(world.due(2_000), [1]);
         assert_eq!(world.due(2_000), [2]);
     }

@@ -20,9 +20,8 @@ use super::room::{Growth, Room};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
-use crate::core::mvcc::command::Refusal;
+use crate::core::mvcc::command::{Refusal, Rejection};
 use crate::core::raft::codec;
-use crate::core::raft::machine::NO_REPLY;
 use crate::core::raft::messages::wire::{Applied, Proposed};
 use crate::core::raft::peers::liveness::Liveness;
 use crate::core::raft::peers::peer_state::RoundTrips;
@@ -285,9 +284,8 @@ fn distribute(batch: Vec<Pending>, result: ClientWriteResult, (proposed, entry):
         Ok(response) => {
             let (term, index) = (response.log_id.leader_id.term, response.log_id.index);
             for (pending, reply) in batch.into_iter().zip(response.data) {
-                if reply == Err(NO_REPLY) {
-                    let why = "only the member that took the request can tell";
-                    pending.reply.answer(Err(Error::OutcomeUnknown(why.into())));
+                if let Err(unanswered @ Rejection::Unanswered) = reply {
+                    pending.reply.answer(Err(unanswered.into()));
                     continue;
                 }
                 let times =

@@ -204,10 +204,12 @@ pub(crate) enum Growth {
 impl Growth {
     /// The effect of a command.
     pub(crate) fn of(command: &Command) -> Self {
-        match command {
-            Command::Cluster(ClusterCommand::Alarm(_)) => Self::Alarm,
-            command if command.cost() > 0 => Self::Grows,
-            _ => Self::Stays,
+        if matches!(command, Command::Cluster(ClusterCommand::Alarm(_))) {
+            Self::Alarm
+        } else if command.cost() > 0 {
+            Self::Grows
+        } else {
+            Self::Stays
         }
     }
 }

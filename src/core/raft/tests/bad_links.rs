@@ -8,7 +8,6 @@ use super::snapshots::{compact_all, small_logs};
 use crate::core::limits;
 use crate::core::raft::Lane;
 use crate::core::raft::leadership::reach::would_do_better;
-use crate::core::raft::store::Store;
 
 /// Starts three members. Returns also the indexes of the leader and of its followers.
 async fn start(setup: Setup) -> (Cluster, usize, [usize; 2]) {

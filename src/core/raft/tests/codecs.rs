@@ -12,6 +12,7 @@ use crate::core::identity::{Level, NodeId, OrdinalRange};
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::auth::{Access, AuthCommand, Permission};
 use crate::core::mvcc::cluster::{Adding, ClusterCommand, ClusterEvent, Mark};
+use crate::core::mvcc::command::OperationResult;
 use crate::core::mvcc::command::*;
 use crate::core::mvcc::restore::{Change, Repeat, RestoreCommand, RestoreHead, RestoreItem, RestoreMode};
 use crate::core::mvcc::{KeyValue, Revision};
@@ -268,10 +269,21 @@ fn an_outcome() -> impl Strategy<Value = Outcome> {
     });
     let range = (any::<[i64; 2]>(), any::<bool>(), vec(a_kv(), 0..3))
         .prop_map(|(numbers, more, kvs)| RangeResult { kvs, more, count: numbers[0], revision: numbers[1] });
+    let txn = |inner: BoxedStrategy<OperationResult>| {
+        (any::<bool>(), any::<i64>(), vec(inner, 0..4))
+            .prop_map(|(succeeded, revision, outcomes)| TxnResult { succeeded, revision, outcomes })
+    };
+    let (previous, deleted) = (proptest::option::of(a_kv()).boxed(), deleted.boxed());
     let leaf = prop_oneof![
-        proptest::option::of(a_kv()).prop_map(Outcome::Put),
+        previous.clone().prop_map(OperationResult::Put),
+        deleted.clone().prop_map(OperationResult::DeleteRange),
+        range.prop_map(OperationResult::Range),
+    ];
+    let operation = leaf.prop_recursive(2, 16, 4, move |inner| txn(inner).prop_map(OperationResult::Txn));
+    prop_oneof![
+        previous.prop_map(Outcome::Put),
         deleted.prop_map(Outcome::DeleteRange),
-        range.prop_map(Outcome::Range),
+        txn(operation.boxed()).prop_map(Outcome::Txn),
         Just(Outcome::Compact),
         Just(Outcome::Cluster),
         Just(Outcome::Auth),
@@ -279,12 +291,7 @@ fn an_outcome() -> impl Strategy<Value = Outcome> {
         Just(Outcome::Admitted(None)),
         vec(an_alarm(), 0..3).prop_map(Outcome::Alarms),
         (1..u64::MAX).prop_map(|id| Outcome::Admitted(Some(NodeId(id))))
-    ];
-    leaf.prop_recursive(3, 16, 4, |inner| {
-        (any::<bool>(), any::<i64>(), vec(inner, 0..4)).prop_map(|(succeeded, revision, outcomes)| {
-            Outcome::Txn(TxnResult { succeeded, revision, outcomes })
-        })
-    })
+    ]
 }
 
 proptest! {
@@ -292,7 +299,7 @@ proptest! {
     fn requests_come_back_and_the_batch_is_what_prost_writes(requests in vec(a_request(), 1..5)) {
         let encoded: Vec<_> = requests.iter().cloned().map(codec::encode_request).collect();
         let batch = codec::encode_batch(&encoded);
-        prop_assert_eq!(codec::decode_batch(&batch).unwrap(), requests);
+        prop_assert_eq!(codec::decode_batch(&batch).unwrap().0, requests);
         for request in &encoded {
             prop_assert!(codec::decode_request(request).is_ok());
         }
@@ -365,7 +372,7 @@ fn what_a_newer_version_wrote_is_a_typed_error() {
 fn refusals_and_failures_keep_what_they_say_about_the_outcome() {
     for number in 1..=5 {
         let refusal = Refusal::from_number(number).unwrap();
-        let applied = Applied { term: 4, index: 9, reply: Err(refusal), times: WriteTimes::default() };
+        let applied = Applied { term: 4, index: 9, reply: Err(refusal.into()), times: WriteTimes::default() };
         let back = wire::proposed_from_wire(wire::proposed_to_wire(Ok(applied.clone())));
         assert_eq!(back, Ok(Some(applied)));
     }

@@ -17,7 +17,9 @@ fn deviate(member: &super::harness::Member) {
     let machine = member.consensus.machine();
     let log_id = machine.applied().expect("something was applied");
     let request = codec::encode_request(put("k", "something else"));
-    machine.apply(&Entry { log_id, payload: EntryPayload::Normal(codec::encode_batch(&[request])) }).unwrap();
+    machine
+        .apply_whole(&Entry { log_id, payload: EntryPayload::Normal(codec::encode_batch(&[request])) })
+        .unwrap();
 }
 
 async fn written(cluster: &Cluster) -> usize {

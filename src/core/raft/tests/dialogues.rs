@@ -52,7 +52,7 @@ async fn peers_without_streams_get_calls() {
         for from in cluster.ids() {
             cluster.net.reroute(from, member.id, Lane::Heartbeat, incoming.local_addr().unwrap());
         }
-        servers.spawn(Server::builder().add_service(service.into_server()).serve_with_incoming(incoming));
+        servers.spawn(Server::builder().add_service(service.raft_server()).serve_with_incoming(incoming));
     }
     for member in 0..3 {
         cluster.isolate(member, true);

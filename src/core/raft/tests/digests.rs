@@ -25,7 +25,7 @@ use crate::core::storage::{Batch, Engine, LogId, MemoryEngine};
 fn apply(machine: &Machine, request: Request) {
     let index = machine.applied().map_or(1, |id| id.index + 1);
     let payload = EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(request)]));
-    machine.apply(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+    machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
 }
 
 /// Writes three keys and compacts the store. Gaps between its revisions are normal then.
@@ -54,6 +54,7 @@ fn lose_record(engine: &dyn Engine) {
 /// Writes the item of the applied entry as a version without digests does.
 fn write_as_released(engine: &dyn Engine) {
     let applied = log::Applied::decode(engine.get(b"ra").unwrap().unwrap()).unwrap();
+    let applied = log::Applied { digest: Vec::new(), ..applied };
     let puts = vec![(Bytes::from_static(b"ra"), applied.encode_to_vec().into())];
     engine.commit(Batch { puts, ..Batch::default() }).unwrap();
 }

@@ -110,6 +110,6 @@ async fn writes_on_their_way_to_a_lost_leader_are_applied_once() {
         }
     };
     futures::future::join_all((0..8).map(writer)).await;
-    assert_eq!(follower.range(get("k")).await.unwrap().0.kvs[0].version, 200);
+    assert_eq!(follower.range(get("k")).await.unwrap().result.kvs[0].version, 200);
     cluster.stop().await;
 }

@@ -301,7 +301,8 @@ fn open_counted(env: &Env, metrics: &Metrics) -> Result<Opened, crate::core::raf
     }
     let options = Options { segment_bytes: 64 << 10, ..Options::default() };
     let opened =
-        crate::core::raft::open(env, &directory, options, EngineKind::Memory, CLUSTER.into(), metrics);
+        crate::core::raft::open(env, &directory, options, EngineKind::Memory, CLUSTER.into(), metrics)
+            .and_then(crate::core::raft::Opening::or_lost);
     drop(directory);
     opened
 }
@@ -549,6 +550,6 @@ pub fn get(key: &str) -> Range {
 
 /// Returns the value of a key in the local state of a member.
 pub async fn value(member: &Member, key: &str) -> Option<String> {
-    let (found, _) = member.consensus.range(get(key)).await.unwrap();
+    let found = member.consensus.range(get(key)).await.unwrap().result;
     found.kvs.first().map(|kv| String::from_utf8(kv.value.to_vec()).unwrap())
 }

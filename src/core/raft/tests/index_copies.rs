@@ -32,7 +32,7 @@ fn write(machine: &Machine, entries: u64) {
         let requests: Vec<_> =
             (0..100).map(|key| codec::encode_request(put(&format!("k{key:02}"), "v"))).collect();
         let payload = EntryPayload::Normal(codec::encode_batch(&requests));
-        machine.apply(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+        machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
     }
 }
 
@@ -73,7 +73,7 @@ async fn a_few_large_values_are_worth_a_copy() {
     let value = "v".repeat(1 << 20);
     for index in 1..=110 {
         let payload = EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(put("k", &value))]));
-        machine.apply(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+        machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
     }
     assert!(machine.is_index_copy_due(When::Serving), "a start would read 110 MiB");
     machine.copy_index(When::Serving).unwrap();

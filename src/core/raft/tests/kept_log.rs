@@ -5,7 +5,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::harness::*;
 use super::snapshots::{compact_all, one_lags, received, small_logs};
-use crate::core::raft::store::Store;
 use crate::core::raft::{Consensus, Lane};
 
 /// A cluster in which one member answers heartbeats, and waits for a snapshot.

@@ -11,6 +11,7 @@ use crate::config::Tuning;
 use crate::core::error::Error;
 use crate::core::identity::Level;
 use crate::core::limits;
+use crate::core::mvcc::command::OperationResult;
 use crate::core::mvcc::command::{Command, Outcome, Range, Request, Txn, TxnOp};
 use crate::core::proto::log;
 use crate::core::raft::level_held_back;
@@ -160,12 +161,13 @@ async fn transactions_are_nested_as_deeply_as_every_member_can_read() {
         for member in [leader, (leader + 1) % 3] {
             let consensus = &cluster.members[member].consensus;
             consensus.propose(put("k", "v")).await.unwrap();
-            let mut found = 0;
-            let mut answer = consensus.propose(nested(most)).await.unwrap().0.outcome;
-            crate::core::mvcc::visit_operations(&mut answer, &mut |outcome| {
-                found += if let Outcome::Range(range) = outcome { range.kvs.len() } else { 0 };
-            });
-            assert_eq!(found, 1);
+            let Outcome::Txn(mut answer) = consensus.propose(nested(most)).await.unwrap().0.outcome else {
+                panic!()
+            };
+            while let [OperationResult::Txn(inner)] = &answer.outcomes[..] {
+                answer = inner.clone();
+            }
+            assert!(matches!(&answer.outcomes[..], [OperationResult::Range(range)] if range.kvs.len() == 1));
             let refused = consensus.propose(nested(most + 1)).await.unwrap_err().to_string();
             assert!(refused.contains(&format!("the limit is {most}")), "{refused}");
         }

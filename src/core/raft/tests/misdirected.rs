@@ -3,7 +3,6 @@
 use super::harness::*;
 use super::snapshots::{outgrow, small_logs};
 use crate::core::raft::Lane;
-use crate::core::raft::store::Store;
 
 /// Returns the indexes of the leader and the two followers.
 async fn roles(cluster: &Cluster) -> (usize, usize, usize) {

@@ -103,7 +103,7 @@ async fn a_process_shows_nothing_before_it_has_seen_what_was_acknowledged_before
     // A new gate stands for a process that has just started.
     let gate = crate::core::raft::Gate::new("starting");
     gate.open(consensus.clone());
-    let alone = gate.range(get("k")).await;
+    let alone = gate.range(get("k")).await.map(|found| found.result);
     assert!(alone.is_err(), "an earlier process may have shown more than {alone:?}");
     cluster.isolate(away, false);
     // The process catches up without a request of a client. After that, it answers local reads without a
@@ -111,7 +111,7 @@ async fn a_process_shows_nothing_before_it_has_seen_what_was_acknowledged_before
     wait_for("the process to catch up", || gate.is_caught_up().then_some(())).await;
     cluster.isolate(away, true);
     wait_for("the member to miss its leader", || gate.position().leader.is_none().then_some(())).await;
-    assert_eq!(gate.range(get("k")).await.unwrap().0.count, 1);
+    assert_eq!(gate.range(get("k")).await.unwrap().result.count, 1);
     cluster.isolate(away, false);
     cluster.stop().await;
 }

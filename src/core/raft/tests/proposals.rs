@@ -85,7 +85,7 @@ async fn the_largest_batches_pass_between_members() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_answer_larger_than_a_message_between_members_reaches_a_followers_client() {
-    use crate::core::mvcc::command::{Command, Outcome, Range, Request, Txn, TxnOp};
+    use crate::core::mvcc::command::{Command, OperationResult, Outcome, Range, Request, Txn, TxnOp};
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let value = "x".repeat(1 << 20);
@@ -98,7 +98,7 @@ async fn an_answer_larger_than_a_message_between_members_reaches_a_followers_cli
     let request = Request::anonymous(Command::Txn(txn));
     let (reply, _) = cluster.members[(leader + 1) % 3].consensus.propose(request).await.unwrap();
     let Outcome::Txn(done) = reply.outcome else { panic!("not a transaction") };
-    let Outcome::Range(range) = &done.outcomes[0] else { panic!("not a range") };
+    let OperationResult::Range(range) = &done.outcomes[0] else { panic!("not a range") };
     assert_eq!(range.kvs.len(), 12);
     cluster.stop().await;
 }
@@ -192,11 +192,16 @@ async fn a_write_changes_nothing_in_an_entry_of_another_term() {
     let consensus = &cluster.members[0].consensus;
     consensus.propose(put("k", "first")).await.unwrap();
     let log_id = consensus.machine().applied().unwrap();
-    let stamped =
-        |value, term| Stamp::new(1, term).put_on(codec::encode_request(put("k", value)), usize::MAX);
+    let stamped = |value, term| {
+        Stamp::new(1, term).put_on(
+            codec::encode_request(put("k", value)),
+            usize::MAX,
+            crate::core::identity::Level::FIRST,
+        )
+    };
     let requests = [stamped("in time", log_id.leader_id.term), stamped("late", log_id.leader_id.term + 1)];
     let entry = Entry { log_id, payload: EntryPayload::Normal(codec::encode_batch(&requests)) };
-    consensus.machine().apply(&entry).unwrap();
+    consensus.machine().apply_whole(&entry).unwrap();
     assert_eq!(value(&cluster.members[0], "k").await.unwrap(), "in time");
     cluster.stop().await;
 }

@@ -21,6 +21,7 @@ use crate::core::mvcc::restore::RestoreMode;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Change, Head, Item};
 use crate::core::raft::Consensus;
+use crate::core::raft::lists::whole;
 use crate::core::raft::machine::Published;
 use crate::core::raft::store::Store;
 
@@ -56,7 +57,7 @@ fn pieces(member: &Member) -> Option<u64> {
 /// Number of keys in the local state; fails if old and new ones are mixed.
 async fn keys(member: &Member) -> usize {
     let range = Range { key: "k".into(), range_end: "l".into(), ..Range::default() };
-    let (found, _) = member.consensus.range(range).await.unwrap();
+    let found = whole(|| member.consensus.range(range.clone())).await.unwrap();
     let is_new = |value: &Bytes| value.len() == 1 << 10;
     let new = found.kvs.iter().filter(|kv| is_new(&kv.value)).count();
     assert!(new == 0 || new == KEYS && found.kvs.len() == KEYS, "{new} of {}", found.kvs.len());
@@ -103,7 +104,7 @@ async fn ranges_are_served_from_a_cache_that_a_restore_does_not_make_stale() {
     let cluster = cluster().await;
     let member = &cluster.members[cluster.leader().await];
     let first = Range { key: "k".into(), range_end: "l".into(), limit: 2, ..Range::default() };
-    let read = async || member.consensus.range(first.clone()).await.unwrap().0.kvs;
+    let read = async || whole(|| member.consensus.range(first.clone())).await.unwrap().kvs;
     let (old, cached, again) = (read().await, read().await, read().await);
     assert_eq!(old, cached);
     assert_eq!(cached[0].value.as_ptr(), again[0].value.as_ptr(), "it was not read again");

@@ -337,7 +337,7 @@ fn write_snapshot(env: &crate::core::env::Env, cluster: ClusterId, last: LogId) 
     let snapshots =
         Snapshots::open(env.files.clone(), &root().join("snapshots"), &root().join("incoming")).unwrap();
     let machine = crate::core::raft::machine::Machine::load(Arc::new(storage::MemoryEngine::new())).unwrap();
-    machine.apply(&Entry { log_id: types::log_id(last), payload: EntryPayload::Blank }).unwrap();
+    machine.apply_whole(&Entry { log_id: types::log_id(last), payload: EntryPayload::Blank }).unwrap();
     let machine = Arc::new(machine);
     let pin = machine.pin();
     let header = SnapshotHeader {
@@ -360,7 +360,7 @@ async fn a_received_snapshot_may_replace_one_that_was_just_made() {
     let opened = open_disk(&env).unwrap();
     let (machine, store) = (&opened.machine, &opened.snapshots);
     let last = types::log_id(LogId { term: 1, index: 1 });
-    machine.apply(&Entry { log_id: last, payload: EntryPayload::Blank }).unwrap();
+    machine.apply_whole(&Entry { log_id: last, payload: EntryPayload::Blank }).unwrap();
     let mut builder = Builder::new(machine.pin(), store.clone());
     let mut made = Box::pin(builder.build_snapshot());
     assert!(futures::poll!(&mut made).is_pending());
@@ -442,7 +442,7 @@ fn a_part_of_a_state_is_not_believed() {
     for index in 1..=3 {
         let request = codec::encode_request(put(&format!("key-{index}"), "value"));
         let payload = EntryPayload::Normal(codec::encode_batch(&[request]));
-        machine.apply(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+        machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
         states.push(engine.fork());
     }
     let load = |batch| {

@@ -3,7 +3,9 @@
 use crate::core::metrics::{RequestKind, StoreMetrics};
 use crate::core::mvcc::auth::AuthCommand;
 use crate::core::mvcc::cluster::ClusterCommand;
-use crate::core::mvcc::command::{Command, Outcome, Put, Refusal, Reply, Request, Txn, TxnOp, TxnResult};
+use crate::core::mvcc::command::{
+    Command, OperationResult, Outcome, Put, Rejection, Reply, Request, Txn, TxnOp, TxnResult,
+};
 use crate::core::mvcc::lease::LeaseCommand;
 
 /// Returns etcd's name of a request; `None` if etcd has no such request.
@@ -39,7 +41,7 @@ pub(in crate::core::raft) fn kind(command: &Command) -> Option<RequestKind> {
 pub(in crate::core::raft) fn count(
     metrics: &StoreMetrics,
     requests: &[Request],
-    replies: &[Result<Reply, Refusal>],
+    replies: &[Result<Reply, Rejection>],
     before: usize,
     after: usize,
 ) {
@@ -77,11 +79,19 @@ impl Operations {
 
     /// Adds the operations of a command that was applied.
     fn add(&mut self, command: &Command, outcome: &Outcome) {
-        match (command, outcome) {
-            (Command::Put(put), _) => self.add_put(put),
-            (Command::DeleteRange(_), _) => self.deletes += 1,
-            (Command::Txn(txn), Outcome::Txn(result)) => self.add_txn(txn, result),
-            _ => {}
+        match command {
+            Command::Put(put) => self.add_put(put),
+            Command::DeleteRange(_) => self.deletes += 1,
+            Command::Txn(txn) => {
+                if let Outcome::Txn(result) = outcome {
+                    self.add_txn(txn, result);
+                }
+            }
+            Command::Compact(_)
+            | Command::Lease(_)
+            | Command::Cluster(_)
+            | Command::Auth(_)
+            | Command::Restore(_) => {}
         }
     }
 
@@ -94,7 +104,7 @@ impl Operations {
                 (TxnOp::Range(_), _) => self.ranges += 1,
                 (TxnOp::Put(put), _) => self.add_put(put),
                 (TxnOp::DeleteRange(_), _) => self.deletes += 1,
-                (TxnOp::Txn(nested), Outcome::Txn(result)) => {
+                (TxnOp::Txn(nested), OperationResult::Txn(result)) => {
                     let txns = self.txns;
                     self.add_txn(nested, result);
                     // Nested ones are a part of this transaction.
@@ -144,12 +154,13 @@ mod tests {
             ..Txn::default()
         };
         let of = |succeeded, outcomes| TxnResult { succeeded, revision: 1, outcomes };
-        let inner = of(false, vec![Outcome::Range(RangeResult::default()), Outcome::Put(None)]);
-        let outcomes = vec![Outcome::DeleteRange(Deleted::default()), Outcome::Txn(inner)];
+        let inner =
+            of(false, vec![OperationResult::Range(RangeResult::default()), OperationResult::Put(None)]);
+        let outcomes = vec![OperationResult::DeleteRange(Deleted::default()), OperationResult::Txn(inner)];
         let mut operations = Operations::default();
         operations.add_txn(&txn, &of(true, outcomes));
         assert_eq!(operations, Operations { ranges: 1, puts: 1, put_bytes: 8, deletes: 1, txns: 1 });
-        operations.add_txn(&txn, &of(false, vec![Outcome::Put(None)]));
+        operations.add_txn(&txn, &of(false, vec![OperationResult::Put(None)]));
         assert_eq!(operations, Operations { ranges: 1, puts: 2, put_bytes: 16, deletes: 1, txns: 1 });
     }
 }

@@ -31,18 +31,18 @@ use crate::core::raft::messages::wire::{Applied, Proposed};
 use crate::core::raft::queues::forward::{Forwarded, LeaderRequest, Waiting};
 use crate::core::raft::queues::proposer::{Pending, ReplyTo};
 use crate::core::raft::queues::room::Growth;
-use crate::core::raft::store::lists::unanswered;
+use crate::core::raft::store::lists::{Lists, unanswered};
 use crate::core::raft::values::entry_times::WriteTimes;
 
 /// An applied request, and the pairs that its reply lacks.
-pub(in crate::core::raft) type Written = (Applied, Option<Box<Reading>>);
+pub(in crate::core::raft) type Sent = (Applied, Option<Box<Reading>>);
 
 /// Waits for the leader's answer to a write, or for what this member's own log shows of it.
 async fn outcome(
     consensus: &Consensus,
     mut answer: oneshot::Receiver<Proposed>,
     expected: Option<Expected<'_>>,
-) -> Result<Written, Error> {
+) -> Result<Sent, Error> {
     let answered = |answer: Result<Proposed, _>| {
         let proposed = answer.unwrap_or_else(|_| Err(Error::OutcomeUnknown("the member stopped".into())));
         proposed.map(|applied| (applied, None))
@@ -75,10 +75,13 @@ impl Consensus {
     /// Proposes a request of this member itself, which waits for no client. Returns its reply, with the entry that
     /// applied it. While there is no leader, it waits for one until `deadline`.
     pub(crate) async fn propose_until(&self, request: Request, deadline: Instant) -> Result<Applied, Error> {
-        self.check_nesting(&request.command)?;
-        let growth = Growth::of(&request.command);
-        let written = self.send(codec::encode_request(request), growth, deadline).await?;
-        self.completed(written).await
+        let needs = self.needs(&request.command)?;
+        let (mut applied, reading) = self.send(codec::encode_request(request), needs, deadline).await?;
+        if let (Ok(reply), Some(reading)) = (&mut applied.reply, reading) {
+            let collected = Lists::new(&self.inner.machine, reading).collect(&mut reply.outcome);
+            collected.await.map_err(|error| unanswered(&error))?;
+        }
+        Ok(applied)
     }
 
     /// Proposes a client's request in the client's turn.
@@ -86,26 +89,12 @@ impl Consensus {
         &self,
         request: Request,
         share: &Share,
-    ) -> Result<Written, Error> {
-        self.check_nesting(&request.command)?;
-        let (growth, keys) = (Growth::of(&request.command), self.keys_visited(&request.command).await);
+    ) -> Result<Sent, Error> {
+        let (needs, keys) = (self.needs(&request.command)?, self.keys_visited(&request.command).await);
         let request = codec::encode_request(request);
         let (_turn, deadline) =
             self.turn(share, request.len() + keys * limits::WRITE_COST_OF_KEY_BYTES).await?;
-        self.send(request, growth, deadline).await
-    }
-
-    /// Reads the pairs that a reply lacks into it.
-    pub(in crate::core::raft) async fn completed(
-        &self,
-        (mut applied, reading): Written,
-    ) -> Result<Applied, Error> {
-        if let (Ok(reply), Some(reading)) = (&mut applied.reply, reading) {
-            let machine = &self.inner.machine;
-            let collected = Box::pin(reading.collect(machine, machine.own_share(), &mut reply.outcome));
-            collected.await.map_err(|error| unanswered(&error))?;
-        }
-        Ok(applied)
+        self.send(request, needs, deadline).await
     }
 
     async fn keys_visited(&self, command: &Command) -> usize {
@@ -141,7 +130,12 @@ impl Consensus {
     }
 
     /// Sends an encoded request to one leader after the other, until it is applied or refused.
-    async fn send(&self, mut request: Bytes, growth: Growth, deadline: Instant) -> Result<Written, Error> {
+    async fn send(
+        &self,
+        mut request: Bytes,
+        (level, growth): (Level, Growth),
+        deadline: Instant,
+    ) -> Result<Sent, Error> {
         let length = request.len();
         self.check_size(length)?;
         loop {
@@ -149,7 +143,7 @@ impl Consensus {
             let attempt = match leader {
                 Some(leader) if self.level() >= Level::STAMPS && !variation::reverted(Cure::SendAgain) => {
                     let stamp = Stamp::new(self.inner.next_write.fetch_add(1, Ordering::Relaxed), term);
-                    request = stamp.put_on(request, length);
+                    request = stamp.put_on(request, length, level);
                     match self.inner.machine.own_writes().expect(stamp) {
                         None => Err(Error::NoLeader),
                         expected => {
@@ -182,6 +176,22 @@ impl Consensus {
             // The barrier outlasts an election. Whether it passes or fails, there is nothing more to wait for.
             _ = self.read_barrier() => expected.fate().now_or_never().unwrap_or(Fate::Unknown),
         }
+    }
+
+    /// Returns the level and the space that a command needs. Refuses one that a member could not apply.
+    fn needs(&self, command: &Command) -> Result<(Level, Growth), Error> {
+        self.check_nesting(command)?;
+        let level = codec::level_of(command);
+        self.check_level(level)?;
+        Ok((level, Growth::of(command)))
+    }
+
+    fn check_level(&self, needed: Level) -> Result<(), Error> {
+        if needed > Level::FIRST && needed > self.level() {
+            let text = format!("not every member can read this request; the cluster is at {}", self.level());
+            return Err(Error::Invalid(text));
+        }
+        Ok(())
     }
 
     /// Refuses a transaction that a member could not decode: once in the log, it would stop that member.
@@ -224,7 +234,7 @@ impl Consensus {
         expected: Option<Expected<'_>>,
         growth: Growth,
         deadline: Instant,
-    ) -> Result<Written, Error> {
+    ) -> Result<Sent, Error> {
         if self.inner.cancel.is_cancelled() {
             return Err(Error::Stopped);
         }
@@ -273,12 +283,10 @@ impl Consensus {
     /// a member of this cluster, does not understand: once in the log, it would stop every such member.
     pub(crate) async fn enqueue(&self, request: Bytes, reply: ReplyTo) {
         let growth = match codec::decode_with_level(&request) {
-            Ok((_, needed)) if needed > Level::FIRST && needed > self.level() => {
-                let text =
-                    format!("not every member can read this request; the cluster is at {}", self.level());
-                return reply.answer(Err(Error::Invalid(text)));
-            }
-            Ok((request, _)) => Growth::of(&request.command),
+            Ok((request, needed)) => match self.check_level(needed) {
+                Ok(()) => Growth::of(&request.command),
+                Err(error) => return reply.answer(Err(error)),
+            },
             Err(error) => {
                 tracing::warn!(%error, "a member sent a request that cannot be applied");
                 return reply.answer(Err(Error::Invalid(error.to_string())));

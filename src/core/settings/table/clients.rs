@@ -27,11 +27,11 @@ pub(super) const LIMITS: &[Setting] = &[
     Setting::new("max-bytes-per-address", "BYTES", |d, text| put(&mut d.config.per_address.bytes_per_second, bytes(text)))
         .help("Maximum number of bytes per second that the member reads from one client address. 0 means no limit")
         .by_default("0"),
-    Setting::new("max-open-files", "N", |d, text| some(&mut d.extras.max_open_files, number(text)))
+    Setting::new("max-open-files", "N", |d, text| some(&mut d.config.max_open_files, number(text)))
         .help("Maximum number of file descriptors for connections and files together, at least 256. By default it is the limit of the process"),
-    Setting::new("memory-budget", "BYTES", |d, text| some(&mut d.extras.memory_budget, memory_budget(text)))
+    Setting::new("memory-budget", "BYTES", |d, text| some(&mut d.config.memory_budget, memory_budget(text)))
         .help("Memory for the requests, answers and watchers of all clients, at least 16MiB. By default it is a quarter of the container's memory limit, or 1GiB without one"),
-    Setting::new("serve-when-slow", "", |d, text| put(&mut d.extras.serve_when_slow, boolean(text)))
+    Setting::new("serve-when-slow", "", |d, text| put(&mut d.config.serve_when_slow, boolean(text)))
         .help("Keep clients while this member's disk is far slower than those of the others, because they know no other member")
         .in_etcd("serve-when-slow", "true"),
     Setting::new("watch-progress-notify-interval", "TIME", |d, text| put(&mut d.config.tuning.watch_progress_interval, duration::parse(text)))

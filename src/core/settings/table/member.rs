@@ -81,7 +81,7 @@ pub(super) const PORTS: &[Setting] = &[
     Setting::new("cors", "LIST", |d, text| put(&mut d.config.cors, origins(text)))
         .help("Origins whose web pages may call the client port and read responses")
         .by_default("*"),
-    Setting::new("host-whitelist", "LIST", |d, text| put(&mut d.extras.hosts, Ok(unless_all(list(text)))))
+    Setting::new("host-whitelist", "LIST", |d, text| put(&mut d.config.hosts, Ok(unless_all(list(text)))))
         .help("Hosts that HTTP requests to a client port without TLS may name. It protects against DNS rebinding; gRPC calls are not checked")
         .by_default("*"),
     Setting::new("pages", "true|false", |d, text| put(&mut d.config.pages, boolean(text)))
@@ -138,13 +138,13 @@ fn further(text: &str, first: Option<SocketAddr>) -> Result<Vec<SocketAddr>, Str
 }
 
 fn listen_client_plain(draft: &mut Draft, text: &str) -> Result<(), String> {
-    draft.extras.plain_clients = further(text, Some(draft.config.listen_client))?;
-    draft.config.also_listen.client.extend(&draft.extras.plain_clients);
+    draft.config.plain_clients = further(text, Some(draft.config.listen_client))?;
+    draft.config.also_listen.client.extend(&draft.config.plain_clients);
     Ok(())
 }
 
 fn listen_admin_tls(draft: &mut Draft, text: &str) -> Result<(), String> {
-    draft.extras.secure_admins = further(text, draft.config.listen_admin)?;
-    draft.config.also_listen.admin.extend(&draft.extras.secure_admins);
+    draft.config.secure_admins = further(text, draft.config.listen_admin)?;
+    draft.config.also_listen.admin.extend(&draft.config.secure_admins);
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Consensus, storage, and what keeps a store in shape.
 
+use crate::config::MemberConfig;
 use crate::config::{Backups, duration, parse_cluster};
-use crate::core::settings::draft::{Draft, Extras};
+use crate::core::settings::draft::Draft;
 use crate::core::settings::setting::Setting;
 use crate::core::settings::values::{boolean, bytes, choice, interval, number, put, quota, retention, some};
 
@@ -50,7 +51,7 @@ pub(super) const MAINTENANCE: &[Setting] = &[
     Setting::new("quota-backend-bytes", "BYTES", |d, text| put(&mut d.config.tuning.maintenance.quota_bytes, quota(text)))
         .help("Maximum size of the store. At this size, a write that would grow the store raises the NOSPACE alarm. 0 means the default, and a negative value no quota")
         .by_default("2 GiB"),
-    Setting::new("compact-near-quota", "", |d, text| put(&mut d.extras.compact_near_quota, boolean(text)))
+    Setting::new("compact-near-quota", "", |d, text| put(&mut d.config.compact_near_quota, boolean(text)))
         .help("Compact the oldest history as the store nears its quota, and disarm the quota's NOSPACE alarm when there is room again. Recommended, on all members. Watchers that are far behind must then read again"),
     Setting::new("disk-reserve", "BYTES", |d, text| put(&mut d.config.tuning.maintenance.disk_reserve_bytes, bytes(text)))
         .help("Free space to keep on the volume in addition to what the log and one copy of the store need. 0 disables the check of the volume")
@@ -71,7 +72,7 @@ pub(super) const MAINTENANCE: &[Setting] = &[
     Setting::new("backup-every", "TIME", |d, text| of_backups(d, "backup-every", duration::parse(text), |backups| &mut backups.every))
         .help("With --backup-to: interval between two backups, at least 1m")
         .by_default("6h"),
-    Setting::new("backup-changes", "", |d, text| needs(d, "backup-changes", "backup-to", boolean(text), |extras| &mut extras.keeping.changes))
+    Setting::new("backup-changes", "", |d, text| needs(d, "backup-changes", "backup-to", boolean(text), |config| &mut config.keeping.changes))
         .help("With --backup-to: also upload the changes between two backups, every second. A total loss then costs seconds, and every moment can be restored"),
     Setting::new("backup-keep-for", "TIME", keep_for)
         .help("With --backup-to: keep what is needed to restore any moment of this time, such as 7d. Older backups are removed, unless --backup-keep is set and keeps them"),
@@ -80,13 +81,13 @@ pub(super) const MAINTENANCE: &[Setting] = &[
         .by_default("14"),
     Setting::new("seed", "WHERE", |d, text| some(&mut d.config.seed, text.parse()))
         .help("Backup that a new cluster starts from, or a folder with backups: a path, https://…, s3://…, gs://… or az://…, the same on all members. On an existing cluster, it has no effect"),
-    Setting::new("seed-at", "TIME|REVISION", |d, text| needs(d, "seed-at", "seed", text.parse().map(Some), |extras| &mut extras.seeding.wanted.at))
+    Setting::new("seed-at", "TIME|REVISION", |d, text| needs(d, "seed-at", "seed", text.parse().map(Some), |config| &mut config.seeding.wanted.at))
         .help("With a folder as --seed: start from this revision, or from the last upload before this time, such as 2026-01-31T06:00:00Z. Without it, from the newest upload"),
-    Setting::new("seed-cluster", "ID", |d, text| needs(d, "seed-cluster", "seed", parse_cluster(text).map(Some), |extras| &mut extras.seeding.wanted.cluster))
+    Setting::new("seed-cluster", "ID", |d, text| needs(d, "seed-cluster", "seed", parse_cluster(text).map(Some), |config| &mut config.seeding.wanted.cluster))
         .help("With a folder as --seed: use only the backups of this cluster"),
-    Setting::new("seed-may-be-empty", "", |d, text| needs(d, "seed-may-be-empty", "seed", boolean(text), |extras| &mut extras.seeding.may_be_empty))
+    Setting::new("seed-may-be-empty", "", |d, text| needs(d, "seed-may-be-empty", "seed", boolean(text), |config| &mut config.seeding.may_be_empty))
         .help("With a folder as --seed: start empty if the folder holds no backup. So the first installation and one after a total loss have the same settings"),
-    Setting::new("seed-revision", "auto|keep|jump", |d, text| put(&mut d.extras.seeding.jumps, choice(text, "a choice", &[("auto", None), ("keep", Some(false)), ("jump", Some(true))])))
+    Setting::new("seed-revision", "auto|keep|jump", |d, text| put(&mut d.config.seeding.jumps, choice(text, "a choice", &[("auto", None), ("keep", Some(false)), ("jump", Some(true))])))
         .help("Whether a cluster that starts from --seed keeps the revisions of the backup, or jumps far ahead, so that clients which saw later writes read again. With auto, it jumps after an automatic backup")
         .by_default("auto"),
 ];
@@ -97,7 +98,7 @@ fn needs<T: Default + PartialEq>(
     name: &str,
     other: &str,
     value: Result<T, String>,
-    place: fn(&mut Extras) -> &mut T,
+    place: fn(&mut MemberConfig) -> &mut T,
 ) -> Result<(), String> {
     let config = &draft.config;
     let has_other =
@@ -105,14 +106,14 @@ fn needs<T: Default + PartialEq>(
     if !has_other && value.as_ref().is_ok_and(|value| *value != T::default()) {
         draft.warnings.push(format!("{name} has no effect without {other}"));
     }
-    put(place(&mut draft.extras), value)
+    put(place(&mut draft.config), value)
 }
 
 /// Stores the age of backups, which replaces the default of their number.
 fn keep_for(draft: &mut Draft, text: &str) -> Result<(), String> {
-    needs(draft, "backup-keep-for", "backup-to", interval(text), |extras| &mut extras.keeping.keep_for)?;
+    needs(draft, "backup-keep-for", "backup-to", interval(text), |config| &mut config.keeping.keep_for)?;
     if let (Some(backups), Some(_)) =
-        (&mut draft.config.tuning.maintenance.backups, draft.extras.keeping.keep_for)
+        (&mut draft.config.tuning.maintenance.backups, draft.config.keeping.keep_for)
     {
         backups.keep = 1;
     }

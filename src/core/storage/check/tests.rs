@@ -58,7 +58,7 @@ fn filled(torn: Option<u64>) -> World {
 
 fn run(world: &World) -> Report {
     let before = world.files.operations();
-    let report = check(&world.files, Path::new("/data"), &mut |_| Ok("fine".to_owned()));
+    let report = check(&world.files, Path::new("/data"), None, &mut |_| Ok("fine".to_owned()));
     assert_eq!(world.files.operations(), before, "it writes nothing");
     report
 }
@@ -136,7 +136,8 @@ fn what_is_not_there_is_told() {
     assert!(matches!(report.log, Err(OpenError::Missing(_))));
     assert!(!report.is_sound());
     world.files.create_dir_all(Path::new("/data/state")).unwrap();
-    let report =
-        check(&world.files, Path::new("/data"), &mut |path| Err(format!("{} is empty", path.display())));
+    let report = check(&world.files, Path::new("/data"), None, &mut |path| {
+        Err(format!("{} is empty", path.display()))
+    });
     assert_eq!(report.state, Some(Err("/data/state is empty".to_owned())));
 }

@@ -208,12 +208,6 @@ impl Log {
         Ok((log, recovered))
     }
 
-    /// The name of [`Log::inspect`] in version 0.1.
-    #[doc(hidden)]
-    pub fn look(env: &Env, directory: &Path) -> Result<Recovered, OpenError> {
-        Self::inspect(env, directory)
-    }
-
     /// Reports what a log holds. Blocks, starts no writer and writes nothing.
     ///
     /// # Errors

@@ -121,24 +121,8 @@ impl Incoming {
     /// removed, so that the peer sends it again from the start. Blocks.
     ///
     /// # Errors
-    /// Returns [`SnapshotError::Invalid`] if the transfer is not complete; the received part is kept.
-    pub fn finish(self) -> Result<(SnapshotFile, Verified)> {
-        self.finish_if(|_| Ok(()))
-    }
-
-    /// Like [`finish`](Self::finish), but only if `check` accepts the header. Otherwise the file is removed
-    /// and never becomes a snapshot. Blocks.
-    ///
-    /// # Errors
-    /// The same as [`finish`](Self::finish), and the errors of `check`.
-    pub fn finish_if(
-        self,
-        check: impl FnOnce(&SnapshotHeader) -> Result<()>,
-    ) -> Result<(SnapshotFile, Verified)> {
-        self.finish_as(false, check)
-    }
-
-    /// Like [`finish_if`](Self::finish_if). If `is_linked`, the result is a linked snapshot.
+    /// Returns [`SnapshotError::Invalid`] if the transfer is not complete; the received part is kept. If `check` refuses
+    /// the header, the file is removed and never becomes a snapshot.
     pub(crate) fn finish_as(
         self,
         is_linked: bool,

@@ -334,7 +334,7 @@ async fn large_revisions_are_cut_only_for_those_that_want_it() {
 #[tokio::test(start_paused = true)]
 async fn too_many_watchers_are_refused_and_their_room_comes_back() {
     let world = World::new();
-    let budget = Budget::new(2 * (super::super::table::WATCHER_BYTES + 1));
+    let budget = WatcherLimit::new(2 * (super::super::table::WATCHER_BYTES + 1));
     let mut session = world.hub.open(budget.clone()).unwrap();
     for _ in 0..3 {
         session.create(watch("a", "", 0));

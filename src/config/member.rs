@@ -1,0 +1,205 @@
+//! The one configuration that a member runs on.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::{
+    AlsoListen, AuthConfig, Cluster, Config, Data, Keeping, PeerTls, PerAddress, Place, RequestLimits,
+    Seeding, SizeFrom, SlowRequests, Tls, Traces, Tuning, UnixSockets, reachable, tls,
+};
+use crate::core::limits;
+
+/// All settings of a member. Parts get it whole.
+///
+/// Programs may name every field of [`Config`], so new settings belong here. That type describes the fields that both have.
+#[derive(Clone, Debug)]
+#[allow(clippy::struct_excessive_bools)] // Each is a switch.
+pub(crate) struct MemberConfig {
+    pub(crate) name: String,
+    pub(crate) data: Data,
+    pub(crate) cluster: Cluster,
+    pub(crate) serve_clients: bool,
+    pub(crate) listen_client: SocketAddr,
+    pub(crate) listen_peer: SocketAddr,
+    pub(crate) listen_admin: Option<SocketAddr>,
+    pub(crate) client_tls: Option<Tls>,
+    pub(crate) peer_tls: Option<PeerTls>,
+    pub(crate) also_listen: AlsoListen,
+    pub(crate) unix_sockets: UnixSockets,
+    pub(crate) advertise_client: Vec<String>,
+    pub(crate) cors: Vec<String>,
+    pub(crate) pages: bool,
+    pub(crate) dns_server: Option<SocketAddr>,
+    pub(crate) auth: AuthConfig,
+    pub(crate) seed: Option<Place>,
+    pub(crate) root_password_file: Option<PathBuf>,
+    pub(crate) tuning: Tuning,
+    pub(crate) requests: RequestLimits,
+    pub(crate) slow_requests: SlowRequests,
+    pub(crate) traces: Option<Traces>,
+    pub(crate) per_address: PerAddress,
+    pub(crate) size_from: SizeFrom,
+    pub(crate) api_server: Option<String>,
+    pub(crate) max_voters: usize,
+    pub(crate) drain_delay: Duration,
+    pub(crate) grace_period: Duration,
+    /// Maximum number of file descriptors; `None` if there is no limit.
+    pub(crate) max_open_files: Option<usize>,
+    /// Size of the memory budget in bytes; `None` for that of a process without a memory limit.
+    pub(crate) memory_budget: Option<usize>,
+    /// Reads the memory limit that the budget follows; `None` if the budget is fixed.
+    pub(crate) memory_limit: Option<fn() -> std::io::Result<Option<u64>>>,
+    pub(crate) serve_when_slow: bool,
+    pub(crate) compact_near_quota: bool,
+    pub(crate) keeping: Keeping,
+    pub(crate) seeding: Seeding,
+    /// The client addresses that have no TLS, although the others have.
+    pub(crate) plain_clients: Vec<SocketAddr>,
+    /// The same for Unix sockets.
+    pub(crate) plain_sockets: Vec<PathBuf>,
+    /// The admin addresses that have the TLS of the client port.
+    pub(crate) secure_admins: Vec<SocketAddr>,
+    /// The hosts that HTTP requests to a client port without TLS may name. Empty allows all.
+    pub(crate) hosts: Vec<String>,
+}
+
+impl From<Config> for MemberConfig {
+    fn from(config: Config) -> Self {
+        Self {
+            name: config.name,
+            data: config.data,
+            cluster: config.cluster,
+            serve_clients: config.serve_clients,
+            listen_client: config.listen_client,
+            listen_peer: config.listen_peer,
+            listen_admin: config.listen_admin,
+            client_tls: config.client_tls,
+            peer_tls: config.peer_tls,
+            also_listen: config.also_listen,
+            unix_sockets: config.unix_sockets,
+            advertise_client: config.advertise_client,
+            cors: config.cors,
+            pages: config.pages,
+            dns_server: config.dns_server,
+            auth: config.auth,
+            seed: config.seed,
+            root_password_file: config.root_password_file,
+            tuning: config.tuning,
+            requests: config.requests,
+            slow_requests: config.slow_requests,
+            traces: config.traces,
+            per_address: config.per_address,
+            size_from: config.size_from,
+            api_server: config.api_server,
+            max_voters: config.max_voters,
+            drain_delay: config.drain_delay,
+            grace_period: config.grace_period,
+            max_open_files: None,
+            memory_budget: None,
+            memory_limit: None,
+            serve_when_slow: false,
+            compact_near_quota: false,
+            keeping: Keeping::default(),
+            seeding: Seeding::default(),
+            plain_clients: Vec::new(),
+            plain_sockets: Vec::new(),
+            secure_admins: Vec::new(),
+            hosts: Vec::new(),
+        }
+    }
+}
+
+/// The settings of [`Config::on_disk`], without a directory.
+impl Default for MemberConfig {
+    fn default() -> Self {
+        Config::on_disk("").into()
+    }
+}
+
+impl MemberConfig {
+    /// Returns the URLs that the node advertises to clients. `bound` is the address of its client port.
+    pub(crate) fn client_urls(&self, bound: SocketAddr) -> Vec<String> {
+        if !self.advertise_client.is_empty() {
+            return self.advertise_client.clone();
+        }
+        if !self.serve_clients {
+            return Vec::new();
+        }
+        let host = match &self.cluster {
+            Cluster::StatefulSet { pod, .. } => Some(pod.fqdn()),
+            // The other members find this one by its name, and so can clients.
+            Cluster::Fixed { ordinal, peers } if bound.ip().is_unspecified() => {
+                let own = peers.get(usize::from(*ordinal)).and_then(|own| own.rsplit_once(':'));
+                own.map(|(host, _)| host.to_owned())
+            }
+            Cluster::Fixed { .. } | Cluster::Single | Cluster::Initial(_) => None,
+        };
+        let place = host.map_or_else(|| reachable(bound), |host| format!("{host}:{}", bound.port()));
+        let scheme = if self.client_tls.is_some() { "https" } else { "http" };
+        vec![format!("{scheme}://{place}")]
+    }
+
+    /// Checks that the settings are valid and consistent.
+    ///
+    /// # Errors
+    /// A description of the first problem.
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        if self.name.is_empty() {
+            return Err("the name is empty".into());
+        }
+        self.cluster.validate()?;
+        self.tuning.validate()?;
+        self.auth.validate()?;
+        tls::validate(self.client_tls.as_ref(), self.peer_tls.as_ref(), &self.cluster, &self.auth)?;
+        self.requests.validate()?;
+        self.traces.as_ref().map(Traces::validate).transpose()?;
+        if self.per_address.connections == 0 {
+            return Err("the limit of 0 connections per address is invalid; use at least 1".into());
+        }
+        if self.max_voters == 0 {
+            return Err("the maximum of 0 voters is invalid; use at least 1".into());
+        }
+        if !self.serve_clients && !self.also_listen.client.is_empty() {
+            return Err("there are client addresses to listen on, but `serve_clients` is false".into());
+        }
+        let mut listeners = Vec::new();
+        listeners.extend(self.serve_clients.then_some(("client", self.listen_client)));
+        listeners.extend((!matches!(self.cluster, Cluster::Single)).then_some(("peer", self.listen_peer)));
+        listeners.extend(self.listen_admin.map(|address| ("admin", address)));
+        let also = &self.also_listen;
+        for (name, addresses) in [("client", &also.client), ("peer", &also.peer), ("admin", &also.admin)] {
+            listeners.extend(addresses.iter().map(|address| (name, *address)));
+        }
+        for (index, (one, address)) in listeners.iter().enumerate() {
+            let taken =
+                listeners.iter().take(index).find(|(_, other)| other == address && address.port() != 0);
+            if let Some((other, _)) = taken {
+                return Err(format!("the {one} and the {other} listener are both at {address}"));
+            }
+        }
+        let least = self.longest_stop();
+        if self.grace_period < least || self.grace_period <= self.drain_delay {
+            return Err(format!(
+                "the grace period of {:?} is too short for a stop; with the drain delay of {:?} it needs at least {least:?}",
+                self.grace_period, self.drain_delay
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the longest duration of a regular stop, for the steps that have their own time limit. A pod
+    /// that leaves the cluster waits for its removal between these steps, until the grace period ends.
+    fn longest_stop(&self) -> Duration {
+        match self.cluster {
+            Cluster::StatefulSet { .. } => {
+                self.drain_delay
+                    + limits::OWNER_TIMEOUT
+                    + limits::EVENT_AT_STOP
+                    + limits::HANDOVER_TIMEOUT
+                    + limits::STOP_CLOSING
+            }
+            Cluster::Single | Cluster::Fixed { .. } | Cluster::Initial(_) => self.drain_delay,
+        }
+    }
+}
