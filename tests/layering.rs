@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Everyone may import these.
-const LEAVES: [&str; 6] = ["env", "limits", "budget", "error", "metrics", "identity"];
+const LEAVES: [&str; 7] = ["env", "limits", "budget", "error", "metrics", "identity", "status"];
 
 /// What each part may import beside the leaves.
 type Allowed = BTreeMap<&'static str, Vec<&'static str>>;
@@ -49,6 +49,7 @@ fn allowed() -> Allowed {
         ("env", vec![]),
         ("limits", vec![]),
         ("error", vec![]),
+        ("status", vec![]),
         ("budget", vec![]),
         ("metrics", vec![]),
         ("identity", vec![]),

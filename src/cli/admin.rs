@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 
 use super::exit::{Exit, Failure};
 use crate::client::Endpoint;
+use crate::core::status::{MemberStatus, Timing};
 use crate::core::transport::http1::Requests;
 
 /// Maximum size of a response, in bytes.
@@ -50,18 +51,17 @@ pub(super) async fn report(address: &str, limit: Duration) -> Result<Report, Fai
 
 impl Report {
     /// Returns the first URL at which clients reach the member, if it is one of the members that it knows.
-    pub fn client_url(&self) -> Option<&str> {
-        let own = self.status.pointer("/disk/node")?;
-        let members = self.status.get("members")?.as_array()?;
-        let member = members.iter().find(|member| member.get("id") == Some(own))?;
-        member.pointer("/clientURLs/0")?.as_str()
+    pub fn client_url(&self) -> Option<String> {
+        let status = MemberStatus::of(&self.status)?;
+        status.member(&status.disk.node)?.client_urls.first().cloned()
     }
 
     /// Prints the report as text.
     pub fn print(&self, out: &mut dyn Write) -> Result<(), Failure> {
-        match &self.status {
-            Value::String(text) => writeln!(out, "{}", text.trim_end())?,
-            status => print(status, out)?,
+        match (MemberStatus::of(&self.status), &self.status) {
+            (Some(status), _) => print(&status, out)?,
+            (None, Value::String(text)) => writeln!(out, "{}", text.trim_end())?,
+            (None, other) => writeln!(out, "{other}")?,
         }
         for check in &self.checks {
             writeln!(out, "{check}")?;
@@ -77,103 +77,65 @@ pub(super) async fn is_listening(address: &str) -> bool {
 }
 
 /// Prints the status of a member as text: its state, its latest decisions, and what it waits for.
-fn print(status: &Value, out: &mut dyn Write) -> Result<(), Failure> {
-    let text = |pointer: &str| match status.pointer(pointer) {
-        None | Some(Value::Null) => String::new(),
-        Some(Value::String(text)) => text.clone(),
-        Some(other) => other.to_string(),
-    };
-    let yes = |pointer: &str| status.pointer(pointer).and_then(Value::as_bool).unwrap_or(false);
+fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
+    let MemberStatus { start, disk, consensus, .. } = status;
     let no = |holds: bool| if holds { "" } else { "not " };
-    let (ready, serving) = (no(yes("/ready")), no(yes("/serving")));
-    writeln!(out, "{}: {ready}ready, {serving}serving, version {}", text("/name"), text("/version"))?;
-    let mut line = |name: &str, value: String| -> Result<(), Failure> {
-        if !value.is_empty() {
-            writeln!(out, "{name:<10} {value}")?;
-        }
-        Ok(())
-    };
-    line("start", text("/start/decided"))?;
-    line("", text("/start/hint"))?;
-    line("request", text("/request"))?;
-    if status.pointer("/lastStop").is_some_and(|stop| !stop.is_null()) {
-        line("last stop", format!("of start {}: {}", text("/lastStop/start"), text("/lastStop/decided")))?;
-    }
-    line(
-        "disk",
-        format!(
-            "{}; cluster {}, node {}, start {}",
-            text("/disk/is"),
-            text("/disk/cluster"),
-            text("/disk/node"),
-            text("/disk/boot")
+    let (ready, serving) = (no(status.ready), no(status.serving));
+    writeln!(out, "{}: {ready}ready, {serving}serving, version {}", status.name, status.version)?;
+    let last_stop = status.last_stop.iter().map(|stop| format!("of start {}: {}", stop.start, stop.decided));
+    let leader =
+        consensus.leader.as_ref().map_or("no leader".into(), |id| format!("leader {}", named(status, id)));
+    let progress = format!(
+        "{leader}, term {}, applied {} of {}, revision {}",
+        consensus.term, consensus.applied_index, consensus.last_index, consensus.revision
+    );
+    let held_back =
+        status.level_held_back.iter().map(|reason| format!("held back: {}", super::text::name(reason)));
+    let sections: [(&str, Vec<String>); 13] = [
+        ("start", [&start.decided].into_iter().chain(&start.hint).cloned().collect()),
+        ("request", status.request.iter().cloned().collect()),
+        ("last stop", last_stop.collect()),
+        (
+            "disk",
+            vec![format!("{}; cluster {}, node {}, start {}", disk.is, disk.cluster, disk.node, disk.boot)],
         ),
-    )?;
-    if status.pointer("/disk/sick").is_some_and(|sick| !sick.is_null()) {
-        line("sick", text("/disk/sick"))?;
-    }
-    let leader = named(status, text("/consensus/leader"));
-    line(
-        "consensus",
-        format!(
-            "{}, term {}, applied {} of {}, revision {}",
-            if leader.is_empty() { "no leader".into() } else { format!("leader {leader}") },
-            text("/consensus/term"),
-            text("/consensus/appliedIndex"),
-            text("/consensus/lastIndex"),
-            text("/consensus/revision")
-        ),
-    )?;
-    for (place, said) in times(status).into_iter().enumerate() {
-        line(if place == 0 { "times" } else { "" }, said)?;
-    }
-    line("failure", text("/consensus/failure"))?;
-    if let Some(reason) = status["levelHeldBack"].as_str() {
-        line("level", format!("held back: {}", super::text::name(reason)))?;
-    }
-    let lists = [
-        ("unreached", "no answer"),
-        ("alarms", "alarm"),
-        ("backupFailures", "backups"),
-        ("scale", "members"),
+        ("sick", disk.sick.iter().cloned().collect()),
+        ("consensus", vec![progress]),
+        ("times", status.times.iter().flat_map(|timing| times(status, timing)).collect()),
+        ("failure", consensus.failure.iter().cloned().collect()),
+        ("level", held_back.collect()),
+        ("no answer", status.unreached.clone()),
+        ("alarm", status.alarms.clone()),
+        ("backups", status.backup_failures.clone()),
+        ("members", status.scale.clone()),
     ];
-    for (list, title) in lists {
-        for (place, said) in status[list].as_array().into_iter().flatten().enumerate() {
-            let name = if place == 0 { title } else { "" };
-            line(name, said.as_str().unwrap_or_default().to_owned())?;
+    for (title, lines) in sections {
+        for (place, line) in lines.iter().filter(|line| !line.is_empty()).enumerate() {
+            writeln!(out, "{:<10} {line}", if place == 0 { title } else { "" })?;
         }
     }
     Ok(())
 }
 
-/// Returns the lines about a member's measurements and timeouts; none if it reports none.
-fn times(status: &Value) -> Vec<String> {
-    let Some(times) = status.get("times").filter(|times| times.is_object()) else { return Vec::new() };
-    let millis = |of: &Value, field: &str| {
-        of[field].as_f64().map_or_else(|| "unknown".into(), |time| format!("{time} ms"))
-    };
+/// Returns the lines about a member's measurements and timeouts.
+fn times(status: &MemberStatus, timing: &Timing) -> Vec<String> {
     let own = format!(
-        "flush {}, timeout of an election's step {}",
-        millis(times, "flushMillis"),
-        millis(times, "electionStepMillis")
+        "flush {} ms, timeout of an election's step {} ms",
+        timing.flush_millis, timing.election_step_millis
     );
-    let peers = times["peers"].as_array().into_iter().flatten().map(|peer| {
-        let name = named(status, super::text::name(peer["id"].as_str().unwrap_or_default()));
-        format!(
-            "{name}: round trip {}, timeout {}",
-            millis(peer, "roundTripMillis"),
-            millis(peer, "timeoutMillis")
-        )
+    let peers = timing.peers.iter().map(|peer| {
+        let round_trip = peer.round_trip_millis.map_or("unknown".into(), |time| format!("{time} ms"));
+        let name = named(status, &super::text::name(&peer.id));
+        format!("{name}: round trip {round_trip}, timeout {} ms", peer.timeout_millis)
     });
     std::iter::once(own).chain(peers).collect()
 }
 
 /// Returns a node id with the name of its member in front, as in `setstone-2 (2#47)`, if the status has that name.
-fn named(status: &Value, node: String) -> String {
-    let member = status["members"].as_array().into_iter().flatten().find(|member| member["id"] == node);
-    match member.and_then(|member| member["name"].as_str()) {
-        Some(name) if !name.is_empty() => format!("{} ({node})", super::text::name(name)),
-        _ => node,
+fn named(status: &MemberStatus, node: &str) -> String {
+    match status.member(node).filter(|member| !member.name.is_empty()) {
+        Some(member) => format!("{} ({node})", super::text::name(&member.name)),
+        None => node.to_owned(),
     }
 }
 
@@ -261,7 +223,7 @@ mod tests {
             "scale": ["3 pods are desired, from ordinal 0 on", "nothing to change"],
         });
         let mut out = Vec::new();
-        print(&status, &mut out).unwrap();
+        print(&MemberStatus::of(&status).unwrap(), &mut out).unwrap();
         insta::assert_snapshot!(String::from_utf8(out).unwrap(), @r"
         setstone-2: ready, not serving, version 0.2.0
         start      held, waiting for a quorum
@@ -284,7 +246,7 @@ mod tests {
     fn the_leader_has_the_name_that_it_has_in_tables() {
         let status =
             json!({ "members": [{ "id": "0#1", "name": "" }, { "id": "2#47", "name": "setstone-2" }] });
-        let names = ["2#47", "0#1", "1#1", ""].map(|node| named(&status, node.into()));
+        let names = ["2#47", "0#1", "1#1", ""].map(|node| named(&MemberStatus::of(&status).unwrap(), node));
         assert_eq!(names, ["setstone-2 (2#47)", "0#1", "1#1", ""]);
     }
 
@@ -298,9 +260,9 @@ mod tests {
             checks: Vec::new(),
             is_ready: true,
         };
-        assert_eq!(report("1#7").client_url(), Some("http://b:1"));
-        assert_eq!(report("2#1").client_url(), None);
-        assert_eq!(Report { status: json!("text"), ..report("1#7") }.client_url(), None);
+        assert_eq!(report("1#7").client_url().as_deref(), Some("http://b:1"));
+        assert_eq!(report("2#1").client_url().as_deref(), None);
+        assert_eq!(Report { status: json!("text"), ..report("1#7") }.client_url().as_deref(), None);
     }
 
     #[tokio::test]

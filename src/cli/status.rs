@@ -125,7 +125,7 @@ async fn report(address: &str, global: &Global, out: &mut dyn Write) -> Result<E
     let report = admin::report(address, global.timeout).await?;
     let used = Certificates::of_admin(address, global.timeout).await;
     if global.json {
-        let row = match report.client_url().map(str::parse) {
+        let row = match report.client_url().map(|url| url.parse()) {
             Some(Ok(endpoint)) => ask(&Connection::new(endpoint, &global.options()?)).await,
             // The member is not part of a cluster yet.
             _ => Row {

@@ -34,6 +34,7 @@ pub(crate) mod proto;
 pub(crate) mod raft;
 pub(crate) mod seams;
 pub(crate) mod settings;
+pub(crate) mod status;
 pub(crate) mod storage;
 pub(crate) mod traces;
 pub(crate) mod transport;

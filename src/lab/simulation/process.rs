@@ -17,6 +17,7 @@ use crate::core::env::simulated::{Seen, stoppable};
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::node::Node;
+use crate::core::status::MemberStatus;
 
 /// Maximum delay of a start, so that the processes of a set do not start together.
 const BEGIN_MILLIS: u64 = 300;
@@ -151,17 +152,14 @@ fn node_of(text: &str) -> Option<NodeId> {
 }
 
 fn summary_of(report: &crate::core::api::Report) -> Report {
-    let decided = report.status.pointer("/start/decided").and_then(|text| text.as_str()).unwrap_or_default();
-    let node = report.status.pointer("/disk/node").and_then(|text| text.as_str()).and_then(node_of);
-    let cluster = report.status.pointer("/disk/cluster").and_then(|text| text.as_str()).unwrap_or_default();
-    let bytes = |pointer| report.status.pointer(pointer).and_then(serde_json::Value::as_u64).unwrap_or(0);
+    let MemberStatus { start, disk, .. } = MemberStatus::of(&report.status).unwrap_or_default();
     Report {
         serving: report.serving,
-        cluster: cluster.to_owned(),
-        node,
-        decided: decided.to_owned(),
-        snapshot_bytes: bytes("/disk/snapshotBytes"),
-        log_bytes: bytes("/disk/logBytes"),
+        cluster: disk.cluster,
+        node: node_of(&disk.node),
+        decided: start.decided,
+        snapshot_bytes: disk.snapshot_bytes,
+        log_bytes: disk.log_bytes,
         status: report.status.to_string(),
     }
 }

@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::cli::admin;
 use crate::client::Endpoint;
 use crate::core::identity::Ordinal;
+use crate::core::status::MemberStatus;
 use crate::lab::playground::naming::ADMIN_PORT;
 use crate::lab::playground::{PodStatus, Status};
 
@@ -82,17 +83,14 @@ async fn request_report(pod: &PodStatus) -> Option<(Ordinal, Report)> {
 }
 
 fn parse(status: &Value) -> Report {
-    let text = |pointer: &str| status.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-    let node = text("/disk/node");
-    let members = status.get("members").and_then(Value::as_array);
-    let member = members.and_then(|members| members.iter().find(|member| member["id"] == node));
-    let role = match member {
-        Some(member) if member["leader"] == true => LEADER,
-        Some(member) if member["learner"] == true => LEARNER,
+    let status = MemberStatus::of(status).unwrap_or_default();
+    let role = match status.member(&status.disk.node) {
+        Some(member) if member.leader => LEADER,
+        Some(member) if member.learner => LEARNER,
         Some(_) => VOTER,
-        None => text("/disk/is"),
+        None => &status.disk.is,
     };
-    Report { role: role.to_owned(), node: node.to_owned(), decision: text("/start/decided").to_owned() }
+    Report { role: role.to_owned(), node: status.disk.node, decision: status.start.decided }
 }
 
 #[cfg(test)]

@@ -1,0 +1,125 @@
+//! The status of a member: the JSON of `/status`, which the command, the pages, the playground and the tests read.
+//!
+//! Fields only grow. A member of an older version lacks some, which then have their defaults. The test harness includes
+//! this file, so it uses nothing else of the crate.
+
+use serde::{Deserialize, Serialize};
+
+/// Declares parts of the status.
+macro_rules! parts {
+    ($($part:item)*) => {$(
+        #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+        #[serde(default, rename_all = "camelCase")]
+        $part
+    )*};
+}
+
+parts! {
+    /// What a member reports about itself.
+    pub struct MemberStatus {
+        pub name: String,
+        pub version: String,
+        pub ready: bool,
+        pub serving: bool,
+        pub clauses: Vec<Condition>,
+        pub start: StartDecision,
+        /// An operator's request that was not carried out.
+        pub request: Option<String>,
+        /// Errors of the connections to peers that do not answer.
+        pub unreached: Vec<String>,
+        pub last_stop: Option<StopDecision>,
+        /// What the leader sees of the desired size, and its next step.
+        pub scale: Vec<String>,
+        pub disk: DiskStatus,
+        pub consensus: ConsensusStatus,
+        /// `None` before consensus runs.
+        pub times: Option<Timing>,
+        pub alarms: Vec<String>,
+        pub members: Vec<ListedMember>,
+        pub backup_failures: Vec<String>,
+        /// Why the level of the cluster does not rise.
+        pub level_held_back: Option<String>,
+    }
+
+    /// A clause of readiness.
+    pub struct Condition {
+        pub name: String,
+        pub holds: bool,
+        pub detail: String,
+    }
+
+    pub struct StartDecision {
+        pub decided: String,
+        /// The command that would help.
+        pub hint: Option<String>,
+    }
+
+    pub struct StopDecision {
+        /// Number of the boot that has stopped.
+        pub start: u64,
+        pub decided: String,
+    }
+
+    pub struct DiskStatus {
+        /// What the disk is, such as `a member`.
+        pub is: String,
+        pub cluster: String,
+        pub node: String,
+        pub boot: u64,
+        pub state_bytes: u64,
+        pub log_bytes: u64,
+        pub snapshot_bytes: u64,
+        /// 0 if the volume is not checked.
+        pub free_bytes: i64,
+        pub sick: Option<String>,
+    }
+
+    pub struct ConsensusStatus {
+        pub leader: Option<String>,
+        pub term: u64,
+        pub purged_index: Option<u64>,
+        pub last_index: u64,
+        pub committed_index: u64,
+        pub applied_index: u64,
+        pub revision: i64,
+        pub compacted_revision: i64,
+        pub failure: Option<String>,
+    }
+
+    /// Measurements, and the timeouts in effect.
+    pub struct Timing {
+        pub flush_millis: f64,
+        pub election_step_millis: f64,
+        pub peers: Vec<PeerTiming>,
+    }
+
+    pub struct PeerTiming {
+        pub id: String,
+        /// `None` before the first measurement.
+        pub round_trip_millis: Option<f64>,
+        pub timeout_millis: f64,
+    }
+
+    pub struct ListedMember {
+        pub id: String,
+        pub name: String,
+        #[serde(rename = "peerURLs")]
+        pub peer_urls: Vec<String>,
+        #[serde(rename = "clientURLs")]
+        pub client_urls: Vec<String>,
+        pub learner: bool,
+        pub leader: bool,
+    }
+}
+
+impl MemberStatus {
+    /// Reads a status from its JSON; `None` if that is something else.
+    pub fn of(json: &serde_json::Value) -> Option<Self> {
+        Self::deserialize(json).ok().filter(|_| json.is_object())
+    }
+
+    /// Returns the member with this node id.
+    pub fn member(&self, id: &str) -> Option<&ListedMember> {
+        self.members.iter().find(|member| member.id == id)
+    }
+}
