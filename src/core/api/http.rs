@@ -21,6 +21,7 @@ use crate::core::mvcc::alarm::AlarmKind;
 use crate::core::mvcc::command::{Range, Refusal};
 use crate::core::raft::lists::whole;
 use crate::core::raft::store::EventInfo;
+use crate::core::status::MemberStatus;
 use crate::core::transport::AnswerBody;
 use crate::core::transport::answers::Answers;
 
@@ -121,14 +122,21 @@ async fn read(api: &Context, linearizable: bool) -> Result<(), Error> {
         // The read succeeded, which is all that this check is about. `data_corruption` reports members whose
         // states differ.
         Ok(_) | Err(Error::Refused(Refusal::Corrupt)) => Ok(()),
+        Err(Error::NotServing(_)) if is_corrupt(api) => Ok(()),
         Err(error) => Err(error),
     }
+}
+
+/// Returns whether a CORRUPT alarm stops this member.
+fn is_corrupt(api: &Context) -> bool {
+    api.store.own_alarms().iter().any(|alarm| alarm.kind == AlarmKind::Corrupt)
 }
 
 /// `/health`.
 async fn health(api: &Context, query: &str) -> Response<AnswerBody> {
     let serializable = has(query, "serializable", Some("true"));
-    let alarm = api.store.alarms().into_iter().find(|alarm| !has(query, "exclude", Some(alarm.kind.name())));
+    let alarm =
+        api.store.own_alarms().into_iter().find(|alarm| !has(query, "exclude", Some(alarm.kind.name())));
     let reason = if let Some(alarm) = alarm {
         Err(alarm::reason(alarm))
     } else if let Some(sickness) = reason_of_dismissal(api).filter(|_| !serializable) {
@@ -228,7 +236,7 @@ async fn client_checks(api: &Context, root: &str, only: Option<&str>, query: &st
 
 /// Fails with etcd's text if the CORRUPT alarm is raised, or with this member's own storage failure.
 fn data_corruption(api: &Context) -> Result<(), String> {
-    if api.store.alarms().iter().any(|alarm| alarm.kind == AlarmKind::Corrupt) {
+    if is_corrupt(api) {
         return Err("alarm activated: CORRUPT".into());
     }
     api.store.position().failure.map_or(Ok(()), Err)
@@ -313,7 +321,7 @@ fn refresh(api: &Context) {
     metrics.isolation.budget_used_bytes.set(signed(budget.used_bytes() as u64));
     let report = api.probe.report();
     metrics.ready.set(report.ready.into());
-    let hint = report.status.pointer("/start/hint").and_then(serde_json::Value::as_str);
+    let hint = MemberStatus::of(&report.status).and_then(|status| status.start.hint);
     metrics.needs_operator.set(i64::from(!report.ready && hint.is_some()));
     let mut view = ClusterView {
         id: position.member,

@@ -46,13 +46,15 @@ impl Member for Uploading {
 
     fn rank(&self) -> Option<u32> {
         let consensus = &self.consensus;
-        let leader = consensus.leader().filter(|_| consensus.leader_is_alive())?;
+        let leader =
+            consensus.leader().filter(|_| consensus.leader_is_alive() && !consensus.is_quarantined())?;
         rank(consensus.id(), &consensus.membership()?.ids(), leader)
     }
 
     fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {
         Box::pin(async move {
             self.consensus.barrier().await?;
+            self.consensus.check_quarantine()?;
             Store::backup(&self.consensus).await
         })
     }

@@ -147,7 +147,7 @@ impl Uploader<'_> {
 
     fn leads(&self) -> bool {
         let consensus = &self.member.consensus;
-        consensus.leader_and_term() == (Some(consensus.id()), self.term)
+        consensus.leader_and_term() == (Some(consensus.id()), self.term) && !consensus.is_quarantined()
     }
 
     /// Keeps the changes after `revision` for some seconds after `since`.

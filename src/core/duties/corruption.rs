@@ -1,5 +1,5 @@
 //! Comparison of the members' stores. If they differ, a CORRUPT alarm names the members that differ from the majority
-//! of the voters. All reads and writes of keys are refused until an operator disarms the alarm. Nothing is replaced,
+//! of the voters. Either these go into quarantine, or all members refuse reads and writes of keys. Nothing is replaced,
 //! because the majority may share a loss.
 //!
 //! * From level 3 on, the leader compares the digests of the contents at one log entry (`docs/design/digest.md`).
@@ -7,7 +7,7 @@
 //!   same revision. If configured, a member compares its own store when it starts, and the leader compares all stores
 //!   periodically.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -17,7 +17,9 @@ use tokio::time::Instant;
 use crate::core::env::simulated::{self, Bug};
 use crate::core::identity::{Level, Membership, NodeId};
 use crate::core::limits;
-use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
+use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause, QUARANTINE_LEVEL};
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::{Command, Request};
 use crate::core::raft::Consensus;
 use crate::core::raft::store::{Store as _, StoreHash};
 
@@ -56,8 +58,13 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Compares what members have found about their stores at the same point.
-fn evaluate<T: PartialEq>(found: &BTreeMap<NodeId, T>, membership: &Membership) -> Verdict {
+/// Compares what members have found about their stores at the same point. Those that are `quarantined` were not asked.
+/// They count among the voters, and for no majority.
+fn evaluate<T: PartialEq>(
+    found: &BTreeMap<NodeId, T>,
+    membership: &Membership,
+    quarantined: &BTreeSet<NodeId>,
+) -> Verdict {
     let mut sums = found.values();
     let Some(first) = sums.next().filter(|_| found.len() > 1) else { return Verdict::NotCompared };
     if sums.all(|sum| sum == first) {
@@ -65,10 +72,21 @@ fn evaluate<T: PartialEq>(found: &BTreeMap<NodeId, T>, membership: &Membership) 
     }
     let Some(right) = found.values().find(|sum| membership.has_quorum(|id| found.get(&id) == Some(*sum)))
     else {
-        return Verdict::Unclear { is_final: membership.voters().all(|id| found.contains_key(&id)) };
+        let is_final = membership.voters().all(|id| found.contains_key(&id) || quarantined.contains(&id));
+        return Verdict::Unclear { is_final };
     };
     let is_named = |sum: &T| (sum == right) == simulated::planted(Bug::CorruptMisnamed);
     Verdict::Differ(found.iter().filter(|(_, sum)| is_named(sum)).map(|(id, _)| *id).collect())
+}
+
+/// Returns the cause of the alarm after a comparison of digests, from the number of `changes` that each member holds. A
+/// member that holds more than the majority may be the only one that has lost nothing, so all must stop.
+fn cause_of(verdict: &Verdict, changes: &BTreeMap<NodeId, u64>, level: Level) -> Cause {
+    let Verdict::Differ(named) = verdict else { return Cause::Held };
+    let most = |are_named| {
+        changes.iter().filter(|(id, _)| named.contains(id) == are_named).map(|(_, count)| *count).max()
+    };
+    if level >= QUARANTINE_LEVEL && most(true) <= most(false) { Cause::Quarantine } else { Cause::Held }
 }
 
 /// Returns the hashes that cover the same revisions as `mine`.
@@ -111,22 +129,25 @@ pub(crate) async fn digests_periodically(consensus: Consensus) {
     let mut unclear = UnclearRounds::default();
     loop {
         tokio::time::sleep(limits::DIGESTS_INTERVAL).await;
-        let verdict = compare_digests(&consensus).await;
+        let (verdict, cause) = compare_digests(&consensus).await;
         if unclear.is_due(&verdict) && !simulated::planted(Bug::CorruptUntold) {
-            raise_alarm(&consensus, &verdict).await;
+            raise_alarm(&consensus, &verdict, cause).await;
         }
     }
 }
 
-/// Runs one comparison of the digests, if this member leads, all members have digests, and no alarm says already that
-/// they differ.
-async fn compare_digests(consensus: &Consensus) -> Verdict {
+/// Runs one comparison of the digests, if this member leads, all members have digests, and no alarm has stopped
+/// them all.
+async fn compare_digests(consensus: &Consensus) -> (Verdict, Cause) {
     let is_due =
         consensus.is_leader() && consensus.level() >= Level::DIGESTS && !consensus.machine().is_corrupt();
-    let Some(membership) = consensus.membership().filter(|_| is_due) else { return Verdict::NotCompared };
+    let Some(membership) = consensus.membership().filter(|_| is_due) else {
+        return (Verdict::NotCompared, Cause::Held);
+    };
+    let quarantined = consensus.machine().cluster().alarms.quarantined();
     let ask = |member: NodeId| async move { (member, consensus.digests_of(member).await) };
     let mut recent = BTreeMap::new();
-    for (member, answer) in join_all(membership.ids().into_iter().map(ask)).await {
+    for (member, answer) in join_all(membership.ids().difference(&quarantined).copied().map(ask)).await {
         match answer {
             Ok(digests) => {
                 recent.insert(member, digests);
@@ -135,14 +156,16 @@ async fn compare_digests(consensus: &Consensus) -> Verdict {
         }
     }
     let (index, digests) = at_one_entry(&recent);
-    let verdict = evaluate(&digests, &membership);
+    let verdict = evaluate(&digests, &membership, &quarantined);
     tracing::debug!(index, %verdict, "digests were compared");
     if matches!(verdict, Verdict::Differ(_) | Verdict::Unclear { .. }) {
-        for (member, digest) in digests {
+        for (member, digest) in &digests {
             tracing::warn!(index, %member, %digest, "the digests differ; this is that of one member");
         }
     }
-    verdict
+    let changes = digests.iter().map(|(member, digest)| (*member, digest.changes())).collect();
+    let cause = cause_of(&verdict, &changes, consensus.level());
+    (verdict, cause)
 }
 
 /// Compares the stores when the member starts.
@@ -152,7 +175,7 @@ pub(super) async fn at_start(consensus: Consensus) {
         if consensus.barrier().await.is_ok() {
             let verdict = compare(&consensus).await;
             if verdict != Verdict::NotCompared {
-                return raise_alarm(&consensus, &verdict).await;
+                return raise_alarm(&consensus, &verdict, Cause::Held).await;
             }
         }
         tokio::time::sleep(RETRY).await;
@@ -174,21 +197,21 @@ pub(super) async fn periodically(consensus: Consensus, interval: Duration) {
                 "the stores were not compared, because no other member sent a hash of the same revisions"
             );
         }
-        raise_alarm(&consensus, &verdict).await;
+        raise_alarm(&consensus, &verdict, Cause::Held).await;
     }
 }
 
 /// Runs one comparison now, and raises the alarm if the stores differ.
 #[cfg(test)]
 pub(crate) async fn compare_now(consensus: &Consensus) {
-    raise_alarm(consensus, &compare(consensus).await).await;
+    raise_alarm(consensus, &compare(consensus).await, Cause::Held).await;
 }
 
 /// The same with the digests. Returns the verdict as text.
 #[cfg(test)]
 pub(crate) async fn compare_digests_now(consensus: &Consensus) -> String {
-    let verdict = compare_digests(consensus).await;
-    raise_alarm(consensus, &verdict).await;
+    let (verdict, cause) = compare_digests(consensus).await;
+    raise_alarm(consensus, &verdict, cause).await;
     verdict.to_string()
 }
 
@@ -215,29 +238,38 @@ async fn compare(consensus: &Consensus) -> Verdict {
             Err(_) => tracing::debug!(%member, "the member's store was not compared: the request timed out"),
         }
     }
-    let verdict = evaluate(&comparable(mine, &hashes), &membership);
+    let verdict = evaluate(&comparable(mine, &hashes), &membership, &BTreeSet::new());
     tracing::debug!(revision = mine.hash_revision, took = ?started.elapsed(), %verdict, "stores were compared");
     verdict
 }
 
 /// Raises the alarm if the stores differ.
-async fn raise_alarm(consensus: &Consensus, verdict: &Verdict) {
+async fn raise_alarm(consensus: &Consensus, verdict: &Verdict, cause: Cause) {
     let whose = match verdict {
         Verdict::NotCompared | Verdict::Equal(_) => return,
         Verdict::Differ(members) => members.clone(),
         // As in etcd, the alarm names no member then.
         Verdict::Unclear { .. } => vec![NodeId::default()],
     };
-    tracing::error!(
-        %verdict,
-        "the members' stores differ; reads and writes of keys are refused until the CORRUPT alarm is disarmed"
-    );
+    let effect = if cause == Cause::Quarantine {
+        "these serve no clients until their volumes are replaced"
+    } else {
+        "reads and writes of keys are refused until the CORRUPT alarm is disarmed"
+    };
+    tracing::error!(%verdict, "the members' stores differ; {effect}");
     for member in whose {
         let alarm = Alarm { kind: AlarmKind::Corrupt, member };
-        let command = AlarmCommand { alarm, cause: Cause::Held, raised: true };
+        let command = AlarmCommand { alarm, cause, raised: true };
         if let Err(error) = consensus.set_alarm(command).await {
             tracing::error!(%error, %member, "the CORRUPT alarm could not be raised");
+            return;
         }
+    }
+    let event = consensus.content_event(&format!("the members' stores differ: {verdict}; {effect}"));
+    if let Err(error) =
+        consensus.propose(Request::anonymous(Command::Cluster(ClusterCommand::Note(event)))).await
+    {
+        tracing::debug!(%error, "the event about the CORRUPT alarm was not recorded");
     }
 }
 
@@ -252,7 +284,11 @@ mod tests {
     /// Compares the sums of the members 0, 1, …, of which the first `voters` vote. 0 stands for no answer.
     fn verdict(sums: &[u32], voters: u16) -> Verdict {
         let found = (0..).map(id).zip(sums.iter().copied()).filter(|(_, sum)| *sum != 0).collect();
-        evaluate(&found, &Membership { configs: vec![(0..voters).map(id).collect()], members: Vec::new() })
+        evaluate(
+            &found,
+            &Membership { configs: vec![(0..voters).map(id).collect()], members: Vec::new() },
+            &BTreeSet::new(),
+        )
     }
 
     #[test]
@@ -301,6 +337,35 @@ mod tests {
         assert_eq!(verdict(&[7, 8, 8, 7, 7], 3), Verdict::Differ(vec![id(0), id(3), id(4)]));
         assert_eq!(verdict(&[7, 8, 7], 2), Verdict::Unclear { is_final: true });
         assert_eq!(verdict(&[7, 8], 1), Verdict::Differ(vec![id(1)]));
+    }
+
+    #[test]
+    fn a_second_difference_is_judged_against_all_voters() {
+        let beside_first = |sums: &[u32]| {
+            let found = (1..).map(id).zip(sums.iter().copied()).filter(|(_, sum)| *sum != 0).collect();
+            let configs = vec![(0..=sums.len() as u16).map(id).collect()];
+            evaluate(&found, &Membership { configs, members: Vec::new() }, &BTreeSet::from([id(0)]))
+        };
+        assert_eq!(beside_first(&[7, 0]), Verdict::NotCompared, "a sound member may restart");
+        assert_eq!(beside_first(&[7, 8]), Verdict::Unclear { is_final: true });
+        assert_eq!(beside_first(&[7, 7, 7, 8]), Verdict::Differ(vec![id(4)]));
+        assert_eq!(
+            beside_first(&[7, 7, 8, 0]),
+            Verdict::Unclear { is_final: false },
+            "two of five are no majority"
+        );
+    }
+
+    #[test]
+    fn only_a_minority_that_holds_no_more_changes_goes_into_quarantine() {
+        let cause = |verdict: &Verdict, changes: [u64; 3], level| {
+            cause_of(verdict, &(0..).map(id).zip(changes).collect(), level)
+        };
+        let third = Verdict::Differ(vec![id(2)]);
+        let causes = [8, 9, 10].map(|changes| cause(&third, [9, 9, changes], QUARANTINE_LEVEL));
+        assert_eq!(causes, [Cause::Quarantine, Cause::Quarantine, Cause::Held]);
+        assert_eq!(cause(&third, [9, 9, 8], Level::DIGESTS), Cause::Held);
+        assert_eq!(cause(&Verdict::Unclear { is_final: true }, [9, 8, 7], QUARANTINE_LEVEL), Cause::Held);
     }
 
     #[test]

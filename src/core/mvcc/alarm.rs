@@ -1,4 +1,4 @@
-//! Alarms: replicated faults of the cluster. All members refuse the same commands while an alarm is raised.
+//! Alarms: replicated faults of the cluster. All members apply the same commands while an alarm is raised.
 //!
 //! An alarm names one member and one kind, and has a cause:
 //! * *Held*: raised by a client, or because the quota is used up. It stays until a client disarms it, as in
@@ -7,6 +7,8 @@
 //!   there is room again. A client may disarm it too, and so does the leader if the member is unreachable for
 //!   long. The member raises it again if its volume is still full. The alarm is removed together with its
 //!   member.
+//! * *Quarantine*: a CORRUPT alarm of the leader about a member whose store differs from that of a majority. Only that
+//!   member stops serving, and no command is refused. A client may disarm it. It is removed together with its member.
 //!
 //! Clients do not see the cause, only whether an alarm is raised.
 
@@ -15,7 +17,7 @@ use std::collections::BTreeSet;
 pub use setstone_client::mvcc::alarm::{Alarm, AlarmKind};
 
 use super::refusal::Refusal;
-use crate::core::identity::NodeId;
+use crate::core::identity::{Level, NodeId};
 use crate::core::limits;
 
 /// Reason why an alarm is raised.
@@ -27,7 +29,12 @@ pub(crate) enum Cause {
     Held = 0,
     /// The member's volume is nearly full. The member disarms the alarm itself.
     Disk = 1,
+    /// The member's store differs from that of a majority of the voters.
+    Quarantine = 2,
 }
+
+/// The first level with [`Cause::Quarantine`].
+pub(crate) const QUARANTINE_LEVEL: Level = Level(4);
 
 impl Cause {
     /// Returns the cause with this number.
@@ -35,6 +42,7 @@ impl Cause {
         match number {
             0 => Some(Self::Held),
             1 => Some(Self::Disk),
+            2 => Some(Self::Quarantine),
             _ => None,
         }
     }
@@ -76,6 +84,27 @@ impl Alarms {
         self.0.iter().any(|(alarm, _)| alarm.kind == kind)
     }
 
+    /// Returns whether a CORRUPT alarm stops all members.
+    pub(crate) fn stop_all(&self) -> bool {
+        self.0.iter().any(|(alarm, cause)| alarm.kind == AlarmKind::Corrupt && *cause != Cause::Quarantine)
+    }
+
+    /// Returns the members that are in quarantine.
+    pub(crate) fn quarantined(&self) -> BTreeSet<NodeId> {
+        self.0
+            .iter()
+            .filter(|(_, cause)| *cause == Cause::Quarantine)
+            .map(|(alarm, _)| alarm.member)
+            .collect()
+    }
+
+    /// Returns whether a raised alarm has an effect on `member`. The quarantine of another one has none.
+    pub(crate) fn affects(&self, alarm: Alarm, member: NodeId) -> bool {
+        alarm.member == member
+            || !self.0.contains(&(alarm, Cause::Quarantine))
+            || self.0.contains(&(alarm, Cause::Held))
+    }
+
     /// Returns the members whose volumes are nearly full.
     pub fn full_volumes(&self) -> Vec<NodeId> {
         self.0.iter().filter(|(_, cause)| *cause == Cause::Disk).map(|(alarm, _)| alarm.member).collect()
@@ -104,7 +133,8 @@ impl Alarms {
             }
             return Ok(vec![alarm]);
         }
-        let causes: &[Cause] = if cause == Cause::Held { &[Cause::Held, Cause::Disk] } else { &[cause] };
+        let causes: &[Cause] =
+            if cause == Cause::Held { &[Cause::Held, Cause::Disk, Cause::Quarantine] } else { &[cause] };
         let mut lowered = Vec::new();
         for cause in causes {
             if self.0.remove(&(alarm, *cause)) {
@@ -115,7 +145,7 @@ impl Alarms {
         Ok(lowered)
     }
 
-    /// Removes the alarms about full volumes whose members have left the cluster.
+    /// Removes the alarms about the volumes and stores of members that have left the cluster.
     pub(super) fn remove_former_members(
         &mut self,
         is_member: impl Fn(NodeId) -> bool,
@@ -124,7 +154,7 @@ impl Alarms {
         let gone: Vec<StoredAlarm> = self
             .0
             .iter()
-            .filter(|(alarm, cause)| *cause == Cause::Disk && !is_member(alarm.member))
+            .filter(|(alarm, cause)| *cause != Cause::Held && !is_member(alarm.member))
             .copied()
             .collect();
         for kept in gone {

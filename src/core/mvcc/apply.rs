@@ -106,7 +106,7 @@ impl State {
         self.area.place(&mut applied.changes);
         self.write_cluster(&touched, &mut applied.changes);
         restored.write(self, &mut applied.changes);
-        self.keep_digest(at.index);
+        self.keep_digest(at.index, &touched);
         applied
     }
 

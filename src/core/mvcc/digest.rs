@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::alarm::AlarmKind;
 use super::area::Area;
 use super::auth::{Auth, Pieces};
+use super::cluster::Touched;
 use super::load::{HistoryReader, Reason};
 use super::small::{self, Item};
 use super::state::NEVER;
@@ -93,6 +94,11 @@ impl Digest {
         self.keys
     }
 
+    /// Returns the number of changes in the history.
+    pub(crate) fn changes(&self) -> u64 {
+        self.history.count
+    }
+
     /// Returns the digest of the same content without an open restore.
     pub(crate) fn without_restore(self) -> Self {
         Self { staged: Tally::default(), ..self }
@@ -146,8 +152,8 @@ impl State {
     }
 
     /// Keeps the logical digest after the log entry `index`, if that is one of the entries at which all members do.
-    pub(super) fn keep_digest(&mut self, index: u64) {
-        if self.cluster.alarms.is_raised(AlarmKind::Corrupt) {
+    pub(super) fn keep_digest(&mut self, index: u64, touched: &Touched) {
+        if touched.alarms.iter().any(|(alarm, _)| alarm.kind == AlarmKind::Corrupt) {
             // A difference that was reported and mended must not raise the alarm again.
             self.kept_digests.clear();
         } else if index.is_multiple_of(limits::DIGEST_EVERY_ENTRIES)

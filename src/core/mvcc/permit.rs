@@ -179,7 +179,7 @@ impl Alarms {
             | Command::Compact(_)
             | Command::Lease(_) => true,
         };
-        if of_keys && self.is_raised(AlarmKind::Corrupt) {
+        if of_keys && self.stop_all() {
             return Some(Refusal::Corrupt);
         }
         (command.cost() > 0 && self.is_raised(AlarmKind::NoSpace)).then_some(Refusal::NoSpace)

@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::alarm::AlarmKind;
 use super::area::Area;
 use super::auth::Auth;
 use super::cluster::Cluster;
@@ -201,9 +200,9 @@ impl State {
         self.history_bytes
     }
 
-    /// Refuses reads of keys while the CORRUPT alarm is raised.
+    /// Refuses reads of keys while a CORRUPT alarm stops all members.
     pub(super) fn check_readable(&self) -> Result<(), Refusal> {
-        if self.cluster.alarms.is_raised(AlarmKind::Corrupt) {
+        if self.cluster.alarms.stop_all() {
             return Err(Refusal::Corrupt);
         }
         Ok(())

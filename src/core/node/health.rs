@@ -17,10 +17,12 @@ use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::membership::ready::{self, Look};
 use crate::core::membership::{Local as _, Readiness, StartState, Step, readiness};
-use crate::core::raft::store::Store;
+use crate::core::raft::store::{MemberInfo, Store};
 use crate::core::raft::{Gate, level_held_back};
+use crate::core::status::{self, MemberStatus};
 use crate::core::storage::Log;
 use crate::core::transport::dismissal::Dismissal;
+use crate::core::watch::Hub;
 
 /// Interval between evaluations of readiness. Changes of the leader and of the start decision trigger
 /// additional ones. Each evaluation wakes an idle member.
@@ -39,7 +41,7 @@ pub(super) struct Health {
     ready: watch::Sender<bool>,
     /// Whether clients stay while the disk is sick, but has not hung.
     serves_when_slow: bool,
-    dismissal: OnceLock<Dismissal>,
+    clients: OnceLock<(Dismissal, Hub)>,
     inner: Mutex<Inner>,
 }
 
@@ -100,7 +102,7 @@ impl Health {
             serving,
             ready,
             serves_when_slow: false,
-            dismissal: OnceLock::new(),
+            clients: OnceLock::new(),
             inner: Mutex::new(inner),
         }
     }
@@ -110,9 +112,9 @@ impl Health {
         Self { serves_when_slow, ..self }
     }
 
-    /// Sets the switch by which a member with a sick disk lets its clients go.
-    pub(super) fn bind_dismissal(&self, dismissal: Dismissal) {
-        self.dismissal.get_or_init(|| dismissal);
+    /// Sets the switches by which a member lets its clients go, and ends the watches of its own process.
+    pub(super) fn bind_clients(&self, dismissal: Dismissal, hub: Hub) {
+        self.clients.get_or_init(|| (dismissal, hub));
     }
 
     /// Makes the member unready from now on.
@@ -212,12 +214,18 @@ impl Health {
     fn evaluate(&self) -> Readiness {
         let start = self.start.borrow().clone();
         let (mut readiness, sickness) = (readiness(&self.gather(&start)), self.reason_to_dismiss());
-        if let Some(dismissal) = self.dismissal.get() {
-            dismissal.set(sickness.is_some());
+        let quarantine = self.gate.consensus().and_then(|consensus| consensus.check_quarantine().err());
+        if let Some((dismissal, hub)) = self.clients.get() {
+            dismissal.set(sickness.is_some() || quarantine.is_some());
+            hub.set_paused(quarantine.is_some());
         }
-        if let Some(detail) = sickness {
-            (readiness.ready, readiness.serving) = (false, false);
-            readiness.clauses.push(ready::Clause { name: "disk_sound", holds: false, detail });
+        for (name, detail) in
+            [("disk_sound", sickness), ("store_agrees", quarantine.map(|error| error.to_string()))]
+        {
+            if let Some(detail) = detail {
+                (readiness.ready, readiness.serving) = (false, false);
+                readiness.clauses.push(ready::Clause { name, holds: false, detail });
+            }
         }
         let changed = |value: bool| move |current: &mut bool| std::mem::replace(current, value) != value;
         self.serving.send_if_modified(changed(readiness.serving));
@@ -268,87 +276,94 @@ impl Health {
         silent.filter_map(|(name, _)| book.trouble(&book.directory().find(name)?)).collect()
     }
 
-    fn status(&self, readiness: &Readiness) -> serde_json::Value {
-        let position = self.gate.position();
-        let disk = self.disk.disk();
-        let start = self.start.borrow();
-        let members: Vec<_> = self
-            .gate
-            .members()
-            .into_iter()
-            .map(|member| {
-                serde_json::json!({
-                    "id": member.id.to_string(),
-                    "name": member.name,
-                    "peerURLs": member.peer_urls,
-                    "clientURLs": member.client_urls,
-                    "learner": member.is_learner,
-                    "leader": position.leader == Some(member.id),
-                })
-            })
-            .collect();
-        let (decided, hint) = self.decision(&start);
-        let (used, events) = (self.gate.disk_use(), self.gate.events());
+    fn status(&self, readiness: &Readiness) -> MemberStatus {
+        let (position, start) = (self.gate.position(), self.start.borrow());
+        let member = |member: MemberInfo| status::ListedMember {
+            id: member.id.to_string(),
+            name: member.name,
+            peer_urls: member.peer_urls,
+            client_urls: member.client_urls,
+            learner: member.is_learner,
+            leader: position.leader == Some(member.id),
+        };
+        let condition = |clause: &ready::Clause| status::Condition {
+            name: clause.name.into(),
+            holds: clause.holds,
+            detail: clause.detail.clone(),
+        };
+        let ((decided, hint), events) = (self.decision(&start), self.gate.events());
         let texts = events.iter().map(|event| &*event.text);
-        // 0 if the volume is not checked.
-        let free = self.gate.consensus().map_or(0, |consensus| consensus.metrics().disk_free_bytes.get());
-        serde_json::json!({
-            "name": self.name,
-            "version": env!("CARGO_PKG_VERSION"),
-            "ready": readiness.ready,
-            "serving": readiness.serving,
-            "clauses": readiness.clauses.iter().map(|clause| serde_json::json!({
-                "name": clause.name, "holds": clause.holds, "detail": clause.detail,
-            })).collect::<Vec<_>>(),
-            "start": { "decided": decided, "hint": hint },
-            "request": self.disk.unfulfilled_request(),
-            "unreached": self.connection_errors(&start),
-            "lastStop": self.disk.last_stop().map(|stop| serde_json::json!({
-                "start": stop.boot, "decided": stop.decided,
-            })),
-            "scale": *self.scale.borrow(),
-            "disk": {
-                "is": if self.disk.is_loading() { "being opened".into() } else { disk.what.to_string() },
-                "cluster": disk.cluster.to_string(),
-                "node": disk.node_id.to_string(),
-                "boot": disk.boot.number,
-                "stateBytes": used.state, "logBytes": used.log, "snapshotBytes": used.snapshots,
-                "freeBytes": free,
-                "sick": self.gate.sick_disk(),
+        let last_stop = self.disk.last_stop();
+        MemberStatus {
+            name: self.name.clone(),
+            version: env!("CARGO_PKG_VERSION").into(),
+            ready: readiness.ready,
+            serving: readiness.serving,
+            clauses: readiness.clauses.iter().map(condition).collect(),
+            start: status::StartDecision { decided, hint },
+            request: self.disk.unfulfilled_request(),
+            unreached: self.connection_errors(&start),
+            last_stop: last_stop.map(|stop| status::StopDecision { start: stop.boot, decided: stop.decided }),
+            scale: self.scale.borrow().clone(),
+            disk: self.disk_status(),
+            times: self.gate.consensus().map(timing),
+            alarms: self.gate.alarms().iter().map(ToString::to_string).collect(),
+            members: self.gate.members().into_iter().map(member).collect(),
+            backup_failures: Uploads::failures(&texts).into_iter().map(Into::into).collect(),
+            level_held_back: position
+                .leader
+                .and_then(|_| level_held_back(texts, position.term))
+                .map(Into::into),
+            consensus: status::ConsensusStatus {
+                leader: position.leader.map(|id| id.to_string()),
+                term: position.term,
+                purged_index: self
+                    .gate
+                    .consensus()
+                    .and_then(|consensus| Some(consensus.log().purged()?.index)),
+                last_index: position.last_index,
+                committed_index: position.committed_index,
+                applied_index: position.applied_index,
+                revision: position.revision,
+                compacted_revision: position.compacted,
+                failure: position.failure,
             },
-            "consensus": {
-                "leader": position.leader.map(|id| id.to_string()),
-                "term": position.term,
-                "purgedIndex": self.gate.consensus().and_then(|consensus| Some(consensus.log().purged()?.index)),
-                "lastIndex": position.last_index,
-                "committedIndex": position.committed_index,
-                "appliedIndex": position.applied_index,
-                "revision": position.revision,
-                "compactedRevision": position.compacted,
-                "failure": position.failure,
-            },
-            "times": self.gate.consensus().map(times),
-            "alarms": self.gate.alarms().iter().map(ToString::to_string).collect::<Vec<_>>(),
-            "members": members,
-            "backupFailures": Uploads::failures(&texts),
-            "levelHeldBack": position.leader.and_then(|_| level_held_back(texts, position.term)),
-        })
+        }
+    }
+
+    fn disk_status(&self) -> status::DiskStatus {
+        let (disk, used) = (self.disk.disk(), self.gate.disk_use());
+        status::DiskStatus {
+            is: if self.disk.is_loading() { "being opened".into() } else { disk.what.to_string() },
+            cluster: disk.cluster.to_string(),
+            node: disk.node_id.to_string(),
+            boot: disk.boot.number,
+            state_bytes: used.state,
+            log_bytes: used.log,
+            snapshot_bytes: used.snapshots,
+            free_bytes: self
+                .gate
+                .consensus()
+                .map_or(0, |consensus| consensus.metrics().disk_free_bytes.get()),
+            sick: self.gate.sick_disk(),
+        }
     }
 }
 
-/// Returns the measurements and timeouts of a member, in milliseconds.
-fn times(consensus: &crate::core::raft::Consensus) -> serde_json::Value {
+/// Returns the measurements and timeouts of a member.
+fn timing(consensus: &crate::core::raft::Consensus) -> status::Timing {
     let times = consensus.times();
     let millis = |time: Duration| (time.as_secs_f64() * 1e4).round() / 10.0;
-    serde_json::json!({
-        "flushMillis": millis(times.flush),
-        "electionStepMillis": millis(times.election_step),
-        "peers": times.peers.iter().map(|peer| serde_json::json!({
-            "id": peer.id.to_string(),
-            "roundTripMillis": (!peer.round_trip.is_zero()).then(|| millis(peer.round_trip)),
-            "timeoutMillis": millis(peer.timeout),
-        })).collect::<Vec<_>>(),
-    })
+    let peers = times.peers.iter().map(|peer| status::PeerTiming {
+        id: peer.id.to_string(),
+        round_trip_millis: (!peer.round_trip.is_zero()).then(|| millis(peer.round_trip)),
+        timeout_millis: millis(peer.timeout),
+    });
+    status::Timing {
+        flush_millis: millis(times.flush),
+        election_step_millis: millis(times.election_step),
+        peers: peers.collect(),
+    }
 }
 
 impl Probe for Health {
@@ -366,7 +381,7 @@ impl Probe for Health {
             live: readiness.live,
             ready: readiness.ready,
             serving: readiness.serving,
-            status: self.status(&readiness),
+            status: serde_json::to_value(self.status(&readiness)).unwrap_or_default(),
             clauses: readiness
                 .clauses
                 .into_iter()

@@ -5,6 +5,8 @@
 //! committed. To keep reads from going backwards, local reads wait until the new process has applied one read
 //! index. Until then the member also does not know the users of the cluster. etcd does not answer clients before
 //! that either.
+//!
+//! In quarantine it refuses every call that the content answers (`docs/design/digest.md`).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -28,7 +30,7 @@ use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::mvcc::alarm::Alarm;
 use crate::core::mvcc::auth::Principal;
-use crate::core::mvcc::command::{Lifetime, Range, RangeResult, Reply, Request, Txn, TxnResult};
+use crate::core::mvcc::command::{Command, Lifetime, Range, RangeResult, Reply, Request, Txn, TxnResult};
 use crate::core::mvcc::restore::RestoreMode;
 use crate::core::proto::content::Head;
 
@@ -91,6 +93,18 @@ impl Gate {
         Ok(consensus)
     }
 
+    /// Returns consensus for a read of the content.
+    async fn readable(&self) -> Result<&Consensus, Error> {
+        let consensus = self.caught_up().await?;
+        consensus.check_quarantine().map(|()| consensus)
+    }
+
+    /// Returns consensus for a call that the content answers.
+    fn serving(&self) -> Result<&Consensus, Error> {
+        let consensus = self.get()?;
+        consensus.check_quarantine().map(|()| consensus)
+    }
+
     /// Waits until this process has applied a read index, however long that takes.
     pub(crate) async fn catch_up(&self) {
         while self.caught_up().await.is_err() {
@@ -106,10 +120,15 @@ impl Store for Gate {
         request: Request,
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<Written, Error>> {
-        match self.get() {
-            Ok(consensus) => consensus.write(request, share),
-            Err(error) => Box::pin(std::future::ready(Err(error))),
+        if matches!(request.command, Command::Cluster(_)) {
+            return Box::pin(async move { self.get()?.write(request, share).await });
         }
+        Box::pin(async move {
+            let written = self.serving()?.write(request, share).await;
+            // The quarantine may have begun meanwhile. The other members may then have another result.
+            self.serving().map_err(|error| Error::OutcomeUnknown(error.to_string()))?;
+            written
+        })
     }
 
     fn busy(&self) -> Option<BoxFuture<'_, ()>> {
@@ -121,14 +140,14 @@ impl Store for Gate {
     }
 
     fn grant(&self, by: Principal, id: i64, ttl: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
-        match self.get() {
+        match self.serving() {
             Ok(consensus) => consensus.grant(by, id, ttl),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
     }
 
     fn lifetime(&self, question: LeaseQuestion) -> BoxFuture<'_, Result<Lifetime, Error>> {
-        match self.get() {
+        match self.serving() {
             Ok(consensus) => consensus.lifetime(question),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
@@ -146,16 +165,16 @@ impl Store for Gate {
         Box::pin(async move {
             self.get()?.barrier().await?;
             self.inner.caught_up.store(true, Ordering::Release);
-            Ok(())
+            self.serving().map(drop)
         })
     }
 
     fn range(&self, range: Range) -> BoxFuture<'_, Result<Partial<RangeResult>, Error>> {
-        Box::pin(async move { self.caught_up().await?.range(range).await })
+        Box::pin(async move { self.readable().await?.range(range).await })
     }
 
     fn range_part(&self, range: Range, bytes: usize) -> BoxFuture<'_, Result<RangeResult, Error>> {
-        Box::pin(async move { self.caught_up().await?.range_part(range, bytes).await })
+        Box::pin(async move { self.readable().await?.range_part(range, bytes).await })
     }
 
     fn read_txn<'a>(
@@ -163,7 +182,7 @@ impl Store for Gate {
         txn: Txn,
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<Partial<TxnResult>, Error>> {
-        Box::pin(async move { self.caught_up().await?.read_txn(txn, share).await })
+        Box::pin(async move { self.readable().await?.read_txn(txn, share).await })
     }
 
     fn hash(&self, revision: i64) -> BoxFuture<'_, Result<StoreHash, Error>> {
@@ -186,7 +205,7 @@ impl Store for Gate {
     }
 
     fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {
-        Box::pin(async move { self.caught_up().await?.backup().await })
+        Box::pin(async move { self.readable().await?.backup().await })
     }
 
     fn restore<'a>(

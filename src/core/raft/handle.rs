@@ -384,6 +384,27 @@ impl Consensus {
         self.inner.sickness.borrow().is_some()
     }
 
+    /// Whether this member's store differs from that of the majority, so that it must not serve or pass it on.
+    pub(crate) fn is_quarantined(&self) -> bool {
+        self.machine().quarantines(self.id())
+    }
+
+    /// Fails while this member is in quarantine.
+    pub(crate) fn check_quarantine(&self) -> Result<(), Error> {
+        if self.is_quarantined() {
+            let id = self.id();
+            return Err(Error::NotServing(format!(
+                "the store of {id} differs from that of the majority (alarm CORRUPT); use another member, and replace this one's volume"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Whether this member should leave the lead to another one.
+    pub(super) fn shuns_lead(&self) -> bool {
+        self.is_sick() || self.is_quarantined()
+    }
+
     /// Waits until consensus has ended or the state is lost; returns the reason.
     pub async fn failed(&self) -> String {
         // openraft closes this channel when it ends. It changes rarely; the channel of all metrics changes

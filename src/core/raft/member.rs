@@ -23,7 +23,7 @@ use super::backups::restore;
 use super::disk::mark_writer;
 use super::handle::{Consensus, Inner, Parts, Queues};
 use super::housekeeping;
-use super::leadership::{disk_watch, reach, stall, timers};
+use super::leadership::{disk_watch, hand_over, reach, stall, timers};
 use super::leases::lease_keeper;
 use super::membership::levels;
 use super::messages::boots::Sender;
@@ -248,7 +248,7 @@ impl Consensus {
         self.spawn(housekeeping::copy_index(self.clone()));
         self.spawn(housekeeping::watch_leader(self.clone(), self.inner.metrics.clone()));
         self.spawn(disk_watch::run(self.clone()));
-        self.spawn(disk_watch::hand_over_while_sick(self.clone()));
+        self.spawn(hand_over::while_unfit(self.clone()));
         self.spawn(mark_writer::run(self.clone()));
         self.spawn(reach::watch_leader(self.clone()));
         self.spawn(reach::watch_large_packets(self.clone()));

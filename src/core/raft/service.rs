@@ -33,6 +33,7 @@ use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::metrics::PeerTraffic;
+use crate::core::mvcc::command::Rejection;
 use crate::core::proto::peer::raft_server::{Raft, RaftServer};
 use crate::core::proto::peer::{
     AppendRequest, AppendResponse, Blank, Envelope, ForwardRequest, ForwardResponse, ForwardedReply,
@@ -202,7 +203,7 @@ impl Raft for Service {
     ) -> Result<Response<TransferLeaderResponse>, Status> {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
-        if message.to == consensus.id().0 && consensus.is_sick() {
+        if message.to == consensus.id().0 && consensus.shuns_lead() {
             return Ok(Response::new(TransferLeaderResponse { accepted: false }));
         }
         let from = message.from_leader.as_ref().ok_or_else(|| Status::invalid_argument("no vote"))?;
@@ -286,9 +287,12 @@ impl Raft for Service {
             }
         });
         let replies = tokio_stream::wrappers::UnboundedReceiverStream::new(answered)
-            .map(move |(number, proposed)| {
-                if let Ok(applied) = &proposed {
+            .map(move |(number, mut proposed)| {
+                if let Ok(applied) = &mut proposed {
                     consensus.note_awaited(applied.index);
+                    if consensus.is_quarantined() {
+                        applied.reply = Err(Rejection::Unanswered);
+                    }
                 }
                 ForwardedReply { number, reply: Some(wire::proposed_to_wire(proposed)) }
             })

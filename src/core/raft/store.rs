@@ -232,6 +232,15 @@ impl dyn Store {
         }
     }
 
+    /// Returns the alarms that have an effect on this member.
+    pub(crate) fn own_alarms(&self) -> Vec<Alarm> {
+        let (mut alarms, member) = (self.alarms(), self.origin().member);
+        if !alarms.is_empty() {
+            self.look(&mut |state| alarms.retain(|alarm| state.cluster().alarms.affects(*alarm, member)));
+        }
+        alarms
+    }
+
     /// Waits until [`Store::is_caught_up`] before a call that describes this member. Operators make such calls
     /// when nothing else works, so this does not wait for an election.
     ///

@@ -58,6 +58,7 @@ struct Shared {
     inner: Mutex<Inner>,
     budget: budget::Budget,
     is_closed: AtomicBool,
+    is_paused: AtomicBool,
 }
 
 /// State under the lock.
@@ -155,6 +156,7 @@ impl Hub {
             inner: Mutex::default(),
             budget,
             is_closed: AtomicBool::new(false),
+            is_paused: AtomicBool::new(false),
         }))
     }
 
@@ -225,6 +227,21 @@ impl Hub {
     /// Ends all sessions and opens no new ones, because the member is stopping.
     pub fn close(&self) {
         self.0.is_closed.store(true, Ordering::Release);
+        self.wake_all();
+    }
+
+    /// Ends all sessions and opens no new ones, for as long as the state must not be shown.
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        if !self.0.is_paused.swap(is_paused, Ordering::AcqRel) && is_paused {
+            self.wake_all();
+        }
+    }
+
+    fn is_closed(&self) -> bool {
+        self.0.is_closed.load(Ordering::Acquire) || self.0.is_paused.load(Ordering::Acquire)
+    }
+
+    fn wake_all(&self) {
         for stream in self.lock().streams.slots.iter().flatten() {
             stream.wake.notify_one();
         }
@@ -233,7 +250,7 @@ impl Hub {
     /// Adds a stream. Returns its handle, the source, and the revision up to which events were distributed
     /// before. Returns `None` before the hub is bound, and after it is closed.
     pub(super) fn add_stream(&self, share: &budget::Share) -> Option<(StreamHandle, Arc<dyn Source>, i64)> {
-        if self.0.is_closed.load(Ordering::Acquire) {
+        if self.is_closed() {
             return None;
         }
         let source = self.0.source.get()?.clone();
@@ -314,7 +331,7 @@ impl StreamHandle {
 
     /// Returns whether the member is stopping.
     pub(super) fn is_closed(&self) -> bool {
-        self.hub.0.is_closed.load(Ordering::Acquire)
+        self.hub.is_closed()
     }
 
     pub(super) fn encode(&self) -> Encode {

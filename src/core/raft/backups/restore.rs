@@ -62,7 +62,7 @@ impl Consensus {
     }
 
     /// Returns an event of this member.
-    pub(in crate::core::raft) fn content_event(&self, text: &str) -> ClusterEvent {
+    pub(crate) fn content_event(&self, text: &str) -> ClusterEvent {
         let (id, at) = (self.inner.random.next_u64(), self.inner.clock.unix_millis());
         let membership = self.membership().unwrap_or_default();
         let pod = membership.member(self.id()).map_or_else(String::new, |member| member.name.clone());

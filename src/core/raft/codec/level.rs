@@ -3,6 +3,7 @@
 
 use crate::core::identity::Level;
 use crate::core::limits;
+use crate::core::mvcc::alarm::{Cause, QUARANTINE_LEVEL};
 use crate::core::mvcc::auth::AuthCommand;
 use crate::core::mvcc::check;
 use crate::core::mvcc::cluster::ClusterCommand;
@@ -41,13 +42,16 @@ pub(crate) fn of(command: &Command) -> Level {
 /// Members of the first level take `RaiseLevel` for an ordinary event.
 fn of_cluster(command: &ClusterCommand) -> Level {
     match command {
+        ClusterCommand::Alarm(command) => match command.cause {
+            Cause::Held | Cause::Disk => Level::FIRST,
+            Cause::Quarantine => QUARANTINE_LEVEL,
+        },
         ClusterCommand::Marks(_)
         | ClusterCommand::Admit { .. }
         | ClusterCommand::Resize(_)
         | ClusterCommand::Note(_)
         | ClusterCommand::RaiseLevel { .. }
         | ClusterCommand::RaiseRevision(_)
-        | ClusterCommand::Alarm(_)
         | ClusterCommand::Add(_)
         | ClusterCommand::Dismiss(_)
         | ClusterCommand::Expect { .. } => Level::FIRST,

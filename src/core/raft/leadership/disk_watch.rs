@@ -1,6 +1,6 @@
-//! The tasks that notice a sick disk and take its member out of the lead. `sickness` decides.
+//! The task that notices a sick disk. `sickness` decides.
 //!
-//! They do not rely on openraft. Its core waits in `save_vote` as long as the disk hangs; its metrics then stand still,
+//! It does not rely on openraft. Its core waits in `save_vote` as long as the disk hangs; its metrics then stand still,
 //! and calls to it never return.
 
 use std::collections::BTreeMap;
@@ -12,12 +12,10 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::core::env::simulated::variation::{self, Cure};
 use crate::core::identity::NodeId;
-use crate::core::limits;
 use crate::core::proto::disks::disks_client::DisksClient;
 use crate::core::proto::disks::{ConditionRequest, ConditionResponse};
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::peers::connections::{Lane, with_deadline};
-use crate::core::raft::peers::leader::wait_for_leader;
 use crate::core::raft::values::sickness::{self, Judge, Peers, Sickness, Symptom};
 use crate::core::storage::log::DiskTimes;
 
@@ -62,27 +60,6 @@ pub(in crate::core::raft) async fn run(consensus: Consensus) {
     }
 }
 
-/// Hands leadership to another voter whenever this member leads with a sick disk.
-pub(in crate::core::raft) async fn hand_over_while_sick(consensus: Consensus) {
-    let (mut sickness, mine) = (consensus.watch_sickness(), consensus.id());
-    while sickness.wait_for(Option::is_some).await.is_ok() {
-        let hand_over = async {
-            while wait_for_leader(consensus.raft(), |leader| leader == Some(mine)).await {
-                let deadline = Instant::now() + limits::HANDOVER_TIMEOUT;
-                consensus.hand_over(deadline, |_| true).await;
-                // An attempt can end at once. The pause prevents a busy loop.
-                tokio::time::sleep_until(deadline).await;
-            }
-            // openraft has ended, and the member stops.
-            std::future::pending::<()>().await;
-        };
-        tokio::select! {
-            () = hand_over => {}
-            _ = async { sickness.wait_for(Option::is_none).await.is_ok() } => {}
-        }
-    }
-}
-
 impl Consensus {
     /// Returns the times of the log. A write of the state that holds up apply counts as pending too.
     fn disk_times(&self) -> DiskTimes {
@@ -101,7 +78,7 @@ impl Consensus {
         }
         ConditionResponse {
             delay_micros: delay.unwrap_or_default().as_micros() as u64,
-            is_able: delay.is_some() && is_led && !self.is_sick() && self.log().failed().is_none(),
+            is_able: delay.is_some() && is_led && !self.shuns_lead() && self.log().failed().is_none(),
         }
     }
 

@@ -15,6 +15,39 @@ use crate::core::raft::handle::Consensus;
 use crate::core::raft::membership::change::caught_up;
 use crate::core::raft::peers::leader::wait_for_leader;
 
+/// Hands leadership to another voter whenever this member leads with a sick disk, or in quarantine.
+pub(in crate::core::raft) async fn while_unfit(consensus: Consensus) {
+    let (mut sickness, mut quarantined) =
+        (consensus.watch_sickness(), consensus.machine().watch_quarantined());
+    let mut wait_until = async |shuns_lead: bool| {
+        while consensus.shuns_lead() != shuns_lead {
+            // `consensus` holds both senders.
+            tokio::select! {
+                _ = sickness.changed() => {}
+                _ = quarantined.changed() => {}
+            }
+        }
+    };
+    let mine = consensus.id();
+    loop {
+        wait_until(true).await;
+        let hand_over = async {
+            while wait_for_leader(consensus.raft(), |leader| leader == Some(mine)).await {
+                let deadline = Instant::now() + limits::HANDOVER_TIMEOUT;
+                consensus.hand_over(deadline, |_| true).await;
+                // An attempt can end at once. The pause prevents a busy loop.
+                tokio::time::sleep_until(deadline).await;
+            }
+            // openraft has ended, and the member stops.
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            () = hand_over => {}
+            () = wait_until(false) => {}
+        }
+    }
+}
+
 impl Consensus {
     /// Hands leadership to the most caught-up voter that `may` accepts, if this member leads. Returns, at the
     /// deadline at the latest, whether this member no longer leads.
@@ -67,7 +100,8 @@ impl Consensus {
                 let metrics = metrics.borrow_watched();
                 metrics.replication.as_ref()?;
                 let voters = metrics.membership_config.voter_ids();
-                let others: BTreeSet<_> = voters.filter(|id| *id != self.id() && may(*id)).collect();
+                let others = voters.filter(|id| *id != self.id() && may(*id));
+                let others: BTreeSet<_> = others.filter(|id| !self.machine().quarantines(*id)).collect();
                 if others.is_empty() {
                     return None;
                 }

@@ -20,6 +20,8 @@ use crate::core::raft::values::majority::is_majority;
 const TURN: Duration = Duration::from_millis(100);
 /// Number of election steps in which a member lets another candidate go first only once. That one may never win.
 const STEPS_PER_YIELD: u32 = 3;
+/// Number of election steps for which a member in quarantine leaves the election to the others.
+const QUARANTINE_STEPS: u32 = 4;
 
 /// Sends heartbeats whenever this member leads.
 pub(in crate::core::raft) async fn send_heartbeats(consensus: Consensus, interval: Duration) {
@@ -101,7 +103,11 @@ impl Consensus {
         if effective.voter_ids().eq([mine]) && !state.is_candidate() {
             return Some(Duration::ZERO);
         }
-        let turn = turn(effective.voter_ids(), mine, leader) * (TURN + liveness.longest_delay());
+        let mut turn = turn(effective.voter_ids(), mine, leader) * (TURN + liveness.longest_delay());
+        if self.is_quarantined() {
+            // It may have the longest log. Then it must win, and hands over when another voter has its entries.
+            turn += QUARANTINE_STEPS * liveness.election_step();
+        }
         let after_vote = liveness.last_vote.left_of(liveness.election_step() + turn);
         let after_contact = leader.map_or(Duration::ZERO, |leader| {
             // A leader that refuses connections has ended. One that is only silent may be slow.

@@ -115,6 +115,10 @@ impl Consensus {
 
     /// Hands a question to the keeper on this member.
     pub(crate) fn enqueue_question(&self, question: LeaseQuestion, reply: ReplyTo) {
+        if self.is_quarantined() {
+            // The next leader answers.
+            return reply.answer(Err(Error::NoLeader));
+        }
         if let Err(error) = self.inner.queues.questions.try_send(PendingQuestion::new(question, reply)) {
             let refused = full_or_closed(&error);
             let (mpsc::error::TrySendError::Full(asked) | mpsc::error::TrySendError::Closed(asked)) = error;

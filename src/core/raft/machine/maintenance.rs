@@ -1,10 +1,11 @@
 //! Figures, alarms and metrics, kept beside the state, so that probes and consensus do not wait for its lock.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::{Machine, MachineError};
 use crate::core::error::Error;
@@ -51,6 +52,7 @@ impl Figures {
 pub(super) struct Summary {
     figures: Mutex<Figures>,
     cluster: Mutex<Arc<Cluster>>,
+    quarantined: watch::Sender<BTreeSet<NodeId>>,
     /// What may refuse a command: the kinds of raised alarms, and the following of another store, as bits. Every
     /// write checks them, and must not wait for apply.
     refusals: AtomicU8,
@@ -82,9 +84,11 @@ impl Summary {
         *self.compaction_failed_after.lock() = Some(done);
     }
 
-    /// Like [`Summary::update`], after the cluster state has changed too.
+    /// Updates the values after the cluster state has changed.
     pub(super) fn update_all(&self, state: &State) {
         *self.cluster.lock() = Arc::new(state.cluster().clone());
+        let now = state.cluster().alarms.quarantined();
+        self.quarantined.send_if_modified(|before| std::mem::replace(before, now) != *before);
         self.update(state);
     }
 
@@ -105,9 +109,10 @@ impl Summary {
             self.note_other_content();
         }
         let alarms = &state.cluster().alarms;
-        let bit = |kind, bit| if alarms.is_raised(kind) { bit } else { 0 };
-        let follows = if state.following().is_some() { FOLLOWS } else { 0 };
-        let bits = bit(AlarmKind::NoSpace, NO_SPACE) | bit(AlarmKind::Corrupt, CORRUPT) | follows;
+        let bit = |holds, bit| if holds { bit } else { 0 };
+        let bits = bit(alarms.is_raised(AlarmKind::NoSpace), NO_SPACE)
+            | bit(alarms.stop_all(), CORRUPT)
+            | bit(state.following().is_some(), FOLLOWS);
         self.refusals.store(bits, Ordering::Release);
     }
 }
@@ -136,7 +141,17 @@ impl Machine {
         self.summary.refusals.load(Ordering::Acquire) & NO_SPACE != 0
     }
 
-    /// Whether the alarm CORRUPT is raised, because the states of the members differ.
+    /// Whether a member is in quarantine, because its store differs from that of the majority.
+    pub(crate) fn quarantines(&self, member: NodeId) -> bool {
+        self.summary.quarantined.borrow().contains(&member)
+    }
+
+    /// Follows the members that are in quarantine.
+    pub(crate) fn watch_quarantined(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+        self.summary.quarantined.subscribe()
+    }
+
+    /// Whether a CORRUPT alarm stops all members.
     pub(crate) fn is_corrupt(&self) -> bool {
         self.summary.refusals.load(Ordering::Acquire) & CORRUPT != 0
     }

@@ -443,6 +443,10 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        if self.machine.quarantines(NodeId(self.envelope().from)) {
+            let why = "this member's store differs from that of the majority";
+            return Err(StreamingError::Unreachable(Unreachable::from_string(why)));
+        }
         let cluster = self.machine.level();
         let may_read = |reads| self.state.levels.check(self.target, reads, cluster);
         let transfer = self.snapshots.metrics().sending_snapshot(self.target.0);

@@ -13,7 +13,7 @@ use crate::core::raft::store::Store as _;
 use crate::core::raft::types::{Entry, EntryPayload};
 
 /// Makes the store of a member differ, as if it had applied another entry than the others.
-fn deviate(member: &super::harness::Member) {
+pub(super) fn deviate(member: &super::harness::Member) {
     let machine = member.consensus.machine();
     let log_id = machine.applied().expect("something was applied");
     let request = codec::encode_request(put("k", "something else"));
@@ -33,7 +33,7 @@ async fn written(cluster: &Cluster) -> usize {
 }
 
 /// Waits until all members have the same alarms, and returns them.
-async fn alarms(cluster: &Cluster) -> Vec<Alarm> {
+pub(super) async fn alarms(cluster: &Cluster) -> Vec<Alarm> {
     wait_for("the alarm", || {
         let alarms = cluster.members[0].consensus.alarms();
         let everywhere = cluster.members.iter().all(|member| member.consensus.alarms() == alarms);
@@ -43,7 +43,7 @@ async fn alarms(cluster: &Cluster) -> Vec<Alarm> {
 }
 
 /// Waits until every member has applied the last entry of the member `by`.
-async fn applied(cluster: &Cluster, by: usize) {
+pub(super) async fn applied(cluster: &Cluster, by: usize) {
     let at = |member: usize| cluster.members[member].consensus.position().applied_index;
     let all = || (0..cluster.members.len()).all(|member| at(member) == at(by));
     wait_for("the write", || all().then_some(())).await;
@@ -113,7 +113,7 @@ async fn of_two_that_differ_nobody_is_named() {
 }
 
 /// Starts three members that read up to `level`, and waits until the cluster has it. Returns the leader too.
-async fn at_level(level: Level) -> (Cluster, usize) {
+pub(super) async fn at_level(level: Level) -> (Cluster, usize) {
     let tuning = Tuning { level_delay: std::time::Duration::ZERO, ..Setup::default().tuning };
     let cluster = Cluster::with(3, Setup { tuning, newest_level: level, ..Setup::default() }).await;
     for member in &cluster.members {
@@ -124,7 +124,7 @@ async fn at_level(level: Level) -> (Cluster, usize) {
 }
 
 /// Compares the digests until the verdict is `expected`. Members may be at different entries for a moment.
-async fn wait_verdict(cluster: &Cluster, leader: usize, expected: &str) {
+pub(super) async fn wait_verdict(cluster: &Cluster, leader: usize, expected: &str) {
     let compared = async {
         while compare_digests_now(&cluster.members[leader].consensus).await != expected {
             assert_eq!(cluster.members[leader].consensus.alarms(), []);

@@ -20,6 +20,7 @@ mod levels;
 mod misdirected;
 mod partitions;
 mod proposals;
+mod quarantine;
 mod repair_turns;
 mod restores;
 mod seeds;
