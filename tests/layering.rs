@@ -109,10 +109,7 @@ fn allowed() -> Allowed {
         // Test tools look into everything. No other folder may name them.
         (
             "lab",
-            vec![
-                "api", "backups", "cli", "client", "config", "mvcc", "node", "proto", "raft", "settings",
-                "storage",
-            ],
+            vec!["api", "backups", "cli", "client", "config", "mvcc", "node", "proto", "raft", "storage"],
         ),
         ("seams", vec!["cli", "lab", "raft"]),
     ])

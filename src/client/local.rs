@@ -29,7 +29,7 @@ use crate::core::mvcc::command::{
     Request, Txn, TxnOp, TxnResult,
 };
 use crate::core::mvcc::lease::LeaseCommand;
-use crate::core::raft::lists::whole;
+use crate::core::raft::partial::whole;
 use crate::core::raft::store::LeaseQuestion;
 use crate::core::raft::store::SharedStore;
 use crate::core::watch::Hub;

@@ -119,7 +119,7 @@ impl machine::Machine {
         if range.range_end.is_empty() {
             return self.get(range).await.map(with_revision);
         }
-        raft::lists::again_if(raft::lists::is_replaced, || async {
+        raft::partial::again_if(raft::partial::is_replaced, || async {
             let mut result = RangeResult::default();
             self.list(range.clone()).await?.collect(self, self.own_share(), &mut result).await?;
             Ok(with_revision(result))

@@ -18,7 +18,7 @@ use crate::core::mvcc::restore::RestoreMode;
 use crate::core::proto::content::Head;
 use crate::core::raft::access::AccessState;
 use crate::core::raft::backup::Backup;
-use crate::core::raft::lists::{Lists, Partial, Written, whole};
+use crate::core::raft::partial::{Lists, Partial, Written, whole};
 use crate::core::raft::store::{self, Store as Core};
 pub use crate::core::raft::store::{
     DiskUse, EventInfo, Items, LeaseQuestion, MemberInfo, Origin, Position, StoreHash,

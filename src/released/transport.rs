@@ -19,7 +19,7 @@ pub mod answers {
     use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
     use crate::core::budget::Budget;
-    pub use crate::core::transport::answers::Answers;
+    pub use crate::core::transport::unread::Answers;
 
     #[derive(Clone, Debug, Default)]
     pub struct AllAnswers(Budget);
@@ -32,7 +32,7 @@ pub mod answers {
         #[deprecated(note = "the memory budget has replaced turns; the permit has no effect")]
         pub async fn turn(&self, share: u32) -> Option<OwnedSemaphorePermit> {
             let permit = Arc::new(Semaphore::new(share as usize)).try_acquire_many_owned(share).ok()?;
-            self.wait_for_room().await.then_some(permit)
+            self.wait_for_memory().await.then_some(permit)
         }
     }
 }

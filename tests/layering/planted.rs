@@ -1,16 +1,12 @@
-//! Where planted bugs may stand, and that each variant of `Bug` is either planted or replaced by a test.
+//! No planted bug stands in the product, and each variant of `Bug` stands at a seam, has a patch, or is replaced by a test.
 
 use std::path::{Path, PathBuf};
 
 use super::{code, sources};
 
-/// Files and folders whose rules contain no planted bug.
-const CLEAN: [&str; 5] =
-    ["client/src", "src/core/mvcc", "src/client", "src/core/raft/machine.rs", "src/core/raft/machine"];
-/// The one reverted cure in these folders. No seam reaches every comparison of digests.
-const EXCEPTION: (&str, &str) = ("src/core/mvcc/digest.rs", "reverted(Cure::WholeTree)");
+const PATCHES: &str = "tests/planted";
 const BUGS: &str = "src/core/env/simulated/bugs.rs";
-const RETIRED: &str = "src/lab/simulation/retired.rs";
+const PLANTING: &str = "src/lab/simulation/planting.rs";
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -35,16 +31,35 @@ fn named_bugs(code: &str) -> impl Iterator<Item = &str> {
     code.split("Bug::").skip(1).filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric()).next())
 }
 
+/// Returns the name and the text of each patch.
+fn patches() -> Vec<(String, String)> {
+    let names = std::fs::read_dir(root().join(PATCHES)).unwrap().map(|file| file.unwrap().file_name());
+    let names = names.map(|name| name.into_string().unwrap());
+    names.map(|name| (name.replace(".patch", ""), read(&format!("{PATCHES}/{name}")))).collect()
+}
+
 #[test]
-fn the_state_machine_and_the_client_contain_no_planted_bug() {
-    for clean in CLEAN {
-        assert!(root().join(clean).exists(), "{clean} has moved");
-    }
+fn the_product_contains_no_planted_bug() {
     for (file, code) in [code_in("src"), code_in("client/src")].concat() {
-        if CLEAN.iter().any(|clean| file.starts_with(clean)) {
-            let code = if file == Path::new(EXCEPTION.0) { code.replacen(EXCEPTION.1, "", 1) } else { code };
-            for call in ["planted(", "reverted("] {
-                assert!(!code.contains(call), "{}: move `{call}…)` to a seam", file.display());
+        if !["src/lab", "src/core/env"].iter().any(|seam| file.starts_with(seam)) {
+            for word in ["Bug::", "Cure::"] {
+                let is_shell = file == Path::new("src/released/env.rs");
+                assert!(is_shell || !code.contains(word), "{}: move `{word}…` to a patch", file.display());
+            }
+        }
+    }
+}
+
+#[test]
+fn every_patch_applies() {
+    for (name, patch) in patches() {
+        for file in patch.split("\n--- a/").skip(1) {
+            let source = read(file.lines().next().unwrap());
+            for hunk in file.split("\n@@").skip(1) {
+                let lines = hunk.lines().skip(1).filter(|line| !line.starts_with('+'));
+                let before =
+                    lines.map(|line| line.get(1..).unwrap_or_default()).collect::<Vec<_>>().join("\n");
+                assert!(source.contains(&before), "{PATCHES}/{name}.patch expects:\n{before}");
             }
         }
     }
@@ -52,19 +67,26 @@ fn the_state_machine_and_the_client_contain_no_planted_bug() {
 
 #[test]
 fn every_bug_is_planted_or_retired_and_is_documented() {
-    let mut files = code_in("src");
-    files.retain(|(file, _)| file != Path::new(RETIRED) && file != Path::new(BUGS));
-    let planted: Vec<&str> = files.iter().flat_map(|(_, code)| named_bugs(code)).collect();
-    let (declared, retired) = (code(&read(BUGS)), read(RETIRED));
-    let (seeds, page) = (read("tests/simulation.rs"), read("docs/simulation.md"));
+    let (mut files, patches) = (code_in("src"), patches());
+    files.retain(|(file, _)| file != Path::new(PLANTING) && file != Path::new(BUGS));
+    let at_seams: Vec<&str> = files.iter().flat_map(|(_, code)| named_bugs(code)).collect();
+    let (declared, planting) = (code(&read(BUGS)), read(PLANTING));
+    let (patched, retired) = planting.split_once("const RETIRED").unwrap();
+    let (seeds, page) = (read("tests/simulation/planted.rs"), read("docs/simulation.md"));
     let (planted_rows, retired_rows) = page.split_once("### Retired bugs").unwrap();
     let variants = declared.split("\nbugs! {").nth(1).unwrap().split('}').next().unwrap();
     let bugs: Vec<&str> = variants.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
     assert!(bugs.len() > 20, "the bugs were not found: {bugs:?}");
     for bug in bugs {
-        let is_planted = planted.contains(&bug);
-        assert_ne!(is_planted, named_bugs(&retired).any(|name| name == bug), "{bug}: plant or retire it");
-        assert_eq!(is_planted, named_bugs(&seeds).any(|name| name == bug), "{bug} in tests/simulation.rs");
+        let has_patch = patches.iter().any(|(name, _)| name == bug);
+        assert_eq!(has_patch, named_bugs(patched).any(|name| name == bug), "{bug} in {PLANTING}");
+        let is_planted = has_patch || at_seams.contains(&bug);
+        assert_ne!(is_planted, named_bugs(retired).any(|name| name == bug), "{bug}: plant or retire it");
+        assert_eq!(
+            is_planted,
+            named_bugs(&seeds).any(|name| name == bug),
+            "{bug} in tests/simulation/planted.rs"
+        );
         let row = format!("| `{bug}` |");
         let rows = (planted_rows.contains(&row), retired_rows.contains(&row));
         assert_eq!(rows, (is_planted, !is_planted), "{bug} in docs/simulation.md");
@@ -74,8 +96,10 @@ fn every_bug_is_planted_or_retired_and_is_documented() {
 #[test]
 fn the_tests_that_replace_retired_bugs_exist() {
     let files = [code_in("src"), code_in("tests/members")].concat();
-    for test in code(&read(RETIRED)).split('"').skip(1).step_by(2) {
+    let planting = read(PLANTING);
+    let retired = planting.split_once("const RETIRED").unwrap().1.split_once("];").unwrap().0;
+    for test in retired.split('"').skip(1).step_by(2) {
         let head = format!("fn {test}(");
-        assert!(files.iter().any(|(_, code)| code.contains(&head)), "{RETIRED} names {test}, which is gone");
+        assert!(files.iter().any(|(_, code)| code.contains(&head)), "{PLANTING} names {test}, which is gone");
     }
 }

@@ -1,20 +1,17 @@
-//! Tests of what only later seeds plan.
+//! Tests of the parts of plans that have dice of their own.
 
 use std::time::Duration;
 
-use setstone::env::simulated::{FIRST_FOLLOW_SEED, FIRST_LATER_SEED, FIRST_LEVEL_SEED, FIRST_RESTORE_SEED};
 use setstone::simulation::fault::Fault;
 use setstone::simulation::later::{Backup, Restore};
 use setstone::simulation::plan::Plan;
 
 #[test]
-fn earlier_seeds_have_none_of_it_and_of_the_others_many_have_each() {
+fn many_seeds_have_each_part() {
     let (mut standing, mut resized, mut users) = (0, 0, 0);
     let (mut at_once, mut older) = (0, 0);
     for plan in (0..1_000).map(Plan::of) {
         let stops = plan.faults.iter().any(|(_, fault)| matches!(fault, Fault::Stopped { .. }));
-        let any = stops || plan.resized.is_some() || plan.restored.is_some() || plan.has_users;
-        assert!(plan.seed >= FIRST_LATER_SEED || !any, "{plan:?}");
         assert!(plan.restored.is_none() || plan.lost.is_empty() && plan.rollback.is_none(), "{plan:?}");
         if let Some(resize) = plan.resized {
             assert!(plan.follows && !plan.lost.is_empty() && resize.replicas < plan.size, "{plan:?}");
@@ -39,20 +36,18 @@ fn earlier_seeds_have_none_of_it_and_of_the_others_many_have_each() {
 }
 
 #[test]
-fn later_clusters_get_the_newest_level_during_the_faults() {
+fn most_clusters_get_the_newest_level_during_the_faults() {
     let soon = |seeds: std::ops::Range<u64>| {
         let plans = seeds.map(Plan::of).filter(|plan| !matches!(plan.backup, Some(Backup::Restore(_))));
         plans.filter(|plan| plan.tuning.level_delay < Duration::from_secs(5)).count()
     };
-    assert_eq!(soon(FIRST_LEVEL_SEED - 400..FIRST_LEVEL_SEED), 0);
-    assert!(soon(FIRST_LEVEL_SEED..FIRST_LEVEL_SEED + 400) > 150);
+    assert!(soon(0..400) > 150);
 }
 
 #[test]
 fn backups_leave_most_plans_their_faults() {
     let (mut seeded, mut restoring, mut faulty) = (0, 0, 0);
-    for plan in (0..1_000).chain(FIRST_RESTORE_SEED..FIRST_RESTORE_SEED + 1_000).map(Plan::of) {
-        assert!(plan.seed >= FIRST_RESTORE_SEED || plan.backup.is_none(), "{plan:?}");
+    for plan in (0..1_000).map(Plan::of) {
         match &plan.backup {
             Some(Backup::Restore(exchange)) => {
                 assert!(plan.faults.is_empty() && plan.lost.is_empty() && !plan.upkeep, "{plan:?}");
@@ -61,10 +56,9 @@ fn backups_leave_most_plans_their_faults() {
                 restoring += 1;
             }
             Some(Backup::Seed) => seeded += 1,
-            Some(Backup::Follow { .. }) => panic!("too early: {plan:?}"),
-            None => {}
+            Some(Backup::Follow { .. }) | None => {}
         }
-        faulty += usize::from(plan.seed >= FIRST_RESTORE_SEED && !plan.faults.is_empty());
+        faulty += usize::from(!plan.faults.is_empty());
     }
     assert_eq!((seeded, restoring), (250, 250));
     assert!(faulty > 700, "only {faulty} of 1000 have the usual faults");
@@ -72,7 +66,7 @@ fn backups_leave_most_plans_their_faults() {
 
 #[test]
 fn a_follower_takes_its_content_before_anything_else_and_keeps_the_usual_faults() {
-    let plans = (FIRST_FOLLOW_SEED..FIRST_FOLLOW_SEED + 1_000).map(Plan::of);
+    let plans = (0..1_000).map(Plan::of);
     let (mut followers, mut faulty) = (0, 0);
     for plan in plans {
         let Some(Backup::Follow { until }) = plan.backup else { continue };

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 
-use super::queue::Held;
+use super::queue::HeldKey;
 use super::{Client, Consistency, EventKind, KeyValue, Watch, Watched, Watcher};
 use crate::error::Error;
 use crate::mvcc::command::Compare;
@@ -44,7 +44,7 @@ const RETRY: Duration = Duration::from_millis(100);
 /// # }
 /// ```
 #[must_use = "leadership is given up when it is dropped"]
-pub struct Leadership(Held);
+pub struct Leadership(HeldKey);
 
 impl fmt::Debug for Leadership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -84,7 +84,7 @@ impl Leadership {
         give_up: impl Future<Output = ()>,
     ) -> Result<Option<Self>, Error> {
         let value = Bytes::copy_from_slice(value.as_ref());
-        let held = Held::acquire(Arc::new(client), name.as_ref(), value, ttl, true, give_up);
+        let held = HeldKey::acquire(Arc::new(client), name.as_ref(), value, ttl, true, give_up);
         Ok(held.await?.map(Self))
     }
 

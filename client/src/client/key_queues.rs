@@ -44,7 +44,7 @@ struct Table {
 
 #[derive(Debug)]
 struct Queue {
-    /// Held by the task whose turn it is. tokio's lock is first come, first served.
+    /// HeldKey by the task whose turn it is. tokio's lock is first come, first served.
     pace: Arc<tokio::sync::Mutex<Pace>>,
     /// Time of the last write.
     moved: Mutex<Instant>,
@@ -88,13 +88,13 @@ fn queue_of<C: Client + ?Sized>(store: &C, key: &[u8]) -> Arc<Queue> {
 }
 
 /// The turn of a task to change a key. Dropping it lets the next task begin.
-pub(super) struct Turn {
+pub(super) struct KeyTurn {
     queue: Arc<Queue>,
     /// `None` if the task did not wait any longer.
     pace: Option<OwnedMutexGuard<Pace>>,
 }
 
-impl Turn {
+impl KeyTurn {
     /// Waits for the tasks that came earlier. If none of them writes for [`CALLER_TIMEOUT`], the caller goes ahead, and
     /// learns the reason from its own attempt.
     pub(super) async fn take<C: Client + ?Sized>(store: &C, key: &[u8]) -> Self {

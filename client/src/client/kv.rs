@@ -8,7 +8,7 @@ use futures::TryFutureExt as _;
 use tokio::time::Instant;
 
 use super::changes::Mirror;
-use super::key_queues::Turn;
+use super::key_queues::KeyTurn;
 use super::txn::{bytes, exists, missing, modified, value, when};
 use super::{
     Changes, Client, Consistency, Fence, KeyValue, Keyspace, Members, Short, Tx, Typed, Watch, Watcher,
@@ -329,7 +329,7 @@ pub(super) async fn update<C: Client + ?Sized>(
     key: Bytes,
     mut change: impl FnMut(Option<&KeyValue>) -> Result<Option<Bytes>, Error>,
 ) -> Result<Option<Bytes>, Error> {
-    let mut turn = Turn::take(store, &key).await;
+    let mut turn = KeyTurn::take(store, &key).await;
     let deadline = Instant::now() + limits::CALLER_TIMEOUT;
     let read = Range { key: key.clone(), ..Range::default() };
     let mut found = Client::get(store, read.clone(), Consistency::Linearizable).await?.value.kvs;

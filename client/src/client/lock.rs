@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Client;
-use super::queue::Held;
+use super::queue::HeldKey;
 use crate::error::Error;
 use crate::mvcc::command::Compare;
 
@@ -43,7 +43,7 @@ use crate::mvcc::command::Compare;
 /// # }
 /// ```
 #[must_use = "a lock is released when it is dropped"]
-pub struct Lock(Held);
+pub struct Lock(HeldKey);
 
 impl std::fmt::Debug for Lock {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -80,7 +80,7 @@ impl Lock {
         ttl: Duration,
         give_up: impl Future<Output = ()>,
     ) -> Result<Option<Self>, Error> {
-        let held = Held::acquire(Arc::new(client), name.as_ref(), Bytes::new(), ttl, true, give_up);
+        let held = HeldKey::acquire(Arc::new(client), name.as_ref(), Bytes::new(), ttl, true, give_up);
         Ok(held.await?.map(Self))
     }
 
@@ -94,7 +94,7 @@ impl Lock {
         ttl: Duration,
     ) -> Result<Option<Self>, Error> {
         let never = std::future::pending();
-        let held = Held::acquire(Arc::new(client), name.as_ref(), Bytes::new(), ttl, false, never);
+        let held = HeldKey::acquire(Arc::new(client), name.as_ref(), Bytes::new(), ttl, false, never);
         Ok(held.await?.map(Self))
     }
 

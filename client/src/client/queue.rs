@@ -22,7 +22,7 @@ use crate::mvcc::queue::{self, Joined, Place, Standing};
 const RETRY: Duration = Duration::from_millis(100);
 
 /// The first place in a queue. Dropping it releases the place in the background.
-pub(super) struct Held {
+pub(super) struct HeldKey {
     client: Arc<dyn Client>,
     place: Place,
     created: i64,
@@ -34,13 +34,13 @@ pub(super) struct Held {
 }
 
 /// A place in a queue before it is the first. Dropping it releases the place in the background.
-struct Waiting {
+struct QueuedKey {
     client: Arc<dyn Client>,
     place: Place,
     lease: Option<KeptLease>,
 }
 
-impl Drop for Waiting {
+impl Drop for QueuedKey {
     fn drop(&mut self) {
         revoke_in_background(self.lease.take());
     }
@@ -67,7 +67,7 @@ fn result_mismatch(result: &TxnResult) -> Error {
     Error::OutcomeUnknown(format!("the {count} results of the store do not match the transaction"))
 }
 
-impl Held {
+impl HeldKey {
     /// Joins the queue of `name` with a new lease, and waits until the place is the first. Leaves the queue
     /// and returns `None` if `give_up` completes before that, or if `may_wait` is false and the place is not
     /// the first at once.
@@ -81,7 +81,7 @@ impl Held {
     ) -> Result<Option<Self>, Error> {
         let lease = KeptLease::grant_shared(client.clone(), ttl).await?;
         let place = Place::new(name, lease.id());
-        let mut waiting = Waiting { client, place, lease: Some(lease) };
+        let mut waiting = QueuedKey { client, place, lease: Some(lease) };
         let taken = tokio::select! {
             taken = waiting.take(value, may_wait) => taken?,
             () = give_up => None,
@@ -99,7 +99,7 @@ impl Held {
         }
     }
 
-    fn hold(waiting: &Waiting, lease: KeptLease, created: i64) -> Self {
+    fn hold(waiting: &QueuedKey, lease: KeptLease, created: i64) -> Self {
         let (client, place) = (waiting.client.clone(), waiting.place.clone());
         let (lost_sender, lost) = watch::channel(false);
         let (monitor_client, monitored) = (client.clone(), place.clone());
@@ -159,14 +159,14 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for HeldKey {
     fn drop(&mut self) {
         self.monitor.abort();
         revoke_in_background(self.lease.take());
     }
 }
 
-impl Waiting {
+impl QueuedKey {
     fn is_lost(&self) -> bool {
         self.lease.as_ref().is_none_or(KeptLease::is_lost)
     }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use super::key_queues::Turn;
+use super::key_queues::KeyTurn;
 use super::txn::{self, bytes, modified};
 use super::typed::{self, Json};
 use super::{Call, Client, Consistency, Outcome, Put, Range, RangeResult, Refusal, Txn, TxnResult};
@@ -133,7 +133,7 @@ where
     F: Future<Output = Result<T, Error>>,
 {
     // After a conflict, the tasks that compete for its key take turns.
-    let mut turn: Option<(Bytes, Turn)> = None;
+    let mut turn: Option<(Bytes, KeyTurn)> = None;
     let mut wasted = Duration::ZERO;
     while wasted < CALLER_TIMEOUT {
         let began = Instant::now();
@@ -164,7 +164,7 @@ where
         {
             // One turn at a time, so that no two tasks wait for each other.
             drop(turn.take());
-            turn = Some((key.clone(), Turn::take(store, key).await));
+            turn = Some((key.clone(), KeyTurn::take(store, key).await));
         }
     }
     Err(Error::TimedOut)

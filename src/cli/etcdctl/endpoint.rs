@@ -52,7 +52,7 @@ enum Command {
 }
 
 /// A member and the text that names it.
-type Place = (String, Connection);
+type NamedConnection = (String, Connection);
 
 /// Runs the command.
 pub(in crate::cli) async fn run(
@@ -90,7 +90,7 @@ pub(in crate::cli) async fn run(
 }
 
 /// Returns the members to ask.
-async fn places(cluster: bool, global: &Global) -> Result<Vec<Place>, Failure> {
+async fn places(cluster: bool, global: &Global) -> Result<Vec<NamedConnection>, Failure> {
     let options = global.options()?;
     let texts: Vec<String> = if cluster {
         let members = Remote::new(&global.endpoints, &options)?.members().await?.value;
@@ -103,7 +103,7 @@ async fn places(cluster: bool, global: &Global) -> Result<Vec<Place>, Failure> {
             .filter(|text| !text.is_empty())
             .collect()
     };
-    let connect = |text: String| -> Result<Place, Failure> {
+    let connect = |text: String| -> Result<NamedConnection, Failure> {
         let endpoint: Endpoint =
             text.parse().map_err(|error: EndpointError| Failure::usage(error.to_string()))?;
         Ok((text, Connection::new(endpoint, &options)))
@@ -135,8 +135,8 @@ impl Answers {
     }
 }
 
-async fn health(places: &[Place]) -> (Answers, bool) {
-    let check = async |(place, connection): &Place| {
+async fn health(places: &[NamedConnection]) -> (Answers, bool) {
+    let check = async |(place, connection): &NamedConnection| {
         let started = Instant::now();
         let read = Range { key: "health".into(), ..Range::default() };
         let answer = connection.get(read, Consistency::Linearizable).await;
@@ -210,8 +210,9 @@ fn answered<T>(asked: Vec<(String, Result<T, Error>)>, what: &str) -> (Vec<(Stri
     (answers, is_well)
 }
 
-async fn status(places: &[Place]) -> (Answers, bool) {
-    let ask = async |(place, connection): &Place| (place.clone(), connection.status_and_quota().await);
+async fn status(places: &[NamedConnection]) -> (Answers, bool) {
+    let ask =
+        async |(place, connection): &NamedConnection| (place.clone(), connection.status_and_quota().await);
     let (answers, is_well) = answered(join_all(places.iter().map(ask)).await, "status");
     let head = vec![
         "ENDPOINT",
@@ -291,8 +292,8 @@ fn status_row(place: String, answer: &Answer<Status>, quota: i64) -> Row {
     Row { simple: Ok(cells.join(", ")), cells, fields }
 }
 
-async fn hashes(places: &[Place], revision: i64) -> (Answers, bool) {
-    let ask = async |(place, connection): &Place| (place.clone(), connection.hash(revision).await);
+async fn hashes(places: &[NamedConnection], revision: i64) -> (Answers, bool) {
+    let ask = async |(place, connection): &NamedConnection| (place.clone(), connection.hash(revision).await);
     let (answers, is_well) = answered(join_all(places.iter().map(ask)).await, "hash");
     let rows = answers.into_iter().map(|(place, answer)| hash_row(place, &answer));
     (Answers { head: vec!["ENDPOINT", "HASH", "HASH REVISION"], rows: rows.collect() }, is_well)

@@ -11,7 +11,7 @@ use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Outcome, Request};
 use crate::core::proto::etcdserverpb as pb;
-use crate::core::raft::lists::Written;
+use crate::core::raft::partial::Written;
 use crate::core::raft::store::Origin;
 use crate::core::transport::{Failure, grpc};
 use pb::alarm_request::AlarmAction;

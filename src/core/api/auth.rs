@@ -16,7 +16,7 @@ use crate::core::mvcc::auth::{Access, Auth, AuthCommand, Permission, ROOT};
 use crate::core::mvcc::command::{Command, Outcome, Refusal, Request};
 use crate::core::proto::authpb;
 use crate::core::proto::etcdserverpb as pb;
-use crate::core::raft::lists::Written;
+use crate::core::raft::partial::Written;
 use crate::core::transport::{Failure, grpc};
 
 /// Reads users and roles after this member has applied everything that was acknowledged before the call.

@@ -8,10 +8,10 @@ use futures::Stream;
 use prost::Message as _;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::answer::room;
 use super::context::Context;
 use super::permission::{self, Caller};
 use super::queue;
+use super::response::wait_for_memory;
 use super::{convert, queue_checks, texts};
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::{By, Principal};
@@ -20,8 +20,8 @@ use crate::core::mvcc::queue::{self as keys, Place};
 use crate::core::mvcc::{EventKind, KeyValue, WatchOptions, WatchedKeys, check};
 use crate::core::proto::mvccpb;
 use crate::core::proto::v3electionpb as pb;
-use crate::core::raft::lists::whole;
-use crate::core::transport::answers::Answers;
+use crate::core::raft::partial::whole;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{Failure, grpc};
 use crate::core::watch::{Create, Delivery, Session, Update};
 
@@ -120,7 +120,7 @@ fn check_still_reads(api: &Context, by: &Principal, name: &[u8]) -> Result<(), F
 /// Returns the first candidate of the queue and the revision of the store, after a linearizable read.
 async fn first(api: &Context, answers: &Answers, name: &[u8]) -> Result<(RangeResult, i64), Failure> {
     api.store.barrier().await.map_err(|error| queue::failed(&error))?;
-    room(answers).await?;
+    wait_for_memory(answers).await?;
     let found = whole(|| api.store.range(keys::first(name))).await.map_err(|error| queue::failed(&error))?;
     let revision = found.revision;
     Ok((found, revision))
@@ -140,14 +140,14 @@ pub(super) fn observe(
     name: &[u8],
 ) -> impl Stream<Item = Result<Bytes, Failure>> + Send + use<> {
     let name = Bytes::copy_from_slice(name);
-    let room = api.queues.enter();
+    let permit = api.queues.enter();
     let observer = Observer {
         api,
         caller,
         by: None,
         answers,
         name,
-        room,
+        permit,
         ready: VecDeque::new(),
         watching: Watching::Nothing,
     };
@@ -165,7 +165,7 @@ struct Observer {
     answers: Answers,
     name: Bytes,
     /// `None` if too many calls wait already.
-    room: Option<OwnedSemaphorePermit>,
+    permit: Option<OwnedSemaphorePermit>,
     /// Responses that are ready to be sent.
     ready: VecDeque<Bytes>,
     watching: Watching,
@@ -188,7 +188,7 @@ impl Observer {
             if let Some(message) = self.ready.pop_front() {
                 return Ok(message);
             }
-            if self.room.is_none() {
+            if self.permit.is_none() {
                 return Err(texts::TOO_MANY_REQUESTS.into());
             }
             let update = match &mut self.watching {

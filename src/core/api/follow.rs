@@ -12,7 +12,7 @@ use crate::core::proto::client::follow_request::Step;
 use crate::core::proto::client::{FollowRequest, FollowResponse};
 use crate::core::proto::etcdserverpb::ResponseHeader;
 use crate::core::raft::codec;
-use crate::core::raft::lists::Written;
+use crate::core::raft::partial::Written;
 use crate::core::transport::{Failure, grpc};
 
 /// Executes a step, or returns what the store follows.

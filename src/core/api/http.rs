@@ -19,11 +19,11 @@ use crate::core::error::Error;
 use crate::core::metrics::{self, ClusterView, RefusedRequest};
 use crate::core::mvcc::alarm::AlarmKind;
 use crate::core::mvcc::command::{Range, Refusal};
-use crate::core::raft::lists::whole;
+use crate::core::raft::partial::whole;
 use crate::core::raft::store::EventInfo;
 use crate::core::status::MemberStatus;
 use crate::core::transport::AnswerBody;
-use crate::core::transport::answers::Answers;
+use crate::core::transport::unread::Answers;
 
 /// The port on which a request arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub(super) async fn answer<B>(
     answers: &Answers,
     request: &Request<B>,
 ) -> Response<AnswerBody> {
-    if !answers.wait_for_room().await {
+    if !answers.wait_for_memory().await {
         api.metrics.refused(RefusedRequest::Unread);
         return error(StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS.text);
     }

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::answer::{self, Answer, Operation, RANGE_KVS, room};
 use super::context::Context;
 use super::permission::{self, Caller, Permit};
+use super::response::{self, Answer, Operation, RANGE_KVS, wait_for_memory};
 use super::{convert, texts};
 use crate::core::limits;
 use crate::core::metrics::RequestKind;
@@ -14,9 +14,9 @@ use crate::core::mvcc::State;
 use crate::core::mvcc::auth::By;
 use crate::core::mvcc::command::{Command, Compact, OperationResult, Outcome, Range, Request, Txn};
 use crate::core::proto::etcdserverpb as pb;
-use crate::core::raft::lists::{Lists, Partial, Written, again_if};
-use crate::core::transport::answers::Answers;
+use crate::core::raft::partial::{Lists, Partial, Written, again_if};
 use crate::core::transport::encoded::encode_list;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{Failure, grpc};
 
 /// Reads a range. A linearizable read first waits until this member has applied everything that was
@@ -39,7 +39,7 @@ pub(super) async fn range(
     let permit = Permit::ask(api, caller, may_read).await?;
     if !range.count_only {
         // After the barrier, because the barrier releases all waiting reads at once.
-        room(answers).await?;
+        wait_for_memory(answers).await?;
     }
     let answer = if range.range_end.is_empty() {
         read(api, answers, range).await
@@ -126,7 +126,7 @@ async fn read_txn(
     let is_empty = txn.compares.is_empty() && txn.success.is_empty() && txn.failure.is_empty();
     let permit = (!is_empty).then_some(permit);
     if mvcc::returns_pairs(&txn) {
-        room(answers).await?;
+        wait_for_memory(answers).await?;
     }
     let answer = Box::pin(again_if(is_replaced, || async {
         let read = api.store.read_txn(txn.clone(), Some(answers.share())).await;
@@ -158,7 +158,7 @@ async fn write(
     command: Command,
 ) -> Result<Answer, Failure> {
     if command.returns_pairs() {
-        room(answers).await?;
+        wait_for_memory(answers).await?;
     }
     let (header, outcome, lists) = propose(api, caller, answers, command).await?;
     let result = match outcome {
@@ -200,8 +200,8 @@ async fn complete(
     let Some(mut lists) = lists else { return encode(header(&outcome)?, outcome, answers) };
     let _reading = running::enter(Stage::Read);
     // Boxed, because it would enlarge the future of every call.
-    let measured = Box::pin(lists.measure(answers.share(), answer::pair_size)).await;
-    measured.map_err(|error| answer::unread(&error, written.is_some()))?;
+    let measured = Box::pin(lists.measure(answers.share(), response::pair_size)).await;
+    measured.map_err(|error| response::unread(&error, written.is_some()))?;
     let answers = answers.in_window(lists.window());
     let bytes: usize = lists.each().iter().map(|list| list.bytes).sum();
     let is_short = lists.is_kept() && bytes <= limits::SHORT_ANSWER_BYTES;
@@ -239,6 +239,6 @@ fn encode(
             let after = pb::RangeResponse { more, count, ..pb::RangeResponse::default() };
             Ok(encode_list(&before, (RANGE_KVS, kvs), &after, answers).into())
         }
-        other => Ok(answers.count(answer::encode(&other)).into()),
+        other => Ok(answers.count(response::encode(&other)).into()),
     }
 }

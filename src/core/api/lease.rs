@@ -9,10 +9,10 @@ use tonic::codec::CompressionEncoding;
 use tonic::server::StreamingService;
 use tonic::{Code, Status, Streaming};
 
-use super::answer::turn_with_room;
 use super::context::Context;
 use super::leader::{self, LeaderCheck};
 use super::permission::{self, Caller, Permit};
+use super::response::turn_with_memory;
 use super::{convert, kv, refusals, texts};
 use crate::core::env::workers;
 use crate::core::limits;
@@ -23,8 +23,8 @@ use crate::core::mvcc::command::{Command, Lifetime, Outcome};
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::store::LeaseQuestion;
-use crate::core::transport::answers::Answers;
 use crate::core::transport::body::until;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc};
 
 /// Grants a lease. A time to live below the shortest that a leader can keep is raised to it; the response has
@@ -92,7 +92,7 @@ async fn list(
     items: usize,
     make: impl FnOnce() -> Result<Bytes, Failure>,
 ) -> Result<Bytes, Failure> {
-    let _turn = turn_with_room(answers, items).await?;
+    let _turn = turn_with_memory(answers, items).await?;
     workers::may_block_if(items > limits::STEP_KEYS, make).map(|answer| answers.count(answer))
 }
 

@@ -10,7 +10,7 @@ use crate::core::mvcc::check;
 use crate::core::mvcc::command::{Command, DeleteRange, Request};
 use crate::core::mvcc::queue::Place;
 use crate::core::proto::v3lockpb as pb;
-use crate::core::raft::lists::Written;
+use crate::core::raft::partial::Written;
 use crate::core::transport::{Failure, grpc};
 
 /// Waits until the caller holds the lock.

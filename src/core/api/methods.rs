@@ -10,25 +10,25 @@ use tonic::Code;
 use tonic::codec::CompressionEncoding;
 use tower::Service;
 
-use super::answer::Answer;
 use super::context::Context;
 use super::health::HealthService;
 use super::method_list::{AuthMethod, Group, KeysMethod, OtherMethod, Streaming, Unary, has_unary};
 use super::permission::Caller;
 use super::probe::Probe;
+use super::response::Answer;
 use super::slow::Watched;
 use super::traced::Traced;
 use super::{
     alarm, auth, cluster, deadline, election, follow, kv, leader, lease, lock, maintenance, permission,
     range_stream, refusals, restore, server_streaming, snapshot, texts, watch,
 };
-use crate::core::budget::{Held, Share, Use, Window};
+use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
 use crate::core::metrics::MethodMetrics;
 use crate::core::proto::nested::Deep;
 use crate::core::proto::{self, client, etcdserverpb as pb, v3electionpb};
-use crate::core::transport::answers::Answers;
 use crate::core::transport::body::until;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, Inbound, RequestBody, grpc, gzip, messages};
 
 /// Services that tonic serves.
@@ -146,7 +146,7 @@ async fn call_unary(
     permission::admit(api, permission::rule(method), caller).await?;
     let (share, writes) = (answers.share(), matches!(method, Unary::Put | Unary::DeleteRange | Unary::Txn));
     // The message stays in the connection meanwhile, so flow control holds the client back.
-    if writes && !share.wait_for_room(Window::Writes).await {
+    if writes && !share.wait_for_memory(Window::Writes).await {
         return Err(texts::TOO_MANY_REQUESTS.into());
     }
     let mut held = None;
@@ -190,7 +190,7 @@ struct Arriving<'a> {
     /// What a large message counts as once it is there.
     window: Window,
     /// Keeps it counted until the call ends.
-    held: &'a mut Option<Held>,
+    held: &'a mut Option<Charge>,
 }
 
 /// Waits until this member has caught up after its start. Methods that describe the member fail with the reason.

@@ -15,7 +15,7 @@
 //! | `method_list` | the unary methods, and the counters of every method |
 //! | `pem`, `tokens`, `passwords` | key files, signed tokens, password hashes |
 //! | `authenticator` | what authentication needs besides the store |
-//! | `answer`, `queue` | long answers, read while they are sent; the queues of locks and elections |
+//! | `response`, `queue` | long answers, read while they are sent; the queues of locks and elections |
 //! | `loggable`, `slow`, `traced` | requests as text without values; log lines about slow requests; spans of calls |
 //! | `context` | what all calls share |
 //! | `permission` | who calls, and what each method needs |
@@ -29,7 +29,6 @@
 //! | `gateway` | the same calls as JSON over plain HTTP |
 
 mod alarm;
-mod answer;
 pub mod auth;
 mod authenticator;
 mod cluster;
@@ -62,6 +61,7 @@ mod queue_checks;
 mod range_stream;
 mod redirect;
 mod refusals;
+mod response;
 mod restore;
 mod server_streaming;
 mod slow;
@@ -108,10 +108,10 @@ use crate::core::metrics::{Metrics, RefusedRequest, running};
 use crate::core::raft::store::SharedStore;
 use crate::core::traces::Tracer;
 use crate::core::transport::addresses::{Addresses, Visit};
-use crate::core::transport::answers::Answers;
 use crate::core::transport::dismissal::Dismissal;
 use crate::core::transport::server::{Arrival, Client, Clients, serve};
 use crate::core::transport::tls::Acceptor;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{Afterwards, AnswerBody, Door, Inbound, Port, Refusals, RequestBody, grpc};
 use crate::core::watch::Hub;
 
@@ -324,7 +324,7 @@ impl Connection {
             api.metrics.refused(RefusedRequest::Rate);
             return refuse(&request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS);
         }
-        if !self.answers.share().has_room(Window::Calls) {
+        if !self.answers.share().has_memory(Window::Calls) {
             api.metrics.refused(RefusedRequest::Busy);
             return refuse(&request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS);
         }

@@ -1,10 +1,11 @@
 //! Key files: PEM (RFC 7468), and the keys inside in the forms that ring takes.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use x509_cert::certificate::{CertificateInner, Raw};
+use x509_cert::der::asn1::UintRef;
 use x509_cert::der::{self, Decode as _};
 use x509_cert::spki::SubjectPublicKeyInfoOwned;
+
+use crate::core::transport::tls::{PemObject as _, SectionKind};
 
 /// Why a key cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,32 +43,33 @@ pub(super) enum Private {
     Sec1(Vec<u8>),
 }
 
-/// Returns label and content of the first block in a file whose label is `wanted`.
-fn first_block(file: &[u8], wanted: impl Fn(&str) -> bool) -> Result<(String, Vec<u8>), KeyError> {
-    let text = std::str::from_utf8(file).map_err(|_| KeyError::NotPem)?;
-    let mut rest = text;
-    while let Some((_, after)) = rest.split_once("-----BEGIN ") {
-        let (label, after) = after.split_once("-----").ok_or(KeyError::NotPem)?;
-        let end = format!("-----END {label}-----");
-        let (body, after) = after.split_once(end.as_str()).ok_or(KeyError::NotPem)?;
-        rest = after;
-        if wanted(label) {
-            let body: String = body.split_whitespace().collect();
-            let der = STANDARD.decode(body).map_err(|_| KeyError::NotPem)?;
-            return Ok((label.to_owned(), der));
-        }
-    }
-    Err(KeyError::NotPem)
+/// Returns kind and content of the first section in a file whose kind is `wanted`.
+fn first_section(file: &[u8], wanted: fn(SectionKind) -> bool) -> Result<(SectionKind, Vec<u8>), KeyError> {
+    // rustls needs each marker on a line of its own, which templates and editors do not always keep. It has no kind for a
+    // public key of PKCS #1.
+    let text = String::from_utf8_lossy(file)
+        .replace("RSA PUBLIC KEY", "PUBLIC KEY")
+        .replace("-----BEGIN ", "\n-----BEGIN ")
+        .replace("-----END ", "\n-----END ")
+        .replace("KEY-----", "KEY-----\n")
+        .replace("CERTIFICATE-----", "CERTIFICATE-----\n");
+    let mut sections = <(SectionKind, Vec<u8>)>::pem_slice_iter(text.as_bytes()).flatten();
+    let has_other_key =
+        text.contains("ENCRYPTED PRIVATE KEY-----") || text.contains("OPENSSH PRIVATE KEY-----");
+    sections.find(|(kind, _)| wanted(*kind)).ok_or(if has_other_key {
+        KeyError::Kind
+    } else {
+        KeyError::NotPem
+    })
 }
 
 /// Reads the private key in a file.
 pub(super) fn private_key(file: &[u8]) -> Result<Private, KeyError> {
-    // OpenSSL writes a curve's parameters before the key, and people put the certificate there.
-    let (label, der) = first_block(file, |label| label.ends_with("KEY"))?;
-    match label.as_str() {
-        "PRIVATE KEY" => Ok(Private::Pkcs8(der)),
-        "RSA PRIVATE KEY" => Ok(Private::Pkcs1(der)),
-        "EC PRIVATE KEY" => Ok(Private::Sec1(der)),
+    // People put the certificate before the key.
+    match first_section(file, |kind| kind != SectionKind::Certificate && kind != SectionKind::Csr)? {
+        (SectionKind::PrivateKey, der) => Ok(Private::Pkcs8(der)),
+        (SectionKind::RsaPrivateKey, der) => Ok(Private::Pkcs1(der)),
+        (SectionKind::EcPrivateKey, der) => Ok(Private::Sec1(der)),
         _ => Err(KeyError::Kind),
     }
 }
@@ -75,12 +77,16 @@ pub(super) fn private_key(file: &[u8]) -> Result<Private, KeyError> {
 /// Reads the public key in a file, which may be in a certificate, as in etcd. Returns the form that ring takes: the
 /// content of the bit string.
 pub(super) fn public_key(file: &[u8], is_rsa: bool) -> Result<Vec<u8>, KeyError> {
-    let (label, der) = first_block(file, |label| label.ends_with("KEY") || label == "CERTIFICATE")?;
     let malformed = |_: der::Error| KeyError::Rejected("it is malformed".into());
-    let key = match label.as_str() {
-        "RSA PUBLIC KEY" if is_rsa => return Ok(der),
-        "PUBLIC KEY" => SubjectPublicKeyInfoOwned::from_der(&der).map_err(malformed)?,
-        "CERTIFICATE" => {
+    let key = match first_section(file, |kind| kind != SectionKind::Csr)? {
+        (SectionKind::PublicKey, der) => match SubjectPublicKeyInfoOwned::from_der(&der) {
+            // PKCS #1: the modulus and the exponent.
+            Err(_) if Vec::<UintRef<'_>>::from_der(&der).is_ok() => {
+                return is_rsa.then_some(der).ok_or(KeyError::Kind);
+            }
+            key => key.map_err(malformed)?,
+        },
+        (SectionKind::Certificate, der) => {
             let certificate = CertificateInner::<Raw>::from_der(&der).map_err(malformed)?;
             certificate.tbs_certificate().subject_public_key_info().clone()
         }

@@ -23,14 +23,13 @@ use tonic::Code;
 
 use super::{convert, texts};
 use crate::core::budget::Share;
-use crate::core::env::simulated::{self, Bug};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::command::{Command, Compare, Operand, Outcome, Put, Request, Txn, TxnOp, TxnResult};
 use crate::core::mvcc::queue::{Joined, Place, Standing, is_created_at};
 use crate::core::mvcc::{WatchOptions, WatchedKeys};
-use crate::core::raft::lists::whole;
+use crate::core::raft::partial::whole;
 use crate::core::raft::store::SharedStore;
 use crate::core::transport::Failure;
 use crate::core::transport::dismissal::Dismissal;
@@ -47,7 +46,7 @@ pub(super) struct Queues {
     store: SharedStore,
     hub: Hub,
     dismissal: Dismissal,
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// Limits the watchers of all waiting calls.
     share: Share,
     tasks: TaskTracker,
@@ -62,7 +61,7 @@ pub(super) struct At {
 
 /// The first place in a queue.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Held {
+pub(super) struct OwnedKey {
     /// Create revision of the key.
     pub(super) created: i64,
     /// When the key joined.
@@ -78,7 +77,7 @@ impl Queues {
             store,
             hub,
             dismissal,
-            room: Arc::new(Semaphore::new(limits::QUEUED_CALLS)),
+            permits: Arc::new(Semaphore::new(limits::QUEUED_CALLS)),
             tasks: TaskTracker::new(),
         }
     }
@@ -91,8 +90,8 @@ impl Queues {
         by: Principal,
         place: Place,
         value: Option<Bytes>,
-    ) -> Result<Held, Failure> {
-        let Ok(room) = Arc::clone(&self.room).try_acquire_owned() else {
+    ) -> Result<OwnedKey, Failure> {
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             return Err(texts::TOO_MANY_REQUESTS.into());
         };
         let (reply, answer) = oneshot::channel();
@@ -106,7 +105,7 @@ impl Queues {
         };
         self.tasks.spawn(async move {
             waiter.run(by, value, reply, is_accepted).await;
-            drop(room);
+            drop(permit);
         });
         let held = answer.await.map_err(|_| Failure::from(texts::STOPPED))??;
         // From here on, the caller owns the key.
@@ -116,7 +115,7 @@ impl Queues {
 
     /// Reserves room for one more waiting call, until the permit is dropped.
     pub(super) fn enter(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.room).try_acquire_owned().ok()
+        Arc::clone(&self.permits).try_acquire_owned().ok()
     }
 
     /// Waits until every call has left its queue, or `limit` has passed. Called when the member stops, which
@@ -144,7 +143,7 @@ impl Waiter {
         self,
         by: Principal,
         value: Option<Bytes>,
-        reply: oneshot::Sender<Result<Held, Failure>>,
+        reply: oneshot::Sender<Result<OwnedKey, Failure>>,
         mut accepted: oneshot::Receiver<()>,
     ) {
         let (joined, at) = match self.join(&by, value.as_ref(), || reply.is_closed()).await {
@@ -202,7 +201,7 @@ impl Waiter {
         }
     }
 
-    async fn wait(&self, joined: &Joined, at: At, is_campaign: bool) -> Result<Held, Failure> {
+    async fn wait(&self, joined: &Joined, at: At, is_campaign: bool) -> Result<OwnedKey, Failure> {
         let Joined { created, is_first, .. } = *joined;
         // etcd's Election service has no text of its own for this case.
         let gone = if is_campaign {
@@ -210,19 +209,15 @@ impl Waiter {
         } else {
             texts::LOCK_SESSION_EXPIRED.into()
         };
-        let mut held = Held { created, joined: at, first: at };
+        let mut held = OwnedKey { created, joined: at, first: at };
         if is_first {
             return Ok(held);
         }
-        let mut has_waited = false;
         loop {
             let (standing, revision) = self.look(created).await?;
             match standing {
                 Standing::Gone => return Err(gone),
                 // The key before may have been deleted in the middle of the queue.
-                Standing::Behind(_) if has_waited && simulated::planted(Bug::LockAfterAnyEnd) => {
-                    return Ok(held);
-                }
                 Standing::Behind(before) => self.deletion(&before, revision + 1).await?,
                 Standing::First => {
                     // This member may lag, and the key may have been deleted.
@@ -234,7 +229,6 @@ impl Waiter {
                     }
                 }
             }
-            has_waited = true;
         }
     }
 

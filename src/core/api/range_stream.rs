@@ -21,8 +21,8 @@ use crate::core::mvcc;
 use crate::core::mvcc::auth::{By, Principal};
 use crate::core::mvcc::command::{Range, RangeResult, SortOrder, SortTarget};
 use crate::core::proto::etcdserverpb as pb;
-use crate::core::raft::lists::whole;
-use crate::core::transport::answers::{Answers, counted};
+use crate::core::raft::partial::whole;
+use crate::core::transport::unread::{Answers, counted};
 use crate::core::transport::{Failure, grpc};
 
 /// Streams a range in parts.
@@ -32,26 +32,26 @@ pub(super) fn parts(
     answers: Answers,
     request: pb::RangeRequest,
 ) -> impl Stream<Item = Result<Bytes, Failure>> + Send {
-    let reading = async move { Reading::begin(api, &caller, answers, request).await };
+    let reading = async move { RestOfRange::begin(api, &caller, answers, request).await };
     futures::stream::try_unfold(State::Begin(Box::pin(reading)), |state| async move {
         let mut reading = match state {
             State::Begin(reading) => Box::new(reading.await?),
-            State::Reading(reading) => reading,
+            State::RestOfRange(reading) => reading,
             State::Done => return Ok(None),
         };
         let (message, is_last) = reading.next().await?;
-        Ok(Some((message, if is_last { State::Done } else { State::Reading(reading) })))
+        Ok(Some((message, if is_last { State::Done } else { State::RestOfRange(reading) })))
     })
 }
 
 enum State<F> {
     Begin(std::pin::Pin<Box<F>>),
-    Reading(Box<Reading>),
+    RestOfRange(Box<RestOfRange>),
     Done,
 }
 
 /// A range of which parts are still to be read.
-struct Reading {
+struct RestOfRange {
     api: Arc<Context>,
     by: Principal,
     answers: Answers,
@@ -64,7 +64,7 @@ struct Reading {
     revision: i64,
 }
 
-impl Reading {
+impl RestOfRange {
     async fn begin(
         api: Arc<Context>,
         caller: &Caller,

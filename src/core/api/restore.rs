@@ -8,15 +8,14 @@ use tonic::Code;
 use super::context::Context;
 use super::permission::{self, Caller, Rule};
 use super::texts;
-use crate::core::env::simulated::{self, Bug};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::restore::RestoreMode;
 use crate::core::proto::client as pb;
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::access::AccessState;
-use crate::core::transport::answers::Answers;
 use crate::core::transport::messages::Messages;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc};
 
 /// Restores a backup while the client sends it. `--max-request-bytes` does not apply, because a store may hold larger
@@ -112,9 +111,6 @@ fn items(
                 return Ok(None);
             }
             let next = messages.next::<pb::RestoreRequest>().await.map_err(refused)?;
-            if next.is_none() && simulated::planted(Bug::RestoreHalf) {
-                return Ok(None);
-            }
             let (next, _) = next.ok_or_else(|| refused(early()))?;
             (items, complete) = (next.items.into_iter(), next.complete);
         }

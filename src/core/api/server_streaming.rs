@@ -15,7 +15,7 @@ use super::context::Context;
 use super::leader::{self, LeaderCheck};
 use super::{refusals, texts};
 use crate::core::metrics::{Call, MethodMetrics};
-use crate::core::transport::answers::Answers;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, grpc, status};
 
 /// Messages with gRPC's prefix. An error is the last item.

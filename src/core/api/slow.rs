@@ -11,9 +11,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tracing::field::{DebugValue, debug};
 
-use super::answer::Answer;
 use super::loggable;
 use super::method_list::Unary;
+use super::response::Answer;
 use crate::config::SlowRequests;
 use crate::core::env::Clock;
 use crate::core::limits;
@@ -48,12 +48,12 @@ impl SlowLog {
             return;
         }
         let stages = running.stages();
-        if took > self.slow.request && self.has_room(took) {
+        if took > self.slow.request && self.may_log(took) {
             self.request_stats(running, call, took);
         }
         let applying = applying(&stages);
         if let Some(expected) = self.slow.apply.filter(|expected| applying > *expected)
-            && self.has_room(took)
+            && self.may_log(took)
         {
             apply_took_too_long(running, call, applying, expected);
         }
@@ -61,9 +61,9 @@ impl SlowLog {
 
     /// Returns whether there may be one more line in this second. Reports at its end how many there would have
     /// been.
-    fn has_room(&self, took: Duration) -> bool {
+    fn may_log(&self, took: Duration) -> bool {
         let turn = self.lines.lock().take(Instant::now(), took);
-        if let Turn::FirstLeftOut { until } = turn {
+        if let LineFate::FirstLeftOut { until } = turn {
             let (lines, stopping) = (Arc::clone(&self.lines), self.stopping.clone());
             tokio::spawn(async move {
                 let _ = tokio::time::timeout_at(until, stopping.cancelled()).await;
@@ -72,7 +72,7 @@ impl SlowLog {
                 tracing::warn!(left_out, ?longest, "more requests were slow than the log names");
             });
         }
-        turn == Turn::Line
+        turn == LineFate::Line
     }
 
     /// etcd's line about a slow call.
@@ -255,7 +255,7 @@ struct Lines {
 
 /// What happens to a line.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Turn {
+enum LineFate {
     Line,
     /// No line, and a report after `until`.
     FirstLeftOut {
@@ -266,7 +266,7 @@ enum Turn {
 
 impl Lines {
     /// Decides on the line about a request that took `took`.
-    fn take(&mut self, now: Instant, took: Duration) -> Turn {
+    fn take(&mut self, now: Instant, took: Duration) -> LineFate {
         let until = match self.until {
             Some(until) if now < until || self.left_out > 0 => until,
             _ => {
@@ -276,11 +276,11 @@ impl Lines {
         };
         if self.written < limits::SLOW_REQUEST_LINES {
             self.written += 1;
-            return Turn::Line;
+            return LineFate::Line;
         }
         self.left_out += 1;
         self.longest = self.longest.max(took);
-        if self.left_out == 1 { Turn::FirstLeftOut { until } } else { Turn::LeftOut }
+        if self.left_out == 1 { LineFate::FirstLeftOut { until } } else { LineFate::LeftOut }
     }
 
     /// Ends the second. Returns how many lines were left out, and the longest time of their requests.
@@ -305,14 +305,14 @@ mod tests {
     fn a_second_has_a_few_lines_and_one_report() {
         let (mut lines, start) = (Lines::default(), Instant::now());
         for _ in 0..limits::SLOW_REQUEST_LINES {
-            assert_eq!(lines.take(start, SECOND), Turn::Line);
+            assert_eq!(lines.take(start, SECOND), LineFate::Line);
         }
-        assert_eq!(lines.take(start, SECOND), Turn::FirstLeftOut { until: start + SECOND });
-        assert_eq!(lines.take(start, 3 * SECOND), Turn::LeftOut);
-        assert_eq!(lines.take(start + 2 * SECOND, SECOND), Turn::LeftOut, "the report comes first");
+        assert_eq!(lines.take(start, SECOND), LineFate::FirstLeftOut { until: start + SECOND });
+        assert_eq!(lines.take(start, 3 * SECOND), LineFate::LeftOut);
+        assert_eq!(lines.take(start + 2 * SECOND, SECOND), LineFate::LeftOut, "the report comes first");
         assert_eq!(lines.end(), (3, 3 * SECOND));
-        assert_eq!(lines.take(start + 2 * SECOND, SECOND), Turn::Line);
-        assert_eq!(lines.take(start + 4 * SECOND, SECOND), Turn::Line);
+        assert_eq!(lines.take(start + 2 * SECOND, SECOND), LineFate::Line);
+        assert_eq!(lines.take(start + 4 * SECOND, SECOND), LineFate::Line);
         assert_eq!(lines.written, 1, "another second");
     }
 

@@ -22,8 +22,8 @@ use crate::core::mvcc::auth::By;
 use crate::core::mvcc::{WatchOptions, WatchedKeys};
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::access::AccessState;
-use crate::core::transport::answers::Answers;
 use crate::core::transport::messages::Messages;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc, status};
 use crate::core::watch::{Create, ReadFailure, Refused, Session, Update};
 

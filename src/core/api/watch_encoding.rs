@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message as _;
+use prost::encoding::encode_varint;
 
 use crate::core::budget::Share;
 use crate::core::env::workers;
@@ -47,18 +48,10 @@ fn previous(pair: KeyValue) -> Bytes {
     let length = pair.encoded_len();
     let mut bytes = BytesMut::with_capacity(1 + prost::length_delimiter_len(length) + length);
     bytes.put_u8(PREVIOUS_TAG);
-    put_varint(&mut bytes, length as u64);
+    encode_varint(length as u64, &mut bytes);
     // Cannot fail: the buffer grows.
     let _ = pair.encode(&mut bytes);
     bytes.freeze()
-}
-
-fn put_varint(out: &mut BytesMut, mut number: u64) {
-    while number >= 0x80 {
-        out.put_u8(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.put_u8(number as u8);
 }
 
 /// A delivery that is being sent.
@@ -173,7 +166,7 @@ impl Sending {
             let Some(outgoing) = self.events.pop_front_if(|_| bytes < limits::STEP_BYTES) else { break };
             bytes += outgoing.bytes();
             self.chunk.put_u8(EVENTS_TAG);
-            put_varint(&mut self.chunk, outgoing.bytes() as u64);
+            encode_varint(outgoing.bytes() as u64, &mut self.chunk);
             self.put(outgoing.event.encoded());
             self.put(&self.previous_of(&outgoing)?);
         }
@@ -207,7 +200,7 @@ impl Sending {
         self.chunk.put_slice(&self.header);
         if watch_id != 0 {
             self.chunk.put_u8(WATCH_ID_TAG);
-            put_varint(&mut self.chunk, watch_id as u64);
+            encode_varint(watch_id as u64, &mut self.chunk);
         }
     }
 
@@ -235,7 +228,7 @@ fn encode_events(message: &Message) -> Encoded {
     }
     for outgoing in &message.events {
         now.put_u8(EVENTS_TAG);
-        put_varint(&mut now, outgoing.bytes() as u64);
+        encode_varint(outgoing.bytes() as u64, &mut now);
         for part in [Some(outgoing.event.encoded()), outgoing.previous.as_ref()].into_iter().flatten() {
             if part.len() < limits::WATCH_CHUNK_BYTES {
                 now.put_slice(part);

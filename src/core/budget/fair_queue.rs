@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 pub(super) struct FairQueue(Arc<Mutex<Queue>>);
 
 /// Position in the queue: the start, then the order of arrival.
-type Place = (u64, u64);
+type Rank = (u64, u64);
 
 #[derive(Debug, Default)]
 struct Queue {
@@ -21,7 +21,7 @@ struct Queue {
     /// Cost of the turns that are held.
     held: usize,
     /// The cost of each waiting request, and the sender for the round in which it is granted.
-    waiting: BTreeMap<Place, (usize, oneshot::Sender<u64>)>,
+    waiting: BTreeMap<Rank, (usize, oneshot::Sender<u64>)>,
     /// The end of the last request of each client, while requests wait.
     ends: BTreeMap<u64, u64>,
     /// Start of the request that was served last.
@@ -44,7 +44,7 @@ pub(crate) struct Turn {
 
 #[derive(Debug)]
 enum State {
-    Waiting(Place, oneshot::Receiver<u64>),
+    Waiting(Rank, oneshot::Receiver<u64>),
     /// Granted in this round.
     Granted(u64),
 }

@@ -1,5 +1,5 @@
 //! The memory budget. A client may hold, in each of its accounts, as much as is still free. So one client gets at most
-//! half, and however many take all they can, room remains for a client that holds little.
+//! half, and however many take all they can, memory remains for a client that holds little.
 
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
@@ -66,7 +66,7 @@ pub(super) struct Memory {
     pub(super) used: AtomicUsize,
     /// The part of `used` that lasts.
     lasting: AtomicUsize,
-    /// The last read that was admitted without room, and when.
+    /// The last read that was admitted beyond the budget, and when.
     overdraft: Mutex<Option<(Weak<()>, Instant)>>,
     /// Number of tasks that wait for `released`. Notifying takes a lock, so it is done only for them.
     waiting: AtomicUsize,
@@ -74,7 +74,7 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    /// Returns whether a read may begin without room: after the previous one, or beside it at a fixed rate of bytes.
+    /// Returns whether a read may begin beyond the budget: after the previous one, or beside it at a fixed rate of bytes.
     fn overdraw(&self, read: &Arc<()>, bytes: usize) -> bool {
         let patience = limits::OVERDRAFT_TIME_PER_KIB * u32::try_from(bytes >> 10).unwrap_or(u32::MAX);
         let mut last = self.overdraft.lock();
@@ -99,14 +99,14 @@ pub(super) struct Accounts {
 #[derive(Debug, Default)]
 struct Account {
     held: AtomicUsize,
-    /// Held by the first of the tasks that wait, so that a release wakes only that one.
+    /// Charge by the first of the tasks that wait, so that a release wakes only that one.
     first: tokio::sync::Mutex<()>,
 }
 
 /// Counts a waiting task until it is dropped.
-struct Waiting<'a>(&'a AtomicUsize);
+struct CountedWait<'a>(&'a AtomicUsize);
 
-impl Drop for Waiting<'_> {
+impl Drop for CountedWait<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, SeqCst);
     }
@@ -131,9 +131,9 @@ impl Accounts {
         admits(usage, self.held(usage), bytes, [capacity, used, lasting].map(|bytes| bytes.load(SeqCst)))
     }
 
-    /// Takes memory for a read, if there is room. Otherwise a client that has no such read, and reads its answers, may
+    /// Takes memory for a read, if there is enough. Otherwise a client that has no such read, and reads its answers, may
     /// overdraw.
-    pub(super) fn try_read(self: &Arc<Self>, read: Read, bytes: usize) -> Option<Held> {
+    pub(super) fn try_read(self: &Arc<Self>, read: Read, bytes: usize) -> Option<Charge> {
         let mut own = self.reads.get(read as usize)?.lock();
         let running = own.upgrade();
         let may_overdraw = running.is_none() && self.admits(Use::Passing(Window::Answers), 1);
@@ -143,33 +143,33 @@ impl Accounts {
             return None;
         }
         *own = Arc::downgrade(&running);
-        let mut held = Held::new(self.clone(), Use::Passing(Window::Reads), bytes);
+        let mut held = Charge::new(self.clone(), Use::Passing(Window::Reads), bytes);
         (held.read, held.is_overdraft) = (Some(running), is_overdraft);
         Some(held)
     }
 
     /// Repeats `attempt` until it succeeds, for at most [`limits::UNREAD_TIMEOUT`].
     pub(super) async fn wait<T>(&self, window: Window, attempt: impl Fn() -> Option<T>) -> Option<T> {
-        let room = async {
+        let memory = async {
             let _first = self.of(Use::Passing(window)).first.lock().await;
             self.memory.waiting.fetch_add(1, SeqCst);
-            let _waiting = Waiting(&self.memory.waiting);
+            let _waiting = CountedWait(&self.memory.waiting);
             loop {
                 let released = self.memory.released.notified();
                 if let Some(result) = attempt() {
                     return result;
                 }
-                let _ = timeout(limits::ROOM_INTERVAL, released).await;
+                let _ = timeout(limits::MEMORY_INTERVAL, released).await;
             }
         };
-        timeout(limits::UNREAD_TIMEOUT, room).await.ok()
+        timeout(limits::UNREAD_TIMEOUT, memory).await.ok()
     }
 }
 
 /// Memory that counts for a client until this is dropped.
 #[derive(Debug)]
 #[must_use]
-pub(crate) struct Held {
+pub(crate) struct Charge {
     accounts: Arc<Accounts>,
     usage: Use,
     bytes: usize,
@@ -178,7 +178,7 @@ pub(crate) struct Held {
     is_overdraft: bool,
 }
 
-impl Held {
+impl Charge {
     pub(super) fn new(accounts: Arc<Accounts>, usage: Use, bytes: usize) -> Self {
         let mut held = Self { accounts, usage, bytes: 0, read: None, is_overdraft: false };
         held.resize(bytes);
@@ -224,7 +224,7 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for Charge {
     fn drop(&mut self) {
         // First, so that the tasks which are woken see it.
         self.read = None;

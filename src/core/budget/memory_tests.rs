@@ -11,14 +11,14 @@ use crate::core::budget::{Budget, Share};
 
 const MIB: usize = 1 << 20;
 
-fn all_it_can(client: &Share, usage: Use) -> Held {
+fn all_it_can(client: &Share, usage: Use) -> Charge {
     let mut held = client.charge(usage, 0);
     while held.try_resize(held.bytes() + (64 << 10)) {}
     held
 }
 
 /// Returns a budget of 16 MiB, and the memory of a client that has exhausted it.
-fn exhausted() -> (Budget, Held) {
+fn exhausted() -> (Budget, Charge) {
     let budget = Budget::new(16 * MIB);
     let all = budget.share().charge(Passing(Answers), 20 * MIB);
     (budget, all)
@@ -31,7 +31,7 @@ fn one_client_gets_half_and_reads_leave_a_quarter() {
     let reads: Vec<_> = (0..1_000).map(|_| all_it_can(&budget.share(), Passing(Reads))).collect();
     assert_eq!(budget.used_bytes(), 48 * MIB);
     let modest = budget.share();
-    assert!(!modest.has_room(Reads) && modest.accounts.admits(Passing(Calls), 2 * MIB));
+    assert!(!modest.has_memory(Reads) && modest.accounts.admits(Passing(Calls), 2 * MIB));
     drop(reads);
     assert_eq!(budget.used_bytes(), 0);
 }
@@ -44,7 +44,7 @@ fn lasting_memory_ends_at_half_but_for_a_few_watchers_of_each_client() {
     let others: Vec<_> = (0..100).map(|_| all_it_can(&budget.share(), Lasting)).collect();
     assert_eq!((first.bytes(), others.last().unwrap().bytes()), (16 * MIB, limits::LASTING_MIN_BYTES));
     assert!(budget.used_bytes() <= 32 * MIB + 100 * limits::LASTING_MIN_BYTES);
-    assert!(heavy.has_room(Reads) && heavy.has_room(Calls));
+    assert!(heavy.has_memory(Reads) && heavy.has_memory(Calls));
     drop((first, others));
     assert_eq!(all_it_can(&heavy, Lasting).bytes(), 16 * MIB);
 }
@@ -54,7 +54,7 @@ fn watchers_that_fill_a_shrunk_budget_leave_half_to_calls() {
     let budget = Budget::new(16 * MIB);
     let _from_before = budget.share().charge(Lasting, 32 * MIB);
     let modest = budget.share();
-    assert!(modest.has_room(Reads) && modest.accounts.admits(Passing(Calls), 2 * MIB));
+    assert!(modest.has_memory(Reads) && modest.accounts.admits(Passing(Calls), 2 * MIB));
     assert_eq!(all_it_can(&modest, Lasting).bytes(), limits::LASTING_MIN_BYTES);
 }
 
@@ -63,8 +63,8 @@ fn a_client_that_holds_little_is_served_by_an_exhausted_budget() {
     let budget = Budget::new(16 * MIB);
     let (heavy, modest) = (budget.share(), budget.share());
     let _all = heavy.charge(Passing(Answers), 20 * MIB);
-    assert!(!heavy.has_room(Answers) && heavy.has_room(Calls));
-    assert!(modest.has_room(Answers) && !modest.accounts.admits(Passing(Calls), MIB));
+    assert!(!heavy.has_memory(Answers) && heavy.has_memory(Calls));
+    assert!(modest.has_memory(Answers) && !modest.accounts.admits(Passing(Calls), MIB));
 }
 
 #[test]
@@ -106,14 +106,14 @@ async fn reads_without_room_take_turns_and_add_up_slowly_if_they_never_end() {
 async fn a_wait_ends_with_a_release_with_a_larger_budget_or_at_its_deadline() {
     let (budget, mut all) = exhausted();
     let client = budget.share();
-    assert!(!client.wait_for_room(Reads).await);
-    let mut waiting = Box::pin(client.wait_for_room(Reads));
+    assert!(!client.wait_for_memory(Reads).await);
+    let mut waiting = Box::pin(client.wait_for_memory(Reads));
     assert_eq!((&mut waiting).now_or_never(), None);
     all.resize(6 * MIB);
     assert_eq!(waiting.now_or_never(), Some(true));
 
     budget.resize(8 * MIB);
-    let mut waiting = Box::pin(client.wait_for_room(Reads));
+    let mut waiting = Box::pin(client.wait_for_memory(Reads));
     assert_eq!((&mut waiting).now_or_never(), None);
     budget.resize(16 * MIB);
     assert!(waiting.await);

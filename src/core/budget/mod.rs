@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use self::fair_queue::FairQueue;
 pub(crate) use self::fair_queue::Turn;
 use self::memory::{Accounts, Memory};
-pub(crate) use self::memory::{Held, Read, Use, Window};
+pub(crate) use self::memory::{Charge, Read, Use, Window};
 use crate::core::limits;
 
 /// The resources of one member. Cheap to clone.
@@ -35,8 +35,8 @@ impl UnwindSafe for Budget {}
 impl RefUnwindSafe for Budget {}
 impl UnwindSafe for Share {}
 impl RefUnwindSafe for Share {}
-impl UnwindSafe for Held {}
-impl RefUnwindSafe for Held {}
+impl UnwindSafe for Charge {}
+impl RefUnwindSafe for Charge {}
 
 impl Default for Budget {
     fn default() -> Self {
@@ -108,29 +108,29 @@ impl Share {
     }
 
     /// Returns whether this client may take more memory in a window.
-    pub(crate) fn has_room(&self, window: Window) -> bool {
+    pub(crate) fn has_memory(&self, window: Window) -> bool {
         self.accounts.admits(Use::Passing(window), 1)
     }
 
     /// Counts memory that exists already, until the result is dropped.
-    pub(crate) fn charge(&self, usage: Use, bytes: usize) -> Held {
-        Held::new(self.accounts.clone(), usage, bytes)
+    pub(crate) fn charge(&self, usage: Use, bytes: usize) -> Charge {
+        Charge::new(self.accounts.clone(), usage, bytes)
     }
 
     /// Waits until this client may take more memory in a window. Returns false after [`limits::UNREAD_TIMEOUT`].
-    pub(crate) async fn wait_for_room(&self, window: Window) -> bool {
-        let room = || self.has_room(window).then_some(());
+    pub(crate) async fn wait_for_memory(&self, window: Window) -> bool {
+        let memory = || self.has_memory(window).then_some(());
         // Boxed, because a wait is rare and would enlarge the future of every call.
-        self.has_room(window) || Box::pin(self.accounts.wait(window, room)).await.is_some()
+        self.has_memory(window) || Box::pin(self.accounts.wait(window, memory)).await.is_some()
     }
 
     /// Takes the memory of a read, if this client may have it now.
-    pub(crate) fn try_read(&self, read: Read, bytes: usize) -> Option<Held> {
+    pub(crate) fn try_read(&self, read: Read, bytes: usize) -> Option<Charge> {
         self.accounts.try_read(read, bytes)
     }
 
     /// Waits for the memory of a read. Returns `None` after [`limits::UNREAD_TIMEOUT`].
-    pub(crate) async fn read(&self, read: Read, bytes: usize) -> Option<Held> {
+    pub(crate) async fn read(&self, read: Read, bytes: usize) -> Option<Charge> {
         match self.try_read(read, bytes) {
             None => Box::pin(self.accounts.wait(Window::Reads, || self.try_read(read, bytes))).await,
             held => held,

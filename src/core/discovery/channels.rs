@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use super::{AddressBook, Peer};
-use crate::core::env::simulated::variation::{self, Cure};
 use crate::core::limits;
 
 /// Purpose of a channel. Each purpose has its own connection.
@@ -91,11 +90,10 @@ impl PeerChannels {
     fn connect(&self, peer: &Peer) -> Channel {
         // The peer sees this address only as the host of requests. The address book decides where to connect.
         let scheme = if self.book.is_secure() { "https" } else { "http" };
-        let is_old = variation::reverted(Cure::AssumedRate);
         let endpoint = Endpoint::from_shared(format!("{scheme}://{peer}"))
             .unwrap_or_else(|_| Endpoint::from_static("http://peer.invalid"))
             .http2_keep_alive_interval(limits::PEER_KEEPALIVE)
-            .keep_alive_timeout(if is_old { limits::PEER_KEEPALIVE } else { limits::PEER_PING_TIMEOUT })
+            .keep_alive_timeout(limits::PEER_PING_TIMEOUT)
             .keep_alive_while_idle(true)
             .initial_stream_window_size(limits::PEER_STREAM_WINDOW)
             .initial_connection_window_size(limits::PEER_CONNECTION_WINDOW);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::config::AutoCompaction;
-use crate::core::env::simulated::{self, Bug, Seen};
+use crate::core::env::simulated::{self, Seen};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::State;
@@ -56,9 +56,7 @@ impl Periodic {
 
     /// Returns the revision to compact now, if compaction is due.
     fn due(&mut self, now: Instant) -> Option<i64> {
-        let oldest = self.revisions.front()?;
-        let revision =
-            *self.revisions.back().filter(|_| simulated::planted(Bug::CompactYoung)).unwrap_or(oldest);
+        let revision = *self.revisions.front()?;
         let wait = if self.is_first { self.period } else { self.period.min(HOUR) };
         if now.saturating_duration_since(self.last) < wait || revision == self.compacted {
             return None;

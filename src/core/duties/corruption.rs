@@ -14,7 +14,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use crate::core::env::simulated::{self, Bug};
 use crate::core::identity::{Level, Membership, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause, QUARANTINE_LEVEL};
@@ -75,8 +74,7 @@ fn evaluate<T: PartialEq>(
         let is_final = membership.voters().all(|id| found.contains_key(&id) || quarantined.contains(&id));
         return Verdict::Unclear { is_final };
     };
-    let is_named = |sum: &T| (sum == right) == simulated::planted(Bug::CorruptMisnamed);
-    Verdict::Differ(found.iter().filter(|(_, sum)| is_named(sum)).map(|(id, _)| *id).collect())
+    Verdict::Differ(found.iter().filter(|(_, sum)| *sum != right).map(|(id, _)| *id).collect())
 }
 
 /// Returns the cause of the alarm after a comparison of digests, from the number of `changes` that each member holds. A
@@ -130,7 +128,7 @@ pub(crate) async fn digests_periodically(consensus: Consensus) {
     loop {
         tokio::time::sleep(limits::DIGESTS_INTERVAL).await;
         let (verdict, cause) = compare_digests(&consensus).await;
-        if unclear.is_due(&verdict) && !simulated::planted(Bug::CorruptUntold) {
+        if unclear.is_due(&verdict) {
             raise_alarm(&consensus, &verdict, cause).await;
         }
     }

@@ -20,7 +20,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::core::env::files::Space;
-use crate::core::env::simulated::{self, Bug};
 use crate::core::env::{Files, Tasks, run_blocking};
 use crate::core::identity::NodeId;
 use crate::core::limits;
@@ -293,9 +292,6 @@ impl Monitor {
     async fn set_alarm(&self) {
         let mine = self.consensus.mine().node;
         if self.consensus.machine().full_volumes().contains(&mine) == self.low {
-            return;
-        }
-        if !self.low && simulated::planted(Bug::AlarmStays) {
             return;
         }
         self.set_alarm_of(mine, self.low).await;

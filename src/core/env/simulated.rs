@@ -9,9 +9,7 @@ pub(crate) mod contacts;
 pub mod stopping;
 pub(crate) mod variation;
 
-pub use bugs::{
-    Bug, FIRST_FOLLOW_SEED, FIRST_LATER_SEED, FIRST_LEVEL_SEED, FIRST_RESTORE_SEED, FIRST_UPKEEP_SEED,
-};
+pub use bugs::Bug;
 
 /// Position of a log entry: term, then index.
 pub type EntryId = (u64, u64);

@@ -16,7 +16,6 @@ use prost::Message;
 
 use super::{Boot, ClusterId, DiskIdentity, DiskState, LastStop, Level, Member, Membership, NodeId};
 use crate::core::env::files::Open;
-use crate::core::env::simulated::{self, Bug};
 use crate::core::env::{Files, Random};
 use crate::core::limits;
 
@@ -153,9 +152,7 @@ impl IdentityFile {
             return Err(IdentityError::BootExhausted { path: self.path(), boot: identity.boot });
         };
         let raised = DiskIdentity { boot: number, ..identity.clone() };
-        if !simulated::planted(Bug::ForgetBoot) {
-            self.store(&raised)?;
-        }
+        self.store(&raised)?;
         Ok((raised, Boot { number, random: random.next_u64() }))
     }
 

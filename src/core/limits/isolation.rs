@@ -19,7 +19,7 @@ pub(crate) const LASTING_MIN_BYTES: usize = 64 << 10;
 /// never end exceed the budget by 1 MiB a second at most, and hold up a list for half a second each.
 pub(crate) const OVERDRAFT_TIME_PER_KIB: Duration = Duration::from_millis(1);
 /// Interval at which a call that waits for memory checks again, because time and a larger budget also admit it.
-pub(crate) const ROOM_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const MEMORY_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which the memory limit of the cgroup is read. The kernel does not announce a change.
 pub(crate) const MEMORY_LIMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// Memory that an open call counts for beside its messages, in bytes: its future, its task, and its HTTP/2 stream.

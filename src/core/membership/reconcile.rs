@@ -15,7 +15,6 @@ use super::leading::{Leading, Rules};
 use super::local::{Lead, Local};
 use super::plan::plan;
 use super::size::Size;
-use crate::core::env::simulated::{self, Bug};
 use crate::core::identity::{NodeId, OrdinalRange};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
@@ -51,8 +50,7 @@ struct SilentMembers(BTreeMap<NodeId, u32>);
 impl SilentMembers {
     /// Makes one check. It counts only for members outside a known range.
     fn look(&mut self, view: &Leading) {
-        let counts =
-            |id: &NodeId| view.desired.excludes(id.ordinal()) || simulated::planted(Bug::RemoveSilent);
+        let counts = |id: &NodeId| view.desired.excludes(id.ordinal());
         let silent = |id: &NodeId| counts(id) && !view.answering.contains(id);
         self.0.retain(|id, _| view.members.contains(id) && silent(id));
         for id in view.members.iter().filter(|id| silent(id)) {

@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 use super::by_hand;
 use super::facts::Desired;
 use super::leading::{Change, Leading};
-use crate::core::env::simulated::{self, Bug};
 use crate::core::identity::{NodeId, Ordinal};
 
 /// Returns the members that could replace a voter: learners that are fit, each the newest disk of an ordinal
@@ -69,13 +68,12 @@ fn within_limit(view: &Leading, mut voters: Vec<NodeId>) -> BTreeSet<NodeId> {
 }
 
 fn stays(view: &Leading, id: NodeId) -> bool {
-    let gone = simulated::planted(Bug::RemoveSilent) && view.leaving.contains(&id);
-    !view.desired.excludes(id.ordinal()) && !gone
+    !view.desired.excludes(id.ordinal())
 }
 
 /// Returns the change that removes all learners outside the range that may leave.
 pub(super) fn removal(view: &Leading, voters: &BTreeSet<NodeId>) -> Option<Change> {
-    let outside = |id: &NodeId| view.desired.excludes(id.ordinal()) || simulated::planted(Bug::RemoveSilent);
+    let outside = |id: &NodeId| view.desired.excludes(id.ordinal());
     let going: BTreeSet<NodeId> = view
         .members
         .difference(voters)

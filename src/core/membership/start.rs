@@ -13,13 +13,12 @@ use super::evidence::all_are_fresh;
 use super::facts::{Desired, Facts};
 use super::recovery::may_recover;
 use super::{below_mark, resume, wait};
-use crate::core::env::simulated::{self, Bug};
 use crate::core::identity::{ClusterId, NodeId, Ordinal};
 use crate::core::limits;
 
 /// Applies the start table to this pod's `disk`.
 pub fn decide(disk: &Disk, answers: &Answers, facts: &Facts) -> Action {
-    if disk.has_identity() && disk.ordinal != facts.ordinal && !simulated::planted(Bug::IgnoreOrdinal) {
+    if disk.has_identity() && disk.ordinal != facts.ordinal {
         let reason = format!(
             "the disk belongs to ordinal {} (node {} of cluster {}), and this pod is {} with ordinal {}: are two volumes \
              swapped?",
@@ -103,9 +102,6 @@ fn removal_evidence(disk: &Disk, name: &str, described: &Described) -> Option<St
 fn rollback_evidence(disk: &Disk, name: &str, described: &Described, facts: &Facts) -> Option<Action> {
     let peer = &described.disk;
     if !peer.has_identity() || peer.cluster != disk.cluster {
-        return None;
-    }
-    if simulated::planted(Bug::IgnoreMarks) {
         return None;
     }
     let boot = disk.boot;
@@ -237,9 +233,6 @@ fn sole_cluster(clusters: &BTreeMap<ClusterId, LedCluster>) -> Option<(ClusterId
 /// Row 9: returns the founders by ordinal, if every peer that must be asked has answered and all are blank or
 /// prepared.
 fn founders(disk: &Disk, answers: &Answers, facts: &Facts) -> Option<Vec<Founder>> {
-    if simulated::planted(Bug::BootstrapAlone) {
-        return Some(vec![Founder { ordinal: facts.ordinal, name: facts.name.clone() }]);
-    }
     let sure = !matches!(facts.desired, Desired::Unknown(_))
         && matches!(answers.service, Service::NotUsed | Service::Listed)
         && all_are_fresh(disk, answers, facts);

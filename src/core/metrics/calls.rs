@@ -17,7 +17,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use tokio::time::Instant;
 
 use super::Metrics;
-use super::timer::{Reading, Timer};
+use super::timer::{Timer, TimerValues};
 
 /// Names of the gRPC status codes, indexed by code.
 const CODES: [&str; 17] = [
@@ -335,7 +335,7 @@ fn write_counter<const N: usize>(
 fn write_histogram<const N: usize>(
     family: &mut MetricEncoder<'_>,
     labels: &[(&'static str, &str); N],
-    reading: &Reading,
+    reading: &TimerValues,
 ) -> fmt::Result {
     if reading.count == 0 {
         return Ok(());
@@ -380,7 +380,11 @@ impl Calls {
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for MethodMetrics(method) in methods.iter().filter(|method| !method.0.is_waiting()) {
             let Durations { succeeded, failed } = &method.durations;
-            write_histogram(&mut family, &method.labels(), &Reading::of(&[succeeded, failed], &HANDLING))?;
+            write_histogram(
+                &mut family,
+                &method.labels(),
+                &TimerValues::of(&[succeeded, failed], &HANDLING),
+            )?;
         }
         let (name, help) = ("etcd_server_request_duration_seconds", "Duration of requests, in seconds");
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
@@ -389,7 +393,7 @@ impl Calls {
         for (kind, durations) in KINDS.iter().copied().zip(&self.requests).chain(ranges) {
             for (success, timer) in [("true", &durations.succeeded), ("false", &durations.failed)] {
                 let labels = [("success", success), ("type", kind)];
-                write_histogram(&mut family, &labels, &Reading::of(&[timer], &REQUEST))?;
+                write_histogram(&mut family, &labels, &TimerValues::of(&[timer], &REQUEST))?;
             }
         }
         Ok(())

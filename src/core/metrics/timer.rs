@@ -32,7 +32,7 @@ impl Timer {
 
 /// The values of one or more timers, as the histogram of a metric.
 #[derive(Debug, PartialEq)]
-pub(super) struct Reading {
+pub(super) struct TimerValues {
     /// Sum of the durations in seconds.
     pub(super) sum: f64,
     /// Number of observations.
@@ -41,7 +41,7 @@ pub(super) struct Reading {
     pub(super) buckets: Vec<(f64, u64)>,
 }
 
-impl Reading {
+impl TimerValues {
     /// Adds up `timers`. `bounds` are the bounds of the metric; each must also be a bound of every timer.
     pub(super) fn of(timers: &[&Timer], bounds: &[Duration]) -> Self {
         let mut buckets: Vec<(f64, u64)> = bounds.iter().map(|bound| (bound.as_secs_f64(), 0)).collect();
@@ -81,7 +81,7 @@ mod tests {
             one.observe(Duration::from_millis(millis));
         }
         other.observe(Duration::from_secs(3));
-        let reading = Reading::of(&[&one, &other], &COARSE);
+        let reading = TimerValues::of(&[&one, &other], &COARSE);
         assert_eq!(reading.buckets, [(0.002, 3), (1.0, 2), (f64::INFINITY, 1)], "a bound is in its bucket");
         assert_eq!((reading.count, reading.sum), (6, 4.006));
     }

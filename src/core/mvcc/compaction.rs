@@ -20,7 +20,7 @@ use super::refusal::Refusal;
 use super::sealed::{self, Kind};
 use super::state::Progress;
 use super::tally::Tally;
-use super::{Changes, Revision, State, layout, read, small};
+use super::{Changes, Revision, State, layout, record_reader, small};
 
 impl State {
     /// Returns the revision up to which compaction has been carried out on disk. [`State::compacted`] may be
@@ -117,10 +117,10 @@ impl State {
         changes: &mut Changes,
     ) -> Result<usize, Refusal> {
         let history = self.area.of(history);
-        let found = read::records_before(&history, self.progress.cursor, end, count)?;
+        let found = record_reader::records_before(&history, self.progress.cursor, end, count)?;
         for (base, value) in &found {
             self.compact_record(&history, *base, value, changes)?;
-            self.progress.cursor = read::after(*base);
+            self.progress.cursor = record_reader::after(*base);
         }
         Ok(found.len())
     }
@@ -132,7 +132,7 @@ impl State {
         value: &Bytes,
         changes: &mut Changes,
     ) -> Result<(), Refusal> {
-        let mut entries = read::entries(history, base, value)?;
+        let mut entries = record_reader::entries(history, base, value)?;
         let before = entries.len();
         let target = self.progress.target;
         entries.retain(|entry| {

@@ -18,7 +18,6 @@ use super::small::{self, Item};
 use super::state::NEVER;
 use super::tally::Tally;
 use super::{State, layout};
-use crate::core::env::simulated::variation::{self, Cure};
 use crate::core::limits;
 
 /// Digest of a content.
@@ -61,15 +60,11 @@ pub(crate) enum Mismatch {
 }
 
 pub(super) fn check_items(part: &'static str, expected: Tally, found: Tally) -> Result<(), Mismatch> {
-    if agree(&expected, &found) { Ok(()) } else { Err(Mismatch::Items { part, expected, found }) }
+    if expected == found { Ok(()) } else { Err(Mismatch::Items { part, expected, found }) }
 }
 
 fn check_number(name: &'static str, expected: i64, found: i64) -> Result<(), Mismatch> {
-    if agree(&expected, &found) { Ok(()) } else { Err(Mismatch::Number { name, expected, found }) }
-}
-
-fn agree<T: PartialEq>(expected: &T, found: &T) -> bool {
-    expected == found || variation::reverted(Cure::WholeTree)
+    if expected == found { Ok(()) } else { Err(Mismatch::Number { name, expected, found }) }
 }
 
 impl SmallDigest {

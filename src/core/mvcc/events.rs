@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::history::History;
-use super::read::{self, Reader};
 use super::record::{Entry, Walk};
+use super::record_reader::{self, Reader};
 use super::refusal::Refusal;
 use super::sealed::{self, Damage, Kind};
 use super::{Event, EventKind, KeyValue, Revision, State, layout};
@@ -79,7 +79,7 @@ pub fn read_events(
             Found::Entry(entry) => entry,
             Found::Large(base, head) => {
                 let (_, body) = sealed::open_unchecked(&head)?;
-                let entry = read::large(history, base, body)?;
+                let entry = record_reader::large(history, base, body)?;
                 if !wanted(&entry.key) {
                     continue;
                 }

@@ -6,7 +6,7 @@
 use super::history::History;
 use super::refusal::Refusal;
 use super::sums::{self, EtcdSum, KvHash};
-use super::{Revision, State, read};
+use super::{Revision, State, record_reader};
 
 /// Number of records that [`State::hash`] reads at a time.
 const STEP: usize = 256;
@@ -103,9 +103,9 @@ impl State {
         }
         let count = records.max(1);
         let history = self.area.of(history);
-        let found = read::next_records(&history, plan.cursor, plan.through, count)?;
+        let found = record_reader::next_records(&history, plan.cursor, plan.through, count)?;
         for (base, value) in &found {
-            for entry in read::entries(&history, *base, value)? {
+            for entry in record_reader::entries(&history, *base, value)? {
                 match &mut plan.sum {
                     Sum::Etcd(sum) => sum.add(&self.index, &entry),
                     Sum::Members(hash)
@@ -117,7 +117,7 @@ impl State {
                     Sum::Members(_) | Sum::Known(_) => {}
                 }
             }
-            plan.cursor = read::after(*base);
+            plan.cursor = record_reader::after(*base);
         }
         Ok(found.len() < count)
     }

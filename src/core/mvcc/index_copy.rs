@@ -8,10 +8,11 @@
 //! may name keys that do not exist any more, and cannot be used.
 
 use bytes::{Bytes, BytesMut};
+use prost::encoding::encode_varint;
 
 use super::index::Span;
 use super::lease::KeyLeases;
-use super::record::{put_varint, take_varint};
+use super::record::take_varint;
 use super::state::Progress;
 use super::versions::Versions;
 use super::{Area, State};
@@ -57,7 +58,7 @@ impl State {
                 copied.next = Some(Bytes::copy_from_slice(key));
                 break;
             }
-            put_varint(&mut value, self.leases.of_key(key) as u64);
+            encode_varint(self.leases.of_key(key) as u64, &mut value);
             if versions.encode(revision, &mut value) {
                 copied.items.push((Bytes::copy_from_slice(key), value.split().freeze()));
             }

@@ -4,7 +4,7 @@ use super::area::Area;
 use super::events::{EventsRead, event};
 use super::history::History;
 use super::index::Span;
-use super::read::Reader;
+use super::record_reader::Reader;
 use super::refusal::Refusal;
 use super::{Revision, State, WatchedKeys};
 use crate::core::limits;

@@ -1,5 +1,5 @@
 //! Leases, and the keys attached to them. The remaining time of a lease is not part of the state, because the
-//! state machine has no clock. The leader keeps it in memory: `raft::queues::lease_book` decides when a lease
+//! state machine has no clock. The leader keeps it in memory: `raft::lease_timers::lease_book` decides when a lease
 //! expires, and `raft::leases::lease_keeper` proposes that as a [`LeaseCommand`].
 //!
 //! Invariants:

@@ -22,7 +22,7 @@
 //! | `refusal`, `alarm`, `reply` | reasons for refusals, raised alarms, and replies to commands |
 //! | `history` | port through which the state machine reads the engine, and the changes to write |
 //! | `layout`, `area` | keys in the engine; contents side by side, while one replaces the other |
-//! | `sealed`, `record`, `read` | encoding of values in the engine, and reads of the history |
+//! | `sealed`, `record`, `record_reader` | encoding of values in the engine, and reads of the history |
 //! | `sums`, `tally` | checksums of changes, and sums of checksums |
 //! | `lease` | granted leases, and the keys attached to them |
 //! | `auth` | users, roles, permissions and their checks |
@@ -47,7 +47,7 @@
 //! | `permit` | whether permissions, alarms and the following of another store let a command run |
 //! | `staged` | execution of restores |
 //! | `view`, `treatment`, `entry_run` | the state as a running command sees it, what it reads for its answer, and the writes of one log entry |
-//! | `answers` | what apply reads for answers, and how much work commands are |
+//! | `command_reads` | what apply reads for answers, and how much work commands are |
 //! | `txn` | execution of transactions |
 //! | `follow` | repeating the changes of another store |
 //! | `apply` | execution of all commands of a log entry |
@@ -56,7 +56,6 @@
 
 mod admission;
 pub mod alarm;
-mod answers;
 mod apply;
 mod area;
 pub mod auth;
@@ -66,6 +65,7 @@ mod by_hand;
 pub mod check;
 pub mod cluster;
 pub mod command;
+mod command_reads;
 mod compaction;
 mod cost;
 mod digest;
@@ -87,8 +87,8 @@ mod permit;
 mod range;
 mod range_rules;
 mod ranking;
-mod read;
 mod record;
+mod record_reader;
 mod recount;
 mod refusal {
     pub use setstone_client::mvcc::command::Refusal;
@@ -117,10 +117,10 @@ mod versions;
 mod view;
 mod watching;
 
-pub(crate) use answers::{Fill, has_spans, returns_pairs};
 #[cfg(test)]
 pub(crate) use apply::EntryResult;
 pub use area::{Area, AreaHistory};
+pub(crate) use command_reads::{Fill, has_spans, returns_pairs};
 pub(crate) use digest::{Digest, DigestReader};
 pub use events::{EventsRead, read_events};
 pub use hash::{HashForm, HashPlan};

@@ -10,7 +10,7 @@ use super::command::{Range, SortTarget};
 use super::history::History;
 use super::index::Span;
 use super::range_rules::{self as rules, key_only, passes};
-use super::read::Reader;
+use super::record_reader::Reader;
 use super::refusal::Refusal;
 use super::reply::RangeResult;
 use super::versions::Found;

@@ -11,6 +11,7 @@
 //! The length alone is enough to skip an entry.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
 
 use super::sealed::{Damage, HEADER, Kind, open_unchecked, seal, unsealed};
 use super::{Event, EventKind, KeyValue, Revision, layout};
@@ -55,35 +56,35 @@ impl Entry {
 
     /// Returns the length of the encoded entry in a record of `base`, in bytes.
     fn length(&self, base: i64) -> usize {
-        let mut length = varint_length(unsigned(self.revision.main - base))
-            + varint_length(unsigned(self.revision.sub))
+        let mut length = encoded_len_varint(unsigned(self.revision.main - base))
+            + encoded_len_varint(unsigned(self.revision.sub))
             + 1
-            + varint_length(self.key.len() as u64)
+            + encoded_len_varint(self.key.len() as u64)
             + self.key.len()
             + self.value.len();
         if !self.tombstone {
-            length += varint_length(unsigned(self.revision.main - self.create))
-                + varint_length(unsigned(self.version))
+            length += encoded_len_varint(unsigned(self.revision.main - self.create))
+                + encoded_len_varint(unsigned(self.version))
                 + if self.lease == 0 { 0 } else { 8 };
         }
         length
     }
 
     fn write(&self, base: i64, out: &mut BytesMut) {
-        put_varint(out, unsigned(self.revision.main - base));
-        put_varint(out, unsigned(self.revision.sub));
+        encode_varint(unsigned(self.revision.main - base), out);
+        encode_varint(unsigned(self.revision.sub), out);
         let lease = if self.lease == 0 { 0 } else { LEASED };
         if self.tombstone {
             out.put_u8(TOMBSTONE);
         } else {
             out.put_u8(lease);
-            put_varint(out, unsigned(self.revision.main - self.create));
-            put_varint(out, unsigned(self.version));
+            encode_varint(unsigned(self.revision.main - self.create), out);
+            encode_varint(unsigned(self.version), out);
             if lease != 0 {
                 out.put_i64_le(self.lease);
             }
         }
-        put_varint(out, self.key.len() as u64);
+        encode_varint(self.key.len() as u64, out);
         out.put_slice(&self.key);
         out.put_slice(&self.value);
     }
@@ -121,7 +122,7 @@ pub(super) fn encode(entries: &[Entry], puts: &mut Vec<(Bytes, Bytes)>, events: 
         let mut count = 0;
         for entry in rest {
             let length = entry.length(base.main);
-            let next = bytes + varint_length(length as u64) + length;
+            let next = bytes + encoded_len_varint(length as u64) + length;
             let room = if count == 0 { limits::RECORD_BYTES } else { limits::RECORD_GATHER_BYTES };
             if next > room {
                 break;
@@ -151,7 +152,7 @@ fn encode_record(
     let mut position = HEADER;
     for entry in entries {
         let length = entry.length(base.main);
-        position += varint_length(length as u64) + length;
+        position += encoded_len_varint(length as u64) + length;
         events.push(entry.event(&record, position));
     }
     puts.push((Bytes::copy_from_slice(&key), record));
@@ -162,7 +163,7 @@ fn encode_record(
 pub(super) fn record(base: Revision, entries: &[Entry], bytes: usize) -> Bytes {
     let mut out = unsealed(Kind::Record, bytes);
     for entry in entries {
-        put_varint(&mut out, entry.length(base.main) as u64);
+        encode_varint(entry.length(base.main) as u64, &mut out);
         entry.write(base.main, &mut out);
     }
     seal(&layout::record_key(base), out)
@@ -290,19 +291,6 @@ fn signed(number: u64) -> Result<i64, Damage> {
     i64::try_from(number).map_err(|_| Damage::Number)
 }
 
-fn varint_length(number: u64) -> usize {
-    // One byte per seven bits, and one byte for zero.
-    (64 - (number | 1).leading_zeros() as usize).div_ceil(7)
-}
-
-pub(super) fn put_varint(out: &mut BytesMut, mut number: u64) {
-    while number >= 0x80 {
-        out.put_u8(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.put_u8(number as u8);
-}
-
 fn take_byte(rest: &mut &[u8]) -> Result<u8, Damage> {
     let (byte, after) = rest.split_first().ok_or(Damage::Truncated)?;
     *rest = after;
@@ -310,19 +298,9 @@ fn take_byte(rest: &mut &[u8]) -> Result<u8, Damage> {
 }
 
 pub(super) fn take_varint(rest: &mut &[u8]) -> Result<u64, Damage> {
-    let mut number = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = take_byte(rest)?;
-        let bits = u64::from(byte & 0x7f);
-        if shift == 63 && byte > 1 {
-            return Err(Damage::Number);
-        }
-        number |= bits << shift;
-        if byte < 0x80 {
-            return Ok(number);
-        }
-    }
-    Err(Damage::Number)
+    // A number has at most ten bytes, and only the tenth can be wrong.
+    let damage = if rest.len() < 10 { Damage::Truncated } else { Damage::Number };
+    decode_varint(rest).map_err(|_| damage)
 }
 
 fn take<'a>(rest: &mut &'a [u8], length: u64) -> Result<&'a [u8], Damage> {

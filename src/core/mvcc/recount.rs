@@ -13,7 +13,7 @@ use super::index::Span;
 use super::refusal::Refusal;
 use super::state::{Progress, Recount};
 use super::tally::Tally;
-use super::{Revision, State, layout, read, record, sealed};
+use super::{Revision, State, layout, record, record_reader, sealed};
 use crate::core::limits;
 
 /// Number of keys of the index that a step looks at for each record that it may read.
@@ -117,18 +117,18 @@ impl State {
         records: usize,
     ) -> Result<usize, Refusal> {
         let history = self.area.of(engine);
-        let found = read::records_before(&history, recount.cursor, end, records)?;
+        let found = record_reader::records_before(&history, recount.cursor, end, records)?;
         for (base, value) in &found {
             // The digest takes these changes on trust, so their own checksum must hold.
             sealed::open(&layout::record_key(*base), value)?;
-            for entry in read::entries(&history, *base, value)? {
+            for entry in record_reader::entries(&history, *base, value)? {
                 recount.found.0 += Tally::of_change(&entry);
                 if self.index.is_kept(entry.revision, &entry.key, self.progress.target) {
                     recount.missing -= tally_of_place(&entry.key, entry.revision);
                 }
             }
             recount.found.1 += record::stored_bytes(value)? as u64;
-            recount.cursor = read::after(*base);
+            recount.cursor = record_reader::after(*base);
         }
         Ok(found.len())
     }
@@ -158,7 +158,7 @@ impl State {
         let (first, next) = engine.first_damaged(&from, &to)?.ok_or(Refusal::Unreadable)?;
         let parse = |key| layout::parse_history_key(&self.area.strip(key)?);
         let ((start, _), (end, part)) = parse(&first).zip(parse(&next)).ok_or(Refusal::Unreadable)?;
-        let end = if part.is_some() { read::after(end) } else { end };
+        let end = if part.is_some() { record_reader::after(end) } else { end };
         if end > within.start { Ok(start..end) } else { Err(Refusal::Unreadable) }
     }
 

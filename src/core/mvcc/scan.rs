@@ -16,7 +16,7 @@ use super::history::History;
 use super::index::Span;
 use super::range_rules::{self as rules, key_only, passes};
 use super::ranking::Ranking;
-use super::read::Reader;
+use super::record_reader::Reader;
 use super::refusal::Refusal;
 use super::reply::RangeResult;
 use super::versions::Found;

@@ -6,7 +6,7 @@ use super::area::Area;
 use super::cluster::Touched;
 use super::lease::TouchedLeases;
 use super::state::{NEVER, Progress, State};
-use super::{Changes, Revision, layout, read, small};
+use super::{Changes, Revision, layout, record_reader, small};
 use crate::core::identity::Level;
 
 impl State {
@@ -36,7 +36,9 @@ impl State {
             (area.stored(&[layout::HISTORY]), area.stored(&layout::record_key(end)))
         };
         let mut spans = vec![span(self.area, Revision::new(self.revision.saturating_add(1), 0))];
-        spans.extend(self.staged.iter().map(|staged| span(staged.restoring.area, read::after(staged.last))));
+        spans.extend(
+            self.staged.iter().map(|staged| span(staged.restoring.area, record_reader::after(staged.last))),
+        );
         spans
     }
 

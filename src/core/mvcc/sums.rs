@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut, BytesMut};
+use prost::encoding::encode_varint;
 pub use setstone_client::mvcc::KvHash;
 
 use super::index::Index;
-use super::record::{self, Entry};
+use super::record::Entry;
 use crate::core::limits;
 
 /// Name of the bucket of etcd's backend that holds the history. Its hash begins with it.
@@ -118,12 +119,12 @@ fn add_stored(hash: u32, entry: &Entry) -> u32 {
     }
     let bytes = |out: &mut BytesMut, tag: u8, length: usize| {
         out.put_u8(tag);
-        record::put_varint(out, length as u64);
+        encode_varint(length as u64, out);
     };
     let number = |out: &mut BytesMut, tag: u8, number: i64| {
         if number != 0 {
             out.put_u8(tag);
-            record::put_varint(out, number as u64);
+            encode_varint(number as u64, out);
         }
     };
     bytes(&mut head, 0x0a, key.len());

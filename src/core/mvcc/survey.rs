@@ -10,7 +10,7 @@ use super::index::Span;
 use super::record::{self, Entry, Raw};
 use super::refusal::Refusal;
 use super::sealed::{self, Kind};
-use super::{Revision, State, read};
+use super::{Revision, State, record_reader};
 
 /// Number of leading bits of a revision's age that a survey tells apart. So its table has a few hundred rows, and a
 /// compaction keeps at most a sixteenth fewer revisions than it could.
@@ -90,11 +90,11 @@ impl State {
         records: usize,
     ) -> Result<bool, Refusal> {
         let history = self.area.of(history);
-        let found = read::next_records(&history, survey.cursor, survey.revision, records)?;
+        let found = record_reader::next_records(&history, survey.cursor, survey.revision, records)?;
         for (base, value) in &found {
             let entries = match head_of_large(*base, value) {
                 Some(entry) => vec![entry],
-                None => read::entries(&history, *base, value)?,
+                None => record_reader::entries(&history, *base, value)?,
             };
             // The entries share the size of their record by their weights, without a remainder.
             let weight = |entry: &Entry| ENTRY_BYTES + (entry.key.len() + entry.value.len()) as u64;
@@ -107,7 +107,7 @@ impl State {
                     survey.add(revision, share);
                 }
             }
-            survey.cursor = read::after(*base);
+            survey.cursor = record_reader::after(*base);
         }
         Ok(found.len() < records)
     }

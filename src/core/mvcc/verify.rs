@@ -10,7 +10,7 @@ use super::history::History;
 use super::load::Reason;
 use super::state::Round;
 use super::tally::Tally;
-use super::{Revision, State, layout, read, small};
+use super::{Revision, State, layout, record_reader, small};
 
 /// Number of records that a step asks the engine for.
 const STEP_RECORDS: usize = 64;
@@ -38,7 +38,7 @@ impl State {
             found: Tally::default(),
         });
         let history = self.area.of(history);
-        let records = read::next_records(&history, round.cursor, round.through, STEP_RECORDS)
+        let records = record_reader::next_records(&history, round.cursor, round.through, STEP_RECORDS)
             .map_err(|_| Mismatch::Unreadable)?;
         if records.is_empty() {
             digest::check_items("the changes of keys", round.expected, round.found)?;
@@ -46,11 +46,11 @@ impl State {
         }
         let mut read = 0;
         for (base, value) in &records {
-            for entry in read::entries(&history, *base, value).map_err(|_| Mismatch::Unreadable)? {
+            for entry in record_reader::entries(&history, *base, value).map_err(|_| Mismatch::Unreadable)? {
                 round.found += Tally::of_change(&entry);
                 read += (entry.key.len() + entry.value.len()) as u64;
             }
-            round.cursor = read::after(*base);
+            round.cursor = record_reader::after(*base);
             if read >= bytes {
                 break;
             }

@@ -2,8 +2,8 @@
 
 use super::command::Put;
 use super::history::History;
-use super::read::Reader;
 use super::record::Entry;
+use super::record_reader::Reader;
 use super::refusal::Refusal;
 use super::{KeyValue, Revision, State};
 

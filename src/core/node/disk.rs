@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use super::seed::Seed;
 use crate::config::{Cluster, MemberConfig};
 use crate::core::env::Env;
-use crate::core::env::simulated::{self, Bug, Seen};
+use crate::core::env::simulated::{self, Seen};
 use crate::core::error::Error;
 use crate::core::identity::{
     Boot, ClusterId, DiskIdentity, DiskState, IdentityFile, LastStop, Level, Lineage, NodeId, Ordinal,
@@ -196,7 +196,7 @@ impl LocalDisk {
 
     /// Resumes with the identity that was on the disk before this start.
     fn resume(&self, identity: &DiskIdentity) -> Result<(), Error> {
-        if identity.ordinal != self.ordinal && !simulated::planted(Bug::IgnoreOrdinal) {
+        if identity.ordinal != self.ordinal {
             // The disk belongs to another pod. It is reported and rejected, and nothing on it changes, not
             // even the boot.
             let mut inner = self.inner.lock();

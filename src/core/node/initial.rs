@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Addresses, Place};
+use super::{Addresses, Neighbourhood};
 use crate::config::{Cluster, InitialCluster, MemberConfig};
 use crate::core::discovery::{AddressBook, Directory, Peer, PeerChannels};
 use crate::core::env::Env;
@@ -70,7 +70,7 @@ pub(super) async fn place(
     tls: Option<Connector>,
     directory: &DataDirectory,
     addresses: Addresses,
-) -> Result<Place, Error> {
+) -> Result<Neighbourhood, Error> {
     let identity = IdentityFile::new(env.files.clone(), directory.root())
         .load()
         .map_err(|error| Error::Disk(error.to_string()))?;
@@ -121,7 +121,7 @@ pub(super) async fn place(
         ..Own::new(&directory, config.client_urls(addresses.client))
     };
     let channels = PeerChannels::new(AddressBook::over(env, directory, tls));
-    Ok(Place { ordinal, own, expected, named, channels: Some(channels) })
+    Ok(Neighbourhood { ordinal, own, expected, named, channels: Some(channels) })
 }
 
 /// Leaves the same request as `setstone recover`, with every silent member declared gone. The same guard

@@ -150,7 +150,7 @@ pub struct Addresses {
 }
 
 /// The position of this node among its peers, and its connections to them.
-struct Place {
+struct Neighbourhood {
     ordinal: Ordinal,
     own: Own,
     expected: u16,
@@ -487,7 +487,7 @@ fn place(
     env: &Env,
     tls: Option<Connector>,
     client: SocketAddr,
-) -> Result<Place, Error> {
+) -> Result<Neighbourhood, Error> {
     let client_urls = config.client_urls(client);
     let directory = match &config.cluster {
         Cluster::Single => {
@@ -499,7 +499,13 @@ fn place(
                 client_urls,
                 ..Own::default()
             };
-            return Ok(Place { ordinal: 0, own, expected: 1, named: BTreeSet::new(), channels: None });
+            return Ok(Neighbourhood {
+                ordinal: 0,
+                own,
+                expected: 1,
+                named: BTreeSet::new(),
+                channels: None,
+            });
         }
         Cluster::Initial(_) => {
             return Err(Error::Start("the place in an initial cluster is determined elsewhere".into()));
@@ -529,7 +535,13 @@ fn place(
         token: String::new(),
     };
     let channels = PeerChannels::new(AddressBook::over(env, directory, tls));
-    Ok(Place { ordinal: peer.ordinal, own, expected, named: BTreeSet::new(), channels: Some(channels) })
+    Ok(Neighbourhood {
+        ordinal: peer.ordinal,
+        own,
+        expected,
+        named: BTreeSet::new(),
+        channels: Some(channels),
+    })
 }
 
 async fn lock_directory(config: &MemberConfig, env: &Env) -> Result<DataDirectory, Error> {
@@ -551,7 +563,7 @@ async fn open_disk(
     config: &MemberConfig,
     env: &Env,
     directory: DataDirectory,
-    place: &Place,
+    place: &Neighbourhood,
     metrics: &Metrics,
     gate: &Gate,
 ) -> Result<Arc<LocalDisk>, Error> {

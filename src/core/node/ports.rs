@@ -8,7 +8,7 @@ use crate::config::{Cluster, MemberConfig};
 use crate::core::env::{Env, Listener, real_files};
 use crate::core::error::Error;
 use crate::core::metrics::Metrics;
-use crate::core::transport::descriptors::Budget;
+use crate::core::transport::descriptors::DescriptorLimit;
 
 /// Bound ports. The first one of each kind is the one in [`Addresses`].
 pub(super) struct Ports {
@@ -55,7 +55,7 @@ impl Ports {
 
     /// Limits the connections, so that they and the member's files take at most this number of descriptors.
     pub(super) fn within(mut self, descriptors: Option<usize>, metrics: &Metrics) -> Self {
-        if let Some(budget) = descriptors.map(Budget) {
+        if let Some(budget) = descriptors.map(DescriptorLimit) {
             budget.limit_clients(&mut self.client, real_files::open_files, metrics);
             budget.limit_peers(&mut self.peer, metrics);
             budget.limit_admin(&mut self.admin, metrics);

@@ -24,7 +24,6 @@ use crate::config::{Keeping, Tuning};
 use crate::core::backups::place::Places;
 use crate::core::discovery::{AddressBook, PeerChannels, Speaker};
 use crate::core::duties;
-use crate::core::env::simulated::{self, Bug};
 use crate::core::env::{Clock, Listener, Random, Stream, Tasks};
 use crate::core::error::Error;
 use crate::core::identity::Level;
@@ -198,7 +197,7 @@ impl Runner {
             return Ok(());
         };
         let founders = self.disk.founders(&founding, &self.tuning)?;
-        if simulated::planted(Bug::StartEmpty) || (seed.is_none() && self.root.is_none()) {
+        if seed.is_none() && self.root.is_none() {
             return self.disk.begin_empty(&founding, founders).await;
         }
         if let Some(seed) = &seed {

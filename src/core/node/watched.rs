@@ -7,7 +7,6 @@ use crate::config::Tuning;
 use crate::core::api::WATCH_ENCODE;
 use crate::core::budget::Budget;
 use crate::core::env::Random;
-use crate::core::env::simulated::{self, Bug};
 use crate::core::error::Error;
 use crate::core::metrics::Metrics;
 use crate::core::mvcc::command::Refusal;
@@ -35,9 +34,6 @@ pub(super) fn bind(hub: &Hub, machine: &Arc<Machine>) {
             Published::Jumped(revision) => hub.jump(revision),
         }
     }));
-    if simulated::planted(Bug::KeepState) {
-        std::mem::forget(machine.clone());
-    }
 }
 
 struct Watched(Arc<Machine>);

@@ -17,14 +17,13 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use super::handle::Consensus;
-use super::store::lists::{Partial, Written};
+use super::machine::access::AccessState;
+use super::store::backup::Backup;
+use super::store::partial::{Partial, Written};
 use super::store::{
     DiskUse, EventInfo, Items, LeaseQuestion, MemberInfo, Origin, Position, Store, StoreHash,
 };
-use super::values::access::AccessState;
-use super::values::backup::Backup;
 use crate::core::budget::Share;
-use crate::core::env::simulated::variation::{self, Cure};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::State;
@@ -240,9 +239,6 @@ impl Store for Gate {
     }
 
     fn is_caught_up(&self) -> bool {
-        if variation::reverted(Cure::KnownUsers) {
-            return self.consensus().is_some();
-        }
         self.inner.caught_up.load(Ordering::Acquire)
     }
 

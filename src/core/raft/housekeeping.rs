@@ -22,7 +22,7 @@ const LOG_SIZE_INTERVAL: Duration = Duration::from_millis(500);
 const CACHE_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two checks whether the key index should be copied.
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);
-/// Time until the next attempt after a snapshot found the disk full or met damage, or the key index could not be copied.
+/// Longest time until the next attempt after a snapshot found the disk full or met damage, or the key index could not be copied.
 const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 /// Time until the next attempt after compaction had to wait for a snapshot.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,6 +35,7 @@ const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
     let mut ticks = tokio::time::interval(LOG_SIZE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut tried, mut pause) = (Instant::now(), Duration::ZERO);
     loop {
         ticks.tick().await;
         let most = consensus.log_bytes_between_snapshots(&tuning);
@@ -45,13 +46,15 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
         let outgrown = consensus.log().bytes_from(newest.map_or(0, |newest| newest + 1)) > most;
         let must_go = consensus.snapshots().is_damaged() || consensus.snapshot_wastes_space(&tuning);
         let is_due = must_go || (outgrown && consensus.has_newer_than_snapshot());
-        if is_due && !consensus.machine().is_damaged() {
+        if !consensus.snapshots().has_failed() {
+            pause = Duration::ZERO;
+        }
+        if is_due && tried.elapsed() >= pause && !consensus.machine().is_damaged() {
             if !consensus.make_snapshot().await {
                 return;
             }
-            if consensus.snapshots().has_failed() {
-                tokio::time::sleep(FULL_DISK_INTERVAL).await;
-            }
+            // The result comes later. The log grows during a pause, so a short failure gets a short one.
+            (tried, pause) = (Instant::now(), (2 * pause).clamp(LOG_SIZE_INTERVAL, FULL_DISK_INTERVAL));
         }
     }
 }

@@ -11,26 +11,31 @@
 //!   after it.
 //!
 //! * `apply`: one entry; `own_writes`: the callers on this member that wait for entries
-//! * `reads`: ranges, transactions, events and hashes; `views`, `reading`: reads of any size; `pair_cache`: their
+//! * `queries`: ranges, transactions, events and hashes; `views`, `long_read`: reads of any size; `pair_cache`: their
 //!   recent pairs
+//! * `access`: whether authentication is enabled, and the users of the simple tokens
 //! * `pin`: the whole state at one entry, while writes continue
 //! * `digest`: the digest of the content, and its verification
 //! * `install`: replaces the state with a snapshot
 //! * `damage`: removal of damaged pages that are dead, and salvage
 //! * `index_copy`: copies of the key index, which make a start short
-//! * `maintenance`: figures, alarms and metrics, kept beside the state
+//! * `maintenance`: figures, alarms and metrics, kept beside the state; `operations`: what the metrics count
+//! * `quota_alarm`: tells the NOSPACE alarm of a quota from that of a client
 
+pub(crate) mod access;
 mod apply;
 mod damage;
 mod digest;
 mod index_copy;
 mod install;
+mod long_read;
 mod maintenance;
+pub(super) mod operations;
 mod own_writes;
 mod pair_cache;
 mod pin;
-mod reading;
-mod reads;
+mod queries;
+pub(super) mod quota_alarm;
 mod views;
 
 use std::ops::{Bound, ControlFlow};
@@ -44,9 +49,9 @@ use prost::Message;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
+use self::access::AccessState;
 use super::codec;
 use super::types::{self, LogId, StoredMembership};
-use super::values::access::AccessState;
 use crate::core::budget::{Budget, Share};
 use crate::core::env::workers;
 use crate::core::error::Error;
@@ -208,9 +213,9 @@ pub struct Machine {
 pub(crate) use damage::Holes;
 pub(crate) use digest::content_check;
 pub use index_copy::{IndexCopies, When};
+pub(crate) use long_read::{List, LongRead, PairSize};
 pub(crate) use own_writes::{Expected, Fate, OwnWrites};
 pub use pin::Pin;
-pub(crate) use reading::{List, PairSize, Reading};
 pub(crate) use views::is_replaced;
 pub(crate) use views::{View, again_if};
 

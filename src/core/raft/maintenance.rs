@@ -7,7 +7,7 @@ use super::handle::Consensus;
 use super::machine::MachineError;
 use super::snapshot;
 use super::store::StoreHash;
-use super::values::backup::Backup;
+use super::store::backup::Backup;
 use crate::core::env::run_blocking;
 use crate::core::error::Error;
 use crate::core::identity::NodeId;

@@ -9,7 +9,7 @@
 //!
 //! | Layer | Module | Purpose |
 //! |---|---|---|
-//! | values | `values` | what the API and several layers share |
+//! | values | `entry_times` | how long a write waits for each stage of its entry |
 //! | | `types`, `codec` | openraft's types; the bytes of log entries |
 //! | | `messages` | the messages between members |
 //! | state | `machine` | the applied state: apply, and local reads |
@@ -17,9 +17,12 @@
 //! | | `store` | the trait [`store::Store`] |
 //! | | `adapters` | log and state as openraft requires them |
 //! | core | `peers` | connections and messages to peers |
-//! | | `queues` | group commit, forwarding, free space, the timers of the leases |
+//! | | `sickness` | whether a member's disk is sick |
+//! | | `space` | whether a write fits on the disk |
+//! | | `proposals` | forwarding and group commit |
+//! | | `lease_timers` | when leases expire |
 //! | | `handle` | [`Consensus`]: a running member, its state and accessors |
-//! | jobs | `reads` | linearizable reads |
+//! | jobs | `linearizable` | linearizable reads |
 //! | | `writes` | writes, and the quota |
 //! | | `leases` | grants, renewals and expiry |
 //! | | `backups` | backups and restores |
@@ -37,26 +40,29 @@ pub(crate) mod adapters;
 mod backups;
 pub mod codec;
 mod disk;
+mod entry_times;
 pub mod gate;
 pub mod handle;
 mod housekeeping;
 mod leadership;
+mod lease_timers;
 mod leases;
+mod linearizable;
 pub mod machine;
 mod maintenance;
 mod member;
 mod membership;
 pub(crate) mod messages;
 mod peers;
-mod queues;
-mod reads;
+mod proposals;
 pub mod service;
+mod sickness;
 pub mod snapshot;
+mod space;
 pub mod store;
 #[cfg(test)]
 mod tests;
 pub(crate) mod types;
-mod values;
 mod writes;
 
 pub(crate) use crate::core::seams::consensus::founding_level;
@@ -69,13 +75,13 @@ pub use disk::recovery::recovery_entries;
 pub(crate) use disk::seed;
 pub use gate::Gate;
 pub use handle::{Consensus, Parts};
+pub(crate) use machine::access;
 pub use membership::change::MembersSeen;
 pub(crate) use membership::levels::level_held_back;
 pub use messages::boots::{self, Sender};
 pub use peers::connections::{Dial, Lane};
 pub use peers::network;
-pub(crate) use queues::room::RoomForCopies;
 pub use service::Service;
-pub(crate) use store::lists;
+pub(crate) use space::room::RoomForCopies;
+pub(crate) use store::{backup, partial};
 pub use types::{PeerNode, peer_node};
-pub use values::{access, backup};

@@ -24,7 +24,7 @@ use super::adapters::log_store::durable;
 use super::handle::Consensus;
 use super::messages::peer_levels;
 use super::messages::wire;
-use super::queues::proposer::ReplyTo;
+use super::proposals::proposer::ReplyTo;
 use super::snapshot;
 use super::store::LeaseQuestion;
 use crate::core::discovery::Speaker;

@@ -1,6 +1,7 @@
 //! [`Store`]: the replicated store, as `api` and the embedded client use it.
 
-pub(crate) mod lists;
+pub(crate) mod backup;
+pub(crate) mod partial;
 
 use std::sync::Arc;
 
@@ -9,9 +10,9 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 pub use setstone_client::client::{EventInfo, MemberInfo, StoreHash};
 
-use self::lists::{Partial, Written};
-use super::values::access::{AccessState, Authentication};
-use super::values::backup::Backup;
+use self::backup::Backup;
+use self::partial::{Partial, Written};
+use super::machine::access::{AccessState, Authentication};
 use crate::core::budget::Share;
 use crate::core::error::Error;
 use crate::core::identity::{ClusterId, NodeId};

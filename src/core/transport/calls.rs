@@ -73,7 +73,7 @@ impl Drop for Waits {
 }
 
 /// Decides when a connection runs.
-pub(super) struct Turn {
+pub(super) struct ConnectionTurn {
     waiting: Arc<AtomicUsize>,
     once: Arc<Once>,
     waker: Waker,
@@ -94,7 +94,7 @@ impl Wake for Once {
     }
 }
 
-impl Turn {
+impl ConnectionTurn {
     /// Runs the connection of `calls`.
     pub(super) fn of(calls: &Calls) -> Self {
         let once = Arc::new(Once::default());
@@ -153,7 +153,7 @@ mod tests {
                 shared.connection.wake();
             });
         }
-        let (mut turn, of) = (Turn::of(&calls), Arc::clone(&shared));
+        let (mut turn, of) = (ConnectionTurn::of(&calls), Arc::clone(&shared));
         let mut connection = Box::pin(poll_fn(move |cx| {
             of.connection.register(cx.waker());
             of.runs.fetch_add(1, Ordering::Relaxed);

@@ -26,9 +26,9 @@ use crate::core::metrics::{Metrics, RefusedConnections};
 
 /// Maximum number of descriptors of a member.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Budget(pub(crate) usize);
+pub(crate) struct DescriptorLimit(pub(crate) usize);
 
-impl Budget {
+impl DescriptorLimit {
     fn peers(self) -> usize {
         (self.0 / 8).min(limits::PEER_CONNECTIONS)
     }
@@ -276,19 +276,19 @@ mod tests {
     fn the_shares_leave_room_for_storage() {
         for limit in [limits::FEWEST_DESCRIPTORS, 1_024, 4_096, 65_536] {
             for files in [0, limit / 32, limit / 16] {
-                let budget = Budget(limit);
+                let budget = DescriptorLimit(limit);
                 let connections = budget.clients(files) + budget.peers() * 3 / 2 + budget.admin();
                 assert!(connections + 2 * files + limits::SPARE_DESCRIPTORS <= limit, "{limit} {files}");
             }
         }
-        assert_eq!((Budget(1_024).clients(10), Budget(1_024).clients(1_000)), (620, 32));
+        assert_eq!((DescriptorLimit(1_024).clients(10), DescriptorLimit(1_024).clients(1_000)), (620, 32));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_growing_store_takes_descriptors_from_the_newest_clients() {
         let (metrics, files) = (Metrics::new(), Arc::new(AtomicUsize::new(0)));
         let ((mut ports, connect), count) = (port(), files.clone());
-        Budget(1_024).limit_clients(&mut ports, move || count.load(Ordering::Relaxed), &metrics);
+        DescriptorLimit(1_024).limit_clients(&mut ports, move || count.load(Ordering::Relaxed), &metrics);
         let mut open = Vec::new();
         for _ in 0..=640 {
             let near = connect(1);
@@ -315,10 +315,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_address_cannot_keep_probes_and_peers_out() {
-        type Limit = fn(Budget, &mut Vec<Box<dyn Listener>>, &Metrics);
-        for (limit, share) in [(Budget::limit_admin as Limit, 64), (Budget::limit_peers, 128)] {
+        type Limit = fn(DescriptorLimit, &mut Vec<Box<dyn Listener>>, &Metrics);
+        for (limit, share) in
+            [(DescriptorLimit::limit_admin as Limit, 64), (DescriptorLimit::limit_peers, 128)]
+        {
             let (mut ports, connect) = port();
-            limit(Budget(1_024), &mut ports, &Metrics::new());
+            limit(DescriptorLimit(1_024), &mut ports, &Metrics::new());
             let mut open = Vec::new();
             for (host, expected) in [(1, share / 2), (2, share), (3, share)] {
                 for _ in 0..share {

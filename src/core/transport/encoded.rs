@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
 use prost::encoding::message;
 
-use super::answers::Answers;
+use super::unread::Answers;
 
 /// Size of the prefix of each message: one byte for compression, four for the length.
 pub const PREFIX_BYTES: usize = 5;

@@ -93,7 +93,7 @@ impl<S: AsyncWrite + Unpin> Gathering<S> {
     }
 
     /// Makes room for `bytes` more. Returns whether they fit in.
-    fn poll_room(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<io::Result<bool>> {
+    fn poll_memory(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<io::Result<bool>> {
         self.check()?;
         if self.waiting.len() + bytes > MOST {
             ready!(self.poll_pass_on(cx))?;
@@ -122,7 +122,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
     ) -> Poll<io::Result<usize>> {
         let mut gathering = self.0.lock();
         let length = parts.iter().map(|part| part.len()).sum();
-        if ready!(gathering.poll_room(cx, length))? {
+        if ready!(gathering.poll_memory(cx, length))? {
             if length >= OF_LONG_ANSWER {
                 let room = MOST - gathering.waiting.len();
                 gathering.waiting.reserve_exact(room);

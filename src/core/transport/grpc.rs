@@ -17,7 +17,6 @@ use http_body_util::BodyExt;
 use prost::Message;
 use tonic::Code;
 
-use super::answers::Answers;
 use super::encoded::Encoded;
 #[doc(hidden)]
 pub use super::encoded::PREFIX_BYTES;
@@ -27,6 +26,7 @@ pub use super::inbound::BUSY;
 use super::inbound::{Inbound, reserve};
 #[doc(hidden)]
 pub use super::status::{Failure, MESSAGE, STATUS, trailers};
+use super::unread::Answers;
 use super::{AnswerBody, gzip};
 use crate::core::budget::{Share, Use, Window};
 use crate::core::limits;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tonic::Code;
 
 use super::{Failure, gzip};
-use crate::core::budget::Held;
+use crate::core::budget::Charge;
 use crate::core::env::workers;
 use crate::core::limits;
 
@@ -36,7 +36,7 @@ impl Inbound {
     }
 
     /// Decompresses a message. It takes memory for a large one before that exists.
-    pub(super) fn decompress(&self, message: &[u8], held: &mut Option<Held>) -> Result<Bytes, Failure> {
+    pub(super) fn decompress(&self, message: &[u8], held: &mut Option<Charge>) -> Result<Bytes, Failure> {
         match gzip::decompress(message, limits::CONVERTED_STEP_BYTES) {
             Err(failure) if failure.code == Code::ResourceExhausted => {
                 reserve(held, self.most)?;
@@ -49,7 +49,7 @@ impl Inbound {
 
 /// Takes memory for `bytes` of a message. Waiting instead could last for ever: the rest of the messages that hold the
 /// memory may be behind this one in the connection.
-pub(super) fn reserve(held: &mut Option<Held>, bytes: usize) -> Result<(), Failure> {
+pub(super) fn reserve(held: &mut Option<Charge>, bytes: usize) -> Result<(), Failure> {
     let fits = held.as_mut().is_none_or(|held| held.try_resize(bytes));
     if fits { Ok(()) } else { Err(Failure::new(Code::ResourceExhausted, BUSY)) }
 }

@@ -11,7 +11,7 @@ use tonic::Code;
 use super::inbound::reserve;
 use super::request::BodyError;
 use super::{Failure, RequestBody, grpc, gzip};
-use crate::core::budget::{Held, Share, Use, Window};
+use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
 
 /// Reads messages from the body of a request. Buffers at most one message and the data that arrived with it.
@@ -21,7 +21,7 @@ pub struct Messages<B> {
     body: B,
     buffer: BytesMut,
     /// The memory of a larger message; `None` if the stream may have none.
-    large: Option<Held>,
+    large: Option<Charge>,
 }
 
 impl<B> Messages<B>

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `status`, `request` | the status of a failed call; the body of a request |
 //! | `refusals` | connections that are refused, by reason |
-//! | `addresses`, `answers` | limits for each client address; answers that clients have not read |
+//! | `addresses`, `unread` | limits for each client address; answers that clients have not read |
 //! | `first_bytes`, `afterwards` | the protocol of a new connection, and the one that follows HTTP/1 |
 //! | `header_table`, `header_timeout` | HTTP/2's header blocks; the deadline for HTTP/1's headers |
 //! | `dismissal` | clients that must use another member |
@@ -26,10 +26,10 @@
 
 pub mod addresses;
 mod afterwards;
-pub mod answers;
 mod authority;
 pub mod body;
 mod calls;
+pub mod unread;
 pub mod channel {
     //! gRPC channels of the client side.
 

@@ -30,7 +30,7 @@ use tokio_util::task::TaskTracker;
 
 use super::addresses::Visit;
 use super::authority::Tolerant;
-use super::calls::{Calls, Turn};
+use super::calls::{Calls, ConnectionTurn};
 use super::dismissal::{Dismissal, with_first_request};
 use super::door::Door;
 use super::first_bytes::{Protocol, Rewound, protocol_of};
@@ -343,7 +343,7 @@ async fn serve_http2<S>(
     let calls = Calls::new(&shared.tasks, share);
     let settings = http2_settings(&calls, shared.streams);
     let connection = pin!(settings.serve_connection(TokioIo::new(written.clone()), service));
-    let mut turn = Turn::of(&calls);
+    let mut turn = ConnectionTurn::of(&calls);
     let run = |connection: Pin<&mut _>, cx: &mut Context<'_>| {
         let ended = turn.poll(connection, cx);
         written.pass_on(cx);

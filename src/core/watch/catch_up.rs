@@ -12,7 +12,6 @@ use super::session::{Session, Update};
 use super::source::{Earlier, ReadFailure};
 use super::table::Feed;
 use crate::core::budget::{Read::HistoryStep, Use, Window};
-use crate::core::env::simulated::{self, Bug};
 use crate::core::env::workers;
 use crate::core::limits;
 use crate::core::mvcc::WatchOptions;
@@ -44,7 +43,6 @@ impl Session {
             self.read = None;
             return Ok(None);
         };
-        let first = first + i64::from(simulated::planted(Bug::WatchSkipOldest));
         let read = match self.read.clone() {
             Some(read) => Ok(Some(read)),
             None => self.read_history(first, handled).await,
@@ -75,10 +73,10 @@ impl Session {
     async fn read_history(&mut self, from: i64, to: i64) -> Result<Option<Read>, ReadFailure> {
         let mut held = None;
         if let Some(bytes) = self.lacks {
-            // Only briefly, because delivering the queued events may make the room.
-            let room = tokio::time::timeout(BUSY, self.share.read(HistoryStep, bytes)).await;
-            let Ok(Some(room)) = room else { return Ok(None) };
-            held = Some(room);
+            // Only briefly, because delivering the queued events may make the memory.
+            let memory = tokio::time::timeout(BUSY, self.share.read(HistoryStep, bytes)).await;
+            let Ok(Some(memory)) = memory else { return Ok(None) };
+            held = Some(memory);
         }
         let turn = self.share.step(limits::STEP_PAIRS).await;
         let (table, source, encode) = (&mut self.table, &self.source, self.handle.encode());

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::event::SharedEvent;
 use super::source::Earlier;
-use crate::core::budget::Held;
+use crate::core::budget::Charge;
 use crate::core::limits;
 use crate::core::mvcc::WatchOptions;
 
@@ -26,7 +26,7 @@ pub(super) struct Read {
     pub(super) events: Arc<[Arc<SharedEvent>]>,
     /// Revision up to which the history was read.
     pub(super) up_to: i64,
-    pub(super) held: Arc<Held>,
+    pub(super) held: Arc<Charge>,
 }
 
 /// The events of one delivery.
@@ -77,7 +77,7 @@ pub struct Delivery {
     /// The state that has the previous pairs which were left unread.
     pub(super) earlier: Option<Arc<dyn Earlier>>,
     /// Counts events that were read from the history.
-    pub(super) held: Option<Arc<Held>>,
+    pub(super) held: Option<Arc<Charge>>,
 }
 
 /// One response to one watcher.

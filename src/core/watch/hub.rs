@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 
 use super::event::{Encode, SharedEvent};
 use super::source::Source;
-use crate::core::budget::{self, Held, Use, Window};
-use crate::core::env::simulated::{self, Bug, Seen};
+use crate::core::budget::{self, Charge, Use, Window};
+use crate::core::env::simulated::{self, Seen};
 use crate::core::env::{Random, workers};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
@@ -82,7 +82,7 @@ struct Stream {
     queue: Vec<Arc<SharedEvent>>,
     bytes: usize,
     /// Counts the queue, in steps of [`limits::WATCH_QUEUE_BYTES_WHEN_SCARCE`]. The first step is free.
-    held: Held,
+    held: Charge,
     /// Whether events were dropped, so that the stream must read the history. Nothing is queued until the
     /// stream has noticed.
     is_behind: bool,
@@ -107,7 +107,7 @@ pub(super) struct Taken {
     /// Whether events were dropped since the last call.
     pub(super) is_behind: bool,
     /// Counts the events, if they are many.
-    pub(super) held: Option<Held>,
+    pub(super) held: Option<Charge>,
 }
 
 /// Limit on the memory of some watchers, beside that of the member's memory budget.
@@ -362,7 +362,7 @@ impl Drop for StreamHandle {
 }
 
 impl Streams {
-    fn add(&mut self, wake: Arc<Notify>, held: Held) -> u32 {
+    fn add(&mut self, wake: Arc<Notify>, held: Charge) -> u32 {
         let stream = Stream { queue: Vec::new(), bytes: 0, held, is_behind: false, wake };
         if let Some(number) = self.free.pop()
             && let Some(slot) = self.slots.get_mut(number as usize)
@@ -386,7 +386,7 @@ impl Stream {
         let bytes = self.bytes + event.weight();
         let fits =
             bytes <= most && self.held.try_resize(bytes - bytes % limits::WATCH_QUEUE_BYTES_WHEN_SCARCE);
-        if !fits && !simulated::planted(Bug::WatchQueueEndless) {
+        if !fits {
             self.fall_behind();
             return false;
         }

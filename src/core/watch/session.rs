@@ -18,8 +18,7 @@ use super::event::SharedEvent;
 use super::hub::{Hub, StreamHandle, WatcherLimit};
 use super::source::{ReadFailure, Source};
 use super::table::{Feed, Table, WATCHER_BYTES, Watcher};
-use crate::core::budget::{Held, Share, Use};
-use crate::core::env::simulated::{self, Bug};
+use crate::core::budget::{Charge, Share, Use};
 use crate::core::env::workers;
 use crate::core::limits;
 use crate::core::mvcc::{EmptyRange, WatchOptions, WatchedKeys};
@@ -120,7 +119,7 @@ pub struct Session {
     must_handle: i64,
     live: VecDeque<Arc<SharedEvent>>,
     /// Counts the events in `live`, if they are many.
-    live_held: Option<Held>,
+    live_held: Option<Charge>,
     /// Events from the history whose previous pairs are being read.
     pub(super) read: Option<Read>,
     /// Size of the next step through the history, in bytes, if it has proved too large for the free memory.
@@ -129,7 +128,7 @@ pub struct Session {
     connection: WatcherLimit,
     pub(super) share: Share,
     /// Counts the watchers.
-    held: Held,
+    held: Charge,
     /// Whether the caller reads the previous pairs of a large revision itself, while it sends them.
     pub(super) leaves_unread: bool,
     next_id: i64,
@@ -356,7 +355,7 @@ impl Session {
             return;
         }
         let taken = self.handle.take();
-        if taken.is_behind && !simulated::planted(Bug::WatchForgetLost) {
+        if taken.is_behind {
             self.table.fall_behind(self.handled, taken.published);
             self.read = None;
         }
@@ -411,7 +410,7 @@ impl Session {
 
     /// Queues the progress notifications that are due. Returns whether the state of the session changed.
     fn progress(&mut self) -> bool {
-        let handled = self.handled + i64::from(simulated::planted(Bug::WatchProgressTooEarly));
+        let handled = self.handled;
         // The header revision must not decrease, and a notification must not be ahead of the delivered
         // events.
         let may_notify = handled >= self.header && self.table.behind() == 0;
@@ -467,7 +466,7 @@ impl Session {
 }
 
 /// Releases the memory budget and the hub registration of a watcher.
-fn release(handle: &StreamHandle, connection: &WatcherLimit, held: &mut Held, watcher: &Watcher) {
+fn release(handle: &StreamHandle, connection: &WatcherLimit, held: &mut Charge, watcher: &Watcher) {
     let bytes = WATCHER_BYTES + watcher.keys.bytes();
     handle.remove(&watcher.keys);
     held.resize(held.bytes() - bytes);

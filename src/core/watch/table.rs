@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::delivery::{Delivery, Outgoing};
-use crate::core::env::simulated::{self, Bug};
 use crate::core::mvcc::{Interests, WatchOptions, WatchedKeys};
 
 /// Memory of a watcher in bytes, beside its keys, in this table and in the hub. A test measures it.
@@ -186,9 +185,6 @@ impl Table {
             if !watcher.is_behind {
                 watcher.has_begun |= watcher.next <= handled;
                 watcher.next = watcher.next.max(handled + 1);
-                if simulated::planted(Bug::WatchTellTwice) {
-                    watcher.next = handled;
-                }
                 watcher.is_behind = watcher.next <= published;
             }
             behind += usize::from(watcher.is_behind);

@@ -13,10 +13,10 @@ use tracing_subscriber::prelude::*;
 use crate::cli::exit::{Exit, Failure};
 use crate::core::env::simulated::Bug;
 use crate::core::env::simulated::variation::Cure;
-use crate::lab::simulation::{self, Changes, Options, Report, retired};
+use crate::lab::simulation::{self, Changes, Options, Report, planting};
 
-/// Number of seeds, from a bug's first seed on, within which the simulator must find the planted bug.
-const BUG_SEEDS: u64 = 100;
+/// Number of seeds within which the simulator must find the planted bug.
+const BUG_SEEDS: u64 = 300;
 
 /// Simulate whole clusters with faults, in one thread. Time, network, DNS and disks are simulated, and a seed
 /// determines everything
@@ -75,27 +75,16 @@ fn parse_range(text: &str) -> Result<(u64, u64), String> {
 
 fn parse_bug(text: &str) -> Result<Bug, String> {
     let Some(bug) = Bug::ALL.iter().copied().find(|bug| bug.to_string() == text) else {
-        let names: Vec<_> = retired::plantable().iter().map(ToString::to_string).collect();
+        let names: Vec<_> = planting::plantable().iter().map(ToString::to_string).collect();
         return Err(format!("not one of {}", names.join(", ")));
     };
-    match retired::replacing_test(bug) {
-        Some(test) => Err(format!("the simulator does not plant {bug}; run `cargo test {test}` instead")),
-        None => Ok(bug),
-    }
+    planting::check(bug).map(|()| bug)
 }
 
 fn parse_cure(text: &str) -> Result<Cure, String> {
-    match text {
-        "KnownUsers" => Ok(Cure::KnownUsers),
-        "WholeTree" => Ok(Cure::WholeTree),
-        "SickDisks" => Ok(Cure::SickDisks),
-        "SendAgain" => Ok(Cure::SendAgain),
-        "LateAnswers" => Ok(Cure::LateAnswers),
-        "FixedDeadlines" => Ok(Cure::FixedDeadlines),
-        "AssumedRate" => Ok(Cure::AssumedRate),
-        "PostponedPurge" => Ok(Cure::PostponedPurge),
-        _ => Err("not one of KnownUsers, WholeTree, SickDisks, SendAgain, LateAnswers, FixedDeadlines, AssumedRate, PostponedPurge".into()),
-    }
+    let cure = clap::ValueEnum::from_str(text, false)
+        .map_err(|_| format!("not one of {:?}", <Cure as clap::ValueEnum>::value_variants()))?;
+    planting::check_patched(text).map(|()| cure)
 }
 
 pub(super) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
@@ -267,18 +256,17 @@ fn bugs(jobs: usize, out: &mut dyn Write) -> Result<Exit, Failure> {
     let missed = AtomicU64::new(0);
     let find = |bug: &Bug| {
         let wrong = |seed| symptom(&simulation::run(seed, Options { echo: false, bug: Some(*bug) }));
-        let first = bug.first_seed();
-        let found = (first..first + BUG_SEEDS).find_map(|seed| Some((seed, wrong(seed)?)));
+        let found = (0..BUG_SEEDS).find_map(|seed| Some((seed, wrong(seed)?)));
         let what = bug.what().trim();
         found.map_or_else(
             || {
                 missed.fetch_add(1, Ordering::Relaxed);
                 format!("| `{bug}` | {what} | none | {BUG_SEEDS} | |")
             },
-            |(seed, symptom)| format!("| `{bug}` | {what} | {seed} | {} | {symptom} |", seed - first + 1),
+            |(seed, symptom)| format!("| `{bug}` | {what} | {seed} | {} | {symptom} |", seed + 1),
         )
     };
-    in_parallel(jobs, &retired::plantable(), find, &mut |row| {
+    in_parallel(jobs, &planting::plantable(), find, &mut |row| {
         writeln!(out, "{row}")?;
         Ok(out.flush()?)
     })?;
@@ -300,6 +288,8 @@ mod tests {
     #[test]
     fn a_retired_bug_is_refused_with_the_name_of_its_test() {
         assert_eq!(parse_bug("ForgetVote"), Ok(Bug::ForgetVote));
+        assert!(parse_bug("ForgetBoot").is_err_and(|text| text.contains(".ci/planted")));
+        assert!(parse_cure("WholeTree").is_err_and(|text| text.contains(".ci/planted")));
         assert!(parse_bug("ReuseId").is_err_and(|text| text.contains("cargo test another_nonce")));
         assert!(
             parse_bug("None").is_err_and(|text| text.contains("ForgetVote") && !text.contains("ReuseId"))

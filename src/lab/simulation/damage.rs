@@ -1,5 +1,4 @@
-//! The sizes of the state engine that a seed chooses, and the bits that seeds from [`FIRST_DAMAGE_SEED`] on flip in
-//! its files.
+//! The sizes of the state engine that a seed chooses, and the bits that it flips in its files.
 //!
 //! The tree of pages is a cache, so any member may lose it. A page may be shared with the snapshot, and then only a peer
 //! has its records. So one member gets damaged pages, in plans that leave all other disks alone. Neither damage may
@@ -18,9 +17,6 @@ use crate::core::env::files::Open;
 use crate::core::env::simulated::mix;
 use crate::core::env::simulated::variation::Sizes;
 
-/// First seed that flips bits in the tree and in the pages.
-const FIRST_DAMAGE_SEED: u64 = 6_000;
-
 /// Returns the sizes of a seed.
 pub(super) fn sizes(seed: u64) -> Sizes {
     let dice = Dice::new(mix(seed) ^ 0x7369_7a65);
@@ -36,9 +32,6 @@ pub(super) fn sizes(seed: u64) -> Sizes {
 
 /// Returns additional restarts, because bits are flipped while a process is down.
 pub(super) fn restarts(of: &Basics) -> Vec<(u64, Fault)> {
-    if of.seed < FIRST_DAMAGE_SEED {
-        return Vec::new();
-    }
     let dice = Dice::new(mix(of.seed) ^ 0x6167_6169);
     let one = |_| {
         let pod =
@@ -51,7 +44,7 @@ pub(super) fn restarts(of: &Basics) -> Vec<(u64, Fault)> {
 
 /// Removes everything else that happens to disks from a quarter of the plans, so that their pages can be damaged.
 pub(super) fn with_room(mut plan: Plan) -> Plan {
-    if plan.seed < FIRST_DAMAGE_SEED || plan.seed % 4 != 3 {
+    if plan.seed % 4 != 3 {
         return plan;
     }
     plan.faults.retain(|(_, fault)| fault.tampers_with().is_empty());
@@ -129,8 +122,7 @@ impl Damage {
     }
 
     fn is_due(&self, shared: &Simulation, pod: &Pod) -> bool {
-        shared.plan.seed >= FIRST_DAMAGE_SEED
-            && shared.now.millis() < shared.plan.heal
+        shared.now.millis() < shared.plan.heal
             && shared.invariants.borrow().has_applied(pod.ordinal)
             && self.dice.chance(50)
     }

@@ -11,8 +11,6 @@ use crate::config::{AutoCompaction, Tuning};
 use crate::core::env::simulated::mix;
 use crate::core::limits;
 
-/// First seed that draws its ground. Lower seeds keep their runs on fast ground.
-const FIRST_SEED: u64 = 8_000;
 /// The slowest ground on which a cluster must serve.
 const LONGEST_ROUND_TRIP: u64 = 400;
 const LONGEST_FLUSH: u64 = 600;
@@ -63,9 +61,6 @@ fn spread(dice: &Dice, size: u16, draw: impl Fn() -> u64) -> Vec<u64> {
 impl Ground {
     /// Returns the ground that a seed draws for `size` members.
     pub(super) fn of(seed: u64, size: u16) -> Self {
-        if seed < FIRST_SEED {
-            return Self::default();
-        }
         let dice = &Dice::new(mix(seed) ^ 0x6772_6f75);
         let up_to = |most| move || if dice.chance(25) { most } else { dice.within(10, most) };
         let round_trips = spread(dice, size, up_to(LONGEST_ROUND_TRIP));
@@ -290,8 +285,7 @@ mod tests {
 
     #[test]
     fn seeds_draw_every_kind_of_ground() {
-        assert_eq!(Ground::of(FIRST_SEED - 1, 3), Ground::default());
-        let grounds: Vec<Ground> = (FIRST_SEED..FIRST_SEED + 1_000).map(|seed| Ground::of(seed, 3)).collect();
+        let grounds: Vec<Ground> = (8_000..9_000).map(|seed| Ground::of(seed, 3)).collect();
         let count = |is: &dyn Fn(&Ground) -> bool| grounds.iter().filter(|ground| is(ground)).count();
         assert!((300..400).contains(&count(&Ground::is_fast)));
         for value in

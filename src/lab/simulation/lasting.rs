@@ -14,8 +14,6 @@ use crate::core::env::simulated::mix;
 use crate::core::limits;
 use crate::lab::playground::controller::{PodManagement, Spec};
 
-/// From this seed on, every eighth one has such a plan.
-const FIRST_SEED: u64 = 7_000;
 /// Time at which the fault begins, and for which it lasts, in milliseconds.
 const BEGIN: u64 = 10_000;
 const LASTS: u64 = 25_000;
@@ -27,7 +25,7 @@ const PAUSE: u64 = 200;
 
 /// Returns whether a seed has such a plan.
 pub(super) fn has(seed: u64) -> bool {
-    seed >= FIRST_SEED && seed % 8 == 7
+    seed % 8 == 7
 }
 
 /// Returns the number of pods, the fault, and the pods that it concerns.

@@ -1,8 +1,4 @@
-//! What seeds from [`FIRST_LATER_SEED`] on plan in addition to what all seeds do, and what those from
-//! [`FIRST_RESTORE_SEED`](crate::core::env::simulated::FIRST_RESTORE_SEED) on do with backups. Pure.
-//!
-//! Each part has separate dice, and lower seeds have none of it. So lower seeds keep their plans, and still
-//! find the planted bugs.
+//! Parts of a plan that have dice of their own: stopped processes, the ends of a run, users and backups. Pure.
 
 use std::time::Duration;
 
@@ -10,7 +6,7 @@ use super::fault::Fault;
 use super::plan::{KINDS, Mode, Plan, fault, majority};
 use super::world::Dice;
 use crate::config::{AuthConfig, Maintenance, Tokens, Tuning};
-use crate::core::env::simulated::{FIRST_FOLLOW_SEED, FIRST_LATER_SEED, FIRST_LEVEL_SEED, mix};
+use crate::core::env::simulated::mix;
 use crate::core::limits;
 
 /// Maximum time for which a process is stopped, in milliseconds.
@@ -84,10 +80,10 @@ impl Basics {
     }
 }
 
-/// Returns the time after which the cluster gets the newest level. In earlier plans that is after their end.
+/// Returns the time after which the cluster gets the newest level. In some plans that is after their end.
 pub(super) fn level_delay(seed: u64) -> Duration {
     let dice = Dice::new(mix(seed) ^ 0x6c65_7665);
-    if seed < FIRST_LEVEL_SEED || dice.chance(25) {
+    if dice.chance(25) {
         return Tuning::default().level_delay;
     }
     Duration::from_millis(dice.within(0, 4_000))
@@ -96,7 +92,7 @@ pub(super) fn level_delay(seed: u64) -> Duration {
 /// Returns the faults that stop processes.
 pub(super) fn standing(of: &Basics) -> Vec<(u64, Fault)> {
     let dice = of.dice(0x7374_6f70);
-    if of.seed < FIRST_LATER_SEED || !dice.chance(50) {
+    if !dice.chance(50) {
         return Vec::new();
     }
     let one = |_| {
@@ -118,7 +114,7 @@ pub(super) fn ends(of: &Basics, lost: Vec<u16>) -> (Option<Resize>, Vec<u16>, Op
 /// Returns how the set is scaled while a majority of the volumes is lost, and the pods that lose theirs.
 fn resized(of: &Basics) -> Option<(Resize, Vec<u16>)> {
     let dice = of.dice(0x7265_7369);
-    if of.seed < FIRST_LATER_SEED || !of.follows || !of.all_vote() || !dice.chance(90) {
+    if !of.follows || !of.all_vote() || !dice.chance(90) {
         return None;
     }
     let replicas = dice.within(1, u64::from(of.size - 1)) as u16;
@@ -129,7 +125,7 @@ fn resized(of: &Basics) -> Option<(Resize, Vec<u16>)> {
 /// Returns how all volumes are restored. `ends`: the run already ends in another way.
 fn restored(of: &Basics, ends: bool) -> Option<Restore> {
     let dice = of.dice(0x7265_7374);
-    if of.seed < FIRST_LATER_SEED || ends || !of.untouched || !dice.chance(60) {
+    if ends || !of.untouched || !dice.chance(60) {
         return None;
     }
     if of.all_vote() && !of.follows && dice.chance(70) {
@@ -144,12 +140,12 @@ fn restored(of: &Basics, ends: bool) -> Option<Restore> {
 
 /// Adds a backup to some plans. In one of four, the cluster starts from it, and the rest stays. In another one,
 /// clients restore it at the end, and there is nothing else. In a third one, the cluster follows another store at first.
-/// So most new seeds have the usual faults.
+/// So most seeds have the usual faults.
 pub(super) fn with_backup(plan: Plan) -> Plan {
     match plan.seed % 4 {
         0 => Plan { backup: Some(Backup::Seed), ..plan },
         1 => with_restores(plan),
-        2 if plan.seed >= FIRST_FOLLOW_SEED => with_origin(plan),
+        2 => with_origin(plan),
         _ => plan,
     }
 }
@@ -192,7 +188,7 @@ fn exchange(dice: &Dice, size: u16) -> Exchange {
 
 /// Returns whether the plan enables authentication.
 pub(super) fn has_users(seed: u64) -> bool {
-    seed >= FIRST_LATER_SEED && Dice::new(mix(seed) ^ 0x7573_6572).chance(30)
+    Dice::new(mix(seed) ^ 0x7573_6572).chance(30)
 }
 
 /// Returns the authentication settings. In some seeds tokens expire early; hashing is as cheap as possible.

@@ -38,14 +38,14 @@ struct Locker {
 }
 
 /// A lock that a client holds.
-enum Held {
+enum HeldLock {
     /// Taken by the client itself.
     Own(Lock),
     /// Taken through the lock service of a member. The connection leads to that member.
     Service { key: Bytes, token: i64, lease: KeptLease, connection: Box<Connection> },
 }
 
-impl Held {
+impl HeldLock {
     fn token(&self) -> i64 {
         match self {
             Self::Own(lock) => lock.token(),
@@ -126,7 +126,7 @@ impl Locker {
     }
 
     /// Takes a lock by joining the queue itself.
-    async fn take(&self, lock: &str) -> Result<Option<Held>, Error> {
+    async fn take(&self, lock: &str) -> Result<Option<HeldLock>, Error> {
         let patience = Duration::from_millis(*self.dice.pick(&[150, 2_000, 20_000]).unwrap_or(&2_000));
         let give_up = tokio::time::sleep(patience);
         let (remote, ttl) = (self.remote.clone(), self.ttl());
@@ -135,11 +135,11 @@ impl Locker {
         } else {
             Lock::acquire_unless(remote, lock, ttl, give_up).await?
         };
-        Ok(lock.map(Held::Own))
+        Ok(lock.map(HeldLock::Own))
     }
 
     /// Takes a lock through a member, which joins the queue.
-    async fn ask(&self, lock: &str) -> Result<Option<Held>, Error> {
+    async fn ask(&self, lock: &str) -> Result<Option<HeldLock>, Error> {
         let lease = KeptLease::grant(self.remote.clone(), self.ttl()).await?;
         let (key, connection) = match self.call_members(lock, lease.id()).await {
             Ok(granted) => granted,
@@ -161,7 +161,12 @@ impl Locker {
             ));
             return Ok(None);
         };
-        Ok(Some(Held::Service { key, token: kv.create_revision, lease, connection: Box::new(connection) }))
+        Ok(Some(HeldLock::Service {
+            key,
+            token: kv.create_revision,
+            lease,
+            connection: Box::new(connection),
+        }))
     }
 
     /// Calls one member after another until one grants the lock. Returns the key and that member.
@@ -184,7 +189,7 @@ impl Locker {
         Err(failure)
     }
 
-    async fn hold(&self, lock: &str, held: Held) {
+    async fn hold(&self, lock: &str, held: HeldLock) {
         let token = held.token();
         let from = self.shared.now.millis();
         self.shared.trace.add(&format!("{} holds {lock} with token {token}", self.name));
@@ -206,14 +211,14 @@ impl Locker {
         self.end(held).await;
     }
 
-    async fn end(&self, held: Held) {
+    async fn end(&self, held: HeldLock) {
         let gives_back = self.dice.chance(70);
         match held {
             // Dropping a lock also releases it, but does not wait for the release.
-            Held::Own(lock) if gives_back => drop(lock.unlock().await),
-            Held::Service { key, connection, .. } if gives_back => drop(connection.unlock(key).await),
+            HeldLock::Own(lock) if gives_back => drop(lock.unlock().await),
+            HeldLock::Service { key, connection, .. } if gives_back => drop(connection.unlock(key).await),
             // The lease of a dropped lock lives until it expires, and so does the lock.
-            Held::Own(_) | Held::Service { .. } => {}
+            HeldLock::Own(_) | HeldLock::Service { .. } => {}
         }
     }
 }

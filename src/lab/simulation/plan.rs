@@ -8,7 +8,7 @@ use super::later::{self, Backup, Basics, Resize, Restore};
 use super::world::Dice;
 use super::{damage, lasting};
 use crate::config::{AutoCompaction, Maintenance, Tuning};
-use crate::core::env::simulated::{FIRST_LATER_SEED, FIRST_RESTORE_SEED, FIRST_UPKEEP_SEED, mix};
+use crate::core::env::simulated::mix;
 use crate::lab::playground::controller::{PodManagement, Spec, WhenScaled};
 use crate::lab::playground::pod::{BackOff, Thresholds};
 
@@ -142,7 +142,6 @@ impl Plan {
         let untouched = tampered.is_empty() && rollback.is_none();
         // A single pod founds no cluster once its `StatefulSet` was changed.
         let may_follow = size > 1 && mode == Mode::StatefulSet && untouched;
-        // Separate dice, so that the remaining choices of existing seeds do not change.
         let scaling = Dice::new(mix(seed) ^ 0x7363_616c);
         let follows = may_follow && scaling.chance(60);
         if follows {
@@ -162,7 +161,6 @@ impl Plan {
         faults.sort_by_key(|(at, _)| *at);
         let care = upkeep.as_ref().map_or_else(|| maintenance(seed), |upkeep| upkeep.maintenance.clone());
         let locking = Dice::new(mix(seed) ^ 0x6c6f_636b);
-        // Separate dice here, too.
         let watching = Dice::new(mix(seed) ^ 0x7761_7463);
         let plan = Self {
             seed,
@@ -192,7 +190,7 @@ impl Plan {
             backup: None,
         };
         let plan = if lasting::has(seed) { lasting::plan(plan) } else { plan };
-        if seed < FIRST_RESTORE_SEED { plan } else { damage::with_room(later::with_backup(plan)) }
+        damage::with_room(later::with_backup(plan))
     }
 
     /// Returns whether the cluster follows another store before clients may write.
@@ -257,7 +255,7 @@ fn spec(dice: &Dice, size: u16, mode: Mode) -> Spec {
 /// revision was read before.
 fn maintenance(seed: u64) -> Maintenance {
     let dice = &Dice::new(mix(seed) ^ 0x7370_6163);
-    if seed < FIRST_LATER_SEED || !dice.chance(25) {
+    if !dice.chance(25) {
         return Maintenance { disk_reserve_bytes: 0, ..Maintenance::default() };
     }
     let seconds = |dice: &Dice| Duration::from_millis(dice.within(1_000, 5_000));
@@ -280,7 +278,7 @@ struct Upkeep {
 /// the correct stores are certain to be a majority.
 fn upkeep(seed: u64, size: u16, may_spoil: bool, (begin, heal): (u64, u64)) -> Option<Upkeep> {
     let dice = Dice::new(mix(seed) ^ 0x7570_6b65);
-    if seed < FIRST_UPKEEP_SEED || !dice.chance(60) {
+    if !dice.chance(60) {
         return None;
     }
     let pod = |dice: &Dice| dice.below(u64::from(size)) as u16;
@@ -292,13 +290,18 @@ fn upkeep(seed: u64, size: u16, may_spoil: bool, (begin, heal): (u64, u64)) -> O
     let spoiled = (may_spoil && dice.chance(70)).then(|| pod(&dice));
     // Longer than clients wait, so that the archivist has read what the members compact.
     let period = Duration::from_millis(dice.within(8_000, 15_000));
-    let maintenance = Maintenance {
+    let mut maintenance = Maintenance {
         disk_reserve_bytes: dice.within(4, 64) << 10,
         auto_compaction: dice.chance(60).then_some(AutoCompaction::Periodic(period)),
         corrupt_check_at_start: dice.chance(50),
         corrupt_check_interval: spoiled.map(|_| Duration::from_millis(dice.within(1_000, 5_000))),
         ..Maintenance::default()
     };
+    // Without etcd's checks, the digests put the spoiled member into quarantine.
+    let is_left_to_digests = later::level_delay(seed) < Tuning::default().level_delay && dice.chance(50);
+    if spoiled.is_some() && is_left_to_digests {
+        (maintenance.corrupt_check_at_start, maintenance.corrupt_check_interval) = (false, None);
+    }
     Some(Upkeep { maintenance, faults, spoiled })
 }
 

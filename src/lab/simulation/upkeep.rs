@@ -96,8 +96,8 @@ async fn space(caller: &mut Caller, shared: &Shared, serving: &[u16]) {
     shared.count("volumes that filled, and had room again");
 }
 
-/// Corrupts the store of one member. The alarm must name it, and no member may serve keys. All must serve
-/// again once an operator has replaced the volume and disarmed the alarm.
+/// Corrupts the store of one member. The alarm must name it. With etcd's checks no member may serve keys, otherwise all
+/// others must. All serve again once an operator has replaced the volume, and disarmed an alarm of etcd's checks.
 async fn corruption(caller: &mut Caller, shared: &Shared, serving: &[u16], spoiled: u16) {
     let others: Vec<u16> = serving.iter().copied().filter(|member| *member != spoiled).collect();
     let Some(other) = others.first().map(|member| usize::from(*member)) else { return };
@@ -120,20 +120,19 @@ async fn corruption(caller: &mut Caller, shared: &Shared, serving: &[u16], spoil
             "CORRUPT: the store of member {spoiled} is wrong, and the alarms are {alarms:?}"
         ));
     }
-    for member in others.iter().map(|member| usize::from(*member)) {
-        shared.waiting_for.replace(format!("a refusal by member {member}, because of CORRUPT"));
-        loop {
-            match caller.newest(member).await {
-                Err(error) if says(&error, CORRUPT) => break,
-                // A linearizable read waits for the entry that raises the alarm.
-                Ok(_) => {
-                    return shared.complain(format!(
-                        "CORRUPT: member {member} serves a read, and the alarm is raised"
-                    ));
-                }
-                Err(_) => tokio::time::sleep(AGAIN).await,
-            }
+    let stops_all = shared.plan.tuning.maintenance.corrupt_check_interval.is_some();
+    if stops_all {
+        all_refuse(caller, shared, &others).await;
+    } else {
+        all_members_write(caller, shared, &others, "beside a member in quarantine").await;
+        shared.waiting_for.replace(format!("a refusal by member {spoiled}, which is in quarantine"));
+        while shared.reports.borrow().get(&spoiled).is_some_and(|report| report.serving) {
+            tokio::time::sleep(AGAIN).await;
         }
+        if caller.newest(usize::from(spoiled)).await.is_ok() {
+            return shared.complain(format!("CORRUPT: member {spoiled} serves a read in quarantine"));
+        }
+        shared.count("members in quarantine");
     }
     shared.treat(Treatment::Replace(spoiled));
     shared.waiting_for.replace(format!("member {spoiled} with a new node id"));
@@ -141,7 +140,10 @@ async fn corruption(caller: &mut Caller, shared: &Shared, serving: &[u16], spoil
         tokio::time::sleep(AGAIN).await;
     }
     shared.waiting_for.replace("the end of the alarm CORRUPT".into());
-    for alarm in alarms {
+    while !stops_all && !caller.alarms(other).await.is_ok_and(|alarms| alarms.is_empty()) {
+        tokio::time::sleep(AGAIN).await;
+    }
+    for alarm in alarms.into_iter().filter(|_| stops_all) {
         while caller.disarm(other, alarm).await.is_err() {
             tokio::time::sleep(AGAIN).await;
         }
@@ -149,6 +151,16 @@ async fn corruption(caller: &mut Caller, shared: &Shared, serving: &[u16], spoil
     all_members_write(caller, shared, serving, "since CORRUPT was disarmed").await;
     compare(caller, shared, serving).await;
     shared.count("stores that were spoiled, found and replaced");
+}
+
+/// The digests may be first, and stop only the member that differs. etcd's check then stops the others.
+async fn all_refuse(caller: &mut Caller, shared: &Shared, members: &[u16]) {
+    for member in members.iter().map(|member| usize::from(*member)) {
+        shared.waiting_for.replace(format!("a refusal by member {member}, because of CORRUPT"));
+        while !caller.newest(member).await.is_err_and(|error| says(&error, CORRUPT)) {
+            tokio::time::sleep(AGAIN).await;
+        }
+    }
 }
 
 async fn all_members_write(caller: &mut Caller, shared: &Shared, serving: &[u16], since: &str) {

@@ -48,7 +48,7 @@ use super::http::PortKind;
 use super::{http as plain_http, methods, redirect};
 use crate::core::metrics::RefusedRequest;
 use crate::core::proto::CLIENT_DESCRIPTORS;
-use crate::core::transport::answers::Answers;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{Afterwards, AnswerBody, Failure, RequestBody};
 
 /// State that all calls of the gateway share.

@@ -30,7 +30,7 @@ pub(crate) fn read(kind: &MessageDescriptor, text: &[u8]) -> Result<DynamicMessa
     read_within(kind, text, limits::TXN_OPERATIONS)
 }
 
-/// Reads one message from `text`, which holds nothing else. It has room for a transaction with `txn_operations`.
+/// Reads one message from `text`, which holds nothing else. It has allowance for a transaction with `txn_operations`.
 ///
 /// # Errors
 /// `InvalidArgument` with the mistake and its position.
@@ -40,12 +40,12 @@ pub(super) fn read_within(
     txn_operations: usize,
 ) -> Result<DynamicMessage, Failure> {
     let mut json = serde_json::Deserializer::from_slice(text);
-    // `Room` limits the depth of messages, and unknown values are skipped without recursion.
+    // `Allowance` limits the depth of messages, and unknown values are skipped without recursion.
     json.disable_recursion_limit();
     let most =
         limits::GATEWAY_ELEMENTS.max(txn_operations.saturating_mul(limits::GATEWAY_ELEMENTS_PER_OPERATION));
-    let room = Room { most, counted: Cell::new(0), open: Cell::new(0) };
-    let message = Message { kind, room: &room }.deserialize(&mut json);
+    let allowance = Allowance { most, counted: Cell::new(0), open: Cell::new(0) };
+    let message = Message { kind, allowance: &allowance }.deserialize(&mut json);
     message.and_then(|message| json.end().map(|()| message)).map_err(|error| {
         if error.is_eof() {
             // Go's text for it.
@@ -59,14 +59,14 @@ pub(super) fn read_within(
 #[derive(Clone, Copy)]
 struct Message<'a> {
     kind: &'a MessageDescriptor,
-    room: &'a Room,
+    allowance: &'a Allowance,
 }
 
 /// Reads the value of a field. Yields `None` for null and for unknown enum names.
 #[derive(Clone, Copy)]
 struct Field<'a> {
     field: &'a FieldDescriptor,
-    room: &'a Room,
+    allowance: &'a Allowance,
 }
 
 /// Reads the values of a repeated field.
@@ -77,7 +77,7 @@ struct List<'a>(Field<'a>);
 struct Single<'a>(Field<'a>);
 
 /// Limits the number and the depth of the messages in one JSON value.
-struct Room {
+struct Allowance {
     /// Maximum number of messages and list elements.
     most: usize,
     counted: Cell<usize>,
@@ -85,7 +85,7 @@ struct Room {
     open: Cell<usize>,
 }
 
-impl Room {
+impl Allowance {
     /// Counts one message or element.
     fn count_one<E: Error>(&self) -> Result<(), E> {
         if self.counted.replace(self.counted.get() + 1) == self.most {
@@ -107,13 +107,13 @@ impl<'de> DeserializeSeed<'de> for Message<'_> {
     type Value = DynamicMessage;
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<DynamicMessage, D::Error> {
-        self.room.count_one()?;
-        let open = self.room.open.replace(self.room.open.get() + 1);
+        self.allowance.count_one()?;
+        let open = self.allowance.open.replace(self.allowance.open.get() + 1);
         if open > limits::MESSAGE_DEPTH {
             return Err(D::Error::custom(TooDeep));
         }
         let message = json.deserialize_map(self);
-        self.room.open.set(open);
+        self.allowance.open.set(open);
         message
     }
 }
@@ -140,7 +140,8 @@ impl<'de> Visitor<'de> for Message<'_> {
                 return Err(A::Error::custom(format_args!("duplicate field {:?}", shorten(&name))));
             }
             seen.push(field.number());
-            let Some(value) = pairs.next_value_seed(Field { field: &field, room: self.room })? else {
+            let Some(value) = pairs.next_value_seed(Field { field: &field, allowance: self.allowance })?
+            else {
                 continue;
             };
             if let Some(oneof) = field.containing_oneof() {
@@ -201,7 +202,7 @@ impl<'de> Visitor<'de> for List<'_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Value, A::Error> {
         let mut values = Vec::new();
         while let Some(value) = elements.next_element_seed(Single(self.0))? {
-            self.0.room.count_one()?;
+            self.0.allowance.count_one()?;
             values.extend(value);
         }
         Ok(Value::List(values))
@@ -213,7 +214,7 @@ impl<'de> DeserializeSeed<'de> for Single<'_> {
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Option<Value>, D::Error> {
         if let Kind::Message(kind) = self.0.field.kind() {
-            return Message { kind: &kind, room: self.0.room }
+            return Message { kind: &kind, allowance: self.0.allowance }
                 .deserialize(json)
                 .map(|m| Some(Value::Message(m)));
         }

@@ -6,7 +6,7 @@ use http_body_util::BodyExt;
 use tonic::{Code, Status};
 
 use crate::core::api::texts;
-use crate::core::budget::{Held, Share, Use, Window};
+use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
 use crate::core::transport::{AnswerBody, Failure, grpc};
 
@@ -16,7 +16,7 @@ pub(super) struct ResponseReader {
     body: AnswerBody,
     /// The beginning of a message.
     buffer: BytesMut,
-    held: Held,
+    held: Charge,
     /// The failure in the headers.
     failure: Option<Failure>,
     has_ended: bool,

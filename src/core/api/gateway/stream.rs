@@ -18,8 +18,8 @@ use super::{Call, metadata, read, status, streamed, unary, write};
 use crate::core::api::deadline;
 use crate::core::env::workers;
 use crate::core::limits;
-use crate::core::transport::answers::Answers;
 use crate::core::transport::request::BodyError;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc};
 
 /// Answers the call. The headers wait for the first line, because until then a failure can still have an HTTP

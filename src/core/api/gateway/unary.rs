@@ -16,7 +16,7 @@ use super::{Call, metadata, read, status, streamed, write};
 use crate::core::api::{deadline, texts};
 use crate::core::budget::{Use, Window};
 use crate::core::limits;
-use crate::core::transport::answers::Answers;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc};
 
 /// Marks a request whose answer must be one piece of the body, because each piece becomes a message of a websocket.

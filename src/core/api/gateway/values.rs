@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use super::super::texts;
-use crate::core::budget::{Held, Share, Use, Window};
+use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
 use crate::core::transport::{Failure, grpc};
 
@@ -22,7 +22,7 @@ pub(super) struct Values<B> {
     body: B,
     buffer: BytesMut,
     scanner: Scanner,
-    held: Held,
+    held: Charge,
     /// Maximum size of a value in bytes.
     most: usize,
     /// Deadline of the value that has begun.
@@ -174,7 +174,7 @@ mod tests {
 
     use super::*;
 
-    fn room() -> Share {
+    fn memory() -> Share {
         crate::core::budget::Budget::new(BUDGET).share()
     }
 
@@ -184,7 +184,7 @@ mod tests {
 
     fn values(pieces: Pieces) -> Values<impl Body<Data = Bytes, Error = std::io::Error> + Unpin> {
         let frames = pieces.into_iter().map(|piece| Ok(Frame::data(Bytes::from(piece))));
-        Values::new(StreamBody::new(stream::iter(frames)), &room(), limits::RECEIVED_MESSAGE_BYTES)
+        Values::new(StreamBody::new(stream::iter(frames)), &memory(), limits::RECEIVED_MESSAGE_BYTES)
     }
 
     async fn all(pieces: Pieces) -> Result<Vec<Bytes>, Failure> {
@@ -237,7 +237,7 @@ mod tests {
         let failure =
             all(open(limits::GATEWAY_VALUE_SHARE * limits::RECEIVED_MESSAGE_BYTES)).await.unwrap_err();
         assert_eq!(failure.code, Code::ResourceExhausted);
-        let (all, mut held) = (room(), Vec::new());
+        let (all, mut held) = (memory(), Vec::new());
         let each = (limits::GATEWAY_VALUE_SHARE * limits::RECEIVED_MESSAGE_BYTES) / 2;
         for _ in 0..BUDGET / each {
             let frames = stream::iter(
@@ -254,7 +254,7 @@ mod tests {
             held.push(values);
         }
         let before = held.len();
-        assert!(before < BUDGET / each, "not all of them have room");
+        assert!(before < BUDGET / each, "not all of them have memory");
         let mut refused = Values::new(
             StreamBody::new(stream::iter(
                 open(each).into_iter().map(|piece| Ok::<_, std::io::Error>(Frame::data(Bytes::from(piece)))),
@@ -273,7 +273,7 @@ mod tests {
             let frames = stream::iter([Ok::<_, std::io::Error>(Frame::data(Bytes::from_static(b"{}{")))]);
             Values::new(
                 StreamBody::new(frames.chain(stream::pending())),
-                &room(),
+                &memory(),
                 limits::RECEIVED_MESSAGE_BYTES,
             )
         };
@@ -283,7 +283,7 @@ mod tests {
         let frames = stream::iter([Ok::<_, std::io::Error>(Frame::data(Bytes::from_static(b"{} ")))]);
         let mut silent = Values::new(
             StreamBody::new(frames.chain(stream::pending())),
-            &room(),
+            &memory(),
             limits::RECEIVED_MESSAGE_BYTES,
         );
         assert!(silent.next().await.unwrap().is_some());
@@ -293,7 +293,7 @@ mod tests {
         let frames = stream::iter([Ok::<_, std::io::Error>(Frame::data(Bytes::from_static(b"{} ")))]);
         let open = Values::new(
             StreamBody::new(frames.chain(stream::pending())),
-            &room(),
+            &memory(),
             limits::RECEIVED_MESSAGE_BYTES,
         );
         assert_eq!(open.single().await.unwrap_err().code, Code::DeadlineExceeded, "the body has no end");

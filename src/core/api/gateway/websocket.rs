@@ -40,8 +40,8 @@ use super::routes::Route;
 use super::status::{self, Form};
 use super::{Context, Gateway, dispatch, plain_http};
 use crate::core::limits;
-use crate::core::transport::answers::Answers;
 use crate::core::transport::request::BodyError;
+use crate::core::transport::unread::Answers;
 use crate::core::transport::{Afterwards, AnswerBody, Failure};
 
 /// Hashed together with the client's key (RFC 6455, section 1.3).

@@ -88,14 +88,14 @@ pub(super) fn most_unpacked(packed: u64) -> u64 {
 }
 
 /// Reads a file from its start.
-struct Reading {
+struct FileReader {
     file: Box<dyn File>,
     offset: u64,
     /// Offset at which the present step began.
     step: u64,
 }
 
-impl Read for Reading {
+impl Read for FileReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.offset - self.step > limits::BACKUP_PACKED_STEP_BYTES {
             let text = format!("{} bytes of it have almost no content", limits::BACKUP_PACKED_STEP_BYTES);
@@ -135,7 +135,8 @@ impl Places {
     ) -> Result<Fetched, PlaceError> {
         let packed = fetched.clone();
         let look = move || {
-            let mut reading = Reading { file: packed.open(packed.path(), Open::Read)?, offset: 0, step: 0 };
+            let mut reading =
+                FileReader { file: packed.open(packed.path(), Open::Read)?, offset: 0, step: 0 };
             Ok((next(&mut reading, START_BYTES)?, reading.file.length()?, reading.file))
         };
         let (start, length, file) = self.blocking(place, look).await?;
@@ -159,7 +160,7 @@ impl Places {
     ) -> Result<Fetched, PlaceError> {
         let (spool, copy) = (spool.clone(), Place(Kind::Path(spool.directory.clone())));
         let mut output = self.blocking(&copy, move || spool.unnamed()).await?;
-        let open = move || Ok(Box::new(MultiGzDecoder::new(Reading { file, offset: 0, step: 0 })));
+        let open = move || Ok(Box::new(MultiGzDecoder::new(FileReader { file, offset: 0, step: 0 })));
         let mut decoder = self.blocking(place, open).await?;
         let mut offset = 0;
         loop {

@@ -1,8 +1,8 @@
-//! Bugs that the simulator must find. Each one changes a single line: of the production code, or of the
-//! simulator's storages, disk, settings and clients. Builds without the feature `simulation` contain none of them.
+//! Bugs that the simulator must find. Each one changes the simulator's storages, disk, settings or clients, or is a patch
+//! of the member in `tests/planted`. Builds without the feature `simulation` contain none of them.
 //!
 //! Bugs of the state machine and of the client that no seam can reproduce are retired: a test checks the rule
-//! instead (`src/lab/simulation/retired.rs`). Their variants stay, because programs may name them.
+//! instead (`src/lab/simulation/planting.rs`). Their variants stay, because programs may name them.
 
 use std::fmt;
 
@@ -162,54 +162,6 @@ bugs! {
     LeaveFileOpen,
     /// A stopped node leaves its whole state in memory.
     KeepState,
-}
-
-/// First seed whose plan includes users, suspended processes, and rollbacks of all volumes at once.
-pub const FIRST_LATER_SEED: u64 = 100;
-
-/// First seed whose plan includes the members' own maintenance of their stores. Plans of lower seeds stay as
-/// they were before that existed.
-pub const FIRST_UPKEEP_SEED: u64 = 200;
-
-/// First seed whose plan includes a backup: the cluster starts from one, or a client restores one.
-pub const FIRST_RESTORE_SEED: u64 = 3_000;
-
-/// First seed whose plan includes another store that the cluster follows.
-pub const FIRST_FOLLOW_SEED: u64 = 4_000;
-
-/// First seed whose clusters may reach the newest level while faults happen.
-pub const FIRST_LEVEL_SEED: u64 = 5_000;
-
-impl Bug {
-    /// Returns the first seed whose plan can reveal the bug.
-    pub const fn first_seed(self) -> u64 {
-        match self {
-            Self::CompactYoung
-            | Self::NeverCompact
-            | Self::FillUnnoticed
-            | Self::AlarmStays
-            | Self::GrowWithoutSpace
-            | Self::CorruptUntold
-            | Self::CorruptMisnamed
-            | Self::ServeCorrupt => FIRST_UPKEEP_SEED,
-            Self::RevokeKeepsRights
-            | Self::AskOnlyAtTheDoor
-            | Self::ReadersWrite
-            | Self::ReadWithoutQuorum => FIRST_LATER_SEED,
-            Self::SwitchEarly
-            | Self::MissRestore
-            | Self::RestoreOldRevision
-            | Self::RestoreHalf
-            | Self::SweepPresent
-            | Self::RestoreUntold
-            | Self::StartEmpty => FIRST_RESTORE_SEED,
-            Self::RepeatTwice | Self::AcceptGap | Self::PutWhileFollowing | Self::ShortLeasesAfterMove => {
-                FIRST_FOLLOW_SEED
-            }
-            Self::LinkUnsynced => FIRST_LEVEL_SEED,
-            _ => 0,
-        }
-    }
 }
 
 impl fmt::Display for Bug {

@@ -17,8 +17,10 @@ pub(crate) struct Sizes {
     pub(crate) buffer_bytes: Option<usize>,
 }
 
-/// The cure of a fault that released versions had.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The cure of a fault that released versions had. A patch in `tests/planted` takes it back.
+#[cfg(feature = "simulation")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[value(rename_all = "verbatim")]
 pub(crate) enum Cure {
     /// A member serves no client before it has caught up and knows the users.
     KnownUsers,
@@ -42,6 +44,7 @@ pub(crate) enum Cure {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Variation {
     pub(crate) sizes: Sizes,
+    #[cfg(feature = "simulation")]
     pub(crate) reverted: Option<Cure>,
 }
 
@@ -76,7 +79,8 @@ pub(crate) fn sizes() -> Sizes {
 }
 
 /// Returns whether the simulation on this thread runs without this cure.
-#[inline]
+#[cfg(feature = "simulation")]
+#[allow(dead_code)] // Only the patches call it.
 pub(crate) fn reverted(cure: Cure) -> bool {
     Variation::current().reverted == Some(cure)
 }

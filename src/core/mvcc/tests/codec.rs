@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::core::mvcc::record::{self, Entry, Raw, Walk};
 use crate::core::mvcc::sealed::{self, Damage, Kind};
-use crate::core::mvcc::{Revision, layout, read};
+use crate::core::mvcc::{Revision, layout, record_reader};
 
 prop_compose! {
     fn entry()(
@@ -62,15 +62,15 @@ proptest! {
     fn what_is_written_is_read(entries in entries()) {
         let (memory, events) = encoded(&entries);
         prop_assert!(memory.0.iter().all(|(key, value)| sealed::open(key, value).is_ok()));
-        let mut ascending = read::Reader::new(&memory);
+        let mut ascending = record_reader::Reader::new(&memory);
         for (entry, event) in entries.iter().zip(&events) {
             prop_assert_eq!(&ascending.read(entry.revision).unwrap(), entry);
-            prop_assert_eq!(&read::Reader::new(&memory).read(entry.revision).unwrap(), entry);
+            prop_assert_eq!(&record_reader::Reader::new(&memory).read(entry.revision).unwrap(), entry);
             prop_assert_eq!(&event.kv, &entry.clone().into_kv());
         }
         let mut all = Vec::new();
-        for (base, value) in read::next_records(&memory, Revision::default(), i64::MAX - 1, usize::MAX).unwrap() {
-            all.extend(read::entries(&memory, base, &value).unwrap());
+        for (base, value) in record_reader::next_records(&memory, Revision::default(), i64::MAX - 1, usize::MAX).unwrap() {
+            all.extend(record_reader::entries(&memory, base, &value).unwrap());
         }
         prop_assert_eq!(&all, &entries);
         let missing = Revision::new(entries[0].revision.main - 1, 0);
@@ -113,9 +113,9 @@ proptest! {
         }
         memory.0.insert(Bytes::copy_from_slice(&key), sealed.clone());
         let _ = State::load(&memory);
-        let _ = read::Reader::new(&memory).read(base);
-        let _ = read::next_records(&memory, Revision::default(), 10, 100);
-        let _ = read::entries(&memory, base, &sealed);
+        let _ = record_reader::Reader::new(&memory).read(base);
+        let _ = record_reader::next_records(&memory, Revision::default(), 10, 100);
+        let _ = record_reader::entries(&memory, base, &sealed);
         let _ = crate::core::mvcc::small::read(&key, &sealed);
         let owner = Bytes::from(body);
         let _ = Raw::new(base.main, &owner).and_then(|raw| raw.entry(&owner));

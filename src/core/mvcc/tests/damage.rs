@@ -9,7 +9,7 @@ use super::digests::verify;
 use super::random::command;
 use super::*;
 use crate::core::mvcc::restore::RestoreMode;
-use crate::core::mvcc::{KeyValue, Revision, Salvage, layout, read};
+use crate::core::mvcc::{KeyValue, Revision, Salvage, layout, record_reader};
 
 /// An engine in which the keys of some spans cannot be read.
 struct Pages<'a> {
@@ -126,11 +126,11 @@ proptest! {
     ) {
         let [mut store, whole] = twins(&entries, 5);
         let mut salvage = Salvage::begin(&store.engine).unwrap();
-        let records = read::next_records(&whole.engine, Revision::default(), i64::MAX - 1, usize::MAX).unwrap();
+        let records = record_reader::next_records(&whole.engine, Revision::default(), i64::MAX - 1, usize::MAX).unwrap();
         // A name that does not fit into one item cannot be read from it.
         let mut keys = history_keys(&store.engine);
         for (base, value) in &records {
-            if read::entries(&whole.engine, *base, value).unwrap().iter().any(|entry| entry.key.len() > 8_000) {
+            if record_reader::entries(&whole.engine, *base, value).unwrap().iter().any(|entry| entry.key.len() > 8_000) {
                 keys.retain(|key| !key.starts_with(&layout::record_key(*base)));
             }
         }
@@ -153,7 +153,7 @@ proptest! {
         // A key is given up only if its newest change is damaged.
         for key in lost {
             let has_key = |(base, value): &&(Revision, Bytes)| {
-                read::entries(&whole.engine, *base, value).unwrap().iter().any(|entry| entry.key == key)
+                record_reader::entries(&whole.engine, *base, value).unwrap().iter().any(|entry| entry.key == key)
             };
             let record = layout::record_key(records.iter().rfind(has_key).unwrap().0);
             prop_assert!(places.iter().any(|place| place.get(&keys).starts_with(&record)));

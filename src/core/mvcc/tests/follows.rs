@@ -11,15 +11,17 @@ use crate::core::mvcc::auth::{AuthCommand, ROOT};
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::lease::{LeaseCommand, MAX_TTL};
 use crate::core::mvcc::restore::{Change, Repeat, RestoreCommand, RestoreMode};
-use crate::core::mvcc::{KvHash, Revision, read};
+use crate::core::mvcc::{KvHash, Revision, record_reader};
 
 const SOURCE: u64 = 77;
 
 /// Returns the changes of a store after a revision.
 fn changes_after(store: &Store, revision: i64) -> Vec<Change> {
     let view = store.state.area().of(&store.engine);
-    let records = read::next_records(&view, Revision::default(), store.state.revision(), usize::MAX).unwrap();
-    let changes = records.iter().flat_map(|(base, value)| read::entries(&view, *base, value).unwrap());
+    let records =
+        record_reader::next_records(&view, Revision::default(), store.state.revision(), usize::MAX).unwrap();
+    let changes =
+        records.iter().flat_map(|(base, value)| record_reader::entries(&view, *base, value).unwrap());
     changes.filter(|change| change.revision.main > revision).collect()
 }
 

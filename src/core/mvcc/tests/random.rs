@@ -11,7 +11,7 @@ use crate::core::mvcc::command::{
     SortOrder, SortTarget, Txn, TxnOp,
 };
 use crate::core::mvcc::lease::{Granted, LeaseCommand, MAX_TTL};
-use crate::core::mvcc::read;
+use crate::core::mvcc::record_reader;
 use crate::core::mvcc::{HashForm, KvHash, Revision, State};
 
 /// One step of a random sequence.
@@ -294,8 +294,10 @@ fn hash_for_members(store: &Store, revision: i64) -> KvHash {
 /// Returns revisions and keys of all changes in the engine.
 fn physical(engine: &Memory) -> Vec<(i64, usize, Bytes)> {
     let mut all = Vec::new();
-    for (base, value) in read::next_records(engine, Revision::default(), i64::MAX - 1, usize::MAX).unwrap() {
-        for entry in read::entries(engine, base, &value).unwrap() {
+    for (base, value) in
+        record_reader::next_records(engine, Revision::default(), i64::MAX - 1, usize::MAX).unwrap()
+    {
+        for entry in record_reader::entries(engine, base, &value).unwrap() {
             all.push((entry.revision.main, entry.revision.sub as usize, entry.key));
         }
     }

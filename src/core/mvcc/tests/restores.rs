@@ -10,7 +10,7 @@ use crate::core::mvcc::auth::{AuthCommand, Principal, ROOT, User};
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::restore::{Change, RestoreCommand, RestoreHead, RestoreItem, RestoreMode, digest};
-use crate::core::mvcc::{HashForm, KeyValue, KvHash, Revision, read};
+use crate::core::mvcc::{HashForm, KeyValue, KvHash, Revision, record_reader};
 
 const ID: u64 = 9;
 
@@ -27,8 +27,10 @@ fn saved(store: &Store, mode: RestoreMode) -> (RestoreHead, Vec<RestoreItem>) {
     let auth = state.auth();
     let roles = auth.roles().map(|name| RestoreItem::Role(name.into(), auth.role(name).unwrap().to_vec()));
     let users = auth.users().map(|name| RestoreItem::User(name.into(), auth.user(name).unwrap().clone()));
-    let records = read::next_records(&view, Revision::default(), state.revision(), usize::MAX).unwrap();
-    let changes = records.iter().flat_map(|(base, value)| read::entries(&view, *base, value).unwrap());
+    let records =
+        record_reader::next_records(&view, Revision::default(), state.revision(), usize::MAX).unwrap();
+    let changes =
+        records.iter().flat_map(|(base, value)| record_reader::entries(&view, *base, value).unwrap());
     let is_newest = |change: &Change| {
         let found = state.index.at(&change.key, i64::MAX);
         mode != RestoreMode::Rewrite || found.is_some_and(|found| found.modified == change.revision)

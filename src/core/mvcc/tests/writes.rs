@@ -361,7 +361,8 @@ fn a_txn_that_deletes_what_it_wrote_leaves_two_changes_of_one_revision() {
     store.compact(2).unwrap();
     store.clean();
     let record = store.engine.0.first_key_value().unwrap().1.clone();
-    let left = crate::core::mvcc::read::entries(&store.engine, Revision::new(2, 0), &record).unwrap();
+    let left =
+        crate::core::mvcc::record_reader::entries(&store.engine, Revision::new(2, 0), &record).unwrap();
     assert_eq!(left.len(), 1, "the put of the same revision is dead");
     store.reload();
     assert_eq!(store.state.index.last_at(b"k", 2), Some((Revision::new(2, 1), true)));

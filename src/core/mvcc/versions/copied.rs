@@ -5,9 +5,10 @@
 //! the first revision, the number of revisions, and the revisions. A revision consists of two numbers.
 
 use bytes::BytesMut;
+use prost::encoding::encode_varint;
 
 use super::{Generation, Generations, Slot, Versions};
-use crate::core::mvcc::record::{put_varint, take_varint};
+use crate::core::mvcc::record::take_varint;
 
 const ONCE: u64 = 0;
 const LIVE: u64 = 1;
@@ -16,7 +17,7 @@ const ENDED: u64 = 2;
 impl Versions {
     /// Appends the revisions up to `through`. Returns whether there are any.
     pub(in crate::core::mvcc) fn encode(&self, through: i64, out: &mut BytesMut) -> bool {
-        let mut put = |number: i64| put_varint(out, number as u64);
+        let mut put = |number: i64| encode_varint(number as u64, out);
         let (ended, generations) = match self {
             Self::Once { main, .. } if *main > through => return false,
             Self::Once { main, sub } => {

@@ -11,8 +11,8 @@ use tokio::sync::{oneshot, watch};
 
 use crate::core::limits;
 use crate::core::raft::codec;
+use crate::core::raft::entry_times::EntryTimes;
 use crate::core::raft::types::{self, Entry, LogId, TypeConfig, Vote};
-use crate::core::raft::values::entry_times::EntryTimes;
 use crate::core::storage::{self, Log};
 
 /// The log, with the interfaces that openraft needs.

@@ -13,10 +13,10 @@ use tokio::sync::watch;
 
 use crate::core::error::Error;
 use crate::core::metrics::Metrics;
+use crate::core::raft::entry_times::EntryTimes;
 use crate::core::raft::machine::Machine;
 use crate::core::raft::snapshot::{self, Builder, SnapshotFile};
 use crate::core::raft::types::{Entry, LogId, Replies, SnapshotMeta, StoredMembership, TypeConfig};
-use crate::core::raft::values::entry_times::EntryTimes;
 use crate::core::storage::Log;
 
 /// Time between two checks for a failed log, while an entry waits to become durable.

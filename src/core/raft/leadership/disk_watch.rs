@@ -10,13 +10,12 @@ use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::core::env::simulated::variation::{self, Cure};
 use crate::core::identity::NodeId;
 use crate::core::proto::disks::disks_client::DisksClient;
 use crate::core::proto::disks::{ConditionRequest, ConditionResponse};
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::peers::connections::{Lane, with_deadline};
-use crate::core::raft::values::sickness::{self, Judge, Peers, Sickness, Symptom};
+use crate::core::raft::sickness::{self, Judge, Peers, Sickness, Symptom};
 use crate::core::storage::log::DiskTimes;
 
 /// Number of checks of the disk in an election time-out.
@@ -33,7 +32,7 @@ pub(in crate::core::raft) async fn run(consensus: Consensus) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut answers: BTreeMap<NodeId, (Instant, ConditionResponse)> = BTreeMap::new();
     let mut judge = Judge::default();
-    while !variation::reverted(Cure::SickDisks) {
+    loop {
         ticks.tick().await;
         let symptom = || Symptom::of(&consensus.disk_times(), election_max);
         let before = *consensus.inner.sickness.borrow();

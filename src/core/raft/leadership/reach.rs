@@ -19,7 +19,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::values::majority::is_majority;
+use crate::core::raft::peers::majority::is_majority;
 
 /// Tries to reach the leader, again and again, while this member follows one.
 pub(in crate::core::raft) async fn watch_leader(consensus: Consensus) {

@@ -10,26 +10,26 @@ use tokio::time::Instant;
 
 use crate::core::limits;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::values::majority::is_majority;
+use crate::core::raft::peers::majority::is_majority;
 
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The term of a leader, the index of its first entry that is not committed, and how many entries before that one its
 /// peers lack. A peer that the commit needs may still be catching up.
-type Waiting = (u64, u64, u64);
+type Backlog = (u64, u64, u64);
 
 /// For how long the same entry has waited.
 #[derive(Debug, Default)]
 struct Stall {
-    waiting: Option<Waiting>,
+    waiting: Option<Backlog>,
     /// A sum of intervals, so that the time for which this process was suspended does not count.
     time: Duration,
 }
 
 impl Stall {
     /// Notes a check, and returns the length of the stall.
-    fn next(&mut self, waiting: Option<Waiting>) -> Duration {
+    fn next(&mut self, waiting: Option<Backlog>) -> Duration {
         let goes_on = waiting.is_some() && waiting == self.waiting;
         *self = Self { waiting, time: if goes_on { self.time + INTERVAL } else { Duration::ZERO } };
         self.time
@@ -76,7 +76,7 @@ impl Consensus {
 
     /// Returns `None` unless this member leads, and an entry waits for its commit. The peers that answer must be a majority,
     /// because they cannot elect a successor otherwise.
-    fn waiting_entry(&self) -> Option<Waiting> {
+    fn waiting_entry(&self) -> Option<Backlog> {
         let metrics = self.raft().metrics();
         let now = metrics.borrow_watched();
         let answers = |id| id != self.id() && self.inner.liveness.answers(&now, id);

@@ -13,8 +13,8 @@ use tokio::time::{MissedTickBehavior, sleep};
 
 use crate::core::identity::NodeId;
 use crate::core::raft::handle::Consensus;
+use crate::core::raft::peers::majority::is_majority;
 use crate::core::raft::types::{self, TypeConfig};
-use crate::core::raft::values::majority::is_majority;
 
 /// Time for one follower to be elected on a fast network, before the next one tries.
 const TURN: Duration = Duration::from_millis(100);

@@ -10,7 +10,6 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::core::env::simulated::{self, Bug};
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::limits;
@@ -18,11 +17,11 @@ use crate::core::mvcc::command::{Command, Lifetime, Outcome, Refusal, Request};
 use crate::core::mvcc::lease::{LeaseCommand, MAX_TTL};
 use crate::core::raft::adapters::state_machine::wait_applied;
 use crate::core::raft::handle::{Consensus, full_or_closed};
+pub(crate) use crate::core::raft::lease_timers::lease_queue::{Lead, PendingQuestion};
+use crate::core::raft::linearizable::read_index::leader_read_index;
 use crate::core::raft::peers::leader::{led_term, wait_for_leader};
-use crate::core::raft::queues::forward::{Forwarded, LeaderRequest, Waiting};
-pub(crate) use crate::core::raft::queues::lease_queue::{Lead, PendingQuestion};
-use crate::core::raft::queues::proposer::ReplyTo;
-use crate::core::raft::reads::read_index::leader_read_index;
+use crate::core::raft::proposals::forward::{Forwarded, LeaderRequest, PendingForward};
+use crate::core::raft::proposals::proposer::ReplyTo;
 #[doc(hidden)]
 use crate::core::raft::store::LeaseQuestion;
 
@@ -83,7 +82,7 @@ impl Consensus {
             self.enqueue_question(question, reply);
         } else {
             let held = self.inner.queues.waiting.enter(limits::LEASE_QUESTION_BYTES)?;
-            let waiting = Waiting { request: LeaderRequest::Lease(question), reply, _held: held };
+            let waiting = PendingForward { request: LeaderRequest::Lease(question), reply, _held: held };
             let forwarded = Forwarded { leader, waiting };
             self.inner
                 .queues
@@ -132,9 +131,6 @@ impl Consensus {
     /// # Errors
     /// [`Error::NoLeader`] if this member does not lead; [`Error::TimedOut`] if no quorum answers.
     pub(crate) async fn confirm_lead(&self) -> Result<Lead, Error> {
-        if let Some(lead) = self.believed_lead().filter(|_| simulated::planted(Bug::PromiseUnconfirmed)) {
-            return Ok(lead);
-        }
         let confirm = async {
             let id = leader_read_index(self.raft()).await?;
             wait_applied(&self.inner.machine, id.index).await?;
@@ -146,12 +142,6 @@ impl Consensus {
     /// Returns the time for one attempt. It may wait for the leader's confirmation before its own.
     fn attempt_timeout(&self) -> Duration {
         ATTEMPT_TIMEOUT + 2 * self.inner.liveness.slack()
-    }
-
-    /// The same without a quorum, for a planted bug.
-    fn believed_lead(&self) -> Option<Lead> {
-        let term = led_term(self.raft(), self.inner.mine.node)?;
-        Some(Lead { term, index: self.inner.machine.applied().map_or(0, |id| id.index) })
     }
 
     /// Waits until this member believes that it leads. Returns false if openraft has ended before.

@@ -20,15 +20,14 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::config::Tuning;
-use crate::core::env::simulated::{self, Bug};
 use crate::core::env::workers;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::command::{Lifetime, Refusal};
 use crate::core::mvcc::lease::{Granted, LeaseCommand, Leases};
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::queues::lease_book::{Answer, LeaseBook, Tenure};
-use crate::core::raft::queues::lease_queue::{Lead, PendingQuestion};
+use crate::core::raft::lease_timers::lease_book::{Answer, LeaseBook, Tenure};
+use crate::core::raft::lease_timers::lease_queue::{Lead, PendingQuestion};
 use crate::core::raft::store::LeaseQuestion;
 
 /// Maximum time to sleep, because a timer may be centuries away.
@@ -101,7 +100,7 @@ impl Keeper {
     async fn check_able(&self, term: u64) {
         let is_recent =
             |book: &mut LeaseBook, _: &Leases, _| book.able_at().elapsed() < self.check_interval();
-        if self.with(term, is_recent) != Some(false) || simulated::planted(Bug::ExpireOfDeposedLeader) {
+        if self.with(term, is_recent) != Some(false) {
             return;
         }
         while self.consensus.confirm_lead().await.is_err() {
@@ -126,17 +125,10 @@ impl Keeper {
             *workers::lock(&self.book) = Some(book);
             tokio::select! {
                 () = self.keep(lead.term) => {}
-                () = self.deposed(lead.term) => {}
+                () = self.consensus.wait_until_deposed(lead.term) => {}
             }
             *workers::lock(&self.book) = None;
         }
-    }
-
-    async fn deposed(&self, term: u64) {
-        if simulated::planted(Bug::ExpireOfDeposedLeader) {
-            return std::future::pending().await;
-        }
-        self.consensus.wait_until_deposed(term).await;
     }
 
     /// Ends expired leases, as long as the timers are those of `term`.
@@ -179,9 +171,7 @@ impl Keeper {
     /// Proposes the end of leases.
     async fn end(&self, term: u64, due: Vec<(i64, Granted)>) {
         let corrupt = self.consensus.machine().is_corrupt();
-        let ended = if simulated::planted(Bug::NeverExpire) {
-            Ok(())
-        } else if corrupt {
+        let ended = if corrupt {
             // The command would be refused, and each attempt would add an entry to the log.
             Err(Refusal::Corrupt.into())
         } else {

@@ -7,18 +7,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
+use super::long_read::LongRead;
 use super::own_writes::Fate;
-use super::reading::Reading;
 use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::limits;
 use crate::core::mvcc::command::{LogPosition, Rejection, Request};
 use crate::core::mvcc::{Deferred, Treatment};
 use crate::core::raft::codec::{self, Stamp};
+use crate::core::raft::machine::operations;
 use crate::core::raft::types::{
     self, Entry, EntryPayload, LogId, Membership, Replies, RequestBatch, StoredMembership,
 };
-use crate::core::raft::values::operations;
 use crate::core::storage;
 
 /// The requests of an entry, with what this member does about each.
@@ -210,19 +210,19 @@ impl Machine {
     }
 
     /// Opens a view for each request whose reply lacks pairs. Returns them with the positions of the requests.
-    fn readings(&self, deferred: Vec<Deferred>) -> Vec<(usize, Box<Reading>)> {
+    fn readings(&self, deferred: Vec<Deferred>) -> Vec<(usize, Box<LongRead>)> {
         let (mut deferred, mut readings) = (deferred.into_iter().peekable(), Vec::new());
         while let Some(request) = deferred.peek().map(|first| first.request) {
             let of_request = std::iter::from_fn(|| deferred.next_if(|next| next.request == request));
             let scans: Vec<_> = of_request.map(|one| (one.place, one.scan)).collect();
             let oldest = scans.iter().map(|(_, scan)| scan.revision()).min().unwrap_or(0);
-            readings.push((request, Box::new(Reading::new(self.open_view(oldest), scans))));
+            readings.push((request, Box::new(LongRead::new(self.open_view(oldest), scans))));
         }
         readings
     }
 
     /// Gives the callers on this member their replies. Leaves in `replies` only those that are complete.
-    fn answer(&self, prepared: &Prepared, replies: &mut Replies, mut readings: Vec<(usize, Box<Reading>)>) {
+    fn answer(&self, prepared: &Prepared, replies: &mut Replies, mut readings: Vec<(usize, Box<LongRead>)>) {
         let at = LogPosition { term: prepared.id.leader_id.term, index: prepared.id.index };
         let incomplete: Vec<usize> = readings.iter().map(|(position, _)| *position).collect();
         for (position, id) in &prepared.own {

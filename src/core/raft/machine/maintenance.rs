@@ -16,7 +16,7 @@ use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 use crate::core::mvcc::cluster::Cluster;
 use crate::core::mvcc::command::{Command, Refusal};
 use crate::core::mvcc::{State, Survey};
-use crate::core::raft::values::quota_alarm;
+use crate::core::raft::machine::quota_alarm;
 use crate::core::storage;
 
 const NO_SPACE: u8 = 1;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::reading::Reading;
+use super::long_read::LongRead;
 use crate::core::mvcc::command::{LogPosition, Rejection, Reply};
 use crate::core::raft::codec::Stamp;
 
@@ -16,7 +16,7 @@ use crate::core::raft::codec::Stamp;
 #[derive(Debug)]
 pub(crate) enum Fate {
     /// It was applied. The reading has the pairs that the reply lacks.
-    Applied(LogPosition, Result<Reply, Rejection>, Option<Box<Reading>>),
+    Applied(LogPosition, Result<Reply, Rejection>, Option<Box<LongRead>>),
     /// It was not applied, and never will be.
     Missed,
     /// Only the leader's answer can tell.
@@ -25,10 +25,10 @@ pub(crate) enum Fate {
 
 /// The writes that wait.
 #[derive(Debug, Default)]
-pub(crate) struct OwnWrites(Mutex<Waiting>);
+pub(crate) struct OwnWrites(Mutex<Outstanding>);
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Outstanding {
     /// Term of the last applied entry; 0 before this process has applied one.
     applied_term: u64,
     /// The term and the caller of each write, by its id.

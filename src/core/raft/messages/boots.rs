@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::core::env::simulated::{self, Bug};
 use crate::core::identity::{ClusterId, NodeId};
 use crate::core::proto::peer::Envelope;
 
@@ -67,7 +66,7 @@ impl Boots {
         if envelope.cluster_id != mine.cluster.0 {
             return Err(WrongMessage::Cluster(envelope.cluster_id, mine.cluster.0));
         }
-        if envelope.to != mine.node.0 && !simulated::planted(Bug::AcceptForeignMessage) {
+        if envelope.to != mine.node.0 {
             return Err(WrongMessage::Addressee(NodeId(envelope.to), mine.node));
         }
         let from = NodeId(envelope.from);
@@ -78,11 +77,7 @@ impl Boots {
     /// Checks and notes the boot in an answer of the member `from`. An answer without a boot has 0, and
     /// passes.
     pub fn heard(&self, from: NodeId, boot: u64, random: u64) -> Result<(), WrongMessage> {
-        if boot == 0 || simulated::planted(Bug::AcceptForeignMessage) {
-            Ok(())
-        } else {
-            self.note(from, boot, random)
-        }
+        if boot == 0 { Ok(()) } else { self.note(from, boot, random) }
     }
 
     fn note(&self, from: NodeId, boot: u64, random: u64) -> Result<(), WrongMessage> {

@@ -19,8 +19,8 @@ use crate::core::mvcc::command::{
 };
 use crate::core::proto::peer;
 use crate::core::raft::codec::{self, CodecError};
+use crate::core::raft::entry_times::WriteTimes;
 use crate::core::raft::types::{self, Entry, LogId, TypeConfig, Vote};
-use crate::core::raft::values::entry_times::WriteTimes;
 
 /// A peer's answer to one append, in the form of openraft's stream.
 pub(crate) type Appended = Result<Option<LogId>, StreamAppendError<TypeConfig>>;

@@ -11,8 +11,8 @@ use super::leader::LastContact;
 use super::peer_state::Delays;
 use crate::core::identity::NodeId;
 use crate::core::limits;
+use crate::core::raft::peers::majority::is_majority;
 use crate::core::raft::types::{Metrics, Raft};
-use crate::core::raft::values::majority::is_majority;
 use crate::core::storage::Log;
 
 /// The measurements and timeouts of one member.

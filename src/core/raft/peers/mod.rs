@@ -8,11 +8,13 @@
 //! * `peer_state`: what a leader learns from its peers' answers
 //! * `leader`: what a member knows about its leader
 //! * `liveness`: whether leader and peers are alive, by timeouts that follow measurements
+//! * `majority`: whether some members are a majority of the voters
 
 pub(super) mod connections;
 pub(super) mod dialogue;
 pub(super) mod leader;
 pub(super) mod liveness;
+pub(super) mod majority;
 pub mod network;
 pub(super) mod peer_state;
 mod pipeline;

@@ -32,7 +32,6 @@ use super::connections::{client, with_deadline};
 use super::dialogue::Dialogue;
 use super::peer_state::{PeerState, Silence};
 use super::pipeline::Pipeline;
-use crate::core::env::simulated::variation::{self, Cure};
 use crate::core::identity::{Level, NodeId};
 use crate::core::limits;
 use crate::core::metrics::{Metrics, PeerLabel, PeerTraffic};
@@ -56,15 +55,6 @@ fn unreachable(error: &(dyn std::error::Error + 'static)) -> RpcError {
         cause = error.source();
     }
     RPCError::Unreachable(Unreachable::from_string(text))
-}
-
-/// Returns the time for a call. `reverted_millis` is what the simulator gives it without the cure.
-fn deadline_of(option: &RPCOption, reverted_millis: u64) -> Duration {
-    if variation::reverted(Cure::FixedDeadlines) {
-        Duration::from_millis(reverted_millis)
-    } else {
-        option.soft_ttl()
-    }
 }
 
 /// Makes the clients that openraft sends with.
@@ -290,9 +280,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> 
     ) -> Option<Result<StreamAppendResult<TypeConfig>, RpcError>> {
         loop {
             let (deadline, reported) = (self.pipeline.deadline(), self.reported);
-            let is_behind = |cut: &Option<u64>| {
-                *cut > reported.map(|id| id.index) && !variation::reverted(Cure::PostponedPurge)
-            };
+            let is_behind = |cut: &Option<u64>| *cut > reported.map(|id| id.index);
             tokio::select! {
                 biased;
                 true = self.cut.wait_for(is_behind).map(|cut| cut.is_ok()) => {
@@ -343,7 +331,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
         let last = wire::last_of(&request);
-        let answer = self.send_heartbeat(request, deadline_of(&option, 75)).await;
+        let answer = self.send_heartbeat(request, option.soft_ttl()).await;
         match &answer {
             Ok(_) => self.silence.ended(),
             Err(error) => {
@@ -425,7 +413,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let message = wire::vote_request_to_wire(self.envelope(), &request);
-        let deadline = deadline_of(&option, 300);
+        let deadline = option.soft_ttl();
         let mut client = self.voter();
         let response = self
             .within(RPCTypes::Vote, deadline, client.vote(with_deadline(message, deadline)))

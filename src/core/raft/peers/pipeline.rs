@@ -21,7 +21,6 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::peer_state::PeerState;
-use crate::core::env::simulated::variation::{self, Cure};
 use crate::core::limits;
 use crate::core::raft::messages::wire;
 use crate::core::raft::types::{EntryPayload, LogId, TypeConfig};
@@ -75,12 +74,12 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
     /// Returns the next request, which the caller must send; `None` after the last one. Can be dropped without loss.
     pub(super) async fn next_request(&mut self) -> Option<Append> {
         while let Some(input) = &mut self.input {
-            let has_room = self.sent.len() < limits::APPENDS_IN_FLIGHT
+            let is_open = self.sent.len() < limits::APPENDS_IN_FLIGHT
                 && self.sent.iter().map(|sent| sent.bytes).sum::<usize>()
                     < limits::PEER_STREAM_WINDOW as usize;
-            let last = self.sent.back().filter(|_| !variation::reverted(Cure::LateAnswers));
+            let last = self.sent.back();
             let next = async {
-                if !has_room {
+                if !is_open {
                     pending::<()>().await;
                 }
                 if let Some(last) = last {
@@ -137,14 +136,12 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
     pub(super) fn may_report(&self, matching: Option<LogId>) -> bool {
         let delayed = self.delayed.as_ref().map(|delayed| delayed.request.prev_log_id);
         let unanswered = self.sent.front().map(|sent| sent.lowest_end).or(delayed);
-        unanswered.is_none_or(|end| end > matching) || variation::reverted(Cure::LateAnswers)
+        unanswered.is_none_or(|end| end > matching)
     }
 
     /// Returns when the peer counts as hanging. The pings of the connection find a transfer that makes no progress.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let is_old = variation::reverted(Cure::AssumedRate);
-        let patience = if is_old { limits::PEER_ANSWER_TIMEOUT } else { limits::TRANSFER_PATIENCE };
-        self.sent.front().map(|_| self.since + patience)
+        self.sent.front().map(|_| self.since + limits::TRANSFER_PATIENCE)
     }
 }
 

@@ -324,7 +324,7 @@ async fn a_request_that_cannot_be_applied_does_not_reach_the_log() {
     // Malformed, empty, and a command of a newer version.
     for unknown in [&[0xff_u8, 1, 2][..], &[], &[0xf2, 0x01, 0x00]] {
         let (stream, mut answers) = tokio::sync::mpsc::unbounded_channel();
-        let reply = crate::core::raft::queues::proposer::ReplyTo::follower(5, stream);
+        let reply = crate::core::raft::proposals::proposer::ReplyTo::follower(5, stream);
         leader.enqueue(bytes::Bytes::copy_from_slice(unknown), reply).await;
         let (number, answer) = answers.recv().await.unwrap();
         assert_eq!(number, 5);

@@ -18,9 +18,9 @@ use crate::core::mvcc::restore::{Change, Repeat, RestoreCommand, RestoreHead, Re
 use crate::core::mvcc::{KeyValue, Revision};
 use crate::core::proto::{log, peer};
 use crate::core::raft::codec::{self, CodecError};
+use crate::core::raft::entry_times::WriteTimes;
 use crate::core::raft::messages::wire::{self, Applied};
 use crate::core::raft::types::RequestBatch;
-use crate::core::raft::values::entry_times::WriteTimes;
 
 fn bytes() -> impl Strategy<Value = Bytes> {
     vec(any::<u8>(), 0..40).prop_map(Bytes::from)

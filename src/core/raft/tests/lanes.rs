@@ -18,7 +18,7 @@ use crate::core::identity::Level;
 use crate::core::limits;
 use crate::core::mvcc::auth::Principal;
 use crate::core::raft::Lane;
-use crate::core::raft::reads::read_index::leader_read_index;
+use crate::core::raft::linearizable::read_index::leader_read_index;
 use crate::core::raft::store::{LeaseQuestion, Store};
 
 /// One direction of a link.

@@ -15,7 +15,7 @@ use crate::core::mvcc::command::OperationResult;
 use crate::core::mvcc::command::{Command, Outcome, Range, Request, Txn, TxnOp};
 use crate::core::proto::log;
 use crate::core::raft::level_held_back;
-use crate::core::raft::queues::proposer::ReplyTo;
+use crate::core::raft::proposals::proposer::ReplyTo;
 use crate::core::raft::store::Store;
 
 /// The value of an entry that only members of the second level may receive.

@@ -20,7 +20,7 @@ mod levels;
 mod misdirected;
 mod partitions;
 mod proposals;
-mod quarantine;
+mod quarantine_tests;
 mod repair_turns;
 mod restores;
 mod seeds;

@@ -14,8 +14,8 @@ use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::command::{Command, DeleteRange, Refusal, Request};
 use crate::core::raft::Consensus;
 use crate::core::raft::codec::{self, Stamp};
-use crate::core::raft::queues::proposer::{self, BytesWaiting, Pending, ReplyTo};
-use crate::core::raft::queues::room::Growth;
+use crate::core::raft::proposals::proposer::{self, BytesWaiting, Pending, ReplyTo};
+use crate::core::raft::space::room::Growth;
 use crate::core::raft::store::Store;
 use crate::core::raft::types::{Entry, EntryPayload};
 

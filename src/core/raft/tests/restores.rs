@@ -21,8 +21,8 @@ use crate::core::mvcc::restore::RestoreMode;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Change, Head, Item};
 use crate::core::raft::Consensus;
-use crate::core::raft::lists::whole;
 use crate::core::raft::machine::Published;
+use crate::core::raft::partial::whole;
 use crate::core::raft::store::Store;
 
 const KEYS: usize = 3_000;

@@ -10,8 +10,8 @@ use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Outcome, Refusal, Request};
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::queues::headroom::Reservation;
-use crate::core::raft::values::quota_alarm;
+use crate::core::raft::machine::quota_alarm;
+use crate::core::raft::space::headroom::Reservation;
 
 impl Consensus {
     /// Refuses a command that an alarm forbids, or for which this member has no room. A command that passes

@@ -4,8 +4,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 
 use crate::core::metrics::running::{self, Stage};
+use crate::core::raft::entry_times::WriteTimes;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::values::entry_times::WriteTimes;
 
 /// Returns the stage in which a log is stuck whose last entries have these indexes.
 fn stuck(last: u64, durable: u64, committed: u64) -> Stage {

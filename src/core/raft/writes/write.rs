@@ -16,7 +16,6 @@ use tokio::time::Instant;
 
 use super::waiting_write::WaitingWrite;
 use crate::core::budget::{Share, Turn};
-use crate::core::env::simulated::variation::{self, Cure};
 use crate::core::error::Error;
 use crate::core::identity::{Level, NodeId};
 use crate::core::limits;
@@ -25,17 +24,17 @@ use crate::core::mvcc::check;
 use crate::core::mvcc::command::{Command, Request};
 use crate::core::raft::adapters::state_machine::wait_applied;
 use crate::core::raft::codec::{self, Stamp};
+use crate::core::raft::entry_times::WriteTimes;
 use crate::core::raft::handle::{Consensus, full_or_closed};
-use crate::core::raft::machine::{Expected, Fate, Reading};
+use crate::core::raft::machine::{Expected, Fate, LongRead};
 use crate::core::raft::messages::wire::{Applied, Proposed};
-use crate::core::raft::queues::forward::{Forwarded, LeaderRequest, Waiting};
-use crate::core::raft::queues::proposer::{Pending, ReplyTo};
-use crate::core::raft::queues::room::Growth;
-use crate::core::raft::store::lists::{Lists, unanswered};
-use crate::core::raft::values::entry_times::WriteTimes;
+use crate::core::raft::proposals::forward::{Forwarded, LeaderRequest, PendingForward};
+use crate::core::raft::proposals::proposer::{Pending, ReplyTo};
+use crate::core::raft::space::room::Growth;
+use crate::core::raft::store::partial::{Lists, unanswered};
 
 /// An applied request, and the pairs that its reply lacks.
-pub(in crate::core::raft) type Sent = (Applied, Option<Box<Reading>>);
+pub(in crate::core::raft) type Sent = (Applied, Option<Box<LongRead>>);
 
 /// Waits for the leader's answer to a write, or for what this member's own log shows of it.
 async fn outcome(
@@ -105,7 +104,7 @@ impl Consensus {
         self.inner.machine.with_state(|state| state.keys_visited(command, false, limits::LONG_APPLY_KEYS))
     }
 
-    /// Waits for a client's turn to write. Returns it with the deadline of the write. Waiting does not count towards
+    /// Waits for a client's turn to write. Returns it with the deadline of the write. PendingForward does not count towards
     /// [`limits::REQUEST_TIMEOUT`] as long as the cluster applies other writes.
     async fn turn(&self, share: &Share, cost: usize) -> Result<(Turn, Instant), Error> {
         let (mut turn, came) = (pin!(share.write(cost)), Instant::now());
@@ -141,7 +140,7 @@ impl Consensus {
         loop {
             let (leader, term) = self.leader_and_term();
             let attempt = match leader {
-                Some(leader) if self.level() >= Level::STAMPS && !variation::reverted(Cure::SendAgain) => {
+                Some(leader) if self.level() >= Level::STAMPS => {
                     let stamp = Stamp::new(self.inner.next_write.fetch_add(1, Ordering::Relaxed), term);
                     request = stamp.put_on(request, length, level);
                     match self.inner.machine.own_writes().expect(stamp) {
@@ -247,7 +246,8 @@ impl Consensus {
             let pending = Pending { request, growth, reply, held };
             queues.proposals.try_send(pending).map_err(|error| full_or_closed(&error))?;
         } else {
-            let waiting = Waiting { request: LeaderRequest::Propose(request, growth), reply, _held: held };
+            let waiting =
+                PendingForward { request: LeaderRequest::Propose(request, growth), reply, _held: held };
             let forwarded = Forwarded { leader, waiting };
             queues.forwards.try_send(forwarded).map_err(|error| full_or_closed(&error))?;
         }

@@ -15,7 +15,7 @@ use super::format::{self, HEADER_BYTES, RECORD_HEADER_BYTES, State};
 use super::times::Stopwatch;
 use super::{Done, Entry, LogId, Observer, Stats, Vote};
 use crate::core::env::File;
-use crate::core::env::simulated::{self, Bug, Seen};
+use crate::core::env::simulated::{self, Seen};
 use crate::core::limits;
 
 /// Term and position of one entry. Until the entry is written, the slot names the append call instead of a
@@ -329,7 +329,6 @@ impl Memory {
             self.durable_end += 1;
         }
         while self.cache_bytes > self.cache_limit
-            && !simulated::planted(Bug::KeepAllInMemory)
             && let Some(index) = self.cache.front().map(|entry| entry.id.index)
             && index < self.durable_end
             && let Some(entry) = self.cache.pop_front()

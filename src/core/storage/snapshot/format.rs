@@ -12,6 +12,8 @@
 use bytes::{Buf, BytesMut};
 use prost::Message;
 
+use prost::encoding::{decode_varint, encode_varint};
+
 use super::SnapshotHeader;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
@@ -159,32 +161,24 @@ pub(super) fn check_block(header: BlockHeader, whole: &[u8], ordinal: u32) -> Op
     }
 }
 
-fn push_varint(out: &mut Vec<u8>, mut value: usize) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
+/// Returns the length at `at`, or `None` if the bytes end within it.
 fn varint(bytes: &[u8], at: &mut usize) -> Option<usize> {
-    let mut value = 0;
-    for shift in [0, 7, 14, 21, 28] {
-        let byte = *bytes.get(*at)?;
-        *at += 1;
-        value |= usize::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(value);
+    let start = bytes.get(*at..)?;
+    let mut rest = start;
+    match decode_varint(&mut rest) {
+        Ok(length) => {
+            *at += start.len() - rest.len();
+            Some(usize::try_from(length).unwrap_or(usize::MAX))
         }
+        // A length of more than five bytes exceeds every limit; the caller rejects it.
+        Err(_) => (start.len() >= 5).then_some(usize::MAX),
     }
-    // A length of more than five bytes exceeds every limit; the caller rejects it.
-    Some(usize::MAX)
 }
 
 /// Appends the lengths that precede a key and its value.
 pub(super) fn push_pair_lengths(out: &mut Vec<u8>, key: usize, value: usize) {
-    push_varint(out, key);
-    push_varint(out, value);
+    encode_varint(key as u64, out);
+    encode_varint(value as u64, out);
 }
 
 /// Returns the length of a pair in the stream, in bytes.

@@ -33,6 +33,7 @@ pub use accept::{Acceptor, Secured};
 pub use material::Material;
 pub(crate) use protocol::is_supported_suite;
 pub use protocol::{Protocol, Version};
+pub(crate) use rustls::pki_types::pem::{PemObject, SectionKind};
 pub use setstone_client::client::{Connector, TlsError};
 #[cfg(feature = "clouds")]
 pub use setstone_client::internal::tls::http_client;

@@ -6,7 +6,7 @@ use std::path::Path;
 use bytes::Bytes;
 
 use super::edits::{self, EditsFile};
-use super::files::{self, Appender, Place};
+use super::files::{self, Appender, PageAddress};
 use super::merge::Pages;
 use super::sizes::file_bytes;
 use super::tree::{First, Tree};
@@ -62,10 +62,10 @@ pub(super) fn tree_of(
 ) -> Result<Tree> {
     let mut tree = Tree::default();
     for (first, place) in pages {
-        let place = Place::decode(&place)?;
+        let place = PageAddress::decode(&place)?;
         let file = number_of(place.file).ok_or_else(|| files::damaged("a page is missing", directory))?;
         edits::open_file(files, directory, &mut tree, file)?;
-        tree.add(first[..].into(), Place { file, ..place });
+        tree.add(first[..].into(), PageAddress { file, ..place });
     }
     Ok(tree)
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::files::Place;
+use super::files::PageAddress;
 use super::tree::Used;
 use crate::core::storage::engine::Result;
 
@@ -44,20 +44,20 @@ enum Next {
 
 impl Reader {
     /// Returns where in `bytes` the frame at `place` is, if it was read.
-    fn find(&self, place: Place) -> Option<Range<usize>> {
+    fn find(&self, place: PageAddress) -> Option<Range<usize>> {
         let from = usize::try_from(place.offset.checked_sub(self.start)?).ok()?;
         let frame = from..from + place.frame() as usize;
         (self.file == place.file && frame.end <= self.bytes.len()).then_some(frame)
     }
 
-    fn continues_at(&self, place: Place) -> bool {
+    fn continues_at(&self, place: PageAddress) -> bool {
         self.file == place.file && (self.end..=self.end + GAP).contains(&place.offset)
     }
 }
 
 impl Ahead {
     /// Returns the frame at `place`, if its reader reads in order. The frame keeps its neighbours in memory.
-    pub(super) fn frame(&self, used: &Used, place: Place) -> Result<Option<Bytes>> {
+    pub(super) fn frame(&self, used: &Used, place: PageAddress) -> Result<Option<Bytes>> {
         let length = match self.next(place) {
             Next::Here(frame) => return Ok(Some(frame)),
             Next::Ahead(length) => length,
@@ -79,7 +79,7 @@ impl Ahead {
     }
 
     /// Notes that the page at `place` is read, and decides how.
-    fn next(&self, place: Place) -> Next {
+    fn next(&self, place: PageAddress) -> Next {
         let mut readers = self.0.lock();
         let known =
             readers.iter().position(|reader| reader.find(place).is_some() || reader.continues_at(place));
@@ -118,7 +118,7 @@ mod tests {
     use crate::core::storage::engine::pages::files::{Appender, content};
 
     /// Returns a file with pages, and where they are.
-    fn pages(length: usize) -> (Used, Vec<Place>) {
+    fn pages(length: usize) -> (Used, Vec<PageAddress>) {
         let files = SimulatedFiles::new(1);
         files.create_dir_all(Path::new("/")).unwrap();
         let mut appender = Appender::create(&files, Path::new("/"), 1).unwrap();

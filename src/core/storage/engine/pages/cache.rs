@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 
-use super::files::Place;
+use super::files::PageAddress;
 use super::page::Page;
 use super::sizes::page_bytes;
 
@@ -10,7 +10,7 @@ use super::sizes::page_bytes;
 const WAYS: usize = 8;
 
 /// The pages that share a place, the last used first.
-type Set = [Option<(Place, Page)>; WAYS];
+type Set = [Option<(PageAddress, Page)>; WAYS];
 
 /// The cache.
 #[derive(Debug)]
@@ -25,14 +25,14 @@ impl Cache {
         Self { sets: (0..sets).map(|_| Mutex::default()).collect() }
     }
 
-    fn set(&self, place: Place) -> Option<&Mutex<Set>> {
+    fn set(&self, place: PageAddress) -> Option<&Mutex<Set>> {
         // Fibonacci hashing: neighbours in a file are far apart.
         let mixed = (place.offset ^ u64::from(place.file) << 40).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         self.sets.get((mixed >> 32) as usize % self.sets.len())
     }
 
     /// Returns the page at `place`, if it is here.
-    pub(super) fn get(&self, place: Place) -> Option<Page> {
+    pub(super) fn get(&self, place: PageAddress) -> Option<Page> {
         let mut set = self.set(place)?.lock();
         let found = set.iter().position(|way| matches!(way, Some((at, _)) if *at == place))?;
         set.get_mut(..=found)?.rotate_right(1);
@@ -40,7 +40,7 @@ impl Cache {
     }
 
     /// Keeps a page. Larger ones would exceed the bound, and are cheap to read for their size.
-    pub(super) fn put(&self, place: Place, page: &Page) {
+    pub(super) fn put(&self, place: PageAddress, page: &Page) {
         if page.bytes().len() <= page_bytes()
             && let Some(set) = self.set(place)
         {

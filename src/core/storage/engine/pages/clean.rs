@@ -1,6 +1,6 @@
 //! Gives back the space of dead pages: moves the live pages out of a file, and removes it.
 
-use super::files::{Appender, FRAME, Place};
+use super::files::{Appender, FRAME, PageAddress};
 use super::tree::{Edits, First, Tree};
 use super::{PageStore, Writer};
 use crate::core::storage::engine::{EngineError, Result};
@@ -57,7 +57,7 @@ impl PageStore {
 }
 
 /// Copies a damaged page with its wrong checksum. It stays damaged, and harms no commit until its records are needed.
-fn move_damaged(tree: &Tree, place: Place, appender: &mut Appender) -> Result<Place> {
+fn move_damaged(tree: &Tree, place: PageAddress, appender: &mut Appender) -> Result<PageAddress> {
     let mut frame = vec![0; place.frame() as usize];
     if let Some(file) = tree.file(place) {
         // What cannot be read stays zero.

@@ -14,13 +14,11 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 
-use super::files::{FRAME, Place, damaged, frame_head, path, read_frame};
+use super::files::{FRAME, PageAddress, damaged, frame_head, path, read_frame};
 use super::sizes::{changes_bytes, frame_pages};
 use super::tree::{Edits, First, Tree, Used};
 use crate::core::env::Files;
 use crate::core::env::files::{File, Open};
-use crate::core::env::simulated::variation::{self, Cure};
-use crate::core::env::simulated::{self, Bug};
 use crate::core::storage::engine::Result;
 
 /// Beginning of the names of the files.
@@ -122,7 +120,7 @@ pub(super) fn read(files: &dyn Files, directory: &Path, commit: u64) -> Result<T
 
 /// Fails if a file of pages is missing, or ends before one of its pages.
 pub(super) fn check_files(directory: &Path, tree: &Tree) -> Result<()> {
-    let is_there = |place: Place| {
+    let is_there = |place: PageAddress| {
         tree.files.get(&place.file).is_some_and(|used| place.offset + place.frame() <= used.total)
     };
     match tree.pages().find(|(_, place)| !is_there(*place)) {
@@ -139,7 +137,7 @@ pub(super) fn read_until(files: &dyn Files, directory: &Path, commit: u64) -> Re
     let path = directory.join(name(number));
     let file = files.open(&path, Open::Read)?;
     let (mut offset, end) = (0, file.length()?);
-    let mut is_whole = variation::reverted(Cure::WholeTree);
+    let mut is_whole = false;
     while let Some(mut content) = next_frame(&*file, offset, end)? {
         offset += FRAME + content.len() as u64;
         let (number, edits) = decode(&mut content).map_err(|_| damaged("a wrong change", &path))?;
@@ -148,9 +146,6 @@ pub(super) fn read_until(files: &dyn Files, directory: &Path, commit: u64) -> Re
         }
         last = Some(number);
         is_whole |= edits.added.len() < frame_pages();
-        if number == commit && commit > 1 && simulated::planted(Bug::ForgetLastPages) {
-            continue;
-        }
         for (_, place) in &edits.added {
             open_file(files, directory, &mut tree, place.file)?;
         }
@@ -182,7 +177,7 @@ fn decode(content: &mut Bytes) -> std::result::Result<(u64, Edits), TryGetError>
     while !content.is_empty() {
         let first = key(content)?;
         let (file, length) = (content.try_get_u32_le()?, content.try_get_u32_le()?);
-        edits.added.push((first, Place { offset: content.try_get_u64_le()?, file, length }));
+        edits.added.push((first, PageAddress { offset: content.try_get_u64_le()?, file, length }));
     }
     Ok((commit, edits))
 }

@@ -22,7 +22,7 @@ const SUFFIX: &str = ".pages";
 
 /// Where a page is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct PageAddress {
     /// Position of its frame.
     pub(super) offset: u64,
     /// Number of its file.
@@ -31,7 +31,7 @@ pub(super) struct Place {
     pub(super) length: u32,
 }
 
-impl Place {
+impl PageAddress {
     /// Returns the length of the frame in bytes.
     pub(super) fn frame(self) -> u64 {
         FRAME + u64::from(self.length)
@@ -112,13 +112,13 @@ impl Appender {
     }
 
     /// Appends a page. It can be read after [`Self::write`].
-    pub(super) fn append(&mut self, page: &[u8]) -> Result<Place> {
+    pub(super) fn append(&mut self, page: &[u8]) -> Result<PageAddress> {
         self.append_frame(&frame_head(page), page)
     }
 
     /// Appends a page after the first bytes of its frame.
-    pub(super) fn append_frame(&mut self, head: &[u8], page: &[u8]) -> Result<Place> {
-        let place = Place { offset: self.end, file: self.number, length: page.len() as u32 };
+    pub(super) fn append_frame(&mut self, head: &[u8], page: &[u8]) -> Result<PageAddress> {
+        let place = PageAddress { offset: self.end, file: self.number, length: page.len() as u32 };
         self.waiting.put_slice(head);
         self.waiting.put_slice(page);
         self.end += place.frame();

@@ -5,7 +5,7 @@ use std::slice;
 
 use bytes::Bytes;
 
-use super::files::{Appender, Place};
+use super::files::{Appender, PageAddress};
 use super::page::{Page, push, record_length};
 use super::sizes::page_bytes;
 use super::tree::{Edits, First, Tree};
@@ -19,7 +19,7 @@ type Changes<'a> = Peekable<slice::Iter<'a, Change>>;
 /// Merges `changes`, which are in the order of their keys, into the pages of a tree.
 pub(super) fn merge(
     tree: &Tree,
-    read: &dyn Fn(&[u8], Place) -> Result<Page>,
+    read: &dyn Fn(&[u8], PageAddress) -> Result<Page>,
     changes: &[Change],
     appender: &mut Appender,
 ) -> Result<Edits> {
@@ -105,7 +105,7 @@ impl<'a> Pages<'a> {
 
     /// Returns whether all of an old page fits into the one that is being filled. Joining them keeps the tree
     /// small when most records are deleted.
-    fn has_room_for(&self, old: Place) -> bool {
+    fn has_room_for(&self, old: PageAddress) -> bool {
         self.first.is_some() && self.open.len() + old.length as usize <= page_bytes()
     }
 

@@ -44,7 +44,7 @@ use self::ahead::Ahead;
 use self::cache::Cache;
 use self::clean::Emptied;
 use self::edits::EditsFile;
-use self::files::{Appender, Place};
+use self::files::{Appender, PageAddress};
 use self::merge::Change;
 use self::page::Page;
 use self::tree::{Edits, First, Tree, Used};
@@ -99,14 +99,19 @@ pub fn verify(files: &dyn Files, directory: &Path) -> Result<SoundPages> {
 }
 
 /// Reads the page that begins with `first` from its file in `directory`.
-fn read_page(directory: &Path, file: Option<Arc<dyn File>>, first: &[u8], place: Place) -> Result<Page> {
+fn read_page(
+    directory: &Path,
+    file: Option<Arc<dyn File>>,
+    first: &[u8],
+    place: PageAddress,
+) -> Result<Page> {
     let missing = || files::damaged("a page is missing", &files::path(directory, place.file));
     let file = file.ok_or_else(missing)?;
     checked(directory, first, place, files::read_frame(&*file, place.offset, place.length)?)
 }
 
 /// Returns the page with the content that was found at `place`.
-fn checked(directory: &Path, first: &[u8], place: Place, content: Option<Bytes>) -> Result<Page> {
+fn checked(directory: &Path, first: &[u8], place: PageAddress, content: Option<Bytes>) -> Result<Page> {
     let damaged = |what| files::damaged(what, &files::path(directory, place.file));
     let page = content.map(Page::new).ok_or_else(|| damaged("a page has a wrong checksum"))?;
     if page.begins_with(first) { Ok(page) } else { Err(damaged("another page is")) }
@@ -228,11 +233,11 @@ impl PageStore {
     }
 
     /// Reads a page from its file, and notes damage.
-    fn read(&self, file: Option<Arc<dyn File>>, first: &[u8], place: Place) -> Result<Page> {
+    fn read(&self, file: Option<Arc<dyn File>>, first: &[u8], place: PageAddress) -> Result<Page> {
         self.noted(first, place, read_page(&self.directory, file, first, place))
     }
 
-    fn noted(&self, first: &[u8], place: Place, page: Result<Page>) -> Result<Page> {
+    fn noted(&self, first: &[u8], place: PageAddress, page: Result<Page>) -> Result<Page> {
         let page = page.map_err(|error| match error {
             EngineError::Io(error) if is_bad_sector(&error) => {
                 files::damaged("the disk cannot read a page", &files::path(&self.directory, place.file))
@@ -246,7 +251,10 @@ impl PageStore {
     }
 
     /// Returns the page that `find` finds in the tree, with what it says about it.
-    fn page<T>(&self, find: impl FnOnce(&Tree) -> Option<((&First, Place), T)>) -> Result<Option<(Page, T)>> {
+    fn page<T>(
+        &self,
+        find: impl FnOnce(&Tree) -> Option<((&First, PageAddress), T)>,
+    ) -> Result<Option<(Page, T)>> {
         self.check_open()?;
         let tree = self.tree.read();
         let Some(((first, place), about)) = find(&tree) else { return Ok(None) };

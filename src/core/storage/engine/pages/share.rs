@@ -8,19 +8,18 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use super::files::{self, Appender, Place};
+use super::files::{self, Appender, PageAddress};
 use super::tree::First;
 use super::{PageStore, edits, page, read_page};
 use crate::core::env::Files;
 use crate::core::env::files::{File, Open};
-use crate::core::env::simulated::{self, Bug};
 use crate::core::storage::engine::{Note, Result};
 
 /// Pages that are noted at a time. Commits wait meanwhile.
 const STEP_PAGES: usize = 1_024;
 
 /// Pages with their first keys.
-type Pages = Vec<(First, Place)>;
+type Pages = Vec<(First, PageAddress)>;
 
 /// What a snapshot gets.
 struct Shared<'a> {
@@ -110,9 +109,6 @@ impl PageStore {
     }
 
     fn sync(&self, shared: &Shared<'_>) -> Result<()> {
-        if simulated::planted(Bug::LinkUnsynced) {
-            return Ok(());
-        }
         for number in shared.linked.iter().chain([&shared.copies.number]) {
             self.files.open(&files::path(shared.directory, *number), Open::Write)?.sync_data()?;
         }
@@ -143,7 +139,7 @@ impl SharedPages {
     /// # Errors
     /// Returns [`EngineError::Damaged`] if the page is missing or not as it was written.
     pub fn records(&self, first: &[u8], place: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
-        let place = Place::decode(place)?;
+        let place = PageAddress::decode(place)?;
         let read = read_page(&self.directory, self.files.get(&place.file).cloned(), first, place)?;
         Ok(read.records().map(|(key, value)| page::copy(key, value)).collect())
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::files::Place;
+use super::files::PageAddress;
 use super::sizes::file_bytes;
 use crate::core::env::files::File;
 
@@ -31,7 +31,7 @@ impl Used {
 /// Pages and files. A page holds the keys from its first one up to that of the next page.
 #[derive(Debug, Default)]
 pub(super) struct Tree {
-    pages: BTreeMap<First, Place>,
+    pages: BTreeMap<First, PageAddress>,
     pub(super) files: BTreeMap<u32, Used>,
     /// For each file that is being emptied, the bytes of the pages that were moved to another one.
     pub(super) moved: BTreeMap<u32, u64>,
@@ -41,40 +41,40 @@ pub(super) struct Tree {
 #[derive(Debug, Default)]
 pub(super) struct Edits {
     pub(super) removed: Vec<First>,
-    pub(super) added: Vec<(First, Place)>,
+    pub(super) added: Vec<(First, PageAddress)>,
 }
 
 impl Tree {
     /// Returns the page that holds a key if it exists: the last one that begins up to `end`.
-    pub(super) fn floor(&self, end: Bound<&[u8]>) -> Option<(&First, Place)> {
+    pub(super) fn floor(&self, end: Bound<&[u8]>) -> Option<(&First, PageAddress)> {
         let found = self.pages.range::<[u8], _>((Bound::Unbounded, end)).next_back();
         found.map(|(first, place)| (first, *place))
     }
 
     /// Returns the page to which `key` belongs. Lower keys than that of the first page belong to it.
-    pub(super) fn holding(&self, key: &[u8]) -> Option<(&First, Place)> {
+    pub(super) fn holding(&self, key: &[u8]) -> Option<(&First, PageAddress)> {
         self.floor(Bound::Included(key))
             .or_else(|| self.pages.first_key_value().map(|(first, place)| (first, *place)))
     }
 
     /// Returns the page after the one that begins with `first`.
-    pub(super) fn after(&self, first: &[u8]) -> Option<(&First, Place)> {
+    pub(super) fn after(&self, first: &[u8]) -> Option<(&First, PageAddress)> {
         let range = (Bound::Excluded(first), Bound::Unbounded);
         self.pages.range::<[u8], _>(range).next().map(|(first, place)| (first, *place))
     }
 
     /// Returns where the page is that begins with `first`.
-    pub(super) fn get(&self, first: &[u8]) -> Option<Place> {
+    pub(super) fn get(&self, first: &[u8]) -> Option<PageAddress> {
         self.pages.get(first).copied()
     }
 
     /// Returns all pages in order.
-    pub(super) fn pages(&self) -> impl DoubleEndedIterator<Item = (&First, Place)> {
+    pub(super) fn pages(&self) -> impl DoubleEndedIterator<Item = (&First, PageAddress)> {
         self.pages.iter().map(|(first, place)| (first, *place))
     }
 
     /// Adds a page, or moves it.
-    pub(super) fn add(&mut self, first: First, place: Place) {
+    pub(super) fn add(&mut self, first: First, place: PageAddress) {
         if let Some(file) = self.files.get_mut(&place.file) {
             file.live += place.frame();
         }
@@ -83,7 +83,7 @@ impl Tree {
         }
     }
 
-    fn leave(&mut self, place: Place) {
+    fn leave(&mut self, place: PageAddress) {
         if let Some(file) = self.files.get_mut(&place.file) {
             file.live = file.live.saturating_sub(place.frame());
         }
@@ -108,7 +108,7 @@ impl Tree {
     }
 
     /// Returns the file with the page at `place`.
-    pub(super) fn file(&self, place: Place) -> Option<Arc<dyn File>> {
+    pub(super) fn file(&self, place: PageAddress) -> Option<Arc<dyn File>> {
         self.files.get(&place.file).map(|used| used.file.clone())
     }
 

@@ -1,0 +1,128 @@
+//! Responses that clients have not read.
+//!
+//! HTTP/2 limits what a client sends. Responses that it does not read stay in this process's memory, for as many streams
+//! as it may open. So a response counts towards the memory budget from the moment it is made until its last byte is
+//! written to the socket. While a connection has no memory, its further responses with values wait. Long lists are counted
+//! apart: a client that reads one can write and read single keys beside it.
+
+use bytes::Bytes;
+
+use crate::core::budget::{Charge, Share, Use, Window};
+use crate::core::limits;
+
+/// Unread bytes on one connection. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Answers {
+    share: Share,
+    window: Window,
+}
+
+/// Bytes that count until they are dropped.
+struct Counted {
+    bytes: Bytes,
+    _held: Charge,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// Returns the same bytes, which `held` counts until they are dropped.
+pub(crate) fn counted(bytes: Bytes, mut held: Charge) -> Bytes {
+    held.resize(bytes.len());
+    Bytes::from_owner(Counted { bytes, _held: held })
+}
+
+impl Answers {
+    /// Counts the answers of the client that has `share`.
+    pub(crate) fn of(share: Share) -> Self {
+        Self { share, window: Window::Answers }
+    }
+
+    /// Returns the count of the same connection in another window.
+    pub(crate) fn in_window(&self, window: Window) -> Self {
+        Self { share: self.share.clone(), window }
+    }
+
+    /// Returns the connection's share of the budget.
+    pub(crate) fn share(&self) -> &Share {
+        &self.share
+    }
+
+    /// Returns the number of unread bytes.
+    pub fn unread_bytes(&self) -> usize {
+        self.share.held(self.window)
+    }
+
+    /// Returns whether further responses with values on this connection must wait.
+    pub fn is_exhausted(&self) -> bool {
+        !self.share.has_memory(self.window)
+    }
+
+    /// Returns the same bytes, which count until they are dropped. Small responses are not counted.
+    pub fn count(&self, bytes: Bytes) -> Bytes {
+        if bytes.len() < limits::UNCOUNTED_ANSWER_BYTES {
+            return bytes;
+        }
+        counted(bytes, self.share.charge(Use::Passing(self.window), 0))
+    }
+
+    /// Waits until the client has read enough of the earlier responses. Returns false if it has not within
+    /// [`limits::UNREAD_TIMEOUT`].
+    pub(crate) async fn wait_for_memory(&self) -> bool {
+        self.share.wait_for_memory(self.window).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn answers_count_until_the_last_of_them_is_dropped() {
+        let answers = Answers::of(crate::core::budget::Budget::default().share());
+        let size = limits::UNREAD_ANSWER_BYTES / 2 + 1;
+        let first = answers.count(Bytes::from(vec![1; size]));
+        assert!(!answers.is_exhausted());
+        let mut second = answers.count(Bytes::from(vec![2; size]));
+        assert!(answers.is_exhausted());
+        drop(first);
+        assert_eq!(answers.unread_bytes(), size);
+        let rest = second.split_off(size - 1);
+        drop(second);
+        assert_eq!(answers.unread_bytes(), size, "a piece of it is still there");
+        drop(rest);
+        assert_eq!(answers.unread_bytes(), 0);
+    }
+
+    #[test]
+    fn many_connections_that_do_not_read_do_not_add_up_and_harm_none_that_does() {
+        let all = crate::core::budget::Budget::new(16 << 20);
+        let answer = Bytes::from(vec![0; 64 << 10]);
+        let lazy = |answers: Answers| -> Vec<_> {
+            std::iter::from_fn(|| (!answers.is_exhausted()).then(|| answers.count(answer.clone()))).collect()
+        };
+        let unread: Vec<_> = (0..100).map(|_| lazy(Answers::of(all.share()))).collect();
+        assert!(all.used_bytes() <= (16 << 20) + 100 * limits::SHARE_MIN_BYTES);
+        assert!(!Answers::of(all.share()).is_exhausted());
+        drop(unread);
+        assert_eq!(all.used_bytes(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_list_waits_until_the_client_has_read_and_single_keys_do_not() {
+        let answers = Answers::of(crate::core::budget::Budget::default().share());
+        let lists = answers.in_window(Window::Reads);
+        let unread = lists.count(Bytes::from(vec![1; limits::READ_BYTES_PER_CONNECTION]));
+        assert_eq!(answers.wait_for_memory().now_or_never(), Some(true));
+        assert!(!lists.wait_for_memory().await, "the wait has a deadline");
+        let mut waiting = Box::pin(lists.wait_for_memory());
+        assert_eq!((&mut waiting).now_or_never(), None);
+        drop(unread);
+        assert!(waiting.await);
+    }
+}
