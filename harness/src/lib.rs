@@ -1,0 +1,27 @@
+//! Tools that the tests of Setstone share. They panic on errors and at deadlines, which fails the test.
+
+// The lists in clippy.toml and the rules against panics are for the product.
+#![allow(clippy::disallowed_methods, clippy::missing_panics_doc)]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
+
+pub mod blocking;
+#[cfg(feature = "certificates")]
+pub mod certificates;
+pub mod command;
+mod dice;
+pub mod etcd;
+pub mod files;
+pub mod frames;
+mod member;
+pub mod metrics;
+pub mod mock;
+pub mod ports;
+mod process;
+pub mod usage;
+pub mod waiting;
+pub mod web;
+
+pub use dice::Dice;
+pub use member::Member;
+pub use process::{Process, signal_to};
+pub use rustix::process::Signal;
