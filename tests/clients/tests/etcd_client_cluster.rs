@@ -38,13 +38,11 @@ fn refused<T: std::fmt::Debug>(text: &str, result: Result<T, Error>) {
 
 /// Repeats a call until it succeeds.
 async fn soon<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T, Error>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let mut looks = harness::waiting::Looks::within(PATIENCE);
     loop {
         match attempt().await {
             Ok(done) => return done,
-            Err(error) if Instant::now() > deadline => panic!("not in time: {what}: {error}"),
-            // There is no notification to wait for.
-            Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
+            Err(error) => looks.next(format!("{what}: {error}")).await,
         }
     }
 }
@@ -244,7 +242,7 @@ async fn members(cluster: &mut Cluster, mut client: Client) {
 }
 
 async fn endpoints(cluster: &Cluster, mut client: Client) {
-    let one = cluster.members()[0].endpoint();
+    let one = cluster.members()[0].client.to_string();
     client.put("endpoint", "x", None).await.unwrap();
     client.remove_endpoint(&one).await.unwrap();
     assert_eq!(client.get("endpoint", None).await.unwrap().count(), 1);

@@ -5,8 +5,8 @@ mod world;
 
 use std::time::Duration;
 
+use harness::usage::{cpu, resident};
 use world::cluster::Cluster;
-use world::usage::{cpu, resident};
 
 const SPAN: Duration = Duration::from_secs(10);
 /// Maximum share of one core for each member.
@@ -18,7 +18,7 @@ fn a_member_that_nobody_asks_takes_little() {
     let cluster = Cluster::start("idle");
     let times = || cluster.process_ids().into_iter().map(cpu);
     // The work after the start takes a while.
-    world::until("idle members compute little", || {
+    harness::blocking::until("idle members compute little", || {
         let before: Vec<Duration> = times().collect();
         // The test measures the CPU time in this period.
         std::thread::sleep(SPAN);

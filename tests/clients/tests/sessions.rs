@@ -17,15 +17,10 @@ fn command(program: &str, arguments: &[&str], language: &str) -> Command {
     command
 }
 
-/// Returns the directory of etcd's programs.
-fn etcd_bin() -> String {
-    std::env::var("ETCD_BIN").expect("ETCD_BIN must name the directory of etcdctl 3.7")
-}
-
 #[test]
 fn etcdctl() {
     let mut run = Command::new("bash");
-    run.arg(folder("etcdctl").join("session.sh")).env("ETCD_BIN", etcd_bin());
+    run.arg(folder("etcdctl").join("session.sh")).env("ETCD_BIN", harness::command::etcd_directory());
     session("etcdctl", Vec::new(), run);
 }
 

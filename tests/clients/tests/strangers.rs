@@ -15,8 +15,6 @@
 
 #[path = "strangers/attacks.rs"]
 mod attacks;
-#[path = "strangers/dice.rs"]
-mod dice;
 mod world;
 
 use std::net::SocketAddr;
@@ -24,10 +22,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use dice::Dice;
 use etcd_client::Client;
+use harness::Dice;
+use harness::usage::resident;
 use world::cluster::Cluster;
-use world::usage::resident;
 
 /// Number of strangers, the sources of hostile traffic, at a time.
 const STRANGERS: u64 = 12;
@@ -92,7 +90,7 @@ fn visit(time: Duration, slower: Option<f64>) {
         runtime.block_on(forget(&endpoints[0]));
         println!("during: {now}; memory and descriptors {:?}", sizes(&cluster));
         during.push(now);
-        assert!(cluster.all_run(), "a member ended:\n{}", cluster.logs());
+        assert!(cluster.all_run(), "a member ended");
     }
     stop.store(true, Ordering::SeqCst);
     let sent: u64 = strangers.into_iter().map(|thread| thread.join().unwrap()).sum();
@@ -101,7 +99,7 @@ fn visit(time: Duration, slower: Option<f64>) {
     }
     println!("{} MiB sent", sent >> 20);
     afterwards(&cluster, &sizes_before);
-    assert!(!cluster.has_panicked(), "{}", cluster.logs());
+    assert!(!cluster.has_panicked());
     let p99 = during.iter().map(|during| during.p99).max().unwrap_or_default();
     println!("p99 of others: {:?} before, {p99:?} at worst during", before.p99);
     let failed: u64 = during.iter().map(|during| during.failed).sum();
@@ -119,21 +117,16 @@ fn visit(time: Duration, slower: Option<f64>) {
 /// Waits until each member has about its former size.
 fn afterwards(cluster: &Cluster, before: &[(u64, usize)]) {
     let begin = Instant::now();
-    loop {
+    let now = harness::blocking::retry(AFTERWARDS, || {
         let now = sizes(cluster);
         let is_gone =
             now.iter().zip(before).all(|((memory, descriptors), (memory_before, descriptors_before))| {
                 memory.saturating_sub(*memory_before) < GROWTH_BYTES
                     && *descriptors <= descriptors_before + MORE_DESCRIPTORS
             });
-        if is_gone {
-            println!("after {:?}: memory and descriptors {now:?}", begin.elapsed());
-            return;
-        }
-        assert!(begin.elapsed() < AFTERWARDS, "something stays: {before:?} before, {now:?} now");
-        // Members close silent connections after their own timeouts.
-        std::thread::sleep(Duration::from_millis(500));
-    }
+        if is_gone { Ok(now) } else { Err(format!("something stays: {before:?} before, {now:?} now")) }
+    });
+    println!("after {:?}: memory and descriptors {now:?}", begin.elapsed());
 }
 
 /// Returns the resident memory in bytes and the number of open descriptors of each member.

@@ -1,12 +1,12 @@
 //! The member under test: either its own process, or those of `SETSTONE_ENDPOINTS`.
 
-use std::net::TcpListener;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use etcd_client::{Client, DeleteOptions};
+use harness::Process;
+use harness::command::command;
 use tokio::sync::{Mutex, MutexGuard};
-use tokio::time::Instant;
 
 /// Time for a member to start.
 const START: Duration = Duration::from_secs(60);
@@ -22,15 +22,6 @@ pub struct Member {
     /// Process of the member, killed at the end; `None` for shared endpoints.
     process: Option<Process>,
     _turn: Option<MutexGuard<'static, ()>>,
-}
-
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 impl Member {
@@ -53,35 +44,26 @@ impl Member {
     fn spawn() -> Self {
         let binary = std::env::var("SETSTONE_BIN")
             .expect("SETSTONE_BIN must name the binary, or SETSTONE_ENDPOINTS members that run");
-        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-        let process = Command::new(&binary)
-            .args(["serve", "--memory", "--listen-client", &address, "--listen-admin", "none"])
-            .args(["--exit-with-stdin", "--log", "warn"])
-            .stdin(Stdio::piped())
-            .spawn()
-            .unwrap_or_else(|error| panic!("{binary}: {error}"));
-        Self { endpoints: vec![address], prefix: String::new(), process: Some(Process(process)), _turn: None }
+        let address = harness::ports::free_address().to_string();
+        let mut serve =
+            command(binary, &["serve", "--memory", "--listen-client", &address, "--listen-admin", "none"]);
+        serve.args(["--exit-with-stdin", "--log", "warn"]);
+        let process = Process::start_with(&mut serve, |serve| serve.stdin(Stdio::piped()));
+        Self { endpoints: vec![address], prefix: String::new(), process: Some(process), _turn: None }
     }
 
     /// Waits until the member accepts a write.
     async fn wait(&mut self) {
-        let deadline = Instant::now() + START;
+        let mut looks = harness::waiting::Looks::within(START);
         loop {
-            if let Some(Process(process)) = &mut self.process
-                && let Some(status) = process.try_wait().unwrap()
-            {
-                panic!("the member ended with {status}");
-            }
+            self.process.iter_mut().for_each(Process::assert_runs);
             let probe = async {
                 let mut client = Client::connect(&self.endpoints, None).await?;
                 client.delete(self.prefix.as_str(), Some(DeleteOptions::new().with_prefix())).await
             };
             match tokio::time::timeout(Duration::from_secs(2), probe).await {
                 Ok(Ok(_)) => return,
-                Ok(Err(error)) if Instant::now() > deadline => panic!("the member does not serve: {error}"),
-                Err(_) if Instant::now() > deadline => panic!("the member does not answer"),
-                // A process does not announce that it serves, so poll until the deadline.
-                _ => tokio::time::sleep(Duration::from_millis(50)).await,
+                failed => looks.next(format!("the member serves: {failed:?}")).await,
             }
         }
     }

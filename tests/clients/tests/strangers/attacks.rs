@@ -8,9 +8,9 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use super::dice::Dice;
+use harness::Dice;
+use harness::frames::{frame, greeting, headers, message};
 
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Maximum duration of one attack.
 const LONGEST: Duration = Duration::from_secs(6);
 /// Time between two writes of an attack. Most writes are far smaller than 16 KiB.
@@ -84,41 +84,6 @@ pub fn run(number: usize, to: SocketAddr, dice: &mut Dice) -> u64 {
     // Both outcomes are fine: the server closes the connection, or the time is over.
     let _ = attack.go(number, &mut sent);
     sent
-}
-
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let mut frame = (payload.len() as u32).to_be_bytes()[1..].to_vec();
-    frame.extend([kind, flags]);
-    frame.extend(stream.to_be_bytes());
-    frame.extend(payload);
-    frame
-}
-
-fn headers(stream: u32, path: &str) -> Vec<u8> {
-    let mut block = Vec::new();
-    let all = [
-        (":method", "POST"),
-        (":scheme", "http"),
-        (":path", path),
-        (":authority", "x"),
-        ("content-type", "application/grpc"),
-        ("te", "trailers"),
-    ];
-    for (name, value) in all {
-        block.extend([0, name.len() as u8]);
-        block.extend(name.as_bytes());
-        block.push(value.len() as u8);
-        block.extend(value.as_bytes());
-    }
-    frame(1, 4, stream, &block)
-}
-
-fn greeting() -> Vec<u8> {
-    [PREFACE, &frame(4, 0, 0, &[])].concat()
-}
-
-fn message(body: &[u8]) -> Vec<u8> {
-    [&[0][..], &(body.len() as u32).to_be_bytes(), body].concat()
 }
 
 impl Attack<'_> {

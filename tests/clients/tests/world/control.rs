@@ -9,43 +9,16 @@
 //! * `forget`: stops it for good
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
+
+use harness::mock::Server;
 
 use super::cluster::Cluster;
 
-/// Server for these requests, which stops when it is dropped.
-pub struct Control {
-    address: SocketAddr,
-    stopping: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Control {
-    /// Starts a server for `cluster`.
-    pub fn listen(cluster: Arc<Mutex<Cluster>>) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap();
-        let stopping = Arc::new(AtomicBool::new(false));
-        let stop = Arc::clone(&stopping);
-        let thread = std::thread::spawn(move || {
-            for stream in listener.incoming() {
-                if stop.load(Ordering::SeqCst) {
-                    return;
-                }
-                // One request at a time is enough, because a session waits for each answer.
-                let _ = stream.and_then(|stream| answer(stream, &cluster));
-            }
-        });
-        Self { address, stopping, thread: Some(thread) }
-    }
-
-    /// Returns the address of the server.
-    pub fn address(&self) -> String {
-        self.address.to_string()
-    }
+/// Starts a server for these requests. It answers one at a time, because a session waits for each answer.
+pub fn listen(cluster: Arc<Mutex<Cluster>>) -> Server {
+    Server::start(move |stream| drop(answer(stream, &cluster)))
 }
 
 fn answer(stream: TcpStream, cluster: &Mutex<Cluster>) -> std::io::Result<()> {
@@ -55,13 +28,13 @@ fn answer(stream: TcpStream, cluster: &Mutex<Cluster>) -> std::io::Result<()> {
     let text = match line.trim() {
         "kill-leader" => {
             let leader = cluster.kill_leader();
-            cluster.members()[leader].endpoint()
+            cluster.members()[leader].client.to_string()
         }
         "restart" => {
             cluster.restart();
             "ok".to_owned()
         }
-        "leader" => cluster.members()[cluster.leader()].endpoint(),
+        "leader" => cluster.members()[cluster.leader()].client.to_string(),
         "another" => cluster.another().peer_url().trim_start_matches("http://").to_owned(),
         "start-added" => {
             cluster.start_added();
@@ -74,15 +47,4 @@ fn answer(stream: TcpStream, cluster: &Mutex<Cluster>) -> std::io::Result<()> {
         other => format!("unknown: {other}"),
     };
     writeln!(&stream, "{text}")
-}
-
-impl Drop for Control {
-    fn drop(&mut self) {
-        self.stopping.store(true, Ordering::SeqCst);
-        // Wakes up the server, so that it sees the flag.
-        let _ = TcpStream::connect(self.address);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
 }

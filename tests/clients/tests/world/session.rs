@@ -7,12 +7,15 @@
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use harness::Process;
+use harness::blocking::retry;
+use harness::files::tail;
+
 use super::cluster::{Cluster, is_etcd};
-use super::control::Control;
 
 /// Timeout of a session.
 const DEADLINE: Duration = Duration::from_secs(180);
@@ -31,36 +34,15 @@ pub fn built(name: &str) -> PathBuf {
     folder
 }
 
-/// Returns the last lines of a file.
-pub fn tail(path: &Path, lines: usize) -> String {
-    let text = fs::read(path).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text).into_owned();
-    let all: Vec<&str> = text.lines().collect();
-    all[all.len().saturating_sub(lines)..].join("\n") + "\n"
-}
-
 /// Runs a command, which must succeed. `log` receives its output.
 pub fn run(command: &mut Command, log: &Path, deadline: Duration) {
     let file = File::create(log).unwrap();
-    let what = format!("{command:?}");
     // A separate process group, so that its children end with it.
-    let child =
-        command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file).process_group(0).spawn();
-    let mut child = child.unwrap_or_else(|error| panic!("{what}: {error}"));
-    let end = Instant::now() + deadline;
-    let status = loop {
-        if let Some(status) = child.try_wait().unwrap() {
-            break status;
-        }
-        if Instant::now() > end {
-            let _ = Command::new("kill").args(["-9", "--", &format!("-{}", child.id())]).status();
-            let _ = child.wait();
-            panic!("{what} did not end within {deadline:?}:\n{}", tail(log, 60));
-        }
-        // The standard library cannot wait for a process with a deadline, so poll.
-        std::thread::sleep(Duration::from_millis(20));
-    };
-    assert!(status.success(), "{what} ended with {status}:\n{}", tail(log, 60));
+    let mut process = Process::start_with(command.process_group(0), |command| {
+        command.stdout(file.try_clone().unwrap()).stderr(file)
+    });
+    let status = retry(deadline, || process.status().ok_or_else(|| format!("{command:?}:\n{}", tail(log))));
+    assert!(status.success(), "{command:?} ended with {status}:\n{}", tail(log));
 }
 
 /// Runs the commands of `prepare`, starts a cluster, and runs `program` against it. Prints the successful
@@ -74,17 +56,13 @@ pub fn session(name: &str, prepare: Vec<Command>, mut program: Command) {
     let prepared = begin.elapsed();
     let begin = Instant::now();
     let cluster = Arc::new(Mutex::new(Cluster::start(name)));
-    let control = Control::listen(Arc::clone(&cluster));
+    let control = super::control::listen(Arc::clone(&cluster));
     let endpoints = cluster.lock().unwrap().endpoints();
     let started = begin.elapsed();
     let begin = Instant::now();
     let log = folder.join("session.log");
-    program.env("ENDPOINTS", endpoints).env("CONTROL", control.address());
-    let ran = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(&mut program, &log, DEADLINE)));
-    if let Err(panic) = ran {
-        println!("{}", cluster.lock().unwrap().logs());
-        std::panic::resume_unwind(panic);
-    }
+    program.env("ENDPOINTS", endpoints).env("CONTROL", control.address.to_string());
+    run(&mut program, &log, DEADLINE);
     let text = fs::read_to_string(&log).unwrap();
     let held: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("ok ")).collect();
     let done = text.lines().find_map(|line| line.strip_prefix("done ")).expect("it says that it is done");
