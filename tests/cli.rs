@@ -12,11 +12,14 @@
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+use harness::blocking::{PATIENCE, block_on, retry, until};
+use harness::command::{assert_fails, code, json, run, run_with_input, stderr, stdout, tool};
+use harness::files::{edit, entries};
+use harness::{Process, Signal};
 
 #[path = "cli/backups.rs"]
 mod backups;
@@ -36,8 +39,6 @@ mod loads;
 mod locks;
 #[path = "cli/open_files.rs"]
 mod open_files;
-#[path = "cluster/ports.rs"]
-mod ports;
 #[path = "cli/restore_keys.rs"]
 mod restore_keys;
 #[path = "cli/secrets.rs"]
@@ -51,8 +52,6 @@ mod strange;
 #[cfg(target_os = "linux")]
 #[path = "cli/terminal.rs"]
 mod terminal;
-#[path = "cluster/usage.rs"]
-mod usage;
 #[path = "cli/users.rs"]
 mod users;
 #[path = "cli/watching.rs"]
@@ -60,78 +59,55 @@ mod watching;
 #[path = "cli/web.rs"]
 mod web;
 
-/// Deadline for everything that a test waits for.
-const PATIENCE: Duration = Duration::from_mins(1);
-
-/// A member in its own process, which is killed at the end.
+/// A member in its own process, with its addresses as arguments.
 struct Member {
-    process: Child,
+    process: harness::Member,
     endpoint: String,
     admin: String,
 }
 
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
 fn free_address() -> String {
-    ports::free_address().to_string()
+    harness::ports::free_address().to_string()
 }
 
 /// Returns a command without the settings in the test's environment. `SETSTONE_BIN` names another binary to test.
 fn setstone(arguments: &[&str]) -> Command {
-    let binary = std::env::var_os("SETSTONE_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_setstone").into());
-    let mut command = Command::new(binary);
-    let sets_an_option = |name: &str| name.starts_with("SETSTONE_") || name.starts_with("ETCDCTL_");
-    for (name, _) in std::env::vars().filter(|(name, _)| sets_an_option(name)) {
-        command.env_remove(name);
-    }
-    command.args(arguments);
-    command
+    tool("SETSTONE_BIN", env!("CARGO_BIN_EXE_setstone"), arguments)
+}
+
+/// Returns the command of a member that ends with the test.
+fn serve(more: &[&str]) -> Command {
+    setstone(&[&["serve", "--exit-with-stdin"], more].concat())
 }
 
 fn output(arguments: &[&str]) -> Output {
-    setstone(arguments).stdin(Stdio::null()).output().unwrap()
+    run(&mut setstone(arguments))
 }
 
-fn code(output: &Output) -> i32 {
-    output.status.code().unwrap()
+/// Repeats a command until it prints a text.
+fn until_printed(text: &str, command: impl Fn() -> Output) {
+    retry(PATIENCE, || match command() {
+        done if stdout(&done).contains(text) => Ok(()),
+        done => Err(format!("no {text:?} in {done:?}")),
+    });
 }
 
-fn stdout(output: &Output) -> &str {
-    std::str::from_utf8(&output.stdout).unwrap()
-}
-
-fn stderr(output: &Output) -> &str {
-    std::str::from_utf8(&output.stderr).unwrap()
+impl From<harness::Member> for Member {
+    fn from(process: harness::Member) -> Self {
+        Self { endpoint: process.client.to_string(), admin: process.admin.to_string(), process }
+    }
 }
 
 impl Member {
     fn start(more: &[&str]) -> Self {
-        let (endpoint, admin) = (free_address(), free_address());
-        let process =
-            setstone(&["serve", "--listen-client", &endpoint, "--listen-admin", &admin, "--exit-with-stdin"])
-                .args(more)
-                .stdin(Stdio::piped())
-                .stderr(Stdio::piped())
-                .spawn()
-                .unwrap();
-        let mut member = Self { process, endpoint, admin };
-        member.wait_ready();
-        member
+        Self::start_as(&mut serve(more))
     }
 
-    /// Waits until the member reports that it is ready. It may answer clients earlier, but it is ready only
-    /// once it has caught up, and this is what probes and `status --admin` show.
-    fn wait_ready(&mut self) {
-        let begin = Instant::now();
-        while code(&output(&["status", "--admin", &self.admin])) != 0 {
-            assert!(self.process.try_wait().unwrap().is_none(), "{}", self.log());
-            assert!(begin.elapsed() < PATIENCE, "not ready: {}", stderr(&self.run(&["status"])));
-        }
+    /// Starts a command of `setstone serve`, and waits until the member is ready.
+    fn start_as(command: &mut Command) -> Self {
+        let mut process = harness::Member::spawn(command);
+        block_on(process.serves());
+        process.into()
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
@@ -145,31 +121,16 @@ impl Member {
         stdout(&done).to_owned()
     }
 
-    fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.process), signal).unwrap();
-    }
-
     fn ended(&mut self) -> ExitStatus {
-        ended(&mut self.process)
+        block_on(self.process.ended())
     }
 
-    /// Returns the log of a member that has ended.
-    fn log(&mut self) -> String {
-        let mut log = String::new();
-        self.process.stderr.take().unwrap().read_to_string(&mut log).unwrap();
-        log
+    /// Sends SIGTERM, and checks that the member ends with success. Returns its log.
+    fn stop(mut self) -> String {
+        self.process.signal(Signal::TERM);
+        assert_eq!(self.ended().code(), Some(0));
+        self.process.log()
     }
-}
-
-/// Waits until a process has ended.
-fn ended(process: &mut Child) -> ExitStatus {
-    let (pid, (done, ended)) = (Pid::from_child(process), mpsc::channel());
-    std::thread::spawn(move || {
-        let wait = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT);
-        done.send(wait.map(drop))
-    });
-    ended.recv_timeout(PATIENCE).expect("it does not end").unwrap();
-    process.wait().unwrap()
 }
 
 #[test]
@@ -186,17 +147,8 @@ fn a_tour_of_the_client_commands() {
     assert_eq!((code(&absent), stdout(&absent)), (3, "0 keys, revision 2\n"));
     assert_eq!(stdout(&member.run(&["get", "missing", "--count-only"])), "0\n");
 
-    let mut txn = setstone(&["txn", "--endpoints", &member.endpoint])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    txn.stdin
-        .take()
-        .unwrap()
-        .write_all(b"value(\"color\") = \"blue\"\n\nput color green\nget color\n")
-        .unwrap();
-    let txn = txn.wait_with_output().unwrap();
+    let lines = "value(\"color\") = \"blue\"\n\nput color green\nget color\n";
+    let txn = run_with_input(&mut setstone(&["txn", "--endpoints", &member.endpoint]), lines);
     assert_eq!(code(&txn), 0);
     assert!(
         stdout(&txn).starts_with("the compares hold; 2 operations ran, revision 3\n"),
@@ -208,8 +160,7 @@ fn a_tour_of_the_client_commands() {
     assert_eq!((code(&del), stdout(&del)), (0, "1 key deleted, revision 4\n"));
     assert_eq!(code(&member.run(&["compact", "3"])), 0);
     let compacted = member.run(&["get", "color", "--rev", "2"]);
-    assert_eq!(code(&compacted), 1);
-    assert!(stderr(&compacted).contains("required revision has been compacted"), "{}", stderr(&compacted));
+    assert_fails(&compacted, 1, "required revision has been compacted");
     assert!(stdout(&member.run(&["status"])).contains("leader"));
     assert!(stdout(&member.run(&["members"])).contains("setstone-0"));
     assert!(stdout(&member.run(&["events", "--last", "3"])).contains("founded cluster"));
@@ -244,28 +195,13 @@ fn a_mirror_copies_keys_and_then_follows_them() {
     for arguments in [&["put", "a/1", "one"][..], &["put", "a/2", "two"], &["put", "b", "other"]] {
         assert_eq!(code(&from.run(arguments)), 0);
     }
-    let mut mirror = setstone(&["make-mirror", "--prefix", "a/", "--dest-prefix", "c/", &to.endpoint])
-        .args(["--endpoints", &from.endpoint])
-        .stdin(Stdio::null())
-        .spawn()
-        .unwrap();
-    let mut until = |expected: &str| {
-        let begin = Instant::now();
-        loop {
-            let found = to.run(&["get", "--prefix", "", "-w", "simple"]);
-            if stdout(&found) == expected {
-                break;
-            }
-            assert!(mirror.try_wait().unwrap().is_none(), "the mirror has ended");
-            assert!(begin.elapsed() < PATIENCE, "{}", stdout(&found));
-        }
-    };
-    until("c/1\none\nc/2\ntwo\n");
-    assert_eq!(code(&from.run(&["put", "a/3", "three"])), 0);
-    assert_eq!(code(&from.run(&["del", "a/1"])), 0);
-    until("c/2\ntwo\nc/3\nthree\n");
-    mirror.kill().unwrap();
-    mirror.wait().unwrap();
+    let mut mirror = setstone(&["make-mirror", "--prefix", "a/", "--dest-prefix", "c/", &to.endpoint]);
+    let mut mirror = Process::start(mirror.args(["--endpoints", &from.endpoint]));
+    let has = |expected| stdout(&to.run(&["get", "--prefix", "", "-w", "simple"])) == expected;
+    block_on(mirror.until("the copy", |_| has("c/1\none\nc/2\ntwo\n")));
+    from.must("put a/3 three");
+    from.must("del a/1");
+    block_on(mirror.until("the changes", |_| has("c/2\ntwo\nc/3\nthree\n")));
 }
 
 #[test]
@@ -318,9 +254,7 @@ fn alarms_are_listed_and_disarmed_and_space_is_given_back() {
     let member = Member::start(&["--memory", "--quota-backend-bytes", "100000"]);
     let value = "v".repeat(60_000);
     assert_eq!(code(&member.run(&["put", "large", &value])), 0);
-    let refused = member.run(&["put", "larger", &value]);
-    assert_eq!(code(&refused), 1);
-    assert!(stderr(&refused).contains("mvcc: database space exceeded"), "{}", stderr(&refused));
+    assert_fails(&member.run(&["put", "larger", &value]), 1, "mvcc: database space exceeded");
     let listed = member.run(&["alarm", "list"]);
     let (id, alarm) = stdout(&listed).trim_end().split_once(' ').unwrap();
     assert_eq!(alarm, "alarm:NOSPACE");
@@ -356,7 +290,7 @@ fn a_snapshot_is_saved_whole_or_not_at_all() {
     let saved = member.run(&["snapshot", "save", file]);
     assert_eq!(code(&saved), 0, "{}", stderr(&saved));
     assert_eq!(stdout(&saved), format!("Snapshot saved at {file}\nServer version 3.7.0\n"));
-    assert_eq!(files(directory.path()), ["saved"]);
+    assert_eq!(entries(directory.path()), [&*path]);
     assert_eq!(std::fs::metadata(&path).unwrap().len() % 512, 32);
     let status = output(&["snapshot", "status", file]);
     assert_eq!(code(&status), 0, "{}", stderr(&status));
@@ -373,16 +307,14 @@ fn a_snapshot_is_saved_whole_or_not_at_all() {
     assert_eq!(code(&output(&["snapshot", "save", file, "--endpoints", &two])), 2);
     assert_eq!(code(&output(&["snapshot", "save", file, "--endpoints", &free_address()])), 1);
     assert_eq!(std::fs::read(&path).unwrap(), before);
-    assert_eq!(files(directory.path()), ["saved"]);
+    assert_eq!(entries(directory.path()), [&*path]);
 
     // A changed byte, a missing end, an empty file, and another file.
     let mut bytes = before.clone();
     bytes[before.len() / 2] ^= 1;
     for damaged in [&bytes[..], &before[..before.len() - 1], &before[..512], b"", b"no snapshot"] {
         std::fs::write(&path, damaged).unwrap();
-        let status = output(&["snapshot", "status", file]);
-        assert_eq!(code(&status), 12, "{}", stderr(&status));
-        assert!(stderr(&status).contains(file), "{}", stderr(&status));
+        assert_fails(&output(&["snapshot", "status", file]), 12, file);
     }
     assert_eq!(code(&output(&["snapshot", "status", "/nowhere"])), 1);
 }
@@ -407,15 +339,11 @@ fn a_backup_replaces_what_was_written_since() {
     assert_eq!(code(&refused), 12, "{}", stderr(&refused));
     assert_eq!(stdout(&member.run(&["get", "new", "--value-only"])).trim(), "2");
     // The leader raises the level a second after its start at the latest.
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
-    let restored = loop {
+    let restored = retry(Duration::from_secs(30), || {
         let restored = member.run(&["snapshot", "restore", file, "--yes", "--json"]);
-        if code(&restored) == 0 {
-            break restored;
-        }
-        assert!(stderr(&restored).contains("level 2"), "{}", stderr(&restored));
-        assert!(std::time::Instant::now() < deadline);
-    };
+        assert!(code(&restored) == 0 || stderr(&restored).contains("level 2"), "{}", stderr(&restored));
+        if code(&restored) == 0 { Ok(restored) } else { Err("the level stays") }
+    });
     let json: serde_json::Value = serde_json::from_slice(&restored.stdout).unwrap();
     assert_eq!((json["keys"].as_i64(), json["backup_revision"].as_i64()), (Some(1), Some(2)));
     assert!(json["header"]["revision"].as_i64() > Some(1_000_000_000), "{json}");
@@ -439,8 +367,7 @@ fn an_unanswered_write_has_an_exit_code_of_its_own() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = silent.local_addr().unwrap().to_string();
     let put = output(&["put", "a", "b", "--endpoints", &endpoint, "--timeout", "300ms"]);
-    assert_eq!(code(&put), 4, "{}", stderr(&put));
-    assert!(stderr(&put).contains("outcome unknown"), "{}", stderr(&put));
+    assert_fails(&put, 4, "outcome unknown");
     let get = output(&["get", "a", "--endpoints", &endpoint, "--timeout", "300ms"]);
     assert_eq!(code(&get), 1, "{}", stderr(&get));
 }
@@ -455,16 +382,14 @@ fn wrong_configurations_are_told_and_exit_with_ten() {
     let refused = setstone(&["serve"]).env("SETSTONE_POD_NAME", "x").output().unwrap();
     assert_eq!((code(&refused), stderr(&refused)), (10, "setstone: SETSTONE_POD_NAMESPACE is not set\n"));
     assert_eq!(code(&output(&["serve", "--no-such-flag"])), 2);
-    let refused = output(&["serve", "--cert", "x", "--key", "y"]);
-    assert_eq!(code(&refused), 2);
-    assert!(stderr(&refused).contains("use --cert-file"), "{}", stderr(&refused));
+    assert_fails(&output(&["serve", "--cert", "x", "--key", "y"]), 2, "use --cert-file");
 }
 
 #[test]
 fn sigterm_stops_and_the_directory_is_sound_and_goes_on() {
     let root = tempfile::tempdir().unwrap();
     let data = root.path().join("data").to_str().unwrap().to_owned();
-    let mut member = Member::start(&["--data-dir", &data]);
+    let member = Member::start(&["--data-dir", &data]);
     assert_eq!(code(&member.run(&["put", "a", "1"])), 0);
 
     let second =
@@ -473,8 +398,7 @@ fn sigterm_stops_and_the_directory_is_sound_and_goes_on() {
     assert!(stderr(&second).contains(&data) && stderr(&second).contains("in use"), "{}", stderr(&second));
     assert_eq!(code(&output(&["check", &data])), 11);
 
-    member.signal(Signal::TERM);
-    assert_eq!(member.ended().code(), Some(0), "{}", member.log());
+    member.stop();
     let check = output(&["check", &data]);
     assert_eq!(code(&check), 0, "{}{}", stdout(&check), stderr(&check));
     assert!(stdout(&check).contains("revision 2"), "{}", stdout(&check));
@@ -487,12 +411,11 @@ fn sigterm_stops_and_the_directory_is_sound_and_goes_on() {
 fn a_killed_member_comes_back_with_what_it_acknowledged() {
     let root = tempfile::tempdir().unwrap();
     let data = root.path().join("data").to_str().unwrap().to_owned();
-    let mut member = Member::start(&["--data-dir", &data]);
+    let member = Member::start(&["--data-dir", &data]);
     for number in 0..20 {
         assert_eq!(code(&member.run(&["put", "a", &number.to_string()])), 0);
     }
-    member.signal(Signal::KILL);
-    member.ended();
+    drop(member);
     assert_eq!(code(&output(&["check", &data])), 0);
     let member = Member::start(&["--data-dir", &data]);
     assert_eq!(stdout(&member.run(&["get", "a", "--value-only"])), "19");
@@ -503,23 +426,20 @@ fn damage_is_told_with_file_and_place_and_exits_with_twelve() {
     let root = tempfile::tempdir().unwrap();
     let data = root.path().join("data");
     let data_text = data.to_str().unwrap().to_owned();
-    let mut member = Member::start(&["--data-dir", &data_text]);
+    let member = Member::start(&["--data-dir", &data_text]);
     for number in 0..50 {
         assert_eq!(code(&member.run(&["put", "a", &number.to_string()])), 0);
     }
-    member.signal(Signal::TERM);
-    assert_eq!(member.ended().code(), Some(0));
-    let before = files(&data);
-    flip_in_the_middle(&data.join("log"));
+    member.stop();
+    let before = entries(&data);
+    // A write that others follow. The first sector is the header; each of the fifty writes begins on a sector of its own.
+    edit(&entries(data.join("log"))[0], |bytes| bytes[10 * 512 + 40] ^= 1);
     let check = output(&["check", &data_text]);
     assert_eq!(code(&check), 12, "{}", stdout(&check));
     assert!(stdout(&check).contains("is damaged at offset"), "{}", stdout(&check));
-    assert_eq!(files(&data), before, "check removed or made files");
+    assert_eq!(entries(&data), before, "check removed or made files");
 
-    let identity = data.join("identity");
-    let mut bytes = std::fs::read(&identity).unwrap();
-    *bytes.last_mut().unwrap() ^= 1;
-    std::fs::write(&identity, bytes).unwrap();
+    edit(&data.join("identity"), |bytes| *bytes.last_mut().unwrap() ^= 1);
     let refused = output(&[
         "serve",
         "--data-dir",
@@ -529,55 +449,31 @@ fn damage_is_told_with_file_and_place_and_exits_with_twelve() {
         "--listen-admin",
         "none",
     ]);
-    assert_eq!(code(&refused), 12, "{}", stderr(&refused));
-    assert!(stderr(&refused).contains("identity: damaged"), "{}", stderr(&refused));
-}
-
-/// Flips a bit in a write that other writes follow.
-fn flip_in_the_middle(log: &Path) {
-    let segment = std::fs::read_dir(log).unwrap().next().unwrap().unwrap().path();
-    let mut bytes = std::fs::read(&segment).unwrap();
-    // The first sector is the header; each of the fifty writes begins on a sector of its own.
-    bytes[10 * 512 + 40] ^= 1;
-    std::fs::write(&segment, bytes).unwrap();
-}
-
-fn files(directory: &Path) -> Vec<String> {
-    let mut names: Vec<_> = std::fs::read_dir(directory)
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .collect();
-    names.sort();
-    names
+    assert_fails(&refused, 12, "identity: damaged");
 }
 
 #[test]
 fn the_end_of_standard_input_stops_a_member() {
     let mut member = Member::start(&["--memory"]);
-    drop(member.process.stdin.take());
-    assert_eq!(member.ended().code(), Some(0), "{}", member.log());
+    drop(member.process.child.stdin.take());
+    assert_eq!(member.ended().code(), Some(0));
 }
 
 #[test]
 fn a_second_signal_hurries() {
     let mut member = Member::start(&["--memory", "--drain-delay", "30s", "--grace-period", "60s"]);
     let begin = Instant::now();
-    member.signal(Signal::TERM);
+    member.process.signal(Signal::TERM);
     // Wait until the first signal has taken effect. The kernel merges signals that arrive together.
-    while code(&output(&["status", "--admin", &member.admin])) == 0 {
-        assert!(begin.elapsed() < PATIENCE);
-    }
-    member.signal(Signal::INT);
+    until("it drains", || (code(&output(&["status", "--admin", &member.admin])) != 0).then_some(()));
+    member.process.signal(Signal::INT);
     assert_eq!(member.ended().code(), Some(0));
     assert!(begin.elapsed() < Duration::from_secs(25), "{:?}", begin.elapsed());
 }
 
 #[test]
 fn a_log_in_json_is_json() {
-    let mut member = Member::start(&["--memory", "--log-format", "json"]);
-    member.signal(Signal::TERM);
-    member.ended();
-    let log = member.log();
+    let log = Member::start(&["--memory", "--log-format", "json"]).stop();
     assert!(log.lines().count() > 1, "{log}");
     assert!(!log.contains("Some("), "{log}");
     for line in log.lines() {

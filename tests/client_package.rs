@@ -20,9 +20,7 @@ fn root() -> &'static Path {
 fn cargo(arguments: &str) -> String {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(arguments.split_whitespace()).args(["--package", "setstone-client", "--frozen"]);
-    let output = cargo.current_dir(root()).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+    harness::command::succeeds(cargo.current_dir(root()))
 }
 
 fn contents(folder: &Path) -> BTreeMap<OsString, Vec<u8>> {

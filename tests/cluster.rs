@@ -48,28 +48,24 @@ mod restored;
 mod scaling;
 #[path = "cluster/steps.rs"]
 mod steps;
+mod support;
 #[path = "cluster/upgrade.rs"]
 mod upgrade;
-#[path = "cluster/usage.rs"]
-mod usage;
 #[path = "cluster/volumes.rs"]
 mod volumes;
-#[path = "cluster/waiting.rs"]
-mod waiting;
 #[path = "cluster/world.rs"]
 mod world;
 
 use std::time::Duration;
 
+use harness::usage::{cpu, resident};
+use harness::waiting::until;
+use harness::{Signal, signal_to};
 use load::Load;
-use rustix::process::Signal;
 use setstone::client::{Client, Consistency};
 use setstone::mvcc::command::Put;
-use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::Instant;
-use usage::{cpu, resident};
-use waiting::until;
-use world::{World, prefix, range, signal_to};
+use world::{World, prefix, range};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_and_restarted_pods_lose_nothing() {
@@ -92,7 +88,11 @@ async fn killed_and_restarted_pods_lose_nothing() {
         let begin = Instant::now();
         world.playground.restart(ordinal).await.unwrap();
         let moved = |pod: &setstone::playground::PodStatus| pod.ready && pod.uid != before.uid;
-        world.playground.wait_until(waiting::DEADLINE, |s| s.pod(ordinal).is_some_and(moved)).await.unwrap();
+        world
+            .playground
+            .wait_until(harness::waiting::DEADLINE, |s| s.pod(ordinal).is_some_and(moved))
+            .await
+            .unwrap();
         load.more(100).await;
         let gap = load.longest_gap(begin);
         println!("{what} restarted, back after {:?}: no write for {gap:?}", begin.elapsed());
@@ -100,9 +100,7 @@ async fn killed_and_restarted_pods_lose_nothing() {
         world.ended_well(ordinal, before.pid.unwrap()).await;
         assert!(!led_to_its_end(&world, ordinal, before.pid.unwrap()), "the {what} left the others to elect");
     }
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     for ordinal in 0..3 {
         let received = world.metric(ordinal, "setstone_snapshots_received_total").await;
         assert_eq!(received, Some(0.0), "pod {ordinal} can catch up from the log");
@@ -151,9 +149,7 @@ async fn a_pod_that_was_away_for_long_catches_up_from_a_snapshot() {
     .await;
     world.ready().await;
     load.more(200).await;
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     // The pod can rely on the snapshot that it received.
     world.playground.kill(away).await.unwrap();
     world.ready().await;
@@ -176,7 +172,7 @@ async fn an_idle_cluster_is_cheap_and_all_killed_at_once_lose_nothing() {
     let again = |status: &setstone::playground::Status| {
         status.is_ready() && status.pods.iter().all(|pod| pod.pid.is_some_and(|pid| !pids.contains(&pid)))
     };
-    world.playground.wait_until(waiting::DEADLINE, again).await.unwrap();
+    world.playground.wait_until(harness::waiting::DEADLINE, again).await.unwrap();
     println!("all killed: ready again after {:?}", killed.elapsed());
     load.more(200).await;
     println!("all killed: no write for {:?}", load.longest_gap(killed));
@@ -309,36 +305,19 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() {
 #[tokio::test]
 async fn a_second_sigterm_hurries() {
     let data = tempfile::tempdir().unwrap();
-    let mut member = tokio::process::Command::new(env!("CARGO_BIN_EXE_setstone"))
-        .args(["serve", "--listen-client", "127.0.0.1:0", "--listen-admin", "none", "--drain-delay", "60s"])
-        .args(["--grace-period", "90s", "--exit-with-stdin", "--data-dir"])
-        .arg(data.path().join("data"))
-        .stdin(std::process::Stdio::piped())
-        .stderr(std::process::Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
-    let pid = member.id().unwrap();
-    let mut log = BufReader::new(member.stderr.take().unwrap()).lines();
-    let mut said = async |what: &str| {
-        let heard = async {
-            while let Some(line) = log.next_line().await.unwrap() {
-                println!("{line}");
-                if line.contains(what) {
-                    return;
-                }
-            }
-            panic!("it ended without {what:?}");
-        };
-        tokio::time::timeout(waiting::DEADLINE, heard).await.unwrap();
-    };
-    said("listening").await;
-    signal_to(pid, Signal::TERM);
-    said("a second signal hurries").await;
+    let mut serve = support::setstone(&["serve", "--listen-client", "127.0.0.1:0", "--listen-admin", "none"]);
+    serve
+        .args(["--drain-delay", "60s", "--grace-period", "90s", "--exit-with-stdin", "--data-dir"])
+        .arg(data.path().join("data"));
+    let mut member =
+        harness::Process::start_with(&mut serve, |serve| serve.stdin(std::process::Stdio::piped()));
+    member.says("listening").await;
+    member.signal(Signal::TERM);
+    member.says("a second signal hurries").await;
     let begin = Instant::now();
-    signal_to(pid, Signal::TERM);
-    said("stopped").await;
-    let status = tokio::time::timeout(waiting::DEADLINE, member.wait()).await.unwrap().unwrap();
+    member.signal(Signal::TERM);
+    let status = member.ended().await;
+    assert!(member.log().split_once("a second signal hurries").unwrap().1.contains("stopped"));
     println!("hurried: ended in {:?}", begin.elapsed());
     assert_eq!(status.code(), Some(0));
     assert!(begin.elapsed() < Duration::from_secs(10), "{:?}", begin.elapsed());

@@ -22,9 +22,6 @@
 
 #[path = "differential/auth.rs"]
 mod auth;
-#[allow(dead_code, clippy::duration_suboptimal_units)] // It belongs to other tests, and these use a part of it.
-#[path = "members/tls/authority.rs"]
-mod authority;
 #[path = "differential/backups.rs"]
 mod backups;
 #[path = "differential/cutting_over.rs"]
@@ -43,33 +40,31 @@ mod messages;
 mod migrate_command;
 #[path = "differential/migrating.rs"]
 mod migrating;
-#[path = "cluster/ports.rs"]
-mod ports;
 #[path = "differential/program.rs"]
 mod program;
 #[path = "differential/proxy.rs"]
 mod proxy;
+#[allow(dead_code)] // It belongs to other tests, and these use a part of it.
+#[path = "members/tls/shelf.rs"]
+mod shelf;
 #[path = "differential/side.rs"]
 mod side;
 #[path = "differential/slow_moves.rs"]
 mod slow_moves;
-#[path = "cluster/usage.rs"]
-mod usage;
-#[path = "cluster/waiting.rs"]
-mod waiting;
+mod support;
 #[path = "differential/watching.rs"]
 mod watching;
-#[path = "golden/web.rs"]
-mod web;
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
+use harness::command::etcd_directory;
+use setstone::Config;
 use setstone::playground::{self, Playground};
 use setstone::proto::etcdserverpb as pb;
-use setstone::{Config, Node};
+use support::started;
 use tokio::time::Instant;
 
 use self::program::{Program, Step, World};
@@ -149,8 +144,7 @@ async fn random_programs_are_answered_as_etcd_does() {
     for seed in seeds() {
         let begin = Instant::now();
         let etcd = etcd::Etcd::start(&directory).await;
-        let node = Node::start(Config::in_memory("differential")).await.unwrap();
-        node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+        let node = started(Config::in_memory("differential")).await;
         let ours = Side::connect("setstone", node.addresses().client).await;
         let theirs = Side::connect("etcd", etcd.address).await;
         let mut both = Both { theirs, ours, world: World::default(), last: VecDeque::new(), seed };
@@ -169,10 +163,7 @@ async fn users_and_roles_are_answered_as_etcd_does() {
     for seed in seeds() {
         // Passwords are hashed often, and their strength does not matter here.
         let etcd = etcd::Etcd::start_with(&directory, &["--bcrypt-cost", "4"]).await;
-        let mut config = Config::in_memory("differential");
-        config.auth.bcrypt_cost = 4;
-        let node = Node::start(config).await.unwrap();
-        node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+        let node = cutting_over::member().await;
         let ours = Side::connect("setstone", node.addresses().client).await;
         let theirs = Side::connect("etcd", etcd.address).await;
         auth::Users::new(theirs, ours, seed).run(calls()).await;
@@ -186,8 +177,7 @@ async fn random_json_is_taken_as_etcd_takes_it() {
     let directory = etcd_directory();
     for seed in seeds() {
         let etcd = etcd::Etcd::start(&directory).await;
-        let node = Node::start(Config::in_memory("differential")).await.unwrap();
-        node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+        let node = started(Config::in_memory("differential")).await;
         json::compare(seed, calls(), etcd.address, node.addresses().client).await;
         node.shutdown().await;
     }
@@ -197,10 +187,7 @@ async fn random_json_is_taken_as_etcd_takes_it() {
 #[ignore = "needs etcd in ETCD_BIN"]
 async fn a_backup_becomes_an_etcd_and_its_backup_a_member_with_equal_answers() {
     let directory = etcd_directory();
-    let mut config = Config::in_memory("differential");
-    config.auth.bcrypt_cost = 4;
-    let node = Node::start(config).await.unwrap();
-    node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+    let node = cutting_over::member().await;
     let ours = Side::connect("setstone", node.addresses().client).await;
     Box::pin(backups::move_to_etcd_and_back(&directory, ours, node.addresses().client)).await;
     node.shutdown().await;
@@ -219,10 +206,7 @@ async fn a_live_etcd_moves_into_a_cluster() {
     let directory = etcd_directory();
     for has_users in [false, true] {
         let etcd = etcd::Etcd::start_with(&directory, &["--bcrypt-cost", "4"]).await;
-        let mut config = Config::in_memory("differential");
-        config.auth.bcrypt_cost = 4;
-        let node = Node::start(config).await.unwrap();
-        node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+        let node = cutting_over::member().await;
         if has_users {
             migrating::move_with_users(etcd.address, node.addresses().client).await;
         } else {
@@ -237,8 +221,7 @@ async fn a_live_etcd_moves_into_a_cluster() {
 async fn a_live_etcd_is_loaded_again_if_the_stores_differ() {
     let directory = etcd_directory();
     let etcd = etcd::Etcd::start(&directory).await;
-    let node = Node::start(Config::in_memory("differential")).await.unwrap();
-    node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+    let node = started(Config::in_memory("differential")).await;
     migrating::move_past_a_difference(&etcd, node.addresses().client).await;
     node.shutdown().await;
 }
@@ -247,8 +230,7 @@ async fn a_live_etcd_is_loaded_again_if_the_stores_differ() {
 #[ignore = "needs etcd in ETCD_BIN"]
 async fn a_live_etcd_is_followed_past_its_errors() {
     let etcd = etcd::Etcd::start(&etcd_directory()).await;
-    let node = Node::start(Config::in_memory("differential")).await.unwrap();
-    node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+    let node = started(Config::in_memory("differential")).await;
     migrating::follow_past_errors(etcd.address, node.addresses().client).await;
     node.shutdown().await;
 }
@@ -277,18 +259,12 @@ async fn a_live_etcd_with_many_keys_moves_in_little_memory() {
 
 /// Starts pods with this directory for their control socket, and waits until they are ready.
 async fn pods(replicas: u16, run: &Path) -> Playground {
-    let mut options = playground::Options::new(env!("CARGO_BIN_EXE_setstone"));
+    let mut options = playground::Options::new(support::SETSTONE);
     options.replicas = replicas;
     options.run = Some(run.join("run"));
     let pods = Playground::start(options).await.unwrap();
     pods.wait_ready(Duration::from_mins(1)).await.unwrap();
     pods
-}
-
-/// Returns the directory of etcd.
-fn etcd_directory() -> PathBuf {
-    let directory = std::env::var_os("ETCD_BIN").filter(|text| !text.is_empty());
-    directory.expect("ETCD_BIN must name the directory that tests/tools/etcd/build prints").into()
 }
 
 /// The two servers, which get the same calls.

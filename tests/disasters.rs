@@ -11,17 +11,13 @@
 
 #[path = "disasters/member.rs"]
 mod member;
-#[path = "cluster/ports.rs"]
-mod ports;
 #[path = "disasters/restarts.rs"]
 mod restarts;
-#[path = "cluster/waiting.rs"]
-mod waiting;
 
 use std::collections::BTreeMap;
 
+use harness::waiting::until;
 use member::{Member, SERVE, cluster, start_all};
-use waiting::until;
 
 /// Returns the blocks of commands of each section of the page.
 fn sections() -> BTreeMap<&'static str, Vec<String>> {

@@ -8,19 +8,18 @@ mod admin;
 mod daily;
 #[path = "embedding/life.rs"]
 mod life;
-#[path = "cluster/ports.rs"]
-mod ports;
 #[path = "embedding/saved.rs"]
 mod saved;
 #[path = "embedding/stores.rs"]
 mod stores;
+mod support;
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use setstone::client::{Client, Keyspace, Options, Remote};
+use setstone::client::Keyspace;
 use setstone::{Builder, Node};
+use support::ClientPort as _;
 use tokio::time::Instant;
 
 /// Time after which a wait counts as endless.
@@ -42,17 +41,13 @@ async fn alone() -> Node {
     node
 }
 
-fn remote(node: &Node) -> Remote {
-    Remote::new(&node.addresses().client.to_string(), &Options::default()).unwrap()
-}
-
 /// Returns a member with each kind of its stores: embedded and remote, whole and as a keyspace.
 async fn kinds_of_stores() -> Vec<(Node, Keyspace)> {
     let mut stores = Vec::new();
     for (is_remote, prefix) in [(false, ""), (true, ""), (false, "part/")] {
         let node = alone().await;
         let store = if is_remote {
-            Keyspace::new(remote(&node), prefix)
+            Keyspace::new(node.remote(), prefix)
         } else {
             Keyspace::new(node.client(), prefix)
         };
@@ -63,7 +58,7 @@ async fn kinds_of_stores() -> Vec<(Node, Keyspace)> {
 
 /// Returns the builders of the members of a cluster, with their data below `root`.
 fn cluster<const COUNT: usize>(root: &Path) -> [Builder; COUNT] {
-    let peers: [SocketAddr; COUNT] = std::array::from_fn(|_| ports::free_address());
+    let peers = harness::ports::free_addresses::<COUNT>();
     std::array::from_fn(|at| {
         Node::builder().peers(u16::try_from(at).unwrap(), peers).data_dir(root.join(at.to_string()))
     })
@@ -77,19 +72,6 @@ async fn start_all(builders: impl IntoIterator<Item = Builder>) -> Vec<Node> {
 
 /// Returns the position of the leader.
 async fn leader(nodes: &[Node]) -> usize {
-    let search = async {
-        for at in (0..nodes.len()).cycle() {
-            if nodes[at]
-                .client()
-                .status()
-                .await
-                .is_ok_and(|status| status.value.leader == Some(status.header.member))
-            {
-                return at;
-            }
-            tokio::task::yield_now().await;
-        }
-        unreachable!()
-    };
-    soon("a leader", search).await
+    let clients: Vec<_> = nodes.iter().map(Node::client).collect();
+    harness::waiting::within(PATIENCE, "a leader", async || support::leader_among(&clients).await).await
 }

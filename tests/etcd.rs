@@ -11,22 +11,18 @@
 
 #[path = "etcd/installers.rs"]
 mod installers;
-#[path = "cluster/ports.rs"]
-mod ports;
 #[path = "etcd/restored.rs"]
 mod restored;
 #[path = "etcd/sockets.rs"]
 mod sockets;
-#[path = "cluster/waiting.rs"]
-mod waiting;
 
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use ports::free_address;
-use rustix::process::{Pid, Signal, kill_process};
+use harness::command::{code, command, run, stderr, stdout};
+use harness::ports::{free_address, free_addresses};
+use harness::web::get;
 use setstone::proto::etcdserverpb::cluster_client::ClusterClient;
 use setstone::proto::etcdserverpb::kv_client::KvClient;
 use setstone::proto::etcdserverpb::{
@@ -36,127 +32,51 @@ use setstone::proto::etcdserverpb::{
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
-/// Deadline for everything that a test waits for.
-const PATIENCE: Duration = Duration::from_secs(90);
-const READY: &str = "ready to serve client requests";
+const SETSTONE: &str = env!("CARGO_BIN_EXE_setstone");
 
 fn etcd(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_setstone"));
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("ETCD_")) {
-        command.env_remove(name);
-    }
-    command.arg("etcd").args(arguments).stdin(Stdio::null());
-    command
+    command(SETSTONE, &[&["etcd"], arguments].concat())
 }
 
 fn output(arguments: &[&str]) -> (i32, String, String) {
-    let Output { status, stdout, stderr } = etcd(arguments).output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    (status.code().unwrap(), text(stdout), text(stderr))
+    let done = run(&mut etcd(arguments));
+    (code(&done), stdout(&done).into(), stderr(&done).into())
 }
 
-/// A member: its addresses, and its process while it runs.
-struct Member {
-    name: String,
-    client: SocketAddr,
-    peer: SocketAddr,
-    data: PathBuf,
-    log: PathBuf,
-    process: Option<Child>,
+/// A member, with the calls of etcd's clients.
+struct Member(harness::etcd::Member);
+
+impl std::ops::Deref for Member {
+    type Target = harness::etcd::Member;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
 }
 
-impl Drop for Member {
-    fn drop(&mut self) {
-        self.kill();
+impl std::ops::DerefMut for Member {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
     }
 }
 
 async fn until<T>(what: &str, look: impl AsyncFnMut() -> Option<T>) -> T {
-    waiting::within(PATIENCE, what, look).await
+    harness::waiting::within(harness::etcd::PATIENCE, what, look).await
+}
+
+async fn start_all(members: &mut [Member], more: &[&str]) {
+    members.iter_mut().for_each(|member| member.spawn(more));
+    for member in members {
+        member.serves().await;
+    }
 }
 
 impl Member {
+    /// Prepares a member. Some have an address in their peer URL, some `localhost`.
     fn new(root: &Path, name: &str) -> Self {
-        Self {
-            name: name.into(),
-            client: free_address(),
-            peer: free_address(),
-            data: root.join(name),
-            log: root.join(format!("{name}.log")),
-            process: None,
-        }
-    }
-
-    /// Returns the peer URL. Some members use an address, some `localhost`.
-    fn peer_url(&self) -> String {
-        let host = if self.name.starts_with('m') { "127.0.0.1" } else { "localhost" };
-        format!("http://{host}:{}", self.peer.port())
-    }
-
-    fn client_url(&self) -> String {
-        format!("http://{}", self.client)
-    }
-
-    fn as_founder(&self) -> String {
-        format!("{}={}", self.name, self.peer_url())
-    }
-
-    fn spawn(&mut self, more: &[&str]) {
-        self.kill();
-        let _ = std::fs::remove_file(&self.log);
-        let (client, peer) = (self.client_url(), self.peer_url());
-        let child = etcd(&[
-            "--name",
-            &self.name,
-            "--listen-client-urls",
-            &client,
-            "--advertise-client-urls",
-            &client,
-        ])
-        .args(["-listen-peer-urls", &peer, &format!("--initial-advertise-peer-urls={peer}")])
-        .args(["--data-dir", self.data.to_str().unwrap(), "--log-outputs", self.log.to_str().unwrap()])
-        .args(more)
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn();
-        self.process = Some(child.unwrap());
-    }
-
-    fn said(&self) -> String {
-        std::fs::read_to_string(&self.log).unwrap_or_default()
-    }
-
-    async fn says(&mut self, text: &str) {
-        until(text, async || {
-            let ended = self.process.as_mut().unwrap().try_wait().unwrap();
-            assert!(ended.is_none(), "{} ended: {}", self.name, self.said());
-            self.said().contains(text).then_some(())
-        })
-        .await;
-    }
-
-    async fn start(&mut self, more: &[&str]) {
-        self.spawn(more);
-        self.says(READY).await;
-    }
-
-    fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
-    }
-
-    /// Waits until the process ends on its own. Returns its exit code.
-    async fn ended(&mut self) -> i32 {
-        let mut process = self.process.take().unwrap();
-        let status = until("it ends", async || process.try_wait().unwrap()).await;
-        status.code().unwrap()
-    }
-
-    async fn terminate(&mut self) {
-        kill_process(Pid::from_child(self.process.as_ref().unwrap()), Signal::TERM).unwrap();
-        assert_eq!(self.ended().await, 0, "{}", self.said());
+        let mut member = harness::etcd::Member::new(&[SETSTONE, "etcd"], root, name);
+        member.peer_host = (!name.starts_with('m')).then_some("localhost");
+        Self(member)
     }
 
     fn channel(&self) -> Channel {
@@ -222,8 +142,7 @@ impl Member {
 }
 
 fn initial_cluster(members: &[&Member]) -> String {
-    let founders: Vec<String> = members.iter().map(|member| member.as_founder()).collect();
-    format!("--initial-cluster={}", founders.join(","))
+    harness::etcd::initial_cluster(members.iter().map(|member| &member.0))
 }
 
 fn id_of(members: &[Listed], name: &str) -> u64 {
@@ -260,24 +179,15 @@ fn wrong_words_are_refused_by_name() {
     assert_eq!(std::fs::read_dir(foreign.path()).unwrap().count(), 1, "nothing is left behind");
 }
 
-/// Returns a port's answer to a plain HTTP request.
-fn http(address: SocketAddr, path: &str) -> String {
-    use std::io::{Read, Write};
-    let Ok(mut stream) = std::net::TcpStream::connect(address) else { return String::new() };
-    let mut answer = String::new();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    let _ = stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_string(&mut answer));
-    answer
-}
-
 #[tokio::test]
 async fn variables_and_a_file_start_a_member_that_listens_in_several_places() {
     let root = tempfile::tempdir().unwrap();
-    let [first, second, peer, metrics] = [(); 4].map(|()| free_address());
+    let [first, second, peer, metrics] = free_addresses();
     let mut member = Member::new(root.path(), "from-variables");
     member.client = first;
     let urls = format!("http://{first},http://{second}");
-    let child = etcd(&[])
+    let mut variables = etcd(&[]);
+    variables
         .env("ETCD_NAME", &member.name)
         .env("ETCD_DATA_DIR", &member.data)
         .env("ETCD_LISTEN_CLIENT_URLS", &urls)
@@ -285,11 +195,9 @@ async fn variables_and_a_file_start_a_member_that_listens_in_several_places() {
         .env("ETCD_LISTEN_PEER_URLS", format!("http://{peer}"))
         .env("ETCD_LISTEN_METRICS_URLS", format!("http://{metrics}"))
         .env("ETCD_LOG_OUTPUTS", &member.log)
-        .env("ETCD_NO_SUCH_THING", "1")
-        .stderr(Stdio::null())
-        .spawn();
-    member.process = Some(child.unwrap());
-    member.says(READY).await;
+        .env("ETCD_NO_SUCH_THING", "1");
+    member.replace(&mut variables);
+    member.serves().await;
     assert!(member.said().contains("ETCD_NO_SUCH_THING has no effect: unrecognized"));
     assert_eq!(
         member.members().await[0].client_ur_ls,
@@ -298,8 +206,8 @@ async fn variables_and_a_file_start_a_member_that_listens_in_several_places() {
     member.put("k", "v").await.unwrap();
     member.client = second;
     assert_eq!(member.get("k", false).await.unwrap().as_deref(), Some("v"));
-    assert!(http(metrics, "/metrics").contains("etcd_server_has_leader 1"));
-    assert!(http(metrics, "/health").contains("{\"health\":\"true\""));
+    assert!(get(metrics, "/metrics").await.body.contains("etcd_server_has_leader 1"));
+    assert!(get(metrics, "/health").await.body.contains("{\"health\":\"true\""));
     member.terminate().await;
 
     let file = root.path().join("etcd.yaml");
@@ -310,14 +218,11 @@ async fn variables_and_a_file_start_a_member_that_listens_in_several_places() {
         member.log.display(),
     );
     std::fs::write(&file, text).unwrap();
-    std::fs::remove_file(&member.log).unwrap();
     // With a configuration file, all other settings are ignored.
-    let child = etcd(&["--config-file", file.to_str().unwrap(), "--name=ignored"])
-        .env("ETCD_NAME", "ignored")
-        .stderr(Stdio::null())
-        .spawn();
-    member.process = Some(child.unwrap());
-    member.says(READY).await;
+    member.replace(
+        etcd(&["--config-file", file.to_str().unwrap(), "--name=ignored"]).env("ETCD_NAME", "ignored"),
+    );
+    member.serves().await;
     until("its name is published", async || (member.members().await[0].name == "from-file").then_some(()))
         .await;
     assert_eq!(member.get("k", false).await.unwrap().as_deref(), Some("v"));
@@ -328,12 +233,7 @@ async fn three_founders_serve_restart_and_one_that_lost_its_disk_is_replaced_by_
     let root = tempfile::tempdir().unwrap();
     let mut members = ["m0", "m1", "m2"].map(|name| Member::new(root.path(), name));
     let cluster = initial_cluster(&members.each_ref());
-    for member in &mut members {
-        member.spawn(&[&cluster, "--initial-cluster-token=one", "--initial-cluster-state=new"]);
-    }
-    for member in &mut members {
-        member.says(READY).await;
-    }
+    start_all(&mut members, &[&cluster, "--initial-cluster-token=one", "--initial-cluster-state=new"]).await;
     let listed = members[1].members().await;
     for member in &members {
         let found = listed.iter().find(|found| found.name == member.name).unwrap();
@@ -348,17 +248,12 @@ async fn three_founders_serve_restart_and_one_that_lost_its_disk_is_replaced_by_
     for member in &mut members {
         member.terminate().await;
     }
-    for member in &mut members {
-        member.spawn(&["--initial-cluster-token=other", "--initial-cluster-state=existing"]);
-    }
-    for member in &mut members {
-        member.says(READY).await;
-    }
+    start_all(&mut members, &["--initial-cluster-token=other", "--initial-cluster-state=existing"]).await;
     assert_eq!(members[0].get("k", false).await.unwrap().as_deref(), Some("v"));
     members[0].terminate().await;
     members[0]
         .spawn(&["--experimental-initial-corrupt-check=true", "--advertise-client-urls=http://elsewhere:1"]);
-    members[0].says(READY).await;
+    members[0].serves().await;
     until("its client URL is published", async || {
         let listed = members[1].members().await;
         let found = listed.iter().find(|found| found.name == "m0").unwrap();
@@ -372,7 +267,7 @@ async fn three_founders_serve_restart_and_one_that_lost_its_disk_is_replaced_by_
     let removed = id_of(&listed, "m2");
     until("it is removed", async || members[0].remove(removed).await.ok()).await;
     members[2].spawn(&[&cluster, "--initial-cluster-state=existing"]);
-    assert_eq!(members[2].ended().await, 1, "nobody added it: {}", members[2].said());
+    assert_eq!(members[2].exit_code().await, 1, "nobody added it: {}", members[2].said());
     let url = members[2].peer_url();
     let added = members[0].add_soon(&url, false).await;
     let waiting = members[1].members().await;
@@ -440,12 +335,12 @@ async fn one_becomes_three_and_two_by_hand_whoever_is_killed_meanwhile() {
         Err(_) => None,
     })
     .await;
-    assert_ne!(members[0].ended().await, 0, "it was removed: {}", members[0].said());
+    assert_ne!(members[0].exit_code().await, 0, "it was removed: {}", members[0].said());
     members[1].until_members(&[("b", true), ("c", true)]).await;
     until("a write", async || members[2].put("k", "two").await.ok()).await;
     // The removed member stays out, with or without its disk.
     members[0].spawn(&[&cluster, "--initial-cluster-state=existing"]);
-    assert_ne!(members[0].ended().await, 0, "{}", members[0].said());
+    assert_ne!(members[0].exit_code().await, 0, "{}", members[0].said());
     assert_eq!(members[1].members().await.len(), 2);
 }
 
@@ -517,12 +412,7 @@ async fn a_survivor_goes_on_alone_only_if_the_others_are_gone() {
     let root = tempfile::tempdir().unwrap();
     let mut members = ["a", "b", "c"].map(|name| Member::new(root.path(), name));
     let cluster = initial_cluster(&members.each_ref());
-    for member in &mut members {
-        member.spawn(&[&cluster]);
-    }
-    for member in &mut members {
-        member.says(READY).await;
-    }
+    start_all(&mut members, &[&cluster]).await;
     members[0].put("k", "v").await.unwrap();
     until("it is everywhere", async || members[0].get("k", true).await.unwrap()).await;
     members[0].terminate().await;
@@ -538,7 +428,7 @@ async fn a_survivor_goes_on_alone_only_if_the_others_are_gone() {
     members[0].put("k", "alone").await.unwrap();
     // The remaining members no longer belong to the cluster, and learn this.
     members[1].spawn(&[&cluster]);
-    assert_ne!(members[1].ended().await, 0, "{}", members[1].said());
+    assert_ne!(members[1].exit_code().await, 0, "{}", members[1].said());
     // They join as new members.
     std::fs::remove_dir_all(&members[1].data).unwrap();
     members[0].add_soon(&members[1].peer_url(), false).await;

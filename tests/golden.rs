@@ -19,19 +19,14 @@ mod gateway;
 mod locks;
 #[path = "golden/pages.rs"]
 mod pages;
-#[path = "cluster/ports.rs"]
-mod ports;
-#[path = "cluster/waiting.rs"]
-mod waiting;
-#[path = "golden/web.rs"]
-mod web;
+mod support;
 #[path = "golden/websocket.rs"]
 mod websocket;
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use bytes::{Buf, BufMut};
+use harness::web::{Reply, get};
 use prost::Message;
 use prost_reflect::{
     DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor,
@@ -39,10 +34,9 @@ use prost_reflect::{
 };
 use serde_json::{Value, json};
 use setstone::config::AuthConfig;
-use setstone::limits;
 use setstone::proto::CLIENT_DESCRIPTORS;
-use setstone::{Config, Node};
-use tokio::time::Instant;
+use setstone::{Config, Node, limits};
+use support::started;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -63,8 +57,7 @@ impl Server {
         // A single member needs no peer port. The address only appears in answers.
         let listen_peer = SocketAddr::from(([127, 0, 0, 1], 32_001));
         let config = Config { auth, listen_peer, ..Config::in_memory("golden") };
-        let node = Node::start(config).await.unwrap();
-        node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+        let node = started(config).await;
         Self::Real(Box::new(node))
     }
 
@@ -76,7 +69,7 @@ impl Server {
     }
 
     async fn channel(&self) -> Channel {
-        Channel::from_shared(format!("http://{}", self.client())).unwrap().connect().await.unwrap()
+        support::channel(self.client()).await
     }
 }
 
@@ -307,7 +300,7 @@ async fn users_roles_and_tokens_answer_as_etcd_does(server: Server) {
         }
         assert_eq!(answer, expected, "row {number}: {}", row["name"]);
         if number == 126 {
-            let (status, _, body) = fake::get(server.client(), "/health").await;
+            let Reply { status, body, .. } = get(server.client(), "/health").await;
             assert_eq!((status, body.as_str()), (200, recorded_text(127).as_str()), "row 127");
         }
     }
@@ -378,7 +371,7 @@ async fn members_alarms_and_maintenance_answer_as_etcd_does(server: Server) {
             row["body"]["targetID"] = json!("999");
         }
         if row["method"] == "GET" {
-            let (status, kind, body) = fake::get(server.client(), row["path"].as_str().unwrap()).await;
+            let Reply { status, kind, body } = get(server.client(), row["path"].as_str().unwrap()).await;
             assert_eq!(status, row["status"].as_u64().unwrap() as u16, "row {number}");
             assert_eq!(kind, row["content_type"].as_str().unwrap(), "row {number}");
             assert_eq!(body.trim_end(), row["answer"].as_str().unwrap(), "row {number}");
@@ -412,14 +405,11 @@ async fn a_snapshot_is_framed_as_etcds_clients_take_it() {
         let client = Remote::new(&server.client().to_string(), &Options::default()).unwrap();
         let answer = client.snapshot().await.unwrap();
         assert!(answer.header.member.0 != 0 && answer.header.revision > 0, "{:?}", answer.header);
-        let mut snapshot = answer.value;
+        let snapshot = answer.value;
         assert_eq!(snapshot.version(), "3.7.0");
         let total = snapshot.remaining();
         assert!(total > 0 && total.is_multiple_of(512));
-        let mut bytes = Vec::new();
-        while let Some(piece) = snapshot.next().await.unwrap() {
-            bytes.extend_from_slice(&piece);
-        }
+        let bytes = support::bytes_of(snapshot).await;
         assert_eq!(bytes.len() as u64, total + 32);
     }
 }
@@ -429,9 +419,8 @@ async fn health_and_version_answer_as_etcd_does(server: Server) {
     for number in [1, 2, 3, 4, 5, 6, 7, 9, 10, 98, 99] {
         let row = row(number);
         let (method, path) = (row["method"].as_str().unwrap(), row["path"].as_str().unwrap());
-        let request =
-            format!("{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
-        let (status, kind, body) = fake::http1(server.client(), &request).await;
+        let Reply { status, kind, body } =
+            harness::web::ask(server.client(), &format!("{method} {path}"), "").await;
         assert_eq!(status, row["status"].as_u64().unwrap() as u16, "row {number}");
         assert_eq!(kind, row["content_type"].as_str().unwrap(), "row {number}");
         let expected = row["answer"].as_str().unwrap();

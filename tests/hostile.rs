@@ -8,110 +8,35 @@ mod descriptors;
 mod fake;
 #[path = "hostile/messages.rs"]
 mod messages;
-#[path = "cluster/ports.rs"]
-mod ports;
 #[path = "hostile/strangers.rs"]
 mod strangers;
-#[path = "cluster/usage.rs"]
-mod usage;
-#[path = "cluster/waiting.rs"]
-mod waiting;
-#[path = "golden/web.rs"]
-mod web;
+mod support;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use harness::frames::{
+    DATA, END_STREAM, GOAWAY, HEADERS, PREFACE, call, frame, headers, headers_of, message, skip_to,
+    unlimited_greeting,
+};
+use harness::waiting::{eventually, within};
+use harness::web::{self, Reply, get};
+use harness::{metrics, usage};
 use prost::Message;
 use setstone::error::Error;
 use setstone::limits;
 use setstone::proto::etcdserverpb as pb;
+use support::channel;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::RwLock;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_prost::ProstCodec;
-use waiting::{eventually, within};
 
 /// Tests that measure the memory of this process hold the lock exclusively. Tests that start a whole member
 /// share it.
 static MEMORY: RwLock<()> = RwLock::const_new(());
-
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const SETTINGS: u8 = 4;
-const GOAWAY: u8 = 7;
-const WINDOW_UPDATE: u8 = 8;
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
-
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let mut frame = (payload.len() as u32).to_be_bytes()[1..].to_vec();
-    frame.extend_from_slice(&[kind, flags]);
-    frame.extend_from_slice(&stream.to_be_bytes());
-    frame.extend_from_slice(payload);
-    frame
-}
-
-/// Returns the start of an HTTP/2 connection, with unlimited windows for the server.
-fn hello() -> Vec<u8> {
-    let window = 0x7fff_ffff_u32.to_be_bytes();
-    let settings = [&[0, 4][..], &window].concat();
-    let more = (0x7fff_ffff_u32 - 65_535).to_be_bytes();
-    [PREFACE, &frame(SETTINGS, 0, 0, &settings), &frame(WINDOW_UPDATE, 0, 0, &more)].concat()
-}
-
-fn headers(stream: u32, path: &str) -> Vec<u8> {
-    headers_of(stream, path, "application/grpc")
-}
-
-fn headers_of(stream: u32, path: &str, kind: &str) -> Vec<u8> {
-    let mut block = Vec::new();
-    for (name, value) in [
-        (":method", "POST"),
-        (":scheme", "http"),
-        (":path", path),
-        (":authority", "x"),
-        ("content-type", kind),
-        ("te", "trailers"),
-    ] {
-        block.push(0);
-        block.push(name.len() as u8);
-        block.extend_from_slice(name.as_bytes());
-        block.push(value.len() as u8);
-        block.extend_from_slice(value.as_bytes());
-    }
-    frame(HEADERS, END_HEADERS, stream, &block)
-}
-
-fn grpc_message(message: &impl Message) -> Vec<u8> {
-    let encoded = message.encode_to_vec();
-    [&[0][..], &(encoded.len() as u32).to_be_bytes(), &encoded].concat()
-}
-
-/// Returns the frames of a whole call.
-fn call(stream: u32, path: &str, message: &impl Message) -> Vec<u8> {
-    [headers(stream, path), frame(DATA, END_STREAM, stream, &grpc_message(message))].concat()
-}
-
-/// Reads frames until one of this type arrives.
-async fn until(stream: &mut TcpStream, kind: u8) -> Vec<u8> {
-    loop {
-        let mut head = [0; 9];
-        stream.read_exact(&mut head).await.unwrap();
-        let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
-        stream.read_exact(&mut payload).await.unwrap();
-        if head[3] == kind {
-            return payload;
-        }
-    }
-}
-
-async fn channel(address: SocketAddr) -> Channel {
-    Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
-}
 
 async fn unary<M, R>(channel: &Channel, path: &'static str, message: M) -> Result<R, Status>
 where
@@ -128,6 +53,12 @@ async fn put(channel: &Channel, key: &str, size: usize) -> Result<pb::PutRespons
     let value = vec![b'v'; size].into();
     let put = pb::PutRequest { key: key.to_owned().into(), value, ..pb::PutRequest::default() };
     unary(channel, "/etcdserverpb.KV/Put", put).await
+}
+
+/// Waits until this number of calls of a method has arrived.
+async fn until_started(server: &fake::Served, service: &str, method: &str, count: u32) {
+    let series = metrics::started(service, method);
+    eventually(&series, || metrics::value(&server.metrics.encode(), &series) == Some(count.into())).await;
 }
 
 fn all_keys() -> pb::RangeRequest {
@@ -150,9 +81,10 @@ fn affordable(wanted: usize) -> usize {
 #[tokio::test]
 async fn an_http1_request_on_the_grpc_port_gets_an_ordinary_answer() {
     let server = fake::serve().await;
-    assert_eq!(fake::get(server.client, "/health").await.0, 200);
-    let grpc = "POST /etcdserverpb.KV/Range HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Type: application/grpc\r\nContent-Length: 5\r\n\r\n\0\0\0\0\0";
-    let (status, _, body) = fake::http1(server.client, grpc).await;
+    assert_eq!(get(server.client, "/health").await.status, 200);
+    let grpc =
+        web::request("POST /etcdserverpb.KV/Range", &[("content-type", "application/grpc")], "\0\0\0\0\0");
+    let Reply { status, body, .. } = web::try_ask(server.client, grpc).await.unwrap();
     assert_eq!((status, body.trim_end()), (404, "404 page not found"));
 }
 
@@ -179,7 +111,7 @@ async fn garbage_is_closed_at_once() {
 #[tokio::test]
 async fn a_connection_that_says_nothing_or_half_of_something_is_closed() {
     let server = fake::serve().await;
-    let half_frame = [hello(), frame(DATA, 0, 1, &[0; 100])[..20].to_vec()].concat();
+    let half_frame = [unlimited_greeting(), frame(DATA, 0, 1, &[0; 100])[..20].to_vec()].concat();
     let mut streams = Vec::new();
     for start in [&b""[..], b"P", b"PRI * HTTP/2.0\r\n", b"GET /health HT", &half_frame] {
         let mut stream = TcpStream::connect(server.client).await.unwrap();
@@ -205,14 +137,14 @@ async fn a_connection_that_says_nothing_or_half_of_something_is_closed() {
 async fn half_a_grpc_message_ends_its_call_and_no_other() {
     let server = fake::serve().await;
     let mut stream = TcpStream::connect(server.client).await.unwrap();
-    let half = &grpc_message(&all_keys())[..7];
-    let half = [hello(), headers(1, "/etcdserverpb.KV/Range"), frame(DATA, 0, 1, half)].concat();
+    let half = &message(&all_keys().encode_to_vec())[..7];
+    let half = [unlimited_greeting(), headers(1, "/etcdserverpb.KV/Range"), frame(DATA, 0, 1, half)].concat();
     stream.write_all(&half).await.unwrap();
     stream.write_all(&call(3, "/etcdserverpb.KV/Range", &all_keys())).await.unwrap();
-    assert!(!until(&mut stream, DATA).await.is_empty(), "the whole call is answered");
+    assert!(!skip_to(&mut stream, DATA).await.is_empty(), "the whole call is answered");
     tokio::time::pause();
-    until(&mut stream, HEADERS).await; // the trailers of the whole call
-    let failed = until(&mut stream, HEADERS).await;
+    skip_to(&mut stream, HEADERS).await; // the trailers of the whole call
+    let failed = skip_to(&mut stream, HEADERS).await;
     assert!(!failed.is_empty());
     let text = server.metrics.encode();
     let line = "grpc_server_handled_total{grpc_code=\"DeadlineExceeded\",grpc_method=\"Range\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1";
@@ -252,24 +184,24 @@ async fn failures_have_etcds_words() {
         let status = unary::<_, pb::RangeResponse>(&channel, "/etcdserverpb.KV/Range", all_keys()).await;
         assert_eq!(status.unwrap_err().message(), text);
     }
-    let (status, _, body) = fake::get(server.client, "/health").await;
+    let Reply { status, body, .. } = get(server.client, "/health").await;
     assert_eq!(
         (status, body.trim_end()),
         (503, r#"{"health":"false","reason":"RANGE ERROR:etcdserver: server stopped"}"#)
     );
-    let (status, _, body) = fake::get(server.client, "/readyz").await;
+    let Reply { status, body, .. } = get(server.client, "/readyz").await;
     assert_eq!(status, 503);
     assert!(
         body.contains("[-]linearizable_read failed: etcdserver: server stopped\n[+]non_learner ok\n"),
         "{body}"
     );
-    assert_eq!(fake::get(server.client, "/readyz/non_learner").await.0, 200);
+    assert_eq!(get(server.client, "/readyz/non_learner").await.status, 200);
     assert_eq!(
-        fake::get(server.client, "/readyz?exclude=linearizable_read&exclude=serializable_read").await.0,
+        get(server.client, "/readyz?exclude=linearizable_read&exclude=serializable_read").await.status,
         200
     );
     server.store.position.lock().leader = None;
-    let (_, _, body) = fake::get(server.client, "/health").await;
+    let Reply { body, .. } = get(server.client, "/health").await;
     assert_eq!(body.trim_end(), r#"{"health":"false","reason":"RAFT NO LEADER"}"#);
     let status: pb::StatusResponse =
         unary(&channel, "/etcdserverpb.Maintenance/Status", pb::StatusRequest {}).await.unwrap();
@@ -279,24 +211,24 @@ async fn failures_have_etcds_words() {
 #[tokio::test]
 async fn the_admin_port_tells_why_a_member_is_not_ready() {
     let server = fake::serve().await;
-    assert_eq!(fake::get(server.admin, "/readyz?verbose").await.2, "[+]leader_known ok\nok\n");
+    assert_eq!(get(server.admin, "/readyz?verbose").await.body, "[+]leader_known ok\nok\n");
     {
         let mut report = server.probe.report.lock();
         report.ready = false;
         report.clauses[0].holds = false;
         report.clauses[0].detail = "nobody was heard from for 2 s".into();
     }
-    let (status, _, body) = fake::get(server.admin, "/readyz").await;
+    let Reply { status, body, .. } = get(server.admin, "/readyz").await;
     assert_eq!(
         (status, body.as_str()),
         (503, "[-]leader_known failed: nobody was heard from for 2 s\nnot ok\n")
     );
-    assert_eq!(fake::get(server.admin, "/livez").await.0, 200);
-    assert_eq!(fake::get(server.admin, "/readyz/leader_known").await.0, 503);
-    assert_eq!(fake::get(server.admin, "/readyz/other").await.0, 404);
-    assert_eq!(fake::get(server.admin, "/status").await.2, "{\"ready\":true}\n");
-    assert_eq!(fake::get(server.client, "/status").await.0, 404);
-    let (status, kind, body) = fake::get(server.admin, "/metrics").await;
+    assert_eq!(get(server.admin, "/livez").await.status, 200);
+    assert_eq!(get(server.admin, "/readyz/leader_known").await.status, 503);
+    assert_eq!(get(server.admin, "/readyz/other").await.status, 404);
+    assert_eq!(get(server.admin, "/status").await.body, "{\"ready\":true}\n");
+    assert_eq!(get(server.client, "/status").await.status, 404);
+    let Reply { status, kind, body } = get(server.admin, "/metrics").await;
     assert_eq!((status, kind.as_str()), (200, "text/plain; version=0.0.4; charset=utf-8"));
     assert!(body.contains("etcd_server_has_leader 1\n") && body.contains("setstone_ready 0\n"), "{body}");
 }
@@ -351,8 +283,7 @@ async fn what_is_in_flight_finishes_when_the_port_stops_and_nothing_new_begins()
 
     let taken = server.store.gate.forget_permits(usize::MAX);
     let in_flight = tokio::spawn(async move { put(&busy, "k", 1).await });
-    let started = "grpc_server_started_total{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1";
-    eventually("the put arrived", || server.metrics.encode().contains(started)).await;
+    until_started(&server, "KV", "Put", 1).await;
     let idle = TcpStream::connect(server.client).await.unwrap();
     eventually("connected", || server.metrics.client_connections.get() == 3).await;
 
@@ -375,16 +306,14 @@ async fn a_call_on_a_connection_that_is_being_closed_is_answered() {
     let server = fake::serve().await;
     let mut stream = TcpStream::connect(server.client).await.unwrap();
     let taken = server.store.gate.forget_permits(usize::MAX);
-    stream.write_all(&hello()).await.unwrap();
+    stream.write_all(&unlimited_greeting()).await.unwrap();
     stream.write_all(&call(1, "/etcdserverpb.KV/Range", &all_keys())).await.unwrap();
-    let started = "grpc_server_started_total{grpc_method=\"Range\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1";
-    eventually("the call arrived", || server.metrics.encode().contains(started)).await;
+    until_started(&server, "KV", "Range", 1).await;
     server.stop.cancel();
-    until(&mut stream, GOAWAY).await;
+    skip_to(&mut stream, GOAWAY).await;
     // The client has not seen the GOAWAY frame yet, and sends another call.
     stream.write_all(&call(3, "/etcdserverpb.KV/Range", &all_keys())).await.unwrap();
-    let both = "grpc_server_started_total{grpc_method=\"Range\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 2";
-    eventually("the second call arrived", || server.metrics.encode().contains(both)).await;
+    until_started(&server, "KV", "Range", 2).await;
     server.store.gate.add_permits(taken);
     let line = "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Range\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 2";
     eventually("both were answered", || server.metrics.encode().contains(line)).await;
@@ -397,8 +326,7 @@ async fn what_does_not_finish_is_dropped_after_the_deadline() {
     let busy = channel(server.client).await;
     server.store.gate.forget_permits(usize::MAX);
     let in_flight = tokio::spawn(async move { put(&busy, "k", 1).await });
-    let started = "grpc_server_started_total{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1";
-    eventually("the put arrived", || server.metrics.encode().contains(started)).await;
+    until_started(&server, "KV", "Put", 1).await;
     server.stop.cancel();
     server.client_task.await.unwrap();
     assert!(in_flight.await.unwrap().is_err());
@@ -425,16 +353,12 @@ async fn never_reads(range: impl Fn(u32) -> Vec<u8>) {
     }
     let before = resident();
     let mut stream = TcpStream::connect(server.client).await.unwrap();
-    stream.write_all(&hello()).await.unwrap();
+    stream.write_all(&unlimited_greeting()).await.unwrap();
     let calls = 1_000;
     for number in 0..calls {
         stream.write_all(&range(number * 2 + 1)).await.unwrap();
     }
-    let started = "grpc_server_started_total{grpc_method=\"Range\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} ";
-    let count = || {
-        let text = server.metrics.encode();
-        text.lines().find_map(|line| line.strip_prefix(started)?.parse::<u32>().ok()).unwrap()
-    };
+    let count = || metrics::value(&server.metrics.encode(), &metrics::started("KV", "Range")).unwrap() as u32;
     // Each answer has a megabyte. Allowed are the unread answers, those in the making, and what the kernel
     // buffers. The rest waits.
     let allowed = 2 * (limits::UNREAD_ANSWER_BYTES >> 20) + 16;
@@ -493,11 +417,11 @@ async fn idle_connections_are_cheap_and_are_freed() {
 /// Opens a connection, makes one call, and leaves it idle.
 async fn idle(address: SocketAddr) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    let mut bytes = hello();
+    let mut bytes = unlimited_greeting();
     bytes.extend(call(1, "/etcdserverpb.KV/Range", &all_keys()));
     stream.write_all(&bytes).await.unwrap();
-    until(&mut stream, DATA).await;
-    until(&mut stream, HEADERS).await;
+    skip_to(&mut stream, DATA).await;
+    skip_to(&mut stream, HEADERS).await;
     stream
 }
 
@@ -520,8 +444,7 @@ async fn serializable_reads_need_no_quorum_and_linearizable_ones_wait_for_it() {
             unary::<_, pb::MemberListResponse>(&channel, "/etcdserverpb.Cluster/MemberList", request).await
         })
     };
-    let started = "grpc_server_started_total{grpc_method=\"MemberList\",grpc_service=\"etcdserverpb.Cluster\",grpc_type=\"unary\"} 1";
-    eventually("both arrived", || server.metrics.encode().contains(started)).await;
+    until_started(&server, "Cluster", "MemberList", 1).await;
     let local = pb::RangeRequest { serializable: true, ..all_keys() };
     let answer: pb::RangeResponse = unary(&channel, "/etcdserverpb.KV/Range", local).await.unwrap();
     assert_eq!(answer.count, 1);
@@ -571,7 +494,7 @@ async fn connections_are_bounded_and_a_closed_one_makes_room() {
     assert_eq!((open.get(), refused.full.get()), (2, 1));
     drop(first);
     eventually("one has left", || open.get() == 1).await;
-    assert_eq!(fake::get(address, "/").await, (200, String::new(), "x".into()));
+    assert_eq!(get(address, "/").await, Reply { status: 200, kind: String::new(), body: "x".into() });
     stop.cancel();
     task.await.unwrap();
     drop(second);

@@ -26,7 +26,9 @@ mod names;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
+use harness::command::succeeds;
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec};
 use k8s_openapi::api::core::v1::{ConfigMap, Container, PodSpec, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -224,9 +226,7 @@ fn pods_are_told_who_they_are() {
 fn words_of_help() -> BTreeSet<String> {
     let mut words = BTreeSet::new();
     for command in ["serve", "get"] {
-        let program = env!("CARGO_BIN_EXE_setstone");
-        let help = std::process::Command::new(program).args([command, "--help"]).output().unwrap();
-        let help = String::from_utf8(help.stdout).unwrap();
+        let help = succeeds(Command::new(env!("CARGO_BIN_EXE_setstone")).args([command, "--help"]));
         words.extend(help.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').map(ToOwned::to_owned));
     }
     words

@@ -9,12 +9,8 @@ mod kube_shapes;
 mod leases;
 #[path = "members/locks.rs"]
 mod locks;
-#[allow(clippy::disallowed_methods)]
-#[path = "cluster/ports.rs"]
-mod ports;
 #[path = "members/restore.rs"]
 mod restore;
+mod support;
 #[path = "members/tls.rs"]
 mod tls;
-#[path = "cluster/waiting.rs"]
-mod waiting;

@@ -39,8 +39,6 @@ mod members;
 mod monitoring;
 #[path = "node/pages.rs"]
 mod pages;
-#[path = "cluster/ports.rs"]
-mod ports;
 #[path = "node/process.rs"]
 mod process;
 #[path = "node/quota.rs"]
@@ -63,18 +61,15 @@ mod sick;
 mod signals;
 #[path = "node/snapshots.rs"]
 mod snapshots;
+mod support;
 #[path = "node/sweep.rs"]
 mod sweep;
 #[path = "node/traces.rs"]
 mod traces;
 #[path = "node/unknown.rs"]
 mod unknown;
-#[path = "cluster/usage.rs"]
-mod usage;
 #[path = "node/volumes.rs"]
 mod volumes;
-#[path = "cluster/waiting.rs"]
-mod waiting;
 #[path = "node/watch.rs"]
 mod watch;
 #[path = "../examples/watch.rs"]

@@ -3,8 +3,6 @@
 #[path = "offline.rs"]
 mod offline;
 
-use std::net::TcpStream;
-
 use super::stores::{Breaking, Cloud, Limit, ObjectStore};
 use super::*;
 
@@ -36,15 +34,8 @@ fn a_backup_goes_to_a_file_or_to_standard_output() {
     let input = std::fs::File::open(&copy).unwrap();
     let unpacked = setstone(&["snapshot", "status", "-"]).stdin(input).output().unwrap();
     assert_eq!((code(&unpacked), stdout(&unpacked)), (0, stdout(&status)), "{}", stderr(&unpacked));
-    let nowhere = member.run(&["snapshot", "save", "/none/a.db"]);
-    assert_eq!(code(&nowhere), 1);
-    assert!(stderr(&nowhere).contains("/none/a.db: No such file"), "{}", stderr(&nowhere));
-    let unknown = member.run(&["snapshot", "save", "ftp://a/b"]);
-    assert!(
-        code(&unknown) == 2 && stderr(&unknown).contains("ftp:// is not supported"),
-        "{}",
-        stderr(&unknown)
-    );
+    assert_fails(&member.run(&["snapshot", "save", "/none/a.db"]), 1, "/none/a.db: No such file");
+    assert_fails(&member.run(&["snapshot", "save", "ftp://a/b"]), 2, "ftp:// is not supported");
 }
 
 /// A value of 1.4 MB that does not compress.
@@ -70,9 +61,7 @@ fn goes_there_and_back(cloud: Cloud) {
     let member = Member::start(&["--memory", "--level-delay", "0s"]);
     for key in 0..15 {
         let mut put = setstone(&["put", &format!("k{key}"), "-", "--endpoints", &member.endpoint]);
-        let mut put = put.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
-        put.stdin.take().unwrap().write_all(&value(key)).unwrap();
-        assert!(ended(&mut put).success());
+        assert_eq!(code(&run_with_input(&mut put, value(key))), 0);
     }
     let saved = cloud.place("backups/by-hand/a.db");
     let save = |to: &str| store.run(&["snapshot", "save", to, "--endpoints", &member.endpoint]);
@@ -86,7 +75,7 @@ fn goes_there_and_back(cloud: Cloud) {
         (cloud.place("backups"), "add the name of the backup"),
     ] {
         let failed = save(&place);
-        assert!(code(&failed) == 1 && stderr(&failed).contains(said), "{}", stderr(&failed));
+        assert_fails(&failed, 1, said);
         assert!(stderr(&failed).contains(&place), "{}", stderr(&failed));
     }
     refuses_strangers(&store);
@@ -101,8 +90,7 @@ fn refuses_strangers(store: &ObjectStore) {
     };
     let mut stranger = setstone(&["snapshot", "list", &store.cloud.place("backups")]);
     let denied = store.settings(&mut stranger, &store.address).env(name, wrong).output().unwrap();
-    assert_eq!(code(&denied), 1);
-    assert!(stderr(&denied).contains("the credentials do not permit this"), "{}", stderr(&denied));
+    assert_fails(&denied, 1, "the credentials do not permit this");
 }
 
 /// The connection to the object store ends for good in the second part of an upload.
@@ -130,12 +118,7 @@ fn comes_back(store: &ObjectStore, member: &Member, saved: &str) {
     let missing = store.run(&["snapshot", "status", &store.cloud.place("backups/by-hand/c.db")]);
     assert!(stderr(&missing).contains("there is no backup of this name"), "{}", stderr(&missing));
 
-    let (endpoint, admin) = (free_address(), free_address());
-    let mut serve = setstone(&["serve", "--memory", "--exit-with-stdin", "--seed", saved]);
-    serve.args(["--listen-client", &endpoint, "--listen-admin", &admin]);
-    let serve = store.settings(&mut serve, &store.address).stdin(Stdio::piped()).stderr(Stdio::piped());
-    let mut seeded = Member { process: serve.spawn().unwrap(), endpoint, admin };
-    seeded.wait_ready();
+    let seeded = Member::start_as(store.settings(&mut serve(&["--memory", "--seed", saved]), &store.address));
     assert_eq!(stdout(&seeded.run(&["get", "k", "--prefix", "--count-only"])).trim(), "15");
 }
 
@@ -148,36 +131,13 @@ fn a_member_makes_backups_by_itself() {
     let mut made = Vec::new();
     // A restart within the interval makes no second backup.
     for _ in 0..2 {
-        let (endpoint, admin) = (free_address(), free_address());
-        let mut serve = setstone(&["serve", "--data-dir", &data, "--exit-with-stdin"]);
-        serve.args(["--listen-client", &endpoint, "--listen-admin", &admin]);
-        serve.args(["--backup-to", "s3://backups/auto", "--backup-every", "24h"]);
-        let process = store
-            .settings(&mut serve, &store.address)
-            .stdin(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut member = Member { process, endpoint, admin };
-        member.wait_ready();
-        let begin = Instant::now();
-        while !has_backup(&member.admin) {
-            assert!(begin.elapsed() < PATIENCE, "{:?}", store.objects("auto"));
-        }
+        let mut serve =
+            serve(&["--data-dir", &data, "--backup-to", "s3://backups/auto", "--backup-every", "24h"]);
+        let member = Member::start_as(store.settings(&mut serve, &store.address));
+        until("a backup", || (member.process.metric("setstone_backup_time_seconds") != 0.0).then_some(()));
         made = store.objects("auto");
         assert_eq!(made.len(), 1, "{made:?}");
-        member.signal(Signal::TERM);
-        assert!(member.ended().success());
+        member.stop();
     }
     assert!(made[0].starts_with("setstone-") && made[0].ends_with("-m0.snapshot"), "{made:?}");
-}
-
-/// Whether the member knows of a backup, by its metrics.
-fn has_backup(admin: &str) -> bool {
-    let mut stream = TcpStream::connect(admin).unwrap();
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    let time = answer.lines().find_map(|line| line.strip_prefix("setstone_backup_time_seconds "));
-    time.is_some_and(|time| time != "0")
 }

@@ -69,23 +69,6 @@ impl Folder {
     }
 }
 
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let begin = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(begin.elapsed() < PATIENCE, "not in time: {what}");
-        // The state is in another process, so it is polled. The pause leaves that process the processor.
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
-fn json(output: &Output) -> Value {
-    assert_eq!(code(output), 0, "{}", stderr(output));
-    serde_json::from_slice(&output.stdout).unwrap()
-}
-
 /// Runs a write, and returns its revision.
 fn write(member: &Member, line: &str) -> i64 {
     member.must(line).split_whitespace().last().unwrap().parse().unwrap()
@@ -97,14 +80,12 @@ fn grant(member: &Member, seconds: u32) -> String {
 
 /// Returns what a member logs about a seed that founds no cluster.
 fn refusal_of_seed(arguments: &[&str]) -> String {
-    let mut serve = setstone(&["serve", "--memory", "--exit-with-stdin", "--listen-admin", "none"]);
-    serve.args(["--listen-client", &free_address()]).args(arguments);
-    let process = serve.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut member = Member { process, endpoint: String::new(), admin: String::new() };
-    let log = std::io::BufReader::new(member.process.stderr.take().unwrap());
+    let mut member = harness::Member::spawn(serve(&["--memory"]).args(arguments));
     let ends =
-        |line: &String| line.contains("cannot start the cluster") || line.contains("the cluster started");
-    std::io::BufRead::lines(log).map(Result::unwrap).find(ends).unwrap()
+        |line: &&str| line.contains("cannot start the cluster") || line.contains("the cluster started");
+    let end = |process: &Process| process.log().lines().find(ends).map(str::to_owned);
+    block_on(member.process.until("the end of its start", |process| end(process).is_some()));
+    end(&member).unwrap()
 }
 
 #[test]
@@ -237,7 +218,7 @@ fn measured_status(folder: &Folder) -> (Output, u64) {
     let mut process = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut most = 0;
     until("the command ends", || {
-        most = most.max(usage::peak(process.id()).unwrap_or(0));
+        most = most.max(harness::usage::peak(process.id()).unwrap_or(0));
         process.try_wait().unwrap()
     });
     (process.wait_with_output().unwrap(), most)
@@ -353,12 +334,12 @@ fn after_a_rollback_of_the_volume_the_folder_has_the_newer_history() {
     let (data, copy, peer) =
         (folder.beside("data"), folder.beside("copy"), format!("http://{}", free_address()));
     let start = |more: &[&str]| {
-        let (endpoint, admin) = (free_address(), free_address());
-        let (client, metrics) = (format!("http://{endpoint}"), format!("http://{admin}"));
+        let [client, admin] = harness::ports::free_addresses();
+        let (url, metrics) = (format!("http://{client}"), format!("http://{admin}"));
         let mut etcd = setstone(&["etcd", "--data-dir", &data, "--listen-peer-urls", &peer]);
-        etcd.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]).args(more);
-        let process = etcd.args(["--listen-metrics-urls", &metrics]).stderr(Stdio::piped()).spawn().unwrap();
-        let member = Member { process, endpoint, admin };
+        etcd.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]).args(more);
+        let process = Process::start(etcd.args(["--listen-metrics-urls", &metrics]));
+        let member = Member::from(harness::Member { process, client, admin });
         until("it serves", || (code(&member.run(&["get", "a", "--count-only"])) == 0).then_some(()));
         member
     };
@@ -410,9 +391,5 @@ fn failed_backups_show_in_status_and_events() {
 }
 
 fn metric(member: &Member, name: &str) -> i64 {
-    let mut stream = std::net::TcpStream::connect(&member.admin).unwrap();
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap()
+    member.process.metric(name) as i64
 }

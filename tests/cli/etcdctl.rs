@@ -1,9 +1,10 @@
 //! Commands and flags that only etcdctl has.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use harness::blocking::block_on;
+use harness::command::assert_fails;
+use harness::web;
 
-use super::{Member, PATIENCE, code, setstone, stderr, stdout};
+use super::{Member, code, setstone, stderr, stdout};
 
 #[test]
 fn a_downgrade_is_refused_and_can_be_cancelled() {
@@ -22,8 +23,7 @@ fn the_memory_for_many_keys_is_measured_and_only_its_own_keys_are_deleted() {
     let member = Member::start(&["--memory"]);
     assert_eq!(code(&member.run(&["put", "data/k", "v"])), 0);
     let refused = member.run(&["check", "datascale", "--prefix", "data/"]);
-    assert_eq!(code(&refused), 1);
-    assert!(stderr(&refused).contains("prefix \"data/\" has keys"), "{}", stderr(&refused));
+    assert_fails(&refused, 1, "prefix \"data/\" has keys");
 
     let checked = member.run(&["check", "datascale", "--load", "s", "--auto-compact"]);
     assert_eq!(code(&checked), 0, "{}{}", stdout(&checked), stderr(&checked));
@@ -43,14 +43,9 @@ fn the_memory_for_many_keys_is_measured_and_only_its_own_keys_are_deleted() {
 
 /// Returns a token of the user root.
 fn token(member: &Member) -> String {
-    let mut stream = TcpStream::connect(&member.endpoint).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     let body = r#"{"name": "root", "password": "pw"}"#;
-    let head = "POST /v3/auth/authenticate HTTP/1.1\r\nHost: x\r\nConnection: close";
-    write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer.split_once("\"token\":\"").unwrap().1.split_once('"').unwrap().0.to_owned()
+    let answer = block_on(web::ask(member.process.client, "POST /v3/auth/authenticate", body));
+    answer.json()["token"].as_str().unwrap().to_owned()
 }
 
 #[test]

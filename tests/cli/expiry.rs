@@ -2,8 +2,7 @@
 
 use std::time::SystemTime;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
+use harness::certificates::pem;
 
 use super::*;
 
@@ -14,9 +13,6 @@ fn write_certificate(path: &Path, hours: u64) {
     (params.not_before, params.not_after) =
         (now - Duration::from_hours(2_400), now + Duration::from_hours(hours));
     let key = rcgen::KeyPair::generate().unwrap();
-    let pem = |label, der: &[u8]| {
-        format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", BASE64_STANDARD.encode(der))
-    };
     let text = pem("CERTIFICATE", params.self_signed(&key).unwrap().der())
         + &pem("PRIVATE KEY", &key.serialize_der());
     std::fs::write(path.with_extension("new"), text).unwrap();
@@ -45,9 +41,7 @@ fn status_warns_of_a_certificate_until_it_is_replaced() {
         assert!(line.unwrap().contains(first["expiry"].as_str().unwrap()));
     }
     write_certificate(&path, 90 * 24 + 12);
-    let (begin, status) = (Instant::now(), || output(&["status", "--admin", &member.admin]));
-    while !stdout(&status()).contains("expires in 90 days") {
-        assert!(begin.elapsed() < PATIENCE, "{}", stdout(&status()));
-    }
+    let status = || output(&["status", "--admin", &member.admin]);
+    until_printed("expires in 90 days", status);
     assert!(!stdout(&status()).contains("replace it"));
 }

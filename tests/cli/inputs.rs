@@ -2,16 +2,6 @@
 
 use super::*;
 
-/// Runs a command with this standard input.
-fn with_input(mut command: Command, input: &[u8]) -> Output {
-    let mut process =
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let (mut pipe, input) = (process.stdin.take().unwrap(), input.to_vec());
-    // The command may end before it has read all.
-    std::thread::spawn(move || pipe.write_all(&input));
-    process.wait_with_output().unwrap()
-}
-
 #[track_caller]
 fn assert_refused(done: &Output, reason: &str) {
     let said = stderr(done);
@@ -28,7 +18,7 @@ fn a_file_of_settings_has_a_limit_and_may_be_a_pipe() {
     ] {
         let run = |bytes: usize| {
             let text = wrong.to_owned() + &"x".repeat(bytes - wrong.len());
-            with_input(setstone(&[&command[..], &["/dev/stdin"]].concat()), text.as_bytes())
+            run_with_input(&mut setstone(&[&command[..], &["/dev/stdin"]].concat()), text)
         };
         assert_refused(&run(LIMIT), "many");
         assert_refused(&run(LIMIT + 1), "more than the limit of 1048576 bytes");
@@ -47,7 +37,7 @@ fn an_error_does_not_repeat_a_long_line_or_value() {
         (&etcd, format!("max-txn-ops: {long}"), "max-txn-ops"),
         (&["txn", "--endpoints", &free_address()], long.clone(), "line 1"),
     ] {
-        let done = with_input(setstone(command), text.as_bytes());
+        let done = run_with_input(&mut setstone(command), &text);
         assert_refused(&done, reason);
         assert!(!stderr(&done).contains("secret"));
     }
@@ -63,7 +53,7 @@ fn a_line_that_is_too_long_is_refused_and_not_cut() {
         ("txn", format!("\nput{}", " a".repeat(2_000)), "more than 1024 words"),
     ] {
         let arguments: Vec<_> = command.split(' ').chain(["--endpoints", &closed]).collect();
-        assert_refused(&with_input(setstone(&arguments), input.as_bytes()), reason);
+        assert_refused(&run_with_input(&mut setstone(&arguments), input), reason);
     }
 }
 
@@ -73,5 +63,5 @@ fn the_file_of_the_systems_authorities_has_a_limit() {
     file.as_file().set_len((16 << 20) + 1).unwrap();
     let mut command = setstone(&["snapshot", "status", &format!("https://{}/backup", free_address())]);
     command.env("SSL_CERT_FILE", file.path());
-    assert_refused(&with_input(command, b""), "the limit is 16777216");
+    assert_refused(&run_with_input(&mut command, b""), "the limit is 16777216");
 }

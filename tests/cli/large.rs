@@ -3,6 +3,7 @@
 //! store, and `SETSTONE_BIN` names an optimized binary.
 
 use bytes::Bytes;
+use harness::usage::peak;
 use setstone::backups::etcd::{Origin, Writer};
 use setstone::env::real_files::RealFiles;
 use setstone::env::{Files as _, files::Open};
@@ -10,7 +11,6 @@ use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item};
 use sha2::{Digest as _, Sha256};
 
-use super::usage::peak;
 use super::*;
 
 /// Memory that an operation may take beyond that of a member that only serves the store.
@@ -63,20 +63,13 @@ fn forget_peak(pid: u32) {
 /// Runs a command. Returns its own peak and the time that it took.
 fn measured(member: &Member, arguments: &[&str]) -> (u64, Duration) {
     let begin = Instant::now();
-    let mut command = setstone(&[arguments, &["--endpoints", &member.endpoint]].concat());
-    let mut process =
-        command.stdout(Stdio::null()).stderr(Stdio::piped()).stdin(Stdio::null()).spawn().unwrap();
+    let mut process = Process::start(setstone(arguments).args(["--endpoints", &member.endpoint]));
     let mut highest = 0;
-    let status = loop {
+    let status = retry(LONGEST, || {
         highest = peak(process.id()).unwrap_or(0).max(highest);
-        if let Some(status) = process.try_wait().unwrap() {
-            break status;
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    };
-    let mut said = String::new();
-    process.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-    assert!(status.success(), "{said}");
+        process.status().ok_or("the command ends")
+    });
+    assert!(status.success());
     (highest, begin.elapsed())
 }
 
@@ -107,22 +100,15 @@ fn a_large_store_takes_no_more_memory_than_a_small_one() {
     let start = |more: &[&str]| {
         let begin = Instant::now();
         let common = ["--data-dir", &data, "--level-delay", "0s", "--quota-backend-bytes", "8GiB"];
-        let (endpoint, admin) = (free_address(), free_address());
-        let listen = ["--listen-client", &endpoint, "--listen-admin", &admin, "--exit-with-stdin"];
-        let mut serve = setstone(&[&["serve"], &common[..], &listen, more].concat());
-        let process = serve.stdin(Stdio::piped()).stderr(Stdio::inherit()).spawn().unwrap();
-        let mut member = Member { process, endpoint, admin };
-        while code(&output(&["status", "--admin", &member.admin])) != 0 {
-            assert!(member.process.try_wait().unwrap().is_none() && begin.elapsed() < LONGEST);
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        (member, begin.elapsed())
+        let mut member = harness::Member::spawn(serve(&common).args(more));
+        member.patience = LONGEST;
+        block_on(member.serves());
+        (Member::from(member), begin.elapsed())
     };
     let mut rows = Vec::new();
-    let (mut member, took) = start(&["--seed", &seed]);
+    let (member, took) = start(&["--seed", &seed]);
     rows.push(("start from the backup: member", peak(member.process.id()).unwrap(), took));
-    member.signal(Signal::TERM);
-    assert!(member.ended().success());
+    member.stop();
     let (member, took) = start(&[]);
     let pid = member.process.id();
     let normal = peak(pid).unwrap();

@@ -55,19 +55,11 @@ fn an_interrupted_load_deletes_its_keys_unless_they_are_to_stay() {
     let count = || stdout(&member.run(&["get", "--prefix", "load/", "--count-only"])).trim().to_owned();
     for (more, left) in [(&[][..], false), (&["--keep"], true)] {
         let load = ["bench", "put", "--clients", "2", "--duration", "10m", "--key-prefix", "load/"];
-        let mut load = setstone(&[&load, more, &["--endpoints", &member.endpoint]].concat())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let begin = Instant::now();
-        while count() == "0" {
-            assert!(begin.elapsed() < PATIENCE, "it writes nothing");
-        }
-        kill_process(Pid::from_child(&load), Signal::INT).unwrap();
-        assert_eq!(ended(&mut load).code(), Some(0));
-        let mut report = String::new();
-        load.stdout.take().unwrap().read_to_string(&mut report).unwrap();
+        let mut load = Process::start(setstone(&load).args(more).args(["--endpoints", &member.endpoint]));
+        until("it writes", || (count() != "0").then_some(()));
+        load.signal(Signal::INT);
+        assert_eq!(block_on(load.exit_code()), 0);
+        let report = load.stdout();
         assert!(report.contains("requests/s"), "{report}");
         assert_eq!(count() != "0", left, "{more:?}");
     }

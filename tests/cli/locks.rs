@@ -1,37 +1,25 @@
 //! `lock` and `elect` as scripts use them.
 
-use std::io::{BufRead as _, BufReader, Lines};
-use std::process::ChildStdout;
+use std::io::{BufRead as _, BufReader};
 
 use super::*;
 
 /// A running command and its output.
 struct Running {
-    process: Child,
+    process: Process,
     lines: mpsc::Receiver<String>,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 impl Running {
     fn start(member: &Member, arguments: &[&str]) -> Self {
-        let mut process = setstone(&[&["--endpoints", &member.endpoint], arguments].concat())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let printed: Lines<BufReader<ChildStdout>> = BufReader::new(process.stdout.take().unwrap()).lines();
-        let (tell, lines) = mpsc::channel();
+        let mut command = setstone(&[&["--endpoints", &member.endpoint], arguments].concat());
+        let mut process = Process::start_with(&mut command, |command| {
+            command.stdout(Stdio::piped()).stderr(Stdio::piped())
+        });
+        let (printed, (tell, lines)) =
+            (BufReader::new(process.child.stdout.take().unwrap()), mpsc::channel());
         std::thread::spawn(move || {
-            for line in printed.map_while(Result::ok) {
-                let _ = tell.send(line);
-            }
+            printed.lines().map_while(Result::ok).try_for_each(|line| tell.send(line))
         });
         Self { process, lines }
     }
@@ -40,26 +28,19 @@ impl Running {
         self.lines.recv_timeout(PATIENCE).expect("it prints nothing")
     }
 
-    fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.process), signal).unwrap();
-    }
-
     /// Waits for the end of the command. Returns its exit code and its error output.
     fn end(mut self) -> (Option<i32>, String) {
-        let status = ended(&mut self.process);
+        let status = block_on(self.process.ended());
         let mut errors = String::new();
-        self.process.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
+        self.process.child.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
         (status.code(), errors)
     }
 }
 
 /// Waits until a queue has this number of keys.
 fn queued(member: &Member, name: &str, count: usize) {
-    let begin = Instant::now();
-    let expected = format!("{count}\n");
-    while stdout(&member.run(&["get", "--prefix", &format!("{name}/"), "--count-only"])) != expected {
-        assert!(begin.elapsed() < PATIENCE, "{name} does not get {count} keys");
-    }
+    let found = || member.run(&["get", "--prefix", &format!("{name}/"), "--count-only"]);
+    until(&format!("{name} has {count} keys"), || (stdout(&found()) == format!("{count}\n")).then_some(()));
 }
 
 #[test]
@@ -74,8 +55,7 @@ fn a_lock_is_held_while_a_command_runs_and_its_exit_code_comes_through() {
     let ran = output(&["--endpoints", &member.endpoint, "lock", "job", "true"]);
     assert_eq!(code(&ran), 0, "{}", stderr(&ran));
     let ran = output(&["--endpoints", &member.endpoint, "lock", "job", "/no/such/program"]);
-    assert_eq!(code(&ran), 1);
-    assert!(stderr(&ran).contains("/no/such/program"), "{}", stderr(&ran));
+    assert_fails(&ran, 1, "/no/such/program");
     let ran = output(&["--endpoints", &member.endpoint, "lock", "job", "--", "sh", "-c", "kill -9 $$"]);
     assert_eq!(code(&ran), 137);
     queued(&member, "job", 0);
@@ -94,13 +74,13 @@ fn a_lock_passes_on_when_its_holder_is_interrupted_and_one_that_waits_leaves_the
     queued(&member, "turn", 2);
     let next = Running::start(&member, &["lock", "--ttl", "60", "turn"]);
     queued(&member, "turn", 3);
-    waits.signal(Signal::TERM);
+    waits.process.signal(Signal::TERM);
     let (code, errors) = waits.end();
     assert_eq!(code, Some(1));
     assert!(errors.contains("interrupted before"), "{errors}");
     queued(&member, "turn", 2);
     assert!(next.lines.try_recv().is_err(), "it does not have the lock yet");
-    holder.signal(Signal::INT);
+    holder.process.signal(Signal::INT);
     assert_eq!(holder.end(), (Some(0), String::new()));
     assert!(next.line().starts_with("turn/"));
 
@@ -131,7 +111,7 @@ fn an_election_is_won_watched_and_passed_on() {
     assert_eq!((observer.line(), observer.line()), (key, "one".into()));
     let second = Running::start(&member, &["elect", "--json", "boss", "two"]);
     queued(&member, "boss", 2);
-    first.signal(Signal::TERM);
+    first.process.signal(Signal::TERM);
     assert_eq!(first.end(), (Some(0), String::new()));
     let leads: serde_json::Value = serde_json::from_str(&second.line()).unwrap();
     assert_eq!(leads["value"], "two");
@@ -140,7 +120,7 @@ fn an_election_is_won_watched_and_passed_on() {
     let (code, errors) = second.end();
     assert_eq!(code, Some(1));
     assert!(errors.contains("leadership was lost"), "{errors}");
-    observer.signal(Signal::INT);
+    observer.process.signal(Signal::INT);
     assert_eq!(observer.end(), (Some(0), String::new()));
     for wrong in [&["elect", "boss"][..], &["elect", "-l", "boss", "x"], &["elect"]] {
         assert_eq!(super::code(&output(wrong)), 2, "{wrong:?}");

@@ -1,7 +1,8 @@
 //! Backups from the data directory of a stopped member.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
+
+use harness::files::contents;
 
 use super::*;
 
@@ -21,34 +22,16 @@ fn fill(member: &Member) {
     }
 }
 
-fn stop(mut member: Member) {
-    member.signal(Signal::TERM);
-    assert!(member.ended().success());
-}
-
-/// Returns all files below a directory with their contents.
-fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut found = BTreeMap::new();
-    for path in std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir() {
-            found.extend(files(&path));
-        } else {
-            found.insert(path.clone(), std::fs::read(path).unwrap());
-        }
-    }
-    found
-}
-
 /// Changes every copy of the value of a key below a directory, in place. `damage` gets the bytes around the value.
 fn damage(directory: &Path, key: usize, damage: impl Fn(&mut [u8])) {
     use std::os::unix::fs::FileExt as _;
     let (marker, mut count) = (format!("<value of k{key:02}>"), 0);
     // All files are read first, because two names may share one.
-    for (path, mut bytes) in files(directory) {
+    for (path, mut bytes) in contents(directory) {
         let places = bytes.windows(marker.len()).enumerate().filter(|(_, found)| *found == marker.as_bytes());
         for at in places.map(|(at, _)| at.saturating_sub(36)).collect::<Vec<_>>() {
             damage(&mut bytes[at..at + 100]);
-            let file = std::fs::File::options().write(true).open(&path).unwrap();
+            let file = std::fs::File::options().write(true).open(directory.join(&path)).unwrap();
             file.write_all_at(&bytes[at..at + 100], at as u64).unwrap();
             count += 1;
         }
@@ -62,11 +45,11 @@ fn flip(around: &mut [u8]) {
 
 /// Saves a backup beside the data directory, and checks that this changes nothing in it.
 fn save(data: &Path, more: &[&str]) -> (Output, PathBuf) {
-    let (before, file) = (files(data), data.with_extension("db"));
+    let (before, file) = (contents(data), data.with_extension("db"));
     let _ = std::fs::remove_file(&file);
     let arguments = ["snapshot", "save", "--data-dir", data.to_str().unwrap(), file.to_str().unwrap()];
     let saved = output(&[&arguments, more].concat());
-    assert!(files(data) == before, "the directory was changed");
+    assert!(contents(data) == before, "the directory was changed");
     assert_eq!(file.exists(), code(&saved) == 0, "{}", stderr(&saved));
     (saved, file)
 }
@@ -109,12 +92,12 @@ fn a_snapshot_and_the_log_stand_in_for_the_state() {
     fill(&member);
     let online = directory.path().join("online.db");
     assert_eq!(code(&member.run(&["snapshot", "save", online.to_str().unwrap()])), 0);
-    stop(member);
+    member.stop();
     // A seed is in the snapshot alone.
     let seeded = directory.path().join("seeded");
     let member = start(&seeded, &["--seed", online.to_str().unwrap()]);
     assert_eq!(code(&member.run(&["del", "k03"])), 0);
-    stop(member);
+    member.stop();
     std::fs::remove_dir_all(seeded.join("state")).unwrap();
     let (saved, file) = save(&seeded, &[]);
     assert_eq!(code(&saved), 0, "{}", stderr(&saved));
@@ -132,10 +115,10 @@ fn a_salvage_names_what_it_could_not_save() {
     let member = start(&data, &[]);
     assert_eq!(code(&member.run(&["put", "k04", "an older value"])), 0);
     fill(&member);
-    stop(member);
+    member.stop();
     damage(&data, 4, flip);
     let (refused, _) = save(&data, &[]);
-    assert!(code(&refused) == 12 && stderr(&refused).contains("--salvage"), "{}", stderr(&refused));
+    assert_fails(&refused, 12, "--salvage");
     let (saved, file) = save(&data, &["--salvage"]);
     let said = stdout(&saved);
     assert!(said.contains("NOT complete") && said.ends_with("could not be saved:\n  k04\n"), "{said}");

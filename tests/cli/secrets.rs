@@ -4,8 +4,6 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use rustix::process::Signal;
-
 use super::{Member, code, output, setstone, stderr, stdout};
 
 fn mode(path: &Path) -> u32 {
@@ -25,12 +23,11 @@ fn data_directories_and_backups_belong_to_their_owner() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
     let (data, backup) = (path("new/data"), path("backup.db"));
-    let mut member = Member::start(&["--data-dir", &data]);
+    let member = Member::start(&["--data-dir", &data]);
     assert_eq!(code(&member.run(&["put", "secret", "value"])), 0);
     std::fs::write(&backup, "an older backup that all may read").unwrap();
     assert_eq!(code(&member.run(&["snapshot", "save", &backup])), 0);
-    member.signal(Signal::TERM);
-    member.ended();
+    member.stop();
     for made in [directory.path(), Path::new(&path("new")), Path::new(&data)] {
         assert_private(made);
     }
@@ -38,10 +35,9 @@ fn data_directories_and_backups_belong_to_their_owner() {
     // As an earlier version left it, and as the kubelet does for `fsGroup`.
     for (before, after) in [(0o755, 0o700), (0o2775, 0o2770)] {
         std::fs::set_permissions(&data, Permissions::from_mode(before)).unwrap();
-        let mut member = Member::start(&["--data-dir", &data]);
+        let member = Member::start(&["--data-dir", &data]);
         assert_eq!(stdout(&member.run(&["get", "secret", "--value-only"])), "value");
-        member.signal(Signal::TERM);
-        member.ended();
+        member.stop();
         assert_eq!(mode(Path::new(&data)), after);
     }
 }
@@ -66,7 +62,7 @@ fn no_message_has_the_password_of_a_url() {
         ] {
             let arguments = arguments.replace("URL", &format!("alice:{password}@{closed}"));
             let output = output(&arguments.split(' ').collect::<Vec<_>>());
-            let said = format!("{}{}", stdout(&output), stderr(&output));
+            let said = harness::command::said(&output);
             assert!(
                 code(&output) != 0 && !said.is_empty() && !said.contains("hunter2"),
                 "{arguments}: {said}"

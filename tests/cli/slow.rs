@@ -1,19 +1,22 @@
 //! Log lines about slow requests, `setstone top` and `setstone log-level`.
 
 use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 
-use rustix::process::Signal;
+use harness::blocking::block_on;
+use harness::ports::connect_from;
+use harness::web::{Connection, request};
 use serde_json::Value;
-use socket2::{Domain, Socket, Type};
 
 use super::{Member, code, stderr, stdout};
 
 /// Stops a member, and returns its log, which must be JSON.
-fn lines(mut member: Member) -> Vec<Value> {
-    member.signal(Signal::TERM);
-    assert!(member.ended().success());
-    member.log().lines().map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}"))).collect()
+fn lines(member: Member) -> Vec<Value> {
+    member
+        .stop()
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}")))
+        .collect()
 }
 
 #[test]
@@ -93,27 +96,23 @@ fn the_log_level_changes_while_the_member_runs() {
 }
 
 /// Sets the level to `off` through a connection from this address. Returns the status.
-fn turn_log_off(member: &Member, from: [u8; 4], header: &str) -> String {
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-    socket.bind(&SocketAddr::from((from, 0)).into()).unwrap();
-    socket.connect(&member.admin.parse::<SocketAddr>().unwrap().into()).unwrap();
-    let (mut stream, body, mut answer) = (TcpStream::from(socket), r#"{"Level":"off"}"#, String::new());
-    let head = format!("Host: a\r\nConnection: close\r\nContent-Length: {}\r\n{header}", body.len());
-    let request = format!("PUT /config/local/log HTTP/1.1\r\n{head}\r\n\r\n{body}");
-    stream.write_all(request.as_bytes()).unwrap();
-    stream.read_to_string(&mut answer).unwrap();
-    answer.split(' ').nth(1).unwrap().to_owned()
+fn turn_log_off(member: &Member, from: [u8; 4], header: &str) -> u16 {
+    let put = request("PUT /config/local/log", &[header.split_once(": ").unwrap()], r#"{"Level":"off"}"#);
+    block_on(async {
+        let stream = connect_from(from, member.process.admin).await;
+        Connection::over(stream).await.ask(put).await.unwrap().status
+    })
 }
 
 #[test]
 fn no_sidecar_turns_the_log_off_and_a_change_is_logged_first() {
     let member = Member::start(&["--memory", "--log-format", "json"]);
-    assert_eq!(turn_log_off(&member, [127, 0, 0, 6], "Accept: */*"), "403");
+    assert_eq!(turn_log_off(&member, [127, 0, 0, 6], "Accept: */*"), 403);
     for header in ["X-Forwarded-Proto: http", "Forwarded: for=192.0.2.1", "l5d-client-id: a", "Via: 1.1 a"] {
-        assert_eq!(turn_log_off(&member, [127, 0, 0, 1], header), "403", "{header}");
+        assert_eq!(turn_log_off(&member, [127, 0, 0, 1], header), 403, "{header}");
     }
     assert_eq!(stdout(&super::output(&["log-level", "--admin", &member.admin])).trim(), "info");
-    assert_eq!(turn_log_off(&member, [127, 0, 0, 1], "Accept: */*"), "204");
+    assert_eq!(turn_log_off(&member, [127, 0, 0, 1], "Accept: */*"), 204);
     let lines = lines(member);
     let changes: Vec<&Value> =
         lines.iter().filter(|line| line["message"] == "the log level was changed").collect();

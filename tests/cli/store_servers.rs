@@ -3,15 +3,15 @@
 //!
 //! The unit tests of `backups::place` use this file too.
 
-use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use chrono::DateTime;
+use harness::blocking::block_on;
+use harness::{Process, web};
 
 use super::free_address;
 
@@ -26,19 +26,13 @@ pub enum Cloud {
 const ACCOUNT: &str = "devstoreaccount1";
 const KEY: &str = "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw==";
 
-/// A server on loopback, with the bucket `backups`. Each protocol needs a program on the `PATH`.
+/// A server on loopback, with the bucket `backups`. Each protocol needs a program on the `PATH`, which
+/// `.ci/object-stores` builds.
 pub struct ObjectStore {
     pub cloud: Cloud,
     pub address: String,
-    process: Child,
+    _process: Process,
     _directory: tempfile::TempDir,
-}
-
-impl Drop for ObjectStore {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 impl Cloud {
@@ -102,21 +96,10 @@ impl ObjectStore {
         }
         let address = free_address();
         let (_, port) = address.rsplit_once(':').unwrap();
-        let process = Command::new(cloud.program())
-            .args(cloud.arguments(port, directory.path()))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap_or_else(|error| panic!("{}: {error}; .ci/object-stores builds it", cloud.program()));
-        let mut store = Self { cloud, process, address, _directory: directory };
-        let begin = Instant::now();
-        while TcpStream::connect(&store.address).is_err() {
-            assert!(store.process.try_wait().unwrap().is_none(), "the object store has ended");
-            assert!(begin.elapsed() < Duration::from_mins(1));
-            // Only a connection shows that the server listens. The pause leaves it the processor.
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let mut process =
+            Process::start(Command::new(cloud.program()).args(cloud.arguments(port, directory.path())));
+        block_on(process.until("it listens", |_| TcpStream::connect(&address).is_ok()));
+        let store = Self { cloud, address, _process: process, _directory: directory };
         if cloud == Cloud::Azure {
             store.create_container();
         }
@@ -128,22 +111,21 @@ impl ObjectStore {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
         let date = DateTime::from_timestamp(since.as_secs().cast_signed(), 0)
             .unwrap()
-            .format("%a, %d %b %Y %H:%M:%S GMT");
-        let headers = format!("x-ms-date:{date}\nx-ms-version:2021-08-06\n");
-        let signed =
-            format!("PUT{}{headers}/{ACCOUNT}/{ACCOUNT}/backups\nrestype:container", "\n".repeat(12));
+            .format("%a, %d %b %Y %H:%M:%S GMT")
+            .to_string();
+        let signed = format!("x-ms-date:{date}\nx-ms-version:2021-08-06\n/{ACCOUNT}/{ACCOUNT}/backups");
+        let signed = format!("PUT{}{signed}\nrestype:container", "\n".repeat(12));
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &BASE64_STANDARD.decode(KEY).unwrap());
         let signature = BASE64_STANDARD.encode(ring::hmac::sign(&key, signed.as_bytes()));
-        let request = format!(
-            "PUT /{ACCOUNT}/backups?restype=container HTTP/1.1\r\nhost: {}\r\n{}authorization: SharedKey \
-             {ACCOUNT}:{signature}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
-            self.address,
-            headers.replace('\n', "\r\n"),
-        );
-        let mut stream = TcpStream::connect(&self.address).unwrap();
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        assert!(answer.starts_with("HTTP/1.1 201"), "{answer}");
+        let headers = [
+            ("host", &*self.address),
+            ("content-length", "0"),
+            ("x-ms-date", &date),
+            ("x-ms-version", "2021-08-06"),
+            ("authorization", &format!("SharedKey {ACCOUNT}:{signature}")),
+        ];
+        let put = web::request(&format!("PUT /{ACCOUNT}/backups?restype=container"), &headers, "");
+        let answer = block_on(web::try_ask(self.address.parse().unwrap(), put)).unwrap();
+        assert_eq!(answer.status, 201, "{answer:?}");
     }
 }

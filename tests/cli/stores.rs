@@ -4,6 +4,9 @@
 mod servers;
 
 use std::net::TcpStream;
+use std::sync::{Arc, Mutex};
+
+use harness::mock::Server;
 
 pub use servers::{Cloud, ObjectStore};
 
@@ -12,11 +15,7 @@ use super::*;
 impl ObjectStore {
     /// Adds the settings for this server, or for one in front of it, to a command.
     pub fn settings<'a>(&self, command: &'a mut Command, address: &str) -> &'a mut Command {
-        let is_cloud =
-            |name: &str| ["AWS_", "GOOGLE_", "GCE_", "AZURE_"].iter().any(|cloud| name.starts_with(cloud));
-        for (name, _) in std::env::vars().filter(|(name, _)| is_cloud(name)) {
-            command.env_remove(name);
-        }
+        harness::command::without_variables(command, &["AWS_", "GOOGLE_", "GCE_", "AZURE_"]);
         command.envs(self.cloud.variables(address))
     }
 
@@ -26,14 +25,13 @@ impl ObjectStore {
 
     /// Runs a command whose requests go to `address`.
     pub fn run_through(&self, address: &str, arguments: &[&str]) -> Output {
-        self.settings(&mut setstone(arguments), address).stdin(Stdio::null()).output().unwrap()
+        run(self.settings(&mut setstone(arguments), address))
     }
 
     pub fn objects(&self, folder: &str) -> Vec<String> {
         let listed =
             self.run(&["snapshot", "list", &self.cloud.place(&format!("backups/{folder}")), "--json"]);
-        assert_eq!(code(&listed), 0, "{}", stderr(&listed));
-        let list: serde_json::Value = serde_json::from_slice(&listed.stdout).unwrap();
+        let list = json(&listed);
         let names = list["backups"].as_array().unwrap().iter();
         names.map(|backup| backup["name"].as_str().unwrap().to_owned()).collect()
     }
@@ -42,8 +40,7 @@ impl ObjectStore {
 /// A server that passes bytes on to another one, and breaks connections.
 pub struct Breaking {
     pub address: String,
-    stop: mpsc::Sender<()>,
-    thread: Option<std::thread::JoinHandle<()>>,
+    _server: Server,
 }
 
 /// Which bytes count, and how many pass before the connection ends.
@@ -57,45 +54,23 @@ pub enum Limit {
 
 impl Breaking {
     pub fn before(back: &str, limit: Limit) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, back) = (listener.local_addr().unwrap().to_string(), back.to_owned());
-        let (stop, stopped) = mpsc::channel();
-        let thread = std::thread::spawn(move || {
-            let mut connections = Vec::new();
-            let left = std::sync::Arc::new(std::sync::Mutex::new(match limit {
-                Limit::Sent(bytes) => bytes,
-                Limit::Received(_) => u64::MAX,
-            }));
-            for number in 0.. {
-                let (client, _) = listener.accept().unwrap();
-                if stopped.try_recv().is_ok() {
-                    break;
-                }
-                let answered = match limit {
-                    Limit::Received(limits) => limits.get(number).copied().unwrap_or(u64::MAX),
-                    Limit::Sent(_) => u64::MAX,
-                };
-                let (left, server) = (left.clone(), TcpStream::connect(&back).unwrap());
-                connections.push(std::thread::spawn(move || pass(&client, &server, answered, &left)));
-            }
-            for connection in connections {
-                connection.join().unwrap();
-            }
+        let (sent, answers) = match limit {
+            Limit::Sent(bytes) => (bytes, &[][..]),
+            Limit::Received(limits) => (u64::MAX, limits),
+        };
+        let (back, left, mut answers) = (back.to_owned(), Arc::new(Mutex::new(sent)), answers.iter());
+        let server = Server::start(move |client| {
+            let answered = answers.next().copied().unwrap_or(u64::MAX);
+            let (left, server) = (left.clone(), TcpStream::connect(&back).unwrap());
+            // The thread ends with the command that has connected.
+            std::thread::spawn(move || pass(&client, &server, answered, &left));
         });
-        Self { address, stop, thread: Some(thread) }
-    }
-}
-
-impl Drop for Breaking {
-    fn drop(&mut self) {
-        let _ = self.stop.send(());
-        let _ = TcpStream::connect(&self.address);
-        let _ = self.thread.take().map(std::thread::JoinHandle::join);
+        Self { address: server.address.to_string(), _server: server }
     }
 }
 
 /// Passes bytes on in both directions until one of the limits is reached, or a side ends.
-fn pass(client: &TcpStream, server: &TcpStream, answered: u64, left: &std::sync::Mutex<u64>) {
+fn pass(client: &TcpStream, server: &TcpStream, answered: u64, left: &Mutex<u64>) {
     let end = || {
         let _ = server.shutdown(std::net::Shutdown::Both);
         let _ = client.shutdown(std::net::Shutdown::Both);

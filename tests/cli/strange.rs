@@ -1,7 +1,5 @@
 //! Damaged, truncated, foreign and contradictory files, given to `snapshot restore` and to `--seed`.
 
-use std::path::PathBuf;
-
 use bytes::Bytes;
 use setstone::backups::etcd::{Origin, Writer};
 use setstone::env::real_files::RealFiles;
@@ -104,11 +102,8 @@ fn saved(directory: &Path) -> (Member, Vec<u8>) {
 fn a_restore_of_a_strange_file_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let (member, sound) = saved(directory.path());
-    let begin = Instant::now();
     let newest = format!("\"cluster_level\":{}", setstone::identity::Level::NEWEST.0);
-    while !stdout(&member.run(&["status", "--json"])).contains(&newest) {
-        assert!(begin.elapsed() < PATIENCE, "{}", stdout(&member.run(&["status", "--json"])));
-    }
+    until_printed(&newest, || member.run(&["status", "--json"]));
     let before = member.run(&["get", "", "--prefix", "--json"]).stdout;
     let restore = |path: &Path| member.run(&["snapshot", "restore", path.to_str().unwrap(), "--yes"]);
     for (name, bytes, reason) in strange(directory.path(), &sound) {
@@ -123,12 +118,7 @@ fn a_restore_of_a_strange_file_changes_nothing() {
     let empty = directory.path().join("folder");
     std::fs::create_dir(&empty).unwrap();
     for path in [directory.path().join("nowhere"), empty] {
-        let refused = restore(&path);
-        assert!(
-            code(&refused) == 1 && stderr(&refused).contains(path.to_str().unwrap()),
-            "{}",
-            stderr(&refused)
-        );
+        assert_fails(&restore(&path), 1, path.to_str().unwrap());
     }
     let restored = restore(&directory.path().join("sound"));
     assert_eq!(code(&restored), 0, "{}", stderr(&restored));
@@ -139,35 +129,19 @@ fn no_cluster_starts_from_a_strange_file() {
     let directory = tempfile::tempdir().unwrap();
     let (source, sound) = saved(directory.path());
     drop(source);
-    let seed = directory.path().join("seed");
-    let (endpoint, admin) = (free_address(), free_address());
-    let data: PathBuf = directory.path().join("data");
-    let start = || {
-        let log = std::fs::File::create(directory.path().join("log")).unwrap();
-        let mut serve = setstone(&["serve", "--listen-client", &endpoint, "--listen-admin", &admin]);
-        serve
-            .args(["--exit-with-stdin", "--quota-backend-bytes", QUOTA, "--seed"])
-            .arg(&seed)
-            .arg("--data-dir")
-            .arg(&data);
-        let process = serve.stdin(Stdio::piped()).stderr(log).spawn().unwrap();
-        Member { process, endpoint: endpoint.clone(), admin: admin.clone() }
-    };
+    let [seed, data] = ["seed", "data"].map(|name| directory.path().join(name).display().to_string());
+    let arguments = ["--quota-backend-bytes", QUOTA, "--seed", &seed, "--data-dir", &data];
     for (name, bytes, reason) in strange(directory.path(), &sound) {
         std::fs::write(&seed, bytes).unwrap();
-        let member = start();
-        let begin = Instant::now();
-        loop {
-            let log = std::fs::read_to_string(directory.path().join("log")).unwrap();
-            if log.contains(reason) && log.contains(seed.to_str().unwrap()) {
-                break;
-            }
-            assert!(begin.elapsed() < PATIENCE, "{name}: {log}");
-        }
+        let mut member = Member::from(harness::Member::spawn(&mut serve(&arguments)));
+        block_on(
+            member
+                .process
+                .until(name, |member| [reason, &seed].iter().all(|text| member.log().contains(text))),
+        );
         assert_ne!(code(&member.run(&["get", "a", "--timeout", "100ms"])), 0, "{name}: it serves");
     }
     std::fs::write(&seed, &sound).unwrap();
-    let mut member = start();
-    member.wait_ready();
+    let member = Member::start(&arguments);
     assert_eq!(stdout(&member.run(&["get", "a", "--value-only"])).trim(), "sound");
 }

@@ -3,18 +3,19 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::os::fd::{FromRawFd, OwnedFd};
-use std::process::Child;
 use std::ptr::{null, null_mut};
 use std::sync::mpsc;
 
-use rustix::process::{Pid, Signal, kill_process};
+use harness::Process;
+use harness::blocking::block_on;
+use rustix::process::Signal;
 use rustix::termios::{LocalModes, tcgetattr};
 
-use super::{Member, PATIENCE, ended, free_address, output, setstone, stdout};
+use super::{Member, PATIENCE, free_address, output, setstone, stdout};
 
 /// A command on a pseudo-terminal. It is killed at the end.
 struct Session {
-    process: Child,
+    process: Process,
     /// The user's side of the terminal.
     keyboard: File,
     /// The command's side.
@@ -39,7 +40,9 @@ impl Session {
         let [user, terminal] = open_terminal();
         let modes = tcgetattr(&terminal).unwrap().local_modes;
         let side = || terminal.try_clone().unwrap();
-        let process = setstone(arguments).stdin(side()).stdout(side()).stderr(side()).spawn().unwrap();
+        let process = Process::start_with(&mut setstone(arguments), |command| {
+            command.stdin(side()).stdout(side()).stderr(side())
+        });
         let keyboard = File::from(user);
         let screen = std::io::BufReader::new(keyboard.try_clone().unwrap());
         let (sender, written) = mpsc::channel();
@@ -61,16 +64,9 @@ impl Session {
 
     /// Waits for the command to succeed, and returns the rest of its output.
     fn finish(&mut self) -> String {
-        assert_eq!(ended(&mut self.process).code(), Some(0));
+        assert_eq!(block_on(self.process.exit_code()), 0);
         File::from(self.terminal.try_clone().unwrap()).write_all(b"\0").unwrap();
         self.until("\0").trim_end_matches('\0').to_owned()
-    }
-}
-
-impl Drop for Session {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
@@ -83,7 +79,7 @@ fn q_and_signals_end_top_and_restore_the_terminal() {
         top.until("setstone-0");
         assert_ne!(tcgetattr(&top.terminal).unwrap().local_modes, top.modes);
         match signal {
-            Some(signal) => kill_process(Pid::from_child(&top.process), signal).unwrap(),
+            Some(signal) => top.process.signal(signal),
             None => top.keyboard.write_all(b"xq").unwrap(),
         }
         assert!(top.finish().ends_with("\x1b[?25h\x1b[?1049l"), "{signal:?}");

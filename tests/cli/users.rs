@@ -1,21 +1,15 @@
 //! Users, roles and passwords.
 
-use std::io::Write;
-use std::process::{Output, Stdio};
+use std::process::Output;
+
+use harness::command::run_with_input;
 
 use super::{Member, code, setstone, stderr, stdout};
 
 /// Runs a command that reads `line` from its standard input.
 fn type_in(member: &Member, arguments: &str, line: &str) -> Output {
     let arguments: Vec<_> = arguments.split(' ').collect();
-    let mut asked = setstone(&[&arguments[..], &["--endpoints", &member.endpoint]].concat())
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    asked.stdin.take().unwrap().write_all(line.as_bytes()).unwrap();
-    asked.wait_with_output().unwrap()
+    run_with_input(setstone(&arguments).args(["--endpoints", &member.endpoint]), line)
 }
 
 #[test]
@@ -95,8 +89,9 @@ fn a_root_password_that_the_cluster_does_not_use_is_a_warning_at_each_start() {
     let with_password = ["--root-password-file", &path("password"), "--bcrypt-cost", "4"];
     let warns = |data: &str, more: &[&str]| {
         let mut member = Member::start(&[&["--data-dir", &path(data)], more].concat());
-        drop(member.process.stdin.take());
-        member.log().contains("authentication is disabled although this member has a root password")
+        drop(member.process.child.stdin.take());
+        member.ended();
+        member.process.log().contains("authentication is disabled although this member has a root password")
     };
     assert!(!warns("new", &with_password));
     assert!(!warns("old", &[]));

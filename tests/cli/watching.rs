@@ -54,15 +54,13 @@ fn read(from: &mut impl BufRead, lines: usize) -> String {
 #[test]
 fn standard_input_says_what_to_watch() {
     let member = Member::start(&["--memory"]);
-    let mut watching = setstone(&["--endpoints", &member.endpoint, "watch", "-i"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut input = watching.stdin.take().unwrap();
-    let mut out = BufReader::new(watching.stdout.take().unwrap());
-    let mut complaints = BufReader::new(watching.stderr.take().unwrap());
+    let mut watch = setstone(&["--endpoints", &member.endpoint, "watch", "-i"]);
+    let mut watching = Process::start_with(&mut watch, |watch| {
+        watch.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped())
+    });
+    let mut input = watching.child.stdin.take().unwrap();
+    let mut out = BufReader::new(watching.child.stdout.take().unwrap());
+    let mut complaints = BufReader::new(watching.child.stderr.take().unwrap());
     // The watch starts at the first revision, so it does not matter whether it or the write comes first.
     writeln!(input, "watch a --rev 1\n").unwrap();
     assert_eq!(code(&member.run(&["put", "a", "one"])), 0);
@@ -93,7 +91,7 @@ fn standard_input_says_what_to_watch() {
     assert_eq!(code(&member.run(&["put", "a", "four"])), 0);
     assert_eq!(read(&mut out, 3), "PUT\na\nfour\n");
     drop(input);
-    assert_eq!(watching.wait().unwrap().code(), Some(0));
+    assert_eq!(block_on(watching.exit_code()), 0);
     assert_eq!((read(&mut out, 1), read(&mut complaints, 1)), (String::new(), String::new()));
 }
 

@@ -1,10 +1,9 @@
 //! Backups on a web server with TLS, whose connections break.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
+use harness::certificates::pem;
+use harness::mock;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
@@ -14,21 +13,17 @@ use super::*;
 struct Web {
     url: String,
     /// The certificate, as a file.
-    trusted: PathBuf,
-    _directory: tempfile::TempDir,
-    stop: mpsc::Sender<()>,
-    thread: Option<std::thread::JoinHandle<Vec<String>>>,
+    trusted: tempfile::NamedTempFile,
+    server: mock::Server,
+    requests: mpsc::Receiver<String>,
 }
 
 impl Web {
     /// `sent` limits the answers, in order. The rest is whole.
     fn start(content: Vec<u8>, sent: &'static [usize]) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let trusted = directory.path().join("ca.pem");
+        let trusted = tempfile::NamedTempFile::new().unwrap();
         let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-        let encoded = BASE64_STANDARD.encode(made.cert.der());
-        let pem = format!("-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n");
-        std::fs::write(&trusted, pem).unwrap();
+        std::fs::write(&trusted, pem("CERTIFICATE", made.cert.der())).unwrap();
         let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()));
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = ServerConfig::builder_with_provider(provider)
@@ -37,84 +32,49 @@ impl Web {
             .with_no_client_auth()
             .with_single_cert(vec![made.cert.der().clone()], key)
             .unwrap();
-        let (config, listener) = (Arc::new(config), TcpListener::bind("127.0.0.1:0").unwrap());
-        let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
-        let (stop, stopped) = mpsc::channel();
-        let thread = std::thread::spawn(move || {
-            let mut requests = Vec::new();
-            let mut sent = sent.iter();
-            loop {
-                let (stream, _) = listener.accept().unwrap();
-                if stopped.try_recv().is_ok() {
-                    return requests;
-                }
-                let mut stream = StreamOwned::new(ServerConnection::new(config.clone()).unwrap(), stream);
-                // A client that does not trust the certificate sends nothing.
-                let Some(request) = request(&mut stream) else { continue };
-                let limit = if request.starts_with("GET /a.db?") { sent.next() } else { None };
-                let _ = answer(&mut stream, &request, &content, limit.copied());
-                requests.push(request);
-            }
+        let (config, mut sent, (record, requests)) = (Arc::new(config), sent.iter(), mpsc::channel());
+        let server = mock::Server::start(move |stream| {
+            let mut stream = StreamOwned::new(ServerConnection::new(config.clone()).unwrap(), stream);
+            // A client that does not trust the certificate sends nothing.
+            let Ok(request) = mock::read_request(&mut stream) else { return };
+            let limit = if request.starts_with("GET /a.db?") { sent.next() } else { None };
+            let _ = answer(&mut stream, &request, &content, limit.copied());
+            let _ = record.send(request);
         });
-        Self { url, trusted, _directory: directory, stop, thread: Some(thread) }
+        Self { url: format!("https://localhost:{}", server.address.port()), trusted, server, requests }
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
-        let mut command = setstone(arguments);
-        command.env("SSL_CERT_FILE", &self.trusted).env("NO_PROXY", "localhost");
-        command.stdin(Stdio::null()).output().unwrap()
+        run(setstone(arguments).env("SSL_CERT_FILE", self.trusted.path()).env("NO_PROXY", "localhost"))
     }
 
     /// Ends the server, and returns the requests.
-    fn end(&mut self) -> Vec<String> {
-        let Some(thread) = self.thread.take() else { return Vec::new() };
-        let _ = self.stop.send(());
-        let _ = std::net::TcpStream::connect(self.url.replace("https://", ""));
-        thread.join().unwrap_or_default()
+    fn end(self) -> Vec<String> {
+        drop(self.server);
+        self.requests.iter().collect()
     }
-}
-
-impl Drop for Web {
-    fn drop(&mut self) {
-        self.end();
-    }
-}
-
-type Connection = StreamOwned<ServerConnection, std::net::TcpStream>;
-
-/// Reads the head of a request.
-fn request(stream: &mut Connection) -> Option<String> {
-    let (mut head, mut byte) = (Vec::new(), [0]);
-    while !head.ends_with(b"\r\n\r\n") {
-        stream.read_exact(&mut byte).ok()?;
-        head.push(byte[0]);
-    }
-    String::from_utf8(head).ok()
 }
 
 /// Sends a file or a part of it, but only `limit` bytes of the body. Then the connection ends.
 fn answer(
-    stream: &mut Connection,
+    stream: &mut impl Write,
     request: &str,
     content: &[u8],
     limit: Option<usize>,
 ) -> std::io::Result<()> {
     if !request.starts_with("GET /a.db?") {
-        return stream.write_all(b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
+        return mock::write_head(stream, "404 Not Found", &[], 0);
     }
     let asked =
         request.lines().find_map(|line| line.to_lowercase().strip_prefix("range: bytes=").map(str::to_owned));
     let from: Option<usize> = asked.map(|range| range.trim_end_matches('-').parse().unwrap());
     let status = if from.is_some() { "206 Partial Content" } else { "200 OK" };
     let range =
-        from.map(|from| format!("content-range: bytes {from}-{}/{}\r\n", content.len() - 1, content.len()));
-    let range = range.unwrap_or_default();
+        from.map(|from| format!("content-range: bytes {from}-{}/{}", content.len() - 1, content.len()));
+    let headers: Vec<&str> = range.as_deref().into_iter().chain(["etag: \"v1\""]).collect();
     let rest = &content[from.unwrap_or(0)..];
     let length = rest.len();
-    write!(
-        stream,
-        "HTTP/1.1 {status}\r\n{range}etag: \"v1\"\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n"
-    )?;
+    mock::write_head(stream, status, &headers, length)?;
     stream.write_all(&rest[..limit.unwrap_or(length).min(length)])?;
     stream.flush()
 }
@@ -125,7 +85,7 @@ fn a_backup_comes_from_a_web_server_whose_connections_break() {
     assert_eq!(code(&member.run(&["put", "large", &"x".repeat(100_000)])), 0);
     let saved = member.run(&["snapshot", "save", "-"]);
     assert_eq!(code(&saved), 0, "{}", stderr(&saved));
-    let mut web = Web::start(saved.stdout, &[50_000, 1, 30_000]);
+    let web = Web::start(saved.stdout, &[50_000, 1, 30_000]);
     let place = format!("{}/a.db?signature=secret", web.url);
     let status = web.run(&["snapshot", "status", &place, "--json"]);
     assert_eq!(code(&status), 0, "{}", stderr(&status));
@@ -137,8 +97,7 @@ fn a_backup_comes_from_a_web_server_whose_connections_break() {
     let said = stderr(&missing);
     assert!(code(&missing) == 1 && said.contains("/b.db: the server answered 404"), "{said}");
     assert!(!said.contains("secret"), "{said}");
-    let stranger = output(&["snapshot", "status", &place]);
-    assert!(code(&stranger) == 1 && stderr(&stranger).contains("certificate"), "{}", stderr(&stranger));
+    assert_fails(&output(&["snapshot", "status", &place]), 1, "certificate");
     let written = web.run(&["snapshot", "save", &place, "--endpoints", &member.endpoint]);
     assert!(stderr(&written).contains("a web server is only read"), "{}", stderr(&written));
 

@@ -1,11 +1,12 @@
 //! Restores under load, and first starts from a backup, while members and clients are killed.
 
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rustix::process::Signal;
+use harness::command::succeeds;
+use harness::waiting::{DEADLINE, until};
+use harness::{Process, Signal, signal_to};
 use setstone::Error;
 use setstone::client::{Answer, Client, Connection, Consistency, Watch, Watched, prefix_end};
 use setstone::identity::{Level, Ordinal};
@@ -17,8 +18,8 @@ use tokio::task::{JoinError, JoinHandle};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::upgrade::at_level;
-use super::waiting::{DEADLINE, until};
-use super::world::{World, range, signal_to, status_of};
+use super::world::{World, range, status_of};
+use crate::support::setstone;
 
 /// Number of keys in each restored content: six pieces.
 const KEYS: usize = 3_000;
@@ -211,26 +212,26 @@ async fn a_restore_that_loses_its_member_or_its_client_changes_nothing() {
 
     let file = world.file("backup.db");
     let pods = world.playground.endpoints().pods;
-    let setstone = |endpoints: &str, arguments: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_setstone"));
-        command.args(["--endpoints", endpoints, "snapshot"]).args(arguments).arg(&file);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        command
-    };
+    let file = file.to_str().unwrap();
     // Large enough that much is left to send when the client stops.
     for number in 0..40 {
         let put =
             Put { key: format!("large/{number}").into(), value: vec![7; 1 << 20].into(), ..Put::default() };
         until("a write succeeds", async || world.remote.put(put.clone()).await.ok()).await;
     }
-    let saved = setstone(&pods[0], &["save"]).output().unwrap();
-    assert!(saved.status.success(), "{}", String::from_utf8_lossy(&saved.stderr));
+    succeeds(&mut setstone(&["--endpoints", &pods[0], "snapshot", "save", file]));
     let count = |text: &str| (0..3).map(|pod| world.log_of(pod).matches(text).count()).sum::<usize>();
     let begun = count("restoring a backup");
-    let mut client = setstone(&pods.join(","), &["restore", "--yes"]).spawn().unwrap();
+    let client = Process::start(&mut setstone(&[
+        "--endpoints",
+        &pods.join(","),
+        "snapshot",
+        "restore",
+        "--yes",
+        file,
+    ]));
     until("the restore begins", async || (count("restoring a backup") > begun).then_some(())).await;
-    client.kill().unwrap();
-    client.wait().unwrap();
+    drop(client);
     load.saw(std::slice::from_ref(&before)).await;
 
     let load = Load::start(&world).await;
@@ -250,11 +251,7 @@ async fn a_founder_is_killed_while_it_starts_from_a_backup() {
         let (source, _) = begin().await;
         Restoring::half(source.member(source.leader().await), b's').await.finish().await.unwrap();
         let pods = source.playground.endpoints().pods;
-        let saved = Command::new(env!("CARGO_BIN_EXE_setstone"))
-            .args(["--endpoints", &pods[0], "snapshot", "save", &file])
-            .output()
-            .unwrap();
-        assert!(saved.status.success(), "{}", String::from_utf8_lossy(&saved.stderr));
+        succeeds(&mut setstone(&["--endpoints", &pods[0], "snapshot", "save", &file]));
         source.stop().await;
     }
     let world = World::begin(&["--seed", &file], |_| {}).await;

@@ -3,23 +3,21 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use harness::command::{json, run_async};
+use harness::waiting::until;
+use harness::{Signal, signal_to};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use rustix::process::Signal;
 use serde_json::Value;
 use setstone::client::{Client, Compact, Consistency, DeleteRange, Put, Remote, Txn, TxnOp};
 use setstone::env::real_files::RealFiles;
 use setstone::mvcc::KeyValue;
 use setstone::proto::content::item::Item as Kind;
 
-use super::waiting::until;
-use super::world::{World, range, signal_to};
+use super::world::{World, range};
 
 async fn setstone(arguments: &[&str]) -> Value {
-    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_setstone"));
-    let output = command.args(arguments).arg("--json").kill_on_drop(true).output().await.unwrap();
-    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    serde_json::from_slice(&output.stdout).unwrap()
+    json(&run_async(crate::support::setstone(&[arguments, &["--json"]].concat())).await)
 }
 
 /// Returns the ranges of revisions that can be restored.

@@ -4,20 +4,22 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use harness::command::succeeds;
+use harness::waiting::{DEADLINE, LOOK, until};
+use setstone::Config;
 use setstone::client::Client;
 use setstone::config::Data;
 use setstone::env::real_files::RealFiles;
 use setstone::identity::{IdentityFile, Level, Ordinal};
 use setstone::mvcc::command::Put;
 use setstone::playground::PodManagement;
-use setstone::{Config, Node};
 use tokio::time::Instant;
 
 use super::load::Load;
 use super::scaling::settled;
 use super::volumes::torn_out;
-use super::waiting::{DEADLINE, LOOK, until};
 use super::world::{World, status_of};
+use crate::support::{bytes_of, setstone, started};
 
 /// Checks that every pod that answers belongs to one cluster.
 pub async fn one_cluster(world: &World) {
@@ -40,10 +42,9 @@ async fn a_new_cluster_has_the_newest_level_and_takes_a_restore_through_a_follow
         }
         let follower = usize::from((world.leader().await + 1) % replicas);
         for arguments in [&["save"][..], &["restore", "--yes"]] {
-            let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_setstone"));
-            command.args(["--endpoints", &world.playground.endpoints().pods[follower], "snapshot"]);
-            let output = command.args(arguments).arg(world.file("backup.db")).output().unwrap();
-            assert!(output.status.success(), "{output:?}");
+            let mut command =
+                setstone(&["--endpoints", &world.playground.endpoints().pods[follower], "snapshot"]);
+            succeeds(command.args(arguments).arg(world.file("backup.db")));
         }
         world.stop().await;
     }
@@ -56,16 +57,12 @@ async fn an_embedded_member_starts_at_the_newest_level_with_or_without_a_seed() 
     for (name, seed) in [("empty", None), ("seeded", Some(backup.to_str().unwrap().parse().unwrap()))] {
         let directory = folder.path().join(name);
         let config = Config { data: Data::Directory(directory.clone()), seed, ..Config::in_memory(name) };
-        let node = Node::start(config).await.unwrap();
-        node.ready(Instant::now() + DEADLINE).await.unwrap();
+        let node = started(config).await;
         node.client().put(Put { key: name.into(), ..Put::default() }).await.unwrap();
         let identity = IdentityFile::new(std::sync::Arc::new(RealFiles), &directory);
         identity.load().unwrap();
         assert_eq!(identity.level(), Level::NEWEST, "{name}");
-        let (mut snapshot, mut bytes) = (node.client().snapshot().await.unwrap().value, Vec::new());
-        while let Some(piece) = snapshot.next().await.unwrap() {
-            bytes.extend_from_slice(&piece);
-        }
+        let bytes = bytes_of(node.client().snapshot().await.unwrap().value).await;
         std::fs::write(&backup, bytes).unwrap();
         node.shutdown().await;
     }
@@ -118,9 +115,7 @@ async fn a_first_bootstrap_that_loses_a_volume_half_way() {
         println!("volume {lost} lost half-way: {:?} after {:?}", voting[&lost].0, begin.elapsed());
         load.more(100).await;
         one_cluster(&world).await;
-        let history = load.stop().await;
-        let (pairs, _) = world.agreed().await;
-        history.check(&world, &pairs).await;
+        load.stop_and_check(&world).await;
         world.playground.hurry().await;
         world.nobody_panicked();
     }

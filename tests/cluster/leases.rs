@@ -1,13 +1,13 @@
 //! Leases while pods are killed, and the output of the stock etcdctl.
 
-use std::process::Command;
 use std::time::Duration;
 
+use harness::command::{command, run, succeeds};
+use harness::waiting::{DEADLINE, LOOK};
 use setstone::client::{Client, Consistency};
 use setstone::mvcc::command::Put;
 use tokio::time::Instant;
 
-use super::waiting::{DEADLINE, LOOK};
 use super::world::{World, range};
 
 fn leased(key: &str, lease: i64) -> Put {
@@ -64,19 +64,12 @@ async fn a_killed_leader_takes_no_lease_along() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcdctl"]
 async fn etcdctl_is_at_home() {
-    Command::new("etcdctl").arg("version").output().expect("etcdctl must be on the PATH");
+    run(&mut command("etcdctl", &["version"]));
     let world = World::start(&[]).await;
     let endpoints = world.playground.endpoints().pods.join(",");
     let etcdctl = |arguments: &str| {
-        let output = Command::new("etcdctl")
-            .env("ETCDCTL_API", "3")
-            .args(["--endpoints", &endpoints])
-            .args(arguments.split(' '))
-            .output()
-            .unwrap();
-        let text = String::from_utf8(output.stdout).unwrap();
-        assert!(output.status.success(), "{arguments}: {text}{}", String::from_utf8_lossy(&output.stderr));
-        text.trim_end().to_owned()
+        let mut etcdctl = command("etcdctl", &["--endpoints", &endpoints]);
+        succeeds(etcdctl.env("ETCDCTL_API", "3").args(arguments.split(' '))).trim_end().to_owned()
     };
     let granted = etcdctl("lease grant 60");
     let id = granted.split(' ').nth(1).unwrap().to_owned();

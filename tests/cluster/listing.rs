@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
 use setstone::env::Names;
 use setstone::env::real_names::Dns;
@@ -16,7 +17,6 @@ use super::founding::one_cluster;
 use super::load::Load;
 use super::scaling::scale;
 use super::volumes::torn_out;
-use super::waiting::{DEADLINE, until};
 use super::world::{World, status_of};
 
 /// Time for which CoreDNS caches answers in kubeadm's older configuration (see `docs/design/dns.md`).
@@ -52,9 +52,7 @@ async fn pods_that_all_moved_do_not_wait_for_the_cache_of_dns() {
     load.more(200).await;
     println!("all pods moved: serving after {:?}", begin.elapsed());
     assert!(begin.elapsed() < KEPT / 2, "{:?}", begin.elapsed());
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     world.stop().await;
 }
 
@@ -72,9 +70,7 @@ async fn the_last_pod_of_a_set_waits_for_no_others() {
     println!("the last pod: serving after {:?}", begin.elapsed());
     assert!(begin.elapsed() < LONE_VOTER_PATIENCE / 2, "{:?}", begin.elapsed());
     scale(&world, 3, 3).await;
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     world.stop().await;
 }
 

@@ -124,7 +124,7 @@ impl Load {
             if before >= target {
                 return;
             }
-            super::waiting::until("another write is acknowledged", async || {
+            harness::waiting::until("another write is acknowledged", async || {
                 (self.acknowledged() > before).then_some(())
             })
             .await;
@@ -150,6 +150,12 @@ impl Load {
             reader.await.unwrap();
         }
         History { writes, shared: self.shared }
+    }
+
+    /// Stops the load, and checks what it saw against the pairs on which all members agree.
+    pub async fn stop_and_check(self, world: &World) {
+        let history = self.stop().await;
+        history.check(world, &world.agreed().await.0).await;
     }
 }
 

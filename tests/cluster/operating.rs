@@ -1,21 +1,20 @@
 //! Work of an operator: recovering a cluster that lost a majority of its disks, and changing members by hand.
 
 use std::io::Write as _;
-use std::process::Command;
 
+use harness::command::{code, run, said};
+use harness::waiting::until;
 use setstone::client::Client;
 use setstone::error::Error;
 use setstone::identity::{NodeId, Ordinal};
 use setstone::mvcc::command::Put;
 
-use super::waiting::until;
 use super::world::{World, status_of};
 
 /// Runs a command of the program. Returns its exit code and output.
 fn setstone(arguments: &[&str]) -> (i32, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_setstone")).args(arguments).output().unwrap();
-    let said = [output.stdout, output.stderr].concat();
-    (output.status.code().unwrap(), String::from_utf8(said).unwrap())
+    let output = run(&mut crate::support::setstone(arguments));
+    (code(&output), said(&output))
 }
 
 /// Returns the node id of a pod's member, once it votes.

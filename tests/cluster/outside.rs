@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
 use setstone::mvcc::command::Put;
 use setstone::playground::{ApiMode, DnsMode, Status};
@@ -11,7 +12,6 @@ use tokio::time::Instant;
 
 use super::load::Load;
 use super::scaling::{members, settled};
-use super::waiting::{DEADLINE, until};
 use super::world::{World, status_of};
 
 /// Time for which CoreDNS caches answers, including absent names, when kubeadm has configured it (see
@@ -68,9 +68,7 @@ async fn without_an_answer_about_the_size_nothing_changes() {
     settled(&world, 2, 2).await;
     world.playground.scale(3).await.unwrap();
     settled(&world, 3, 3).await;
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     world.stop().await;
 }
 

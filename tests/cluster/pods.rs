@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use rustix::process::Signal;
+use harness::waiting::{DEADLINE, until};
+use harness::{Signal, signal_to};
 use setstone::client::{Client, Consistency};
 use setstone::identity::Ordinal;
 use setstone::mvcc::command::Put;
@@ -11,8 +12,7 @@ use tokio::time::Instant;
 
 use super::load::Load;
 use super::scaling::{members, scale};
-use super::waiting::{DEADLINE, until};
-use super::world::{World, http_get, prefix, signal_to};
+use super::world::{World, ask_admin, prefix};
 
 /// Exit code of a process whose data directory another process uses.
 const IN_USE: &str = "exit code 11";
@@ -47,9 +47,7 @@ async fn deleted_pods_come_back_and_nothing_is_lost() {
     deleted_with_force(&world, &load, follower, Duration::from_mins(1)).await;
     let leader = world.leader().await;
     deleted_with_force(&world, &load, leader, Duration::ZERO).await;
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
 
     sleep(&world).await;
     world.stop().await;
@@ -107,9 +105,7 @@ async fn without_names(world: &World) {
     world.playground.set_dns(DnsMode::Up).await.unwrap();
     replaced(world, &before, |ordinal| ordinal == 2).await;
     load.more(100).await;
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(world, &pairs).await;
+    load.stop_and_check(world).await;
 }
 
 /// The old and the new process share one volume, and must never serve at the same time. If the old process
@@ -131,8 +127,8 @@ async fn deleted_with_force(world: &World, load: &Load, ordinal: Ordinal, linger
         until("it tries again", async || (world.pod(ordinal).restarts > attempts + 3).then_some(())).await;
         let pod = world.pod(ordinal);
         assert!(!pod.ready && pod.address != old.address, "{pod:?}");
-        let serving = http_get(old.address.unwrap(), "/readyz").await.unwrap();
-        assert!(serving.starts_with("HTTP/1.1 200"), "the old one serves: {serving}");
+        let serving = ask_admin(old.address.unwrap(), "/readyz").await.unwrap();
+        assert_eq!(serving.status, 200, "the old one serves: {serving:?}");
         load.more(200).await;
         signal_to(old.pid.unwrap(), Signal::TERM);
     }
@@ -183,9 +179,7 @@ async fn pods_that_come_and_go_all_at_once() {
         assert_ne!(after[&ordinal], before[&ordinal], "a removed disk never comes back under its old id");
     }
     load.more(200).await;
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     sleep(&world).await;
     world.agreed().await;
     world.stop().await;
@@ -211,9 +205,7 @@ async fn a_set_that_keeps_no_volumes_shrinks_and_grows() {
     assert!(after[&1] != before[&1] && after[&2] != before[&2]);
     let last = Put { key: "one".into(), value: "more".into(), ..Put::default() };
     world.remote.put(last).await.unwrap();
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     // A recreated pod has the same volume.
     let status = world.playground.status();
     world.playground.restart(2).await.unwrap();

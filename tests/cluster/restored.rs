@@ -1,8 +1,8 @@
 //! Restoring all volumes from older copies, losing a volume while no pod runs, and attaching volumes of
 //! another cluster.
 
-use std::path::Path;
-
+use harness::files::copy;
+use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
 use setstone::identity::Ordinal;
 use setstone::mvcc::KeyValue;
@@ -13,7 +13,6 @@ use tokio::time::Instant;
 use super::founding::one_cluster;
 use super::scaling::{members, scale, settled};
 use super::volumes::{MARKED, torn_out};
-use super::waiting::{DEADLINE, until};
 use super::world::{World, status_of};
 
 async fn write(world: &World, key: &str) {
@@ -191,9 +190,4 @@ async fn a_volume_of_another_cluster_is_refused() {
     world.agreed().await;
     one_cluster(&world).await;
     world.stop().await;
-}
-
-fn copy(from: &Path, to: &Path) {
-    let copied = std::process::Command::new("cp").arg("-r").args([from, to]).status().unwrap();
-    assert!(copied.success());
 }

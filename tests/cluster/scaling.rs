@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use harness::waiting::{DEADLINE, until};
 use setstone::client::{self, Client, Remote};
 use setstone::identity::{NodeId, Ordinal};
 use setstone::playground::ApiMode;
 use tokio::time::Instant;
 
 use super::load::Load;
-use super::waiting::{DEADLINE, until};
-use super::world::{World, http_get};
+use super::world::{World, ask_admin};
 
 /// Maximum time from a change of the size until the membership is complete.
 pub const STEP: Duration = Duration::from_secs(30);
@@ -89,9 +89,7 @@ async fn membership_follows_the_stateful_set_under_load() {
     settled(&world, 2, 2).await;
     scale(&world, 3, 3).await;
 
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     world.stop().await;
 }
 
@@ -107,7 +105,7 @@ async fn membership_follows_the_setting() {
     // The pod is not wanted, and says so.
     world.playground.scale(4).await.unwrap();
     until("pod 3 says that it is outside", async || {
-        let status = http_get(world.pod(3).address?, "/status").await.ok()?;
+        let status = ask_admin(world.pod(3).address?, "/status").await?.body;
         status.contains("outside the desired range").then_some(())
     })
     .await;

@@ -2,7 +2,8 @@
 //! server is unavailable. The load is checked: no acknowledged write is lost, and a majority is alive at any
 //! time.
 
-use rustix::process::Signal;
+use harness::Signal;
+use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
 use setstone::identity::Ordinal;
 use setstone::playground::{ApiMode, PodManagement};
@@ -10,7 +11,6 @@ use tokio::time::Instant;
 
 use super::load::Load;
 use super::scaling::{STEP, members, scale, settled};
-use super::waiting::{DEADLINE, until};
 use super::world::World;
 
 /// Returns a member that is neither the leader nor the first pod.
@@ -43,9 +43,7 @@ async fn steps(management: PodManagement) {
         scale(&world, size, voters).await;
         load.more(50).await;
     }
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     world.stop().await;
 }
 

@@ -9,6 +9,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use harness::command::{command, succeeds};
+use harness::waiting::{self, until};
 use setstone::backups;
 use setstone::client::Client as _;
 use setstone::env::real_files::RealFiles;
@@ -17,8 +19,8 @@ use setstone::mvcc::command::Put;
 use setstone::proto::content::item;
 
 use super::load::Load;
-use super::waiting::{self, until};
 use super::world::World;
+use crate::support::SETSTONE;
 
 /// A released version.
 #[derive(Clone, Copy)]
@@ -109,9 +111,7 @@ fn use_client(program: &Path, world: &World, value: &str) {
     let backup = folder.path().join("backup.db");
     for (at, from) in [(0, 1), (1, 2), (2, 0)] {
         let run = |arguments: &[&str], pod: &String| {
-            let output = Command::new(program).args(arguments).args(["--endpoints", pod]).output().unwrap();
-            assert!(output.status.success(), "{} {arguments:?}: {output:?}", program.display());
-            String::from_utf8(output.stdout).unwrap()
+            succeeds(command(program, arguments).args(["--endpoints", pod]))
         };
         run(&["put", "by-hand", value], &pods[at]);
         assert!(run(&["get", "by-hand"], &pods[from]).contains(value));
@@ -149,9 +149,8 @@ async fn a_rollout_from_the_release_before_can_be_taken_back_until_the_level_ris
 fn the_help_tells_the_two_releases_of_one_version_apart() {
     for (release, has_flag) in [(SECOND, false), (LATEST, true)] {
         let programs = Programs::unpack(release);
-        let help = Command::new(&programs.released).args(["serve", "--help"]).output().unwrap();
-        assert!(help.status.success(), "{help:?}");
-        assert_eq!(String::from_utf8(help.stdout).unwrap().contains("--backup-changes"), has_flag);
+        let help = succeeds(&mut command(&programs.released, &["serve", "--help"]));
+        assert_eq!(help.contains("--backup-changes"), has_flag);
     }
 }
 
@@ -164,7 +163,7 @@ async fn a_rollout_from_the_first_release_can_be_taken_back_too() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binaries"]
 async fn founders_of_two_versions_start_at_the_level_that_both_read() {
-    let new = Path::new(env!("CARGO_BIN_EXE_setstone"));
+    let new = Path::new(SETSTONE);
     // A release before the latest that coordinates the founders starts the cluster at the first level.
     for (release, old, level) in [
         (LATEST, 0, LATEST.reads),
@@ -189,7 +188,7 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
 
 /// Rolls from a release to this version, back, and forward again. Then lets the level rise.
 async fn roll(release: Release, programs: &Programs) {
-    let (released, new) = (programs.released.clone(), PathBuf::from(env!("CARGO_BIN_EXE_setstone")));
+    let (released, new) = (programs.released.clone(), PathBuf::from(SETSTONE));
     programs.choose(&released, "0s");
     let world = World::with(&[], |options| options.binary = programs.current()).await;
     at_level(&world, release.reads, release.reads).await;
@@ -279,7 +278,5 @@ fn text(value: &serde_json::Value) -> String {
 #[ignore = "needs xz, curl and Python"]
 fn what_a_release_stored_is_whole() {
     let check = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/releases/check-store");
-    let output = Command::new(check).arg(env!("CARGO_BIN_EXE_setstone")).output().unwrap();
-    println!("{}", String::from_utf8_lossy(&output.stdout));
-    assert!(output.status.success(), "{output:?}");
+    println!("{}", succeeds(&mut command(check, &[SETSTONE])));
 }

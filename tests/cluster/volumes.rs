@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use harness::signal_to;
+use harness::waiting::{DEADLINE, until};
 use setstone::identity::{NodeId, Ordinal};
 use setstone::playground::ApiMode;
 use tokio::time::Instant;
 
 use super::load::Load;
 use super::scaling::members;
-use super::waiting::{DEADLINE, until};
-use super::world::{World, signal_to, status_of};
+use super::world::{World, status_of};
 
 /// Maximum time from the loss of a volume until a new disk votes in its place.
 const REPLACED: Duration = Duration::from_secs(20);
@@ -37,9 +38,7 @@ async fn lost_and_rolled_back_volumes_are_replaced_and_nothing_is_lost() {
         let ordinal = chosen(&world, pod).await;
         rolled_back(&world, &load, ordinal).await;
     }
-    let history = load.stop().await;
-    let (pairs, _) = world.agreed().await;
-    history.check(&world, &pairs).await;
+    load.stop_and_check(&world).await;
     swapped(&world).await;
     world.stop().await;
 }

@@ -1,22 +1,21 @@
 //! Pods under test, usually three: their leader, their status, and the cost of their processes.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rustix::process::{Pid, Signal, kill_process};
+use harness::signal_to;
+use harness::waiting::{DEADLINE, until};
+use harness::web::{Reply, try_get};
+use rustix::process::Signal;
 use setstone::client::{self, Client, Connection, Consistency, Endpoint, Remote, prefix_end};
 use setstone::identity::Ordinal;
 use setstone::mvcc::KeyValue;
 use setstone::mvcc::command::{Put, Range};
 use setstone::playground::{Options, Playground, PodStatus};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
-
-use super::waiting::{DEADLINE, until};
 
 /// Limits the number of clusters that run at the same time.
 static CLUSTERS: Semaphore = Semaphore::const_new(2);
@@ -49,7 +48,7 @@ impl World {
     pub async fn begin(settings: &[&str], change: impl FnOnce(&mut Options)) -> Self {
         let turn = CLUSTERS.acquire().await.unwrap();
         let (data, run) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let mut options = Options::new(env!("CARGO_BIN_EXE_setstone"));
+        let mut options = Options::new(crate::support::SETSTONE);
         options.arguments.extend(["--drain-delay", "200ms"].iter().chain(settings).map(Into::into));
         options.data = Some(data.path().to_owned());
         options.run = Some(run.path().join("run"));
@@ -98,8 +97,7 @@ impl World {
     pub async fn leader_other_than(&self, not: Option<Ordinal>) -> Ordinal {
         until("there is a leader", async || {
             for ordinal in (0..self.size()).filter(|ordinal| Some(*ordinal) != not) {
-                let status = self.impatient(ordinal, Duration::from_secs(1)).status().await;
-                if status.is_ok_and(|status| status.value.leader == Some(status.header.member)) {
+                if crate::support::leads(&self.impatient(ordinal, Duration::from_secs(1))).await {
                     return Some(ordinal);
                 }
             }
@@ -144,9 +142,7 @@ impl World {
 
     /// Returns the value of a member's metric.
     pub async fn metric(&self, ordinal: Ordinal, name: &str) -> Option<f64> {
-        let text = http_get(self.pod(ordinal).address?, "/metrics").await.ok()?;
-        let line = text.lines().find(|line| line.split(' ').next() == Some(name))?;
-        line.split(' ').nth(1)?.trim().parse().ok()
+        harness::metrics::value(&ask_admin(self.pod(ordinal).address?, "/metrics").await?.body, name)
     }
 
     pub fn log_of(&self, ordinal: Ordinal) -> String {
@@ -197,18 +193,10 @@ impl Drop for World {
         }
         let exists = |ordinal: &Ordinal| self.file(&format!("setstone-{ordinal}.log")).exists();
         for ordinal in (0..).take_while(exists) {
-            let log = self.log_of(ordinal);
-            let lines: Vec<&str> = log.lines().collect();
-            println!("--- the end of the log of pod {ordinal}");
-            for line in &lines[lines.len().saturating_sub(60)..] {
-                println!("{line}");
-            }
+            let end = harness::files::tail(self.file(&format!("setstone-{ordinal}.log")));
+            println!("--- the end of the log of pod {ordinal}\n{end}");
         }
     }
-}
-
-pub fn signal_to(pid: u32, signal: Signal) {
-    kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
 }
 
 /// Returns the range of a key, or up to `end`. An empty key selects all keys.
@@ -224,19 +212,12 @@ pub fn prefix(key: &[u8]) -> Range {
 
 /// Returns the status of a pod.
 pub async fn status_of(world: &World, ordinal: Ordinal) -> Option<serde_json::Value> {
-    let answer = http_get(world.pod(ordinal).address?, "/status").await.ok()?;
-    let (_, body) = answer.split_once("\r\n\r\n")?;
-    serde_json::from_str(body).ok()
+    serde_json::from_str(&ask_admin(world.pod(ordinal).address?, "/status").await?.body).ok()
 }
 
 /// Sends one request to an admin port.
-pub async fn http_get(address: Ipv4Addr, path: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(SocketAddr::from((address, 2381))).await?;
-    let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    Ok(answer)
+pub async fn ask_admin(address: Ipv4Addr, path: &str) -> Option<Reply> {
+    try_get((address, 2381).into(), path).await.ok()
 }
 
 /// Returns the number of connections to a pod's client port that hold unread bytes.

@@ -1,13 +1,13 @@
 //! Programs about users, roles, permissions and tokens. Each call is made by a user or anonymously.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::collections::VecDeque;
 
+use harness::Dice;
 use setstone::proto::authpb::{Permission, UserAddOptions};
 use setstone::proto::etcdserverpb::{self as pb, auth_client::AuthClient, watch_request::RequestUnion};
 use tonic::Status;
 
-use super::program::{Call, Dice, Program, Step, World};
+use super::program::{Call, Program, Step, World};
 use super::side::{Answer, Named, Side, without_ids};
 
 const USERS: [&str; 5] = ["root", "ann", "bob", "eve", ""];
@@ -128,7 +128,7 @@ pub struct Users {
 
 impl Users {
     pub fn new(theirs: Side, ours: Side, seed: u64) -> Self {
-        let (dice, program) = (Dice::new(seed ^ 0x6175_7468), Program::new(seed));
+        let (dice, program) = (Dice(seed ^ 0x6175_7468), Program::new(seed));
         let (world, sessions, last) = (World::default(), VecDeque::new(), VecDeque::new());
         Self { theirs, ours, dice, program, world, sessions, last, seed }
     }
@@ -264,7 +264,7 @@ impl Users {
 
     /// Returns tokens of any user. Some are invalid.
     fn any_token(&mut self) -> Option<(String, String)> {
-        let at = self.dice.below(self.sessions.len() as u64) as usize;
+        let at = self.dice.below(self.sessions.len());
         self.sessions.get(at).map(|session| (session.theirs.clone(), session.ours.clone()))
     }
 

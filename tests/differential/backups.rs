@@ -1,23 +1,20 @@
 //! Backups of one server as the content of the other.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use bytes::Bytes;
-use setstone::backups;
+use harness::command::{command, json, run};
 use setstone::client::{Client, Credentials, Options, Remote};
 use setstone::env::real_files::RealFiles;
 use setstone::proto::authpb::{Permission, UserAddOptions};
 use setstone::proto::content::{Change, Head, item};
 use setstone::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use setstone::proto::etcdserverpb::{self as pb, request_op};
-use setstone::{Config, Node};
+use setstone::{Config, Node, backups};
 use tokio::time::Instant;
-use tonic::transport::Channel;
 
 use super::auth::AuthCall;
 use super::etcd::Etcd;
@@ -32,12 +29,7 @@ const BATCH: u64 = 100;
 /// Fetches a backup of the server at this address.
 async fn save(address: SocketAddr, options: &Options, path: &Path) {
     let store = Remote::new(&address.to_string(), options).unwrap();
-    let mut snapshot = store.snapshot().await.unwrap().value;
-    let mut bytes = Vec::new();
-    while let Some(piece) = snapshot.next().await.unwrap() {
-        bytes.extend_from_slice(&piece);
-    }
-    std::fs::write(path, bytes).unwrap();
+    std::fs::write(path, crate::support::bytes_of(store.snapshot().await.unwrap().value).await).unwrap();
 }
 
 /// Returns the content of a backup without the changes that compaction has to remove, which each server does
@@ -67,7 +59,7 @@ fn content(path: &Path) -> (Head, Vec<item::Item>) {
 }
 
 async fn hash(address: SocketAddr) -> pb::HashKvResponse {
-    let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
+    let channel = crate::support::channel(address).await;
     let hash = MaintenanceClient::new(channel).hash_kv(pb::HashKvRequest { revision: 0 }).await;
     pb::HashKvResponse { header: None, ..hash.unwrap().into_inner() }
 }
@@ -221,13 +213,8 @@ fn views(leases: &[i64]) -> Vec<(User, Call)> {
 
 /// Compares what `etcdutl` tells about a backup with what Setstone does.
 fn check_status(directory: &Path, path: &Path) {
-    let status = Command::new(directory.join("etcdutl"))
-        .args(["snapshot", "status", "--write-out", "json"])
-        .arg(path)
-        .env_remove("ETCD_BIN")
-        .output()
-        .unwrap();
-    let told: serde_json::Value = serde_json::from_slice(&status.stdout).expect("a summary");
+    let etcdutl = ["snapshot", "status", "--write-out", "json"];
+    let told = json(&run(command(directory.join("etcdutl"), &etcdutl).arg(path)));
     let found = backups::etcd::status(&RealFiles, path).unwrap();
     let expected = serde_json::json!({
         "hash": found.hash,

@@ -1,21 +1,19 @@
 //! Cut-overs that fail, or that meet a cluster with authentication. The etcd and the cluster never both accept writes.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
+use harness::Signal;
+use harness::waiting::within;
 use prost::Message as _;
-use rustix::process::Signal;
 use setstone::client::{Alarm, AlarmKind, Client, Credentials, NodeId, Options, Put, Refusal, Remote};
 use setstone::proto::client::FollowRequest;
 use setstone::proto::client::follow_request::Step;
 use setstone::proto::etcdserverpb::AlarmRequest;
 use setstone::proto::etcdserverpb::alarm_request::AlarmAction;
 use setstone::{Config, Node};
-use tokio::time::Instant;
 use tonic::Code;
 
 use super::etcd::Etcd;
@@ -23,7 +21,7 @@ use super::etcd_directory;
 use super::migrate_command::{Migrate, PATIENCE};
 use super::migrating::catches_up;
 use super::proxy::{Act, Proxy};
-use super::waiting::within;
+use crate::support::started;
 
 pub const CUT_OVER: [&str; 2] = ["--cut-over", "--stop-writes"];
 pub const UNAVAILABLE: Act = Act::Fail(Code::Unavailable, "not now");
@@ -43,9 +41,7 @@ pub struct Sides {
 pub async fn member() -> Node {
     let mut config = Config::in_memory("differential");
     config.auth.bcrypt_cost = 4;
-    let node = Node::start(config).await.unwrap();
-    node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
-    node
+    started(config).await
 }
 
 /// Returns a client, with a user and its password or without.

@@ -1,15 +1,18 @@
 //! Runs the same command lines with the real etcdctl and with `setstone etcdctl` against one of our nodes. Compares
 //! exit codes and output, without the values that two calls in a row cannot share, such as revisions.
 
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
+use harness::Process;
+use harness::command::run_with_input;
 use serde_json::Value;
+use setstone::Config;
 use setstone::client::{Kv as _, Options, Remote};
-use setstone::{Config, Node};
-use tokio::time::{Duration, Instant};
+
+use crate::support::started;
 
 /// Command lines. Those that write leave the same state behind when they run twice. `<` begins the standard input.
 const LINES: &str = r#"
@@ -114,8 +117,7 @@ const VARYING: [&str; 14] = [
 #[ignore = "needs etcd in ETCD_BIN"]
 async fn command_lines_have_the_same_output_and_exit_code() {
     let directory = super::etcd_directory();
-    let node = Node::start(Config::in_memory("differential")).await.unwrap();
-    node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+    let node = started(Config::in_memory("differential")).await;
     let address = node.addresses().client;
     prepare(address).await;
     let theirs = directory.join("etcdctl");
@@ -138,7 +140,7 @@ async fn command_lines_have_the_same_output_and_exit_code() {
 }
 
 fn ours() -> PathBuf {
-    env!("CARGO_BIN_EXE_setstone").into()
+    crate::support::SETSTONE.into()
 }
 
 /// Writes what the command lines read.
@@ -163,12 +165,7 @@ async fn prepare(address: SocketAddr) {
 
 /// Returns a command without variables that set its flags.
 fn command(program: &Path, first: &[&str], address: SocketAddr) -> Command {
-    let mut command = Command::new(program);
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("ETCDCTL_")) {
-        command.env_remove(name);
-    }
-    command.args(first).arg(format!("--endpoints={address}")).stdout(Stdio::piped()).stderr(Stdio::piped());
-    command
+    harness::command::command(program, &[first, &[&format!("--endpoints={address}")]].concat())
 }
 
 /// Runs a command line. Returns its exit code and its output.
@@ -176,10 +173,7 @@ fn run(program: &Path, first: &[&str], address: SocketAddr, line: &str) -> (Opti
     let (line, input) = line.split_once('<').unwrap_or((line, ""));
     // A tab stands for a space within a word.
     let words = line.split(' ').map(|word| word.replace("\\t", " "));
-    let mut process = command(program, first, address).args(words).stdin(Stdio::piped()).spawn().unwrap();
-    // A command that does not read its input may have ended.
-    let _ = process.stdin.take().unwrap().write_all(input.replace("\\n", "\n").as_bytes());
-    let output = process.wait_with_output().unwrap();
+    let output = run_with_input(command(program, first, address).args(words), input.replace("\\n", "\n"));
     (output.status.code(), comparable(&String::from_utf8_lossy(&output.stdout)))
 }
 
@@ -219,19 +213,11 @@ fn strip(value: &mut Value) {
 fn follow(theirs: &Path, address: SocketAddr) {
     let line = ["watch", "dir/", "--prefix", "--rev=3", "--prev-kv"];
     let watch = |program: &Path, first: &[&str]| -> Vec<String> {
-        let mut process = Running(command(program, first, address).args(line).spawn().unwrap());
-        let lines = BufReader::new(process.0.stdout.take().unwrap()).lines();
+        let mut process = Process::start_with(command(program, first, address).args(line), |watch| {
+            watch.stdout(Stdio::piped())
+        });
+        let lines = BufReader::new(process.child.stdout.take().unwrap()).lines();
         lines.take(6).map(Result::unwrap).collect()
     };
     assert_eq!(watch(theirs, &[]), watch(&ours(), &["etcdctl"]));
-}
-
-/// Process that ends with the test.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }

@@ -1,14 +1,13 @@
 //! Unusual JSON for both gateways: they must accept and refuse the same requests.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::net::SocketAddr;
 
+use harness::{Dice, web};
 use prost_reflect::{DescriptorPool, MessageDescriptor, SerializeOptions};
 use serde_json::Value;
 use setstone::proto::CLIENT_DESCRIPTORS;
 
-use super::messages::{Dice, broken_json, message};
-use super::web;
+use super::messages::{broken_json, message};
 
 /// Paths with their request types. None of them waits, and no answer depends on the time.
 const CALLS: [(&str, &str); 9] = [

@@ -1,10 +1,11 @@
 //! A live etcd moves into a cluster, while its clients go on writing.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use harness::usage::peak;
+use harness::waiting::{Looks, within};
 use setstone::Error;
 use setstone::client::{
     Access, Client, Compact, Consistency, Credentials, DeleteRange, Options, Permission, Put, Range, Remote,
@@ -17,8 +18,7 @@ use tonic::Code;
 use super::etcd::Etcd;
 use super::migrate_command::{Migrate, PATIENCE};
 use super::proxy::{Act, Proxy};
-use super::usage::peak;
-use super::waiting::{Looks, within};
+use crate::support::leader_among;
 
 /// Ids of leases are above this. A key that ends with the id of its lease would look like a lock.
 const LEASES: u64 = 0x100;
@@ -245,16 +245,7 @@ pub async fn move_with_users(etcd: SocketAddr, setstone: SocketAddr) {
 
 /// Returns the position of the leader among the endpoints.
 async fn leader(store: &Remote) -> usize {
-    within(PATIENCE, "there is a leader", async || {
-        for (number, connection) in store.connections().iter().enumerate() {
-            let status = connection.status().await;
-            if status.is_ok_and(|status| status.value.leader == Some(status.header.member)) {
-                return Some(number);
-            }
-        }
-        None
-    })
-    .await
+    within(PATIENCE, "there is a leader", async || leader_among(store.connections()).await).await
 }
 
 /// Moves an etcd of three members into three pods. The leader of each side is killed while the cluster follows, and

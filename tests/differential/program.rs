@@ -1,9 +1,9 @@
 //! Random calls, chosen by a seed and by what both servers are known to hold.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use harness::Dice;
 use setstone::proto::etcdserverpb::{self as pb, compare::TargetUnion, request_op::Request as Op};
 
 use super::auth::AuthCall;
@@ -112,41 +112,6 @@ pub fn everything_at(revision: i64) -> Call {
     Call::Range(pb::RangeRequest { key: all.clone(), range_end: all, revision, ..Default::default() })
 }
 
-/// Random number generator (`SplitMix64`) with the same sequence on every system.
-pub struct Dice(u64);
-
-impl Dice {
-    pub fn new(seed: u64) -> Self {
-        Self(seed)
-    }
-
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound.max(1)
-    }
-
-    /// Returns true with a probability of `percent`.
-    pub fn chance(&mut self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
-
-    pub fn one_of<T: Clone>(&mut self, values: &[T]) -> T {
-        values[self.below(values.len() as u64) as usize].clone()
-    }
-
-    /// Returns a number between `from` and `to`, both included.
-    fn between(&mut self, from: i64, to: i64) -> i64 {
-        from + self.below((to - from + 1).max(1) as u64) as i64
-    }
-}
-
 pub struct Program {
     dice: Dice,
     /// Whether the current transaction may delete. If not, its puts may keep existing values.
@@ -157,7 +122,7 @@ pub struct Program {
 
 impl Program {
     pub fn new(seed: u64) -> Self {
-        Self { dice: Dice::new(seed), may_delete: true, begun: VecDeque::new() }
+        Self { dice: Dice(seed), may_delete: true, begun: VecDeque::new() }
     }
 
     pub fn next(&mut self, world: &World) -> Step {
@@ -193,7 +158,7 @@ impl Program {
     }
 
     fn stream(&mut self) -> usize {
-        self.dice.below(STREAMS as u64) as usize
+        self.dice.below(STREAMS)
     }
 
     fn key(&mut self) -> Bytes {
@@ -230,7 +195,7 @@ impl Program {
             _ => self.dice.one_of(&[1_572_864, 1_572_700, 2_097_200]),
         };
         let byte = b'a' + self.dice.below(20) as u8;
-        vec![byte; size as usize].into()
+        vec![byte; size].into()
     }
 
     fn lease_id(&mut self, world: &World) -> i64 {
@@ -326,7 +291,7 @@ impl Program {
         let target_union = match target_union {
             Some(TargetUnion::Value(_)) if self.dice.chance(70) => {
                 let byte = b'a' + self.dice.below(20) as u8;
-                Some(TargetUnion::Value(vec![byte; self.dice.below(6) as usize].into()))
+                Some(TargetUnion::Value(vec![byte; self.dice.below(6)].into()))
             }
             other => other,
         };

@@ -1,5 +1,4 @@
 //! A proxy for gRPC on a free port, which disturbs the calls that a test chooses.
-#![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,5 +1,4 @@
 //! One of the two servers and its answers.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -104,7 +103,7 @@ pub struct Side {
 
 impl Side {
     pub async fn connect(name: &'static str, address: SocketAddr) -> Self {
-        let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
+        let channel = crate::support::channel(address).await;
         let who = Name::default();
         let named = || Named::new(channel.clone(), who.clone());
         Self {

@@ -1,17 +1,16 @@
 //! Moves from every supported version of etcd, and cut-overs that wait for a time to pass. `.ci/all migrate` runs them.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rustix::process::Signal;
+use harness::Signal;
+use harness::certificates::{Authority, Wanted};
 use setstone::client::{
     Access, Client, Compact, Consistency, DeleteRange, Lock, Permission, Put, Range, Remote,
 };
 
-use super::authority::{Authority, Shelf, Wanted};
 use super::cutting_over::{
     CUT_OVER, Sides, UNAVAILABLE, accepts_writes, client, is_blocking, member, secure,
 };
@@ -20,6 +19,7 @@ use super::etcd_directory;
 use super::migrate_command::Migrate;
 use super::migrating::{Load, catches_up, compare, revision, write};
 use super::proxy::Act;
+use super::shelf::Shelf;
 
 /// Returns the directory of an older etcd.
 fn older(version: &str) -> PathBuf {

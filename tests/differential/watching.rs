@@ -1,5 +1,4 @@
 //! One watch stream and what it has delivered.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

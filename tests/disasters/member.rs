@@ -1,12 +1,14 @@
 //! A member, and the shell of its operator.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use super::ports::free_address;
-use super::waiting::until;
+use harness::Process;
+use harness::command::{run, said};
+use harness::ports::free_address;
+use harness::waiting::until;
 
 pub const SERVE: &str = "setstone serve";
 
@@ -18,7 +20,7 @@ pub struct Member {
     settings: BTreeMap<&'static str, String>,
     /// Variables of all commands.
     variables: BTreeMap<&'static str, String>,
-    process: Option<Child>,
+    process: Option<Process>,
 }
 
 /// Returns the members of a cluster, which do not run yet.
@@ -72,14 +74,14 @@ impl Member {
         let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
         let mut shell = Command::new("sh");
         shell.env_clear().env("PATH", path).envs(&self.variables).current_dir(&self.root);
-        shell.args(["-euc", script]).stdin(Stdio::null());
+        shell.args(["-euc", script]);
         shell
     }
 
     /// Runs commands until one fails. Returns what they have printed.
     pub fn run(&self, script: &str) -> Result<String, String> {
-        let output = self.shell(script).output().unwrap();
-        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let output = run(&mut self.shell(script));
+        let said = said(&output);
         if output.status.success() { Ok(said) } else { Err(said) }
     }
 
@@ -98,9 +100,7 @@ impl Member {
 
     pub fn spawn(&mut self, command: &str) {
         self.kill();
-        let log = File::create(self.root.join(format!("{}.log", self.name))).unwrap();
-        self.process =
-            Some(self.shell(&format!("exec {command}")).envs(&self.settings).stderr(log).spawn().unwrap());
+        self.process = Some(Process::start(self.shell(&format!("exec {command}")).envs(&self.settings)));
     }
 
     pub async fn start(&mut self, command: &str) {
@@ -110,21 +110,18 @@ impl Member {
     /// Waits until the member is ready, in the process that was started.
     pub async fn serves(&mut self) {
         until("the member serves", async || {
-            assert_eq!(self.process.as_mut().unwrap().try_wait().unwrap(), None);
+            self.process.as_mut().unwrap().assert_runs();
             self.run("setstone status").ok()
         })
         .await;
     }
 
     pub fn log(&self) -> String {
-        fs::read_to_string(self.root.join(format!("{}.log", self.name))).unwrap_or_default()
+        self.process.as_ref().map(Process::log).unwrap_or_default()
     }
 
     pub fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.process = None;
     }
 
     /// Kills the member, and deletes its data.
@@ -146,14 +143,5 @@ impl Member {
     pub fn has_jumped_from(&self, before: i64) {
         let said = self.run(&format!("setstone get k --rev {}", before + 1)).unwrap_err();
         assert!(said.contains("compacted"), "{said}");
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        self.kill();
-        if std::thread::panicking() {
-            eprintln!("{}:\n{}", self.name, self.log());
-        }
     }
 }

@@ -2,8 +2,9 @@
 
 use std::os::unix::fs::MetadataExt as _;
 
+use harness::waiting::until;
+
 use super::member::{Member, SERVE, cluster, start_all};
-use super::waiting::until;
 
 #[tokio::test]
 async fn a_member_returns_after_its_removal_and_after_the_recovery_that_status_prints() {

@@ -8,7 +8,8 @@ use setstone::{AdminService, ErrorKind, Node};
 use tower::ServiceExt as _;
 use tracing::instrument::WithSubscriber as _;
 
-use crate::{alone, cluster, ready, remote, start_all};
+use crate::support::ClientPort as _;
+use crate::{alone, cluster, ready, start_all};
 
 async fn get(service: &AdminService, path: &str) -> (u16, String) {
     let request = http::Request::get(path).header("accept", "text/html").body(()).unwrap();
@@ -82,7 +83,7 @@ async fn users_of_the_embedded_handle_are_those_of_the_client_port() {
         assert_eq!(here, there);
     }
     store.auth_disable().await.unwrap();
-    remote(&node).put("other", "").await.unwrap();
+    node.remote().put("other", "").await.unwrap();
 }
 
 #[tokio::test]

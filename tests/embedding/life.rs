@@ -10,12 +10,12 @@ use setstone::identity::{REQUEST_FILE, Recovery, Request};
 use setstone::{Config, Error, Node};
 use tokio::runtime::{Builder as Runtimes, Runtime};
 
-use crate::{cluster, leader, ports, ready, soon, start_all};
+use crate::{cluster, leader, ready, soon, start_all};
 
 #[tokio::test]
 async fn a_fixed_list_forms_without_a_peer_address() {
     let root = tempfile::tempdir().unwrap();
-    let [first, second] = [(); 2].map(|()| ports::free_address());
+    let [first, second] = harness::ports::free_addresses();
     let peers = vec![first.to_string(), format!("localhost:{}", second.port())];
     let mut nodes = Vec::new();
     for ordinal in 0..2 {

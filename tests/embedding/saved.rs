@@ -13,7 +13,8 @@ use setstone::env::real_files::RealFiles;
 use setstone::env::tasks::Threads;
 use setstone::{Error, ErrorKind, Node, backups};
 
-use crate::{ports, remote, start_all};
+use crate::start_all;
+use crate::support::ClientPort as _;
 
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;
@@ -52,7 +53,7 @@ const PLAIN: Case = Case {
 
 impl Case {
     async fn start(&self, root: &Path, seed: Option<&Path>) -> Vec<Node> {
-        let peers: Vec<_> = (0..self.members).map(|_| ports::free_address()).collect();
+        let peers: Vec<_> = (0..self.members).map(|_| harness::ports::free_address()).collect();
         let member = |at: usize| {
             let mut builder = Node::builder()
                 .peers(u16::try_from(at).unwrap(), &peers)
@@ -156,7 +157,7 @@ async fn restore(node: &Node, file: &Path) -> Result<(), Error> {
     let survey = backups::survey(&mut *open()).unwrap();
     let (head, items) = (survey.head, backups::stream(Box::new(survey.select(open())), Arc::new(Threads)));
     let items = items.map_err(|error| Error::Invalid(error.to_string()));
-    remote(node).connections()[0].restore(head, None, items).await.map(drop)
+    node.remote().connections()[0].restore(head, None, items).await.map(drop)
 }
 
 /// What a client can read.
@@ -276,7 +277,7 @@ async fn more_leases_than_a_piece_holds_and_more_permissions_than_the_quota() {
 async fn a_followed_store_with_a_large_file_and_revisions_above_the_largest_request() {
     let (case, root) = (Case { quota: 12 * MIB, ..PLAIN }, tempfile::tempdir().unwrap());
     let nodes = case.start(root.path(), None).await;
-    let client = remote(&nodes[0]);
+    let client = nodes[0].remote();
     // The file of an etcd keeps its size after a compaction.
     let head = Head { revision: 1, bytes: 1 << 40, ..Head::default() };
     client.connections()[0].restore(head, Some(7), futures::stream::empty()).await.unwrap();

@@ -1,33 +1,27 @@
 //! Settings that installers and hardening guides write.
 
 use std::net::{Ipv6Addr, SocketAddr};
-use std::process::Stdio;
 
+use harness::command::{command, succeeds};
+use harness::ports::free_addresses;
+use harness::web::{Connection, get, request, try_get};
 use setstone::client::{ClientTls, Connector};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::{Member, READY, etcd, free_address, http};
+use super::{Member, SETSTONE, etcd};
 
 /// Returns a port's answer to an HTTP request over TLS.
 async fn https(address: SocketAddr, path: &str) -> String {
     let connector = Connector::new(ClientTls { takes_any_server: true, ..ClientTls::default() }).unwrap();
     let stream = Box::new(tokio::net::TcpStream::connect(address).await.unwrap());
-    let mut stream = connector.connect_http1(stream, "localhost").await.unwrap();
-    stream
-        .write_all(format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes())
-        .await
-        .unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
+    let mut connection = Connection::over(connector.connect_http1(stream, "localhost").await.unwrap()).await;
+    connection.ask(request(&format!("GET {path}"), &[], "")).await.unwrap().body
 }
 
 async fn start(member: &mut Member, flags: &[String]) {
-    let _ = std::fs::remove_file(&member.log);
     let mut command =
         etcd(&["--data-dir", member.data.to_str().unwrap(), "--log-outputs", member.log.to_str().unwrap()]);
-    member.process = Some(command.args(flags).stderr(Stdio::null()).spawn().unwrap());
-    member.says(READY).await;
+    member.replace(command.args(flags));
+    member.serves().await;
 }
 
 #[tokio::test]
@@ -38,8 +32,7 @@ async fn ports_with_and_without_tls_serve_side_by_side_also_after_a_restart_with
     for name in ["config", "name"] {
         std::fs::write(member.data.join(name), "of the installer").unwrap();
     }
-    let ([secure, metrics, secure_metrics], plain, peer) =
-        ([(); 3].map(|()| free_address()), member.client, member.peer);
+    let ([secure, metrics, secure_metrics], plain, peer) = (free_addresses(), member.client, member.peer);
     let flags = [
         format!("--listen-client-urls=http://{plain},https://{secure}"),
         format!("--advertise-client-urls=https://{secure}"),
@@ -62,10 +55,10 @@ async fn ports_with_and_without_tls_serve_side_by_side_also_after_a_restart_with
     assert_eq!(member.members().await[0].peer_ur_ls, [format!("https://{peer}")]);
     for address in [secure, secure_metrics] {
         assert!(https(address, "/metrics").await.contains("etcd_server_has_leader 1"));
-        assert!(!http(address, "/metrics").contains("etcd_server"));
+        assert!(!try_get(address, "/metrics").await.unwrap_or_default().body.contains("etcd_server"));
     }
-    assert!(http(metrics, "/metrics").contains("etcd_server_has_leader 1"));
-    assert!(http(plain, "/version").starts_with("HTTP/1.1 421"), "the host x is not listed");
+    assert!(get(metrics, "/metrics").await.body.contains("etcd_server_has_leader 1"));
+    assert_eq!(get(plain, "/version").await.status, 421, "the host x is not listed");
 }
 
 #[tokio::test]
@@ -82,20 +75,12 @@ async fn the_unspecified_address_covers_both_families_and_the_settings_of_serve_
         "--host-whitelist=a,X".into(),
     ];
     start(&mut member, &flags).await;
-    assert!(http(member.client, "/version").contains("etcdserver"));
+    assert!(get(member.client, "/version").await.body.contains("etcdserver"));
     // A machine without IPv6 has no such client.
     let has_six = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
-    assert_eq!(http((Ipv6Addr::LOCALHOST, port).into(), "/version").contains("etcdserver"), has_six);
+    let by_six = try_get((Ipv6Addr::LOCALHOST, port).into(), "/version").await.unwrap_or_default();
+    assert_eq!(by_six.body.contains("etcdserver"), has_six);
     assert!(member.put("k", "v").await.is_err());
-    let mut put = std::process::Command::new(env!("CARGO_BIN_EXE_setstone"));
-    put.args([
-        "put",
-        "k",
-        "v",
-        "--user=root:correct horse",
-        "--timeout=1 min",
-        "--endpoints",
-        &member.client_url(),
-    ]);
-    assert!(put.output().unwrap().status.success());
+    let put = ["put", "k", "v", "--user=root:correct horse", "--timeout=1 min"];
+    succeeds(command(SETSTONE, &put).args(["--endpoints", &member.client_url()]));
 }

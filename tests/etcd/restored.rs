@@ -3,37 +3,24 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::SystemTime;
 
+use harness::command::{command, etcd_directory, succeeds};
 use setstone::proto::etcdserverpb::RangeRequest;
 use setstone::proto::etcdserverpb::kv_client::KvClient;
 
-use super::{Member, READY, etcd, initial_cluster, until};
+use super::{Member, SETSTONE, etcd, initial_cluster, start_all, until};
 
 fn tool(name: &str) -> Command {
-    let folder = std::env::var_os("ETCD_BIN").expect("ETCD_BIN names the folder of etcd's programs");
-    let mut command = Command::new(Path::new(&folder).join(name));
-    command.env_clear();
-    command
-}
-
-fn succeeds(command: &mut Command) {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    command(etcd_directory().join(name), &[])
 }
 
 /// Starts the real etcd in the place of a member, and waits until it has written a key.
 async fn start_etcd(member: &mut Member, value: &str, more: &[&str]) {
-    let (client, peer) = (member.client_url(), member.peer_url());
-    let child = tool("etcd")
-        .args(["--name", &member.name, "--listen-client-urls", &client, "--advertise-client-urls", &client])
-        .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-        .args([&initial_cluster(&[member]), "--data-dir", member.data.to_str().unwrap()])
-        .args(more)
-        .stderr(Stdio::null())
-        .spawn();
-    member.process = Some(child.unwrap());
+    let mut etcd = tool("etcd");
+    etcd.args(member.flags()).arg(initial_cluster(&[member])).args(more);
+    member.replace(&mut etcd);
     until("etcd serves", async || member.get("k", false).await.ok()).await;
     member.put("k", value).await.unwrap();
 }
@@ -75,13 +62,9 @@ fn lose_own_files(member: &mut Member) {
 
 /// Checks that a start is refused with this text.
 async fn is_refused(member: &mut Member, more: &[&str], text: &str) {
-    member.kill();
-    let mut command = etcd(&["--name", &member.name, "--data-dir", member.data.to_str().unwrap()]);
-    let (client, peer) = (member.client_url(), member.peer_url());
-    command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-    command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-    member.process = Some(command.args(more).stderr(File::create(&member.log).unwrap()).spawn().unwrap());
-    assert_eq!((member.ended().await, member.said().contains(text)), (12, true), "{}", member.said());
+    let flags = member.flags();
+    member.replace(etcd(&[]).args(flags).args(more));
+    assert_eq!((member.exit_code().await, member.process().log().contains(text)), (12, true), "{text}");
 }
 
 /// Returns the value of `k` at a revision, and the store's revision.
@@ -90,13 +73,6 @@ async fn at(member: &Member, revision: i64) -> Result<(String, i64), String> {
     let found = KvClient::new(member.channel()).range(request).await;
     let found = found.map_err(|status| status.message().to_owned())?.into_inner();
     Ok((String::from_utf8(found.kvs[0].value.to_vec()).unwrap(), found.header.unwrap().revision))
-}
-
-async fn start_all(members: &mut [Member], more: &[&str]) {
-    members.iter_mut().for_each(|member| member.spawn(more));
-    for member in members {
-        member.says(READY).await;
-    }
 }
 
 #[tokio::test]
@@ -138,15 +114,8 @@ async fn one_member_imports_once_and_never_goes_back_by_itself() {
 
     lose_own_files(&mut member);
     is_refused(&mut member, &[], "has lost its data").await;
-    let serve = Command::new(env!("CARGO_BIN_EXE_setstone"))
-        .args(["serve", "--exit-with-stdin", "--listen-client=127.0.0.1:0", "--listen-admin=127.0.0.1:0"])
-        .arg("--data-dir")
-        .arg(&member.data)
-        .stdin(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn();
-    member.process = Some(serve.unwrap());
-    assert_eq!(member.ended().await, 12, "`serve` founds no empty cluster there");
+    let mut serve = harness::Member::spawn(command(SETSTONE, &["serve", "--data-dir"]).arg(&member.data));
+    assert_eq!(serve.exit_code().await, 12, "`serve` founds no empty cluster there");
     start_etcd(&mut member, "the way back", &[]).await;
     assert_eq!(at(&member, 1003).await, Ok(("saved".into(), 1004)));
 }
@@ -213,9 +182,8 @@ async fn the_directory_of_an_etcd_is_imported_whole_or_not_at_all() {
     assert_eq!(fs::read_dir(member.data.join("member")).unwrap().count(), 1, "nothing is left behind");
 
     start_etcd(&mut member, "in both", &[&log]).await;
-    let mut process = member.process.take().unwrap();
-    super::kill_process(super::Pid::from_child(&process), super::Signal::TERM).unwrap();
-    until("etcd ends", async || process.try_wait().unwrap()).await;
+    member.process().signal(harness::Signal::TERM);
+    member.process().ended().await;
     member.start(&[&log]).await;
     assert_eq!(at(&member, 2).await, Ok(("only in the log".into(), 3)));
 }
@@ -228,15 +196,10 @@ async fn a_restore_by_version_3_4_names_its_members_too() {
         (backup(root.path(), "saved").await, ["m0", "m1"].map(|name| Member::new(root.path(), name)));
     let cluster = initial_cluster(&members.each_ref());
     for member in &members {
-        let mut etcdctl = Command::new("/usr/bin/etcdctl");
-        etcdctl.env_clear().args(["snapshot", "restore"]).arg(&backup).arg("--data-dir").arg(&member.data);
-        succeeds(etcdctl.args([
-            "--name",
-            &member.name,
-            "--initial-advertise-peer-urls",
-            &member.peer_url(),
-            &cluster,
-        ]));
+        let mut etcdctl =
+            command("/usr/bin/etcdctl", &["snapshot", "restore", backup.to_str().unwrap(), &cluster]);
+        etcdctl.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url()]);
+        succeeds(etcdctl.arg("--data-dir").arg(&member.data));
     }
     start_all(&mut members, &[]).await;
     members[0].until_members(&[("m0", true), ("m1", true)]).await;

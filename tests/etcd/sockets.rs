@@ -1,8 +1,9 @@
 //! Unix sockets for clients and between members.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
+use harness::{Process, Signal};
 use setstone::client::{Kv, Options, Remote};
 
 use super::{etcd, until};
@@ -10,7 +11,7 @@ use super::{etcd, until};
 /// Two members that have no port.
 struct Members {
     root: tempfile::TempDir,
-    processes: Vec<Child>,
+    processes: Vec<Process>,
 }
 
 const NAMES: [&str; 2] = ["a", "b"];
@@ -39,18 +40,7 @@ impl Members {
     }
 
     fn start(&mut self) {
-        for name in NAMES {
-            let mut command = self.command(name);
-            let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-            self.processes.push(child);
-        }
-    }
-
-    fn kill(&mut self) {
-        for mut process in self.processes.drain(..) {
-            let _ = process.kill();
-            process.wait().unwrap();
-        }
+        self.processes = NAMES.map(|name| Process::start(&mut self.command(name))).into();
     }
 
     fn sockets(&self) -> usize {
@@ -63,12 +53,6 @@ impl Members {
     }
 }
 
-impl Drop for Members {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
 #[tokio::test]
 async fn members_and_clients_need_no_ports() {
     let mut members = Members::new();
@@ -78,14 +62,14 @@ async fn members_and_clients_need_no_ports() {
     assert_eq!(members.sockets(), 4);
 
     // The killed processes leave their sockets behind.
-    members.kill();
+    members.processes.clear();
     assert_eq!(members.sockets(), 4);
     members.start();
     let pair = until("they serve again", async || members.client("b").get("k").await.ok()).await;
     assert_eq!(pair.unwrap().value, "first");
 
     for process in &members.processes {
-        super::kill_process(super::Pid::from_child(process), super::Signal::TERM).unwrap();
+        process.signal(Signal::TERM);
     }
     until("the sockets are gone", async || (members.sockets() == 0).then_some(())).await;
 }

@@ -1,15 +1,13 @@
 //! Who gets an answer: while authentication is enabled in the middle of a call, and from which web pages.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
+use harness::web::{self, Version, post};
 use http::Request;
 use serde_json::json;
 use setstone::client::Kv;
 use setstone::proto::etcdserverpb as pb;
 use setstone::{Config, Node};
-use tonic::transport::Channel;
 
 use super::fake;
-use super::web::{self, Version, post};
 
 #[tokio::test]
 async fn a_read_that_began_without_users_is_not_answered_from_a_state_with_users() {
@@ -33,7 +31,7 @@ async fn a_read_that_began_without_users_is_not_answered_from_a_state_with_users
     }
     let server = fake::serve().await;
     server.store.enable_users_at_next_read();
-    let channel = Channel::from_shared(format!("http://{}", server.client)).unwrap().connect().await.unwrap();
+    let channel = crate::support::channel(server.client).await;
     let request = pb::RangeRequest { key: "a".into(), ..pb::RangeRequest::default() };
     let mut parts = pb::kv_client::KvClient::new(channel).range_stream(request).await.unwrap().into_inner();
     assert_eq!(parts.message().await.unwrap_err().message(), "etcdserver: user name is empty");

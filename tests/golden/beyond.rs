@@ -1,15 +1,15 @@
 //! Behaviour of the JSON gateway that no recorded row shows: streams in both directions, failed streams,
 //! headers, deadlines and limits. etcd 3.7.3 was observed to behave in the same way.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::net::SocketAddr;
 
+use harness::waiting::eventually;
+use harness::web::{self, Answer, Version, post};
 use http::Request;
 use serde_json::{Value, json};
 use setstone::limits;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::waiting::eventually;
-use super::web::{self, Answer, Version, post};
 use super::{Server, fake, without_ids};
 
 const BOTH: [Version; 2] = [Version::Http1, Version::Http2];
@@ -223,8 +223,15 @@ async fn a_connection_serves_one_call_after_the_other() {
         format!("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\n{end}Content-Length: {}\r\n\r\n{body}", body.len())
     };
     let both = request("") + &request("Connection: close\r\n");
-    let (status, kind, rest) = fake::http1(server.client, &both).await;
-    assert_eq!((status, kind.as_str()), (200, "application/json"));
+    // Both requests are sent before the first answer, which no library does.
+    let (mut stream, mut answers) =
+        (tokio::net::TcpStream::connect(server.client).await.unwrap(), String::new());
+    stream.write_all(both.as_bytes()).await.unwrap();
+    stream.read_to_string(&mut answers).await.unwrap();
+    let (head, rest) = answers.split_once("\r\n\r\n").unwrap();
+    assert!(
+        head.starts_with("HTTP/1.1 200") && head.lines().any(|line| line == "content-type: application/json")
+    );
     assert_eq!(rest.matches("HTTP/1.1 200 OK").count(), 1, "{rest}");
     assert_eq!(rest.matches("\"revision\":\"1\"").count(), 2, "{rest}");
 }

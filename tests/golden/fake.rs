@@ -384,25 +384,3 @@ pub async fn serve_with(drain: Duration) -> Served {
         admin_task,
     }
 }
-
-/// Makes one HTTP/1 request. Returns status, content type and body.
-pub async fn http1(address: SocketAddr, request: &str) -> (u16, String, String) {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await.unwrap();
-    let answer = String::from_utf8(answer).unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    let kind = head
-        .lines()
-        .find_map(|line| line.to_ascii_lowercase().strip_prefix("content-type: ").map(str::to_owned))
-        .unwrap_or_default();
-    (status, kind, body.to_owned())
-}
-
-/// Like [`http1`], for a request without a body.
-pub async fn get(address: SocketAddr, path: &str) -> (u16, String, String) {
-    http1(address, &format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")).await
-}

@@ -1,10 +1,9 @@
 //! Sends every recorded row, in order, through the JSON gateway of a whole node.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
+use harness::web::{self, Version};
 use http::Request;
 use serde_json::{Value, json};
 
-use super::web::{self, Version};
 use super::{Server, fields, recorded, rows, sorted, without_drawn, without_ids};
 
 #[tokio::test]

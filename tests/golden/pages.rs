@@ -1,13 +1,14 @@
 //! The web pages at `/`, and what they ask the member for.
 
+use harness::ports::free_address;
+use harness::waiting::until;
+use harness::web::{self, Answer, Version};
 use http::Request;
 use serde_json::Value;
 use setstone::config::Cluster;
 use setstone::{Config, Node};
 
-use super::ports::free_address;
-use super::waiting::until;
-use super::web::{self, Answer, Version};
+use crate::support::started;
 
 const BROWSER: &str = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8";
 
@@ -52,8 +53,7 @@ async fn browsers_get_a_page_that_loads_and_embeds_nothing() {
 /// As in etcd, which programs in browsers rely on.
 #[tokio::test]
 async fn pages_of_every_origin_may_call_by_default() {
-    let node = Node::start(Config::in_memory("origins")).await.unwrap();
-    node.ready(tokio::time::Instant::now() + std::time::Duration::from_secs(40)).await.unwrap();
+    let node = started(Config::in_memory("origins")).await;
     let request = Request::post("/v3/kv/put").header("origin", "https://app.example");
     let request = request.body(web::whole(r#"{"key":"YQ=="}"#)).unwrap();
     let answer = web::send(node.addresses().client, Version::Http1, request).await;

@@ -1,10 +1,10 @@
 //! Calls over a websocket, and paths with redirects: the observed behaviour of etcd 3.7.3, and our limits.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::{SinkExt, StreamExt};
+use harness::web::{self, Version, post};
 use http::Request;
 use serde_json::{Value, json};
 use setstone::limits;
@@ -16,7 +16,6 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, O
 use tokio_tungstenite::tungstenite::protocol::frame::{Frame, FrameHeader};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use super::web::{self, Version, post};
 use super::{Server, without_ids};
 
 /// Deadline for answers that should arrive at once.

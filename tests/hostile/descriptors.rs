@@ -1,26 +1,26 @@
 //! Calls every method in the descriptors with unusual messages, over gRPC and as JSON. Each call must get one
 //! of etcd's codes. The server must not panic, must keep its memory bounded, and must continue to serve.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
+use harness::Dice;
+use harness::web::{self, Version};
 use http::Request;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, MethodDescriptor, SerializeOptions};
 use serde_json::Value;
+use setstone::Config;
 use setstone::proto::CLIENT_DESCRIPTORS;
-use setstone::{Config, Node};
-use tokio::time::Instant;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::messages::{Dice, broken, broken_json, message};
-use super::web::{self, Version};
+use super::messages::{broken, broken_json, message};
 use super::{MEMORY, channel, resident};
+use crate::support::started;
 
 /// Number of messages for each method. Each is sent whole and damaged, over gRPC and as JSON.
 const CASES: u64 = 24;
@@ -89,8 +89,7 @@ async fn every_method_answers_what_nobody_would_send() {
         PANICS.fetch_add(1, Ordering::SeqCst);
         before_us(panic);
     }));
-    let node = Node::start(Config::in_memory("hostile")).await.unwrap();
-    node.ready(Instant::now() + ANSWER).await.unwrap();
+    let node = started(Config::in_memory("hostile")).await;
     let address = node.addresses().client;
     let channel = channel(address).await;
     let json_paths: Vec<(String, String)> = setstone::api::json_paths().collect();

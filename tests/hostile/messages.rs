@@ -2,65 +2,43 @@
 // Two test programs use this module, and one of them needs only a part.
 #![allow(dead_code, clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
+use harness::Dice;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 
-/// Random number generator (`SplitMix64`) with the same sequence on every system.
-pub struct Dice(pub u64);
+fn integer(dice: &mut Dice) -> i64 {
+    let any = dice.roll() as i64;
+    dice.one_of(&[
+        0,
+        1,
+        -1,
+        2,
+        7,
+        i64::MAX,
+        i64::MIN,
+        i64::from(i32::MAX),
+        i64::from(i32::MIN),
+        any,
+        any >> 40,
+    ])
+}
 
-impl Dice {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+fn size(dice: &mut Dice) -> usize {
+    match dice.below(40) {
+        0 => 20_000,
+        1 => 300,
+        _ => dice.below(5),
     }
+}
 
-    pub fn below(&mut self, bound: usize) -> usize {
-        (self.next() % bound.max(1) as u64) as usize
-    }
+fn bytes(dice: &mut Dice) -> Vec<u8> {
+    let size = size(dice);
+    let byte = dice.one_of(&[0, b'a', 0x7f, 0x80, 0xff]);
+    (0..size).map(|at| if at == 0 { byte } else { dice.roll() as u8 }).collect()
+}
 
-    fn one_of<T: Copy>(&mut self, values: &[T]) -> T {
-        values[self.below(values.len())]
-    }
-
-    fn integer(&mut self) -> i64 {
-        let any = self.next() as i64;
-        self.one_of(&[
-            0,
-            1,
-            -1,
-            2,
-            7,
-            i64::MAX,
-            i64::MIN,
-            i64::from(i32::MAX),
-            i64::from(i32::MIN),
-            any,
-            any >> 40,
-        ])
-    }
-
-    fn size(&mut self) -> usize {
-        match self.below(40) {
-            0 => 20_000,
-            1 => 300,
-            _ => self.below(5),
-        }
-    }
-
-    fn bytes(&mut self) -> Vec<u8> {
-        let size = self.size();
-        let byte = self.one_of(&[0, b'a', 0x7f, 0x80, 0xff]);
-        (0..size).map(|at| if at == 0 { byte } else { self.next() as u8 }).collect()
-    }
-
-    fn text(&mut self) -> String {
-        let size = self.size();
-        (0..size)
-            .map(|_| self.one_of(&['a', '\0', '"', '\\', '/', 'ß', '\u{202e}', '😀', '%', '\n']))
-            .collect()
-    }
+fn text(dice: &mut Dice) -> String {
+    let size = size(dice);
+    (0..size).map(|_| dice.one_of(&['a', '\0', '"', '\\', '/', 'ß', '\u{202e}', '😀', '%', '\n'])).collect()
 }
 
 /// Returns a message of this type with some of its fields set.
@@ -87,16 +65,16 @@ pub fn message(kind: &MessageDescriptor, dice: &mut Dice, depth: usize) -> Dynam
 
 fn single(field: &FieldDescriptor, dice: &mut Dice, depth: usize) -> Option<Value> {
     Some(match field.kind() {
-        Kind::Double => Value::F64(f64::from_bits(dice.next())),
-        Kind::Float => Value::F32(f32::from_bits(dice.next() as u32)),
-        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => Value::I32(dice.integer() as i32),
-        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => Value::I64(dice.integer()),
-        Kind::Uint32 | Kind::Fixed32 => Value::U32(dice.integer() as u32),
-        Kind::Uint64 | Kind::Fixed64 => Value::U64(dice.integer() as u64),
+        Kind::Double => Value::F64(f64::from_bits(dice.roll())),
+        Kind::Float => Value::F32(f32::from_bits(dice.roll() as u32)),
+        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => Value::I32(integer(dice) as i32),
+        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => Value::I64(integer(dice)),
+        Kind::Uint32 | Kind::Fixed32 => Value::U32(integer(dice) as u32),
+        Kind::Uint64 | Kind::Fixed64 => Value::U64(integer(dice) as u64),
         Kind::Bool => Value::Bool(dice.below(2) == 0),
-        Kind::String => Value::String(dice.text()),
-        Kind::Bytes => Value::Bytes(dice.bytes().into()),
-        Kind::Enum(_) if dice.below(8) == 0 => Value::EnumNumber(dice.integer() as i32),
+        Kind::String => Value::String(text(dice)),
+        Kind::Bytes => Value::Bytes(bytes(dice).into()),
+        Kind::Enum(_) if dice.below(8) == 0 => Value::EnumNumber(integer(dice) as i32),
         Kind::Enum(_) => Value::EnumNumber(dice.below(6) as i32),
         Kind::Message(_) if depth >= 5 => return None,
         Kind::Message(kind) => Value::Message(message(&kind, dice, depth + 1)),
@@ -109,7 +87,7 @@ pub fn broken(mut bytes: Vec<u8>, dice: &mut Dice) -> Vec<u8> {
         let at = dice.below(bytes.len() + 1);
         match dice.below(5) {
             0 => bytes.truncate(at),
-            1 => bytes.insert(at, dice.next() as u8),
+            1 => bytes.insert(at, dice.roll() as u8),
             2 if at < bytes.len() => bytes[at] ^= 1 << dice.below(8),
             3 => {
                 let again = bytes[..at].to_vec();

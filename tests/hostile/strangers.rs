@@ -1,20 +1,23 @@
 //! Limits for one client address at a whole member: what it may do, what it is told beyond that, and the
 //! metrics that count it.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::time::Duration;
 
+use harness::frames::{SETTINGS, skip_to, unlimited_greeting};
+use harness::ports::connect_from;
+use harness::web::{Connection, Reply, get, request};
 use setstone::client::Kv;
 use setstone::config::Cluster;
 use setstone::limits::{self, PerAddress};
 use setstone::proto::etcdserverpb as pb;
 use setstone::{Config, Node};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tonic::Code;
 
-use super::{MEMORY, all_keys, channel, eventually, fake, hello, put, unary};
+use super::{MEMORY, all_keys, channel, eventually, fake, put, unary};
+use crate::support::started;
 
 const START: Duration = Duration::from_secs(30);
 
@@ -25,26 +28,15 @@ async fn member(per_address: PerAddress) -> Node {
         listen_admin: Some(([127, 0, 0, 1], 0).into()),
         ..Config::in_memory("strangers")
     };
-    let node = Node::start(config).await.unwrap();
-    node.ready(Instant::now() + START).await.unwrap();
-    node
+    started(config).await
 }
 
 fn counted(node: &Node, line: &str) -> u64 {
-    let text = node.metrics().encode();
-    let value = text.lines().find_map(|l| l.strip_prefix(line)?.strip_prefix(' '));
-    value.unwrap_or_else(|| panic!("no {line} in\n{text}")).parse().unwrap()
+    crate::support::metric(node, line) as u64
 }
 
 fn refused(node: &Node, reason: &str) -> u64 {
     counted(node, &format!("setstone_refused_requests_total{{reason=\"{reason}\"}}"))
-}
-
-/// Connects from another address of this machine.
-async fn from(host: [u8; 4], to: std::net::SocketAddr) -> TcpStream {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.bind((host, 0).into()).unwrap();
-    socket.connect(to).await.unwrap()
 }
 
 /// Returns whether the server closes the connection, which it does at once or never.
@@ -61,19 +53,19 @@ async fn one_address_cannot_have_all_connections() {
     let line = "setstone_refused_connections_total{port=\"client\",reason=\"address\"}";
     let mut many = Vec::new();
     for _ in 0..3 {
-        let mut stream = from([127, 0, 0, 2], to).await;
-        stream.write_all(&hello()).await.unwrap();
+        let mut stream = connect_from([127, 0, 0, 2], to).await;
+        stream.write_all(&unlimited_greeting()).await.unwrap();
         assert!(stream.read(&mut [0; 9]).await.unwrap() > 0, "it is greeted");
         many.push(stream);
     }
-    let mut one_more = from([127, 0, 0, 2], to).await;
+    let mut one_more = connect_from([127, 0, 0, 2], to).await;
     assert!(is_closed(&mut one_more).await);
     assert_eq!(counted(&node, line), 1);
     put(&channel(to).await, "k", 1).await.expect("another address is served");
     many.pop();
     eventually("there is room again", || node.metrics().client_connections.get() <= 3).await;
-    let mut again = from([127, 0, 0, 2], to).await;
-    again.write_all(&hello()).await.unwrap();
+    let mut again = connect_from([127, 0, 0, 2], to).await;
+    again.write_all(&unlimited_greeting()).await.unwrap();
     assert!(again.read(&mut [0; 9]).await.unwrap() > 0);
     node.shutdown().await;
 }
@@ -100,32 +92,19 @@ async fn whoever_asks_too_often_is_told_so_by_every_protocol_and_others_are_serv
     assert!(served <= most, "{served} were served in {:?}", begin.elapsed());
     assert!(told > 0);
     assert_eq!(refused(&node, "rate"), told);
-    let mut other = from([127, 0, 0, 3], to).await;
-    other.write_all(b"GET /version HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
-    let mut answer = vec![0; 12];
-    other.read_exact(&mut answer).await.unwrap();
-    assert_eq!(answer, b"HTTP/1.1 200");
+    let mut other = Connection::over(connect_from([127, 0, 0, 3], to).await).await;
+    assert_eq!(other.ask(request("GET /version", &[], "")).await.unwrap().status, 200);
     // Plain HTTP requests on a connection that was open before the address exceeded its rate.
     let mut statuses = Vec::new();
     for _ in 0..60 {
-        other.write_all(b"GET /nothing HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
+        statuses
+            .push(other.ask(request("GET /nothing", &[], "")).await.expect("the connection stays").status);
     }
-    let mut text = String::new();
-    while statuses.len() < 60 {
-        let mut piece = vec![0; 4096];
-        let count = other.read(&mut piece).await.unwrap();
-        assert!(count > 0, "the connection stays");
-        text.push_str(std::str::from_utf8(&piece[..count]).unwrap());
-        statuses = text
-            .match_indices("HTTP/1.1 ")
-            .map(|(at, _)| text[at + 9..].chars().take(3).collect::<String>())
-            .collect();
-    }
-    assert!(statuses.iter().any(|status| status == "429"), "{statuses:?}");
+    assert!(statuses.contains(&429), "{statuses:?}");
     let line = "setstone_refused_connections_total{port=\"client\",reason=\"rate\"}";
     let mut closed = Vec::new();
     while counted(&node, line) == 0 && closed.len() < 200 {
-        closed.push(from([127, 0, 0, 3], to).await);
+        closed.push(connect_from([127, 0, 0, 3], to).await);
         // The member counts a connection when it accepts it, which is soon.
         tokio::task::yield_now().await;
     }
@@ -147,9 +126,8 @@ async fn whoever_sends_too_much_is_read_slowly_and_others_are_not() {
     assert!(begin.elapsed() >= Duration::from_millis(1_500), "{:?}", begin.elapsed());
     assert!(counted(&node, "setstone_slowed_reads_total") > 0);
     let other = async {
-        let mut other = from([127, 0, 0, 3], to).await;
-        other.write_all(b"GET /version HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
-        other.read_exact(&mut [0; 12]).await.unwrap();
+        let mut other = Connection::over(connect_from([127, 0, 0, 3], to).await).await;
+        other.ask(request("GET /version", &[], "")).await.unwrap();
     };
     tokio::select! {
         answer = put(&heavy, "k", SIZE) => panic!("the other waits for the heavy one: {answer:?}"),
@@ -233,7 +211,7 @@ async fn the_peer_port_closes_connections_that_say_nothing() {
     let config = Config {
         cluster: Cluster::Fixed {
             ordinal: 0,
-            peers: vec![crate::ports::free_address().to_string(), "127.0.0.1:2".into()],
+            peers: vec![harness::ports::free_address().to_string(), "127.0.0.1:2".into()],
         },
         ..Config::in_memory("strangers")
     };
@@ -254,15 +232,15 @@ async fn the_peer_port_closes_connections_that_say_nothing() {
 async fn peers_have_larger_windows_than_clients() {
     const INITIAL_WINDOW_SIZE: [u8; 2] = [0, 4];
     let _shared = MEMORY.read().await;
-    let peers = vec![crate::ports::free_address().to_string(), "127.0.0.1:2".into()];
+    let peers = vec![harness::ports::free_address().to_string(), "127.0.0.1:2".into()];
     let config = Config { cluster: Cluster::Fixed { ordinal: 0, peers }, ..Config::in_memory("strangers") };
     let node = Node::start(config).await.unwrap();
     for (port, expected) in
         [(node.addresses().peer.unwrap(), 4_u32 << 20), (node.addresses().client, 256 << 10)]
     {
         let mut stream = TcpStream::connect(port).await.unwrap();
-        stream.write_all(&hello()).await.unwrap();
-        let settings = super::until(&mut stream, super::SETTINGS).await;
+        stream.write_all(&unlimited_greeting()).await.unwrap();
+        let settings = skip_to(&mut stream, SETTINGS).await;
         let window = settings.chunks(6).find_map(|setting| setting.strip_prefix(&INITIAL_WINDOW_SIZE));
         assert_eq!(window, Some(&expected.to_be_bytes()[..]));
     }
@@ -288,7 +266,7 @@ async fn the_admin_port_tells_no_secrets() {
     for path in
         ["/status", "/metrics", "/health", "/version", "/livez?verbose", "/readyz?verbose", "/readyz/x", "/"]
     {
-        let (_, _, body) = fake::get(admin, path).await;
+        let Reply { body, .. } = get(admin, path).await;
         assert!(!body.contains("secret"), "{path}: {body}");
     }
     // The admin port must not accept any other request.
@@ -299,9 +277,7 @@ async fn the_admin_port_tells_no_secrets() {
         "GET /debug/vars",
         "PUT /status",
     ] {
-        let text =
-            format!("{request} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{{}}");
-        let (status, _, body) = fake::http1(admin, &text).await;
+        let Reply { status, body, .. } = harness::web::ask(admin, request, "{}").await;
         assert!(matches!(status, 404 | 405) && !body.contains("secret"), "{request}: {status} {body}");
     }
     let by_grpc: Result<pb::RangeResponse, _> =

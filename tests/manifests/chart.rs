@@ -3,10 +3,9 @@
 //! `HELM` names the program, or it is in the path.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
+use harness::command::{run_with_input, succeeds, tool};
 use serde_json::{Value, json};
 
 use super::kinds::{documents, documents_of, kind, lost, through_its_type};
@@ -32,19 +31,9 @@ pub(super) fn render_with(
     values: &str,
     flags: &[&str],
 ) -> Result<Objects, String> {
-    let helm = std::env::var("HELM").unwrap_or_else(|_| "helm".into());
     // Without a cluster, Helm assumes a version of its own, which is old if it was built with `go install`.
-    let mut running = Command::new(&helm)
-        .args(["template", release, "--kube-version", "1.34.0", "--values", "-"])
-        .args(flags)
-        .arg(chart)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("HELM must name helm, or helm must be on the PATH");
-    running.stdin.take().unwrap().write_all(values.as_bytes()).unwrap();
-    let output = running.wait_with_output().unwrap();
+    let mut helm = tool("HELM", "helm", &["template", release, "--kube-version", "1.34.0", "--values", "-"]);
+    let output = run_with_input(helm.args(flags).arg(chart), values);
     if !output.status.success() {
         return Err(String::from_utf8(output.stderr).unwrap());
     }
@@ -320,10 +309,7 @@ fn a_pause_that_would_delete_the_volumes_is_refused() {
 #[test]
 #[ignore = "needs helm"]
 fn helm_finds_nothing_to_complain_about() {
-    let helm = std::env::var("HELM").unwrap_or_else(|_| "helm".into());
-    let output = Command::new(&helm).args(["lint", "--strict", "k8s/chart"]).current_dir(root()).output();
-    let output = output.expect("HELM must name helm, or helm must be on the PATH");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    succeeds(tool("HELM", "helm", &["lint", "--strict", "k8s/chart"]).current_dir(root()));
 }
 
 #[test]

@@ -4,8 +4,8 @@
 //! `PROMTOOL` names Prometheus' `promtool`, or it is in the path.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::Command;
 
+use harness::command::{succeeds, tool};
 use serde_json::Value;
 use setstone::Metrics;
 use setstone::identity::NodeId;
@@ -133,7 +133,6 @@ fn each_metric_of_etcd_is_exported_with_its_labels_or_listed_as_missing() {
 #[test]
 #[ignore = "needs promtool"]
 fn each_alert_fires_when_it_should_and_not_on_a_healthy_cluster() {
-    let promtool = std::env::var("PROMTOOL").unwrap_or_else(|_| "promtool".into());
     let folder = root().join("k8s/monitoring");
     let tests = std::fs::read_to_string(folder.join("alerts-test.yaml")).unwrap();
     let alerts = documents(&folder.join("alerts.yaml")).remove(0);
@@ -142,10 +141,5 @@ fn each_alert_fires_when_it_should_and_not_on_a_healthy_cluster() {
     for name in names {
         assert!(tests.contains(&format!("alertname=\"{name}\"")), "{name} has no test");
     }
-    let run =
-        Command::new(&promtool).args(["test", "rules", "alerts-test.yaml"]).current_dir(folder).output();
-    let output = run.expect("PROMTOOL must name promtool, or promtool must be on the PATH");
-    let text =
-        String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{text}");
+    succeeds(tool("PROMTOOL", "promtool", &["test", "rules", "alerts-test.yaml"]).current_dir(folder));
 }

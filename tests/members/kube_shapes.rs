@@ -24,14 +24,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{self, StreamExt as _};
+use harness::waiting::Looks;
+use server::{Done, Kube};
 use setstone::testing::TestCluster;
 use tokio::time::{Instant, timeout};
 use tonic::Code;
-
-use server::{Done, Kube};
 use watchers::{Kind, Log, Stream};
-
-use crate::waiting::Looks;
 
 /// Long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_mins(1);

@@ -13,6 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use harness::waiting::within;
+use setstone::Config;
 use setstone::client::{
     Client, Connection, Consistency, Endpoint, KeptLease, Options, Put, Range, Remote, Txn, TxnOp,
 };
@@ -21,14 +23,13 @@ use setstone::proto::etcdserverpb as pb;
 use setstone::proto::etcdserverpb::lease_client::LeaseClient;
 use setstone::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use setstone::testing::TestCluster;
-use setstone::{Config, Node};
 use tokio::time::Instant;
 use tonic::codec::CompressionEncoding;
-use tonic::transport::Channel;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
-use crate::waiting::within;
+use crate::locks::channel;
+use crate::support::started;
 
 /// Long enough for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -65,11 +66,6 @@ async fn members(cluster: &TestCluster) -> (Vec<Connection>, usize) {
         within(DEADLINE, "somebody leads", async || connections[0].status().await.unwrap().value.leader)
             .await;
     (connections, usize::from(leader.ordinal()))
-}
-
-async fn channel(cluster: &TestCluster, index: usize) -> Channel {
-    let address = cluster.node(index).unwrap().addresses().client;
-    Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -321,9 +317,7 @@ async fn what_is_written_down_outlasts_a_restart_and_a_renewal_takes_it_back() {
         let mut config = Config::in_memory("leases");
         config.data = Data::Directory(directory.path().to_owned());
         config.tuning.lease_checkpoint = Some(Duration::from_secs(1));
-        let node = Node::start(config).await.unwrap();
-        node.ready(Instant::now() + DEADLINE).await.unwrap();
-        node
+        started(config).await
     };
     let node = start().await;
     let (left, renewed) = (100, 101);

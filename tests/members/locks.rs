@@ -25,28 +25,26 @@ mod repeated;
 use std::time::Duration;
 
 use bytes::Bytes;
+use harness::waiting::Looks;
 use http_body_util::Full;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message as _;
 use setstone::client::{Client, Compact, Consistency, Kv, Range, Remote};
-use setstone::proto::v3electionpb as epb;
 use setstone::proto::v3electionpb::election_client::ElectionClient;
-use setstone::proto::v3lockpb as pb;
 use setstone::proto::v3lockpb::lock_client::LockClient;
+use setstone::proto::{v3electionpb as epb, v3lockpb as pb};
 use setstone::testing::TestCluster;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
-use crate::waiting::Looks;
-
 /// Long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) async fn channel(cluster: &TestCluster, index: usize) -> Channel {
     let address = cluster.node(index).unwrap().addresses().client;
-    Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
+    crate::support::channel(address).await
 }
 
 async fn locks(cluster: &TestCluster, index: usize) -> LockClient<Channel> {

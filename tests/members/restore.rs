@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use harness::waiting::within;
 use setstone::Error;
 use setstone::client::{
     Client, Connection, Consistency, Credentials, Endpoint, Kv, Options, Range, Remote, Watch, Watched,
@@ -21,8 +22,6 @@ use setstone::proto::authpb;
 use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item, Lease, Repeat};
 use setstone::testing::TestCluster;
-
-use crate::waiting::within;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 const KEYS: i64 = 2_000;

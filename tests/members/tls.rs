@@ -1,7 +1,7 @@
 //! TLS on real ports: who is admitted on the client port and the peer port, and certificates that are
 //! replaced under load.
 //!
-//! * `tls/authority.rs`: signs certificates
+//! * `tls/shelf.rs`: the files of certificates
 //! * `tls/strangers.rs`, `tls/clients.rs`: the client port
 //! * `tls/pods.rs`, `tls/peers.rs`: the peer port of pods with DNS names
 //! * `tls/etcd.rs`: etcd's command line
@@ -16,8 +16,6 @@
     missing_docs
 )]
 
-#[path = "tls/authority.rs"]
-mod authority;
 #[path = "tls/clients.rs"]
 mod clients;
 #[path = "tls/etcd.rs"]
@@ -26,9 +24,9 @@ mod etcd;
 mod peers;
 #[path = "tls/pods.rs"]
 mod pods;
+#[path = "tls/shelf.rs"]
+mod shelf;
 #[path = "tls/strangers.rs"]
 mod strangers;
 #[path = "tls/world.rs"]
 mod world;
-
-use crate::ports;

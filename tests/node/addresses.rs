@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use harness::ports::free_addresses;
+use harness::waiting::Looks;
 use setstone::client::{Client, Kv};
 use setstone::config::Cluster;
 use setstone::env::network::Tcp;
@@ -16,8 +18,6 @@ use setstone::{Config, Node};
 use tokio::time::Instant;
 
 use crate::disks::world;
-use crate::process::free_ports;
-use crate::waiting::Looks;
 
 /// A network in which an address can lead to another one.
 #[derive(Debug, Default)]
@@ -57,7 +57,7 @@ impl Member {
 }
 
 async fn three() -> Vec<Member> {
-    let ports = free_ports::<3>();
+    let ports = free_addresses::<3>();
     let peers = ports.map(|port| port.to_string());
     let mut members = Vec::new();
     for (ordinal, port) in (0..).zip(ports) {

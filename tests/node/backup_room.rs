@@ -2,11 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
+use harness::waiting::{LOOK, eventually, until};
 use setstone::client::{Client, Kv, Refusal, Snapshot};
 use setstone::{Error, ErrorKind};
 
 use crate::members::{MIB, Members};
-use crate::waiting::{LOOK, eventually, until};
 
 const QUOTA: u64 = 32 * MIB;
 /// A little more than a page of etcd's file.

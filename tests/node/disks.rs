@@ -7,6 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use harness::command::{code, command, run, stderr};
+use harness::files::{contents, copy, edit, entries};
+use harness::waiting::Looks;
 use setstone::client::Kv;
 use setstone::config::{Cluster, Data, Maintenance, Tuning};
 use setstone::env::clock::SystemClock;
@@ -21,7 +24,8 @@ use setstone::{Config, Error, Node};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::process::{Process, refused};
+use crate::process::{self, refused};
+use crate::support::{ClientPort as _, SETSTONE};
 
 pub const DISK: i32 = 12;
 const LOCKED: i32 = 11;
@@ -29,18 +33,7 @@ const LOCKED: i32 = 11;
 /// Returns all files below a directory, by path. The lock file is empty, and a start changes `identity` at
 /// least by its boot counter.
 pub fn tree(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    fn walk(root: &Path, at: &Path, found: &mut BTreeMap<PathBuf, Vec<u8>>) {
-        for entry in std::fs::read_dir(at).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                walk(root, &path, found);
-            } else {
-                found.insert(path.strip_prefix(root).unwrap().to_owned(), std::fs::read(&path).unwrap());
-            }
-        }
-    }
-    let mut found = BTreeMap::new();
-    walk(root, root, &mut found);
+    let mut found = contents(root);
     found.remove(Path::new("lock"));
     found
 }
@@ -50,18 +43,6 @@ pub fn kept(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = tree(root);
     found.remove(Path::new("identity"));
     found
-}
-
-pub fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        if entry.path().is_dir() {
-            copy(&entry.path(), &to.join(entry.file_name()));
-        } else {
-            std::fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
-        }
-    }
 }
 
 pub fn alone(directory: &Path) -> Config {
@@ -78,22 +59,12 @@ async fn volume(directory: &Path) {
 }
 
 pub fn segment(directory: &Path) -> PathBuf {
-    let mut names: Vec<_> =
-        std::fs::read_dir(directory.join("log")).unwrap().map(|entry| entry.unwrap().path()).collect();
-    names.sort();
-    names.remove(0)
-}
-
-pub fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
-    let mut bytes = std::fs::read(path).unwrap();
-    change(&mut bytes);
-    std::fs::write(path, bytes).unwrap();
+    entries(directory.join("log")).remove(0)
 }
 
 /// Waits until a running node reports a reason with these words for not being ready. Returns the reason.
 pub async fn not_ready(node: &Node, words: &[&str]) -> String {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    let mut looks = tokio::time::interval(Duration::from_millis(10));
+    let mut looks = Looks::within(Duration::from_secs(20));
     loop {
         let report = node.health();
         let text = report.status.to_string();
@@ -102,17 +73,27 @@ pub async fn not_ready(node: &Node, words: &[&str]) -> String {
             assert!(report.live, "a restart would not help: {text}");
             return text;
         }
-        assert!(Instant::now() < deadline, "never {words:?}: {text}");
-        looks.tick().await;
+        looks.next(format!("{words:?} in {text}")).await;
+    }
+}
+
+/// Repeats the start of a node while an earlier one still holds its directory.
+pub async fn once_unlocked<F: Future<Output = Result<Node, Error>>>(start: impl Fn() -> F) -> Node {
+    let mut looks = Looks::within(Duration::from_secs(20));
+    loop {
+        match start().await {
+            Err(Error::Locked(_)) => looks.next("the directory is free").await,
+            started => return started.unwrap(),
+        }
     }
 }
 
 #[tokio::test]
 async fn a_directory_that_is_in_use() {
     let directory = tempfile::tempdir().unwrap();
-    let first = Process::start(directory.path(), &[]).await;
+    let first = process::start(directory.path(), &[]).await;
     let before = std::fs::read(directory.path().join("identity")).unwrap();
-    let (code, text) = refused(directory.path(), &[]);
+    let (code, text) = refused(directory.path(), &[]).await;
     assert_eq!(code, LOCKED, "{text}");
     assert!(text.contains("is in use by another process"), "{text}");
     assert_eq!(std::fs::read(directory.path().join("identity")).unwrap(), before);
@@ -128,7 +109,7 @@ async fn a_directory_that_holds_something_else() {
     std::fs::write(directory.path().join("photos/1"), "x").unwrap();
     std::fs::write(directory.path().join("notes"), "y").unwrap();
     let before = tree(directory.path());
-    let (code, text) = refused(directory.path(), &[]);
+    let (code, text) = refused(directory.path(), &[]).await;
     assert_eq!(code, DISK, "{text}");
     assert!(text.contains("has no identity") && text.contains("notes") && text.contains("photos"), "{text}");
     assert_eq!(tree(directory.path()), before);
@@ -141,7 +122,7 @@ async fn a_volume_that_has_lost_its_identity() {
     let identity = std::fs::read(directory.path().join("identity")).unwrap();
     std::fs::remove_file(directory.path().join("identity")).unwrap();
     let before = tree(directory.path());
-    let (code, text) = refused(directory.path(), &[]);
+    let (code, text) = refused(directory.path(), &[]).await;
     assert_eq!(code, DISK, "{text}");
     assert!(text.contains("has no identity") && text.contains("log"), "{text}");
     assert_eq!(tree(directory.path()), before);
@@ -182,7 +163,7 @@ async fn formats_of_another_version_and_damaged_identities() {
         (foreign, ["identity", "not an identity file"]),
     ] {
         let before = kept(&path);
-        let (code, text) = refused(&path, &[]);
+        let (code, text) = refused(&path, &[]).await;
         assert_eq!(code, DISK, "{}: {text}", path.display());
         assert!(words.iter().all(|word| text.contains(word)), "{}: {text}", path.display());
         assert_eq!(kept(&path), before, "{}", path.display());
@@ -271,13 +252,10 @@ async fn a_directory_on_a_volume_that_cannot_be_written() {
 fn in_own_mounts(script: &str, directory: &Path) -> (i32, String) {
     let may = std::process::Command::new("unshare").args(["-m", "true"]).output();
     assert!(may.is_ok_and(|output| output.status.success()), "`unshare -m` is not permitted; run as root");
-    let output = std::process::Command::new("timeout")
-        .args(["30", "unshare", "-m", "sh", "-c", script, "sh"])
+    let output = run(command("timeout", &["30", "unshare", "-m", "sh", "-c", script, "sh"])
         .arg(directory)
-        .arg(env!("CARGO_BIN_EXE_setstone"))
-        .output()
-        .unwrap();
-    (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stderr).into_owned())
+        .arg(SETSTONE));
+    (code(&output), stderr(&output).to_owned())
 }
 
 /// Returns an environment with simulated files.
@@ -398,16 +376,7 @@ async fn a_stop_does_not_wait_for_a_disk_that_is_stuck() {
     // Once the disk works again, the unfinished writes end and release the directory.
     stuck.send_replace(false);
     drop(node);
-    let deadline = Instant::now() + Duration::from_secs(20);
-    let mut tries = tokio::time::interval(Duration::from_millis(20));
-    let node = loop {
-        match Node::start_in(Config::in_memory("alone"), world(&files)).await {
-            Err(Error::Locked(_)) if Instant::now() < deadline => {
-                tries.tick().await;
-            }
-            result => break result.unwrap(),
-        }
-    };
+    let node = once_unlocked(|| Node::start_in(Config::in_memory("alone"), world(&files))).await;
     let pair = Kv::get(&node.client(), "k").await.unwrap().unwrap();
     assert_eq!(&pair.value[..], b"acknowledged");
     node.shutdown().await;

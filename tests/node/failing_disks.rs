@@ -2,13 +2,14 @@
 //!
 //! No test may see a panic, not even one that is caught: it would run the panic hook of a program that embeds a member.
 
-use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, ChildStderr, Command, Stdio};
+use std::process::Command;
 
+use harness::Member;
 use setstone::client::{Client as _, Kv};
 
-use crate::process::{Process, refused_under};
+use crate::process::{self, refused_under};
+use crate::support::ClientPort as _;
 
 /// The calls that fail. sled panics only if its writes, which end with `sync_file_range`, have succeeded.
 const SYNCS: [&str; 2] = ["fsync,fdatasync", "fsync,fdatasync,sync_file_range"];
@@ -19,28 +20,13 @@ fn failing(syncs: &str) -> Vec<String> {
     words.split(' ').map(str::to_owned).collect()
 }
 
-/// strace, attached to a process.
-struct Tracer(Child, BufReader<ChildStderr>);
-
-impl Tracer {
-    /// Lets these calls of a process fail from now on.
-    fn attach(process: &Process, syncs: &str) -> Self {
-        let mut strace = Command::new("strace");
-        strace.args(failing(syncs)).args(["-p", &process.id().to_string()]).stderr(Stdio::piped());
-        let mut child = strace.spawn().expect("strace");
-        let said = BufReader::new(child.stderr.take().unwrap());
-        let (mut tracer, mut line) = (Self(child, said), String::new());
-        tracer.1.read_line(&mut line).unwrap();
-        assert!(line.contains("attached"), "{line}");
-        tracer
-    }
-}
-
-impl Drop for Tracer {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Lets these calls of a process fail from now on. Returns the process of strace.
+async fn attach(member: &Member, syncs: &str) -> harness::Process {
+    let mut strace = Command::new("strace");
+    let mut tracer =
+        harness::Process::start(strace.args(failing(syncs)).args(["-p", &member.id().to_string()]));
+    tracer.says("attached").await;
+    tracer
 }
 
 /// The files of a member.
@@ -48,11 +34,9 @@ struct Disk(tempfile::TempDir);
 
 impl Disk {
     /// Returns a member that has acknowledged a write.
-    async fn with_member() -> (Self, Process) {
+    async fn with_member() -> (Self, Member) {
         let disk = Self(tempfile::tempdir().unwrap());
-        let log = std::fs::File::create(disk.0.path().join("output")).unwrap();
-        let mut member = Process::spawn(&[], &disk.data(), &[], log.into());
-        member.serves().await;
+        let member = process::start(&disk.data(), &[]).await;
         Kv::put(&member.remote(), "k", "acknowledged").await.unwrap();
         (disk, member)
     }
@@ -61,12 +45,8 @@ impl Disk {
         self.0.path().join("data")
     }
 
-    fn output(&self) -> String {
-        std::fs::read_to_string(self.0.path().join("output")).unwrap()
-    }
-
     async fn assert_nothing_is_lost(&self) {
-        let member = Process::start(&self.data(), &[]).await;
+        let member = process::start(&self.data(), &[]).await;
         assert_eq!(Kv::get(&member.remote(), "k").await.unwrap().unwrap().value, "acknowledged");
         assert_eq!(member.terminate().await, 0);
     }
@@ -82,10 +62,10 @@ fn assert_reports(output: &str, beginning: &str) {
 async fn a_sync_that_fails_while_serving_ends_the_process_with_a_message() {
     for syncs in SYNCS {
         let (disk, mut member) = Disk::with_member().await;
-        let _tracer = Tracer::attach(&member, syncs);
+        let _tracer = attach(&member, syncs).await;
         Kv::put(&member.remote(), "other", "refused").await.unwrap_err();
-        assert_eq!(member.ended().await, 1, "{}", disk.output());
-        assert_reports(&disk.output(), "setstone: ");
+        assert_eq!(member.exit_code().await, 1);
+        assert_reports(&member.log(), "setstone: ");
         disk.assert_nothing_is_lost().await;
     }
 }
@@ -94,11 +74,12 @@ async fn a_sync_that_fails_while_serving_ends_the_process_with_a_message() {
 #[ignore = "needs strace"]
 async fn a_sync_that_fails_while_stopping_leaves_a_state_that_is_not_trusted() {
     for syncs in SYNCS {
-        let (disk, member) = Disk::with_member().await;
-        let _tracer = Tracer::attach(&member, syncs);
+        let (disk, mut member) = Disk::with_member().await;
+        let _tracer = attach(&member, syncs).await;
+        member.signal(harness::Signal::TERM);
         // It is 1 if the log fails before the signal comes.
-        assert!(matches!(member.terminate().await, 0 | 1), "{}", disk.output());
-        assert_reports(&disk.output(), "cannot close the state cleanly");
+        assert!(matches!(member.exit_code().await, 0 | 1));
+        assert_reports(&member.log(), "cannot close the state cleanly");
         assert!(!disk.data().join("state/closed-cleanly").exists());
         disk.assert_nothing_is_lost().await;
     }
@@ -115,7 +96,7 @@ async fn a_sync_that_fails_while_starting_ends_the_process_with_a_message() {
     for (syncs, only) in SYNCS.into_iter().flat_map(|syncs| [(syncs, Vec::new()), (syncs, late.clone())]) {
         // With -D, the member is the child of this process.
         let under = [vec!["strace".into(), "-D".into()], failing(syncs), only].concat();
-        let (code, output) = refused_under(&under, &disk.data(), &[]);
+        let (code, output) = refused_under(&under, &disk.data(), &[]).await;
         assert!(matches!(code, 1 | 12), "{code}: {output}");
         assert_reports(&output, "setstone: ");
     }
@@ -129,8 +110,7 @@ async fn a_member_serves_without_the_calls_that_some_file_systems_lack() {
         let disk = Disk(tempfile::tempdir().unwrap());
         let words = format!("strace -D -f -o /dev/null -e trace={calls} -e inject={calls}:error={error}");
         let under: Vec<_> = words.split(' ').map(str::to_owned).collect();
-        let mut member = Process::spawn(&under, &disk.data(), &[], Stdio::inherit());
-        member.serves().await;
+        let member = process::start_under(&under, &disk.data(), &[]).await;
         Kv::put(&member.remote(), "k", "acknowledged").await.unwrap();
         member.remote().defragment().await.unwrap();
         assert_eq!(member.terminate().await, 0);

@@ -3,18 +3,16 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use setstone::client::{Client, Kv, Options, Remote};
+use harness::ports::free_address;
+use harness::waiting::until;
+use setstone::client::{Client, Kv, Remote};
 use setstone::config::{Cluster, Data, InitialCluster, RequestLimits};
 use setstone::mvcc::command::{Outcome, Put, Txn, TxnOp};
 use setstone::proto::etcdserverpb::cluster_client::ClusterClient;
 use setstone::proto::etcdserverpb::{MemberListRequest, MemberUpdateRequest};
 use setstone::{Config, Node};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time::Instant;
 
-use crate::ports::free_address;
-use crate::waiting::{DEADLINE, until};
+use crate::support::{ClientPort as _, started};
 
 /// The documented limit on nested transactions.
 const NESTING: usize = 128;
@@ -22,9 +20,8 @@ const NESTING: usize = 128;
 /// Starts a member with a limit on operations that installations of etcd use.
 async fn generous(data: Data) -> (Node, Remote) {
     let requests = RequestLimits { txn_operations: 102_400, ..RequestLimits::default() };
-    let node = Node::start(Config { requests, data, ..Config::in_memory("generous") }).await.unwrap();
-    node.ready(Instant::now() + DEADLINE).await.unwrap();
-    let remote = Remote::new(&node.addresses().client.to_string(), &Options::default()).unwrap();
+    let node = started(Config { requests, data, ..Config::in_memory("generous") }).await;
+    let remote = node.remote();
     (node, remote)
 }
 
@@ -37,18 +34,11 @@ fn nested(count: usize) -> Txn {
     (0..count).fold(of(put("k".into())), |inner, _| of(TxnOp::Txn(inner)))
 }
 
-/// Sends the transaction of [`nested`] as JSON. Returns the whole response.
+/// Sends the transaction of [`nested`] as JSON. Returns the body of the answer.
 async fn nested_as_json(at: SocketAddr, count: usize) -> String {
     let innermost = r#"{"success":[{"request_put":{"key":"aw==","value":"dg==","prev_kv":true}}]}"#;
     let json = [&r#"{"success":[{"request_txn":"#.repeat(count), innermost, &"}]}".repeat(count)].concat();
-    let head = format!(
-        "POST /v3/kv/txn HTTP/1.1\r\nhost: {at}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-        json.len()
-    );
-    let (mut stream, mut answer) = (TcpStream::connect(at).await.unwrap(), String::new());
-    stream.write_all((head + &json).as_bytes()).await.unwrap();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
+    harness::web::ask(at, "POST /v3/kv/txn", &json).await.body
 }
 
 #[tokio::test(flavor = "multi_thread")]

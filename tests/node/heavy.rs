@@ -3,22 +3,23 @@
 use base64::Engine as _;
 use futures::future::try_join_all;
 use futures::stream;
+use harness::frames::{DATA, GOAWAY, call, frame, greeting, read_frame};
+use harness::waiting::{DEADLINE, eventually, until};
+use harness::{metrics, web};
 use setstone::client::Kv;
 use setstone::proto::etcdserverpb::kv_client::KvClient;
 use setstone::proto::etcdserverpb::watch_client::WatchClient;
 use setstone::proto::etcdserverpb::{self as pb, request_op, response_op, watch_request};
 use setstone::proto::mvccpb::KeyValue;
 use setstone::{Config, Node};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tonic::Streaming;
 use tonic::codec::CompressionEncoding::Gzip;
 use tonic::transport::Channel;
 
-use crate::limits::{PREFACE, SETTINGS, call, frame};
-use crate::process::{Process, refused};
-use crate::waiting::{DEADLINE, eventually};
+use crate::process::{self, refused};
 
 const MIB: usize = 1 << 20;
 /// Size of a value of [`fill`].
@@ -72,21 +73,12 @@ fn assert_filled<'a>(pairs: impl IntoIterator<Item = &'a KeyValue>, keys: usize)
     assert_eq!((right.len(), right.iter().position(|is_right| !is_right)), (keys, None));
 }
 
-async fn http(node: &Node, line: &str, body: &str) -> String {
-    let mut stream = TcpStream::connect(node.addresses().client).await.unwrap();
-    let request = format!("{line} HTTP/1.0\r\nhost: a\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer.split_once("\r\n\r\n").unwrap().1.to_owned()
+async fn scraped(node: &Node, series: &str) -> usize {
+    metrics::value(&web::get(node.addresses().client, "/metrics").await.body, series).unwrap() as usize
 }
 
 async fn used_bytes(node: &Node) -> usize {
-    let metrics = http(node, "GET /metrics", "").await;
-    metrics
-        .lines()
-        .find_map(|line| line.strip_prefix("setstone_memory_budget_used_bytes ")?.parse().ok())
-        .unwrap()
+    scraped(node, "setstone_memory_budget_used_bytes").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,8 +95,7 @@ async fn a_list_of_any_size_arrives_whole_in_every_form() {
         }
         let base64 = base64::engine::general_purpose::STANDARD;
         let request = format!(r#"{{"key":"aw==","range_end":"{}"}}"#, base64.encode(key(keys)));
-        let list: serde_json::Value =
-            serde_json::from_str(&http(&node, "POST /v3/kv/range", &request).await).unwrap();
+        let list = web::ask(node.addresses().client, "POST /v3/kv/range", &request).await.json();
         assert_eq!((list["kvs"].as_array().unwrap().len(), &list["count"]), (keys, &keys.to_string().into()));
         assert!(list["kvs"][keys - 1]["value"] == base64.encode(value(keys - 1)));
     }
@@ -167,13 +158,10 @@ async fn lists_that_are_not_read_stay_within_the_budget_and_hold_up_no_other_cli
     for _ in 0..8 {
         let mut stream = TcpStream::connect(node.addresses().client).await.unwrap();
         let calls = (0..20).map(|number| call(2 * number + 1, "/etcdserverpb.KV/Range", &keys_below(640)));
-        stream.write_all(&[PREFACE, SETTINGS, &calls.collect::<Vec<_>>().concat()].concat()).await.unwrap();
+        stream.write_all(&[&greeting()[..], &calls.collect::<Vec<_>>().concat()].concat()).await.unwrap();
         deaf.push(stream);
     }
-    crate::waiting::until("the lists have their memory", async || {
-        (used_bytes(&node).await > 10 * MIB).then_some(())
-    })
-    .await;
+    until("the lists have their memory", async || (used_bytes(&node).await > 10 * MIB).then_some(())).await;
     let mut modest = kv(&node).await;
     modest.put(pb::PutRequest { key: "modest".into(), ..Default::default() }).await.unwrap();
     assert_filled(&modest.range(keys_below(3)).await.unwrap().into_inner().kvs, 3);
@@ -181,10 +169,7 @@ async fn lists_that_are_not_read_stay_within_the_budget_and_hold_up_no_other_cli
     modest.compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();
     assert!(used_bytes(&node).await <= 18 * MIB);
     drop(deaf);
-    crate::waiting::until("all memory is returned", async || {
-        (used_bytes(&node).await < MIB / 8).then_some(())
-    })
-    .await;
+    until("all memory is returned", async || (used_bytes(&node).await < MIB / 8).then_some(())).await;
     node.shutdown().await;
 }
 
@@ -314,13 +299,13 @@ async fn thousands_of_streams_and_watchers_leave_room_for_other_calls() {
 /// Watches the keys of [`fill`] from the start, until this many events have arrived.
 async fn resume_as_json(node: &Node, keys: usize) {
     let body = r#"{"create_request":{"key":"aw==","range_end":"bA==","start_revision":1}}"#;
-    let mut stream = TcpStream::connect(node.addresses().client).await.unwrap();
-    let request =
-        format!("POST /v3/watch HTTP/1.0\r\nhost: a\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let (mut lines, mut events) = (BufReader::new(stream).lines(), 0);
+    let mut request = web::request("POST /v3/watch", &[], body);
+    // This version has no chunks, so the answer is one endless body.
+    *request.version_mut() = http::Version::HTTP_10;
+    let (mut answer, mut events) =
+        (web::send(node.addresses().client, web::Version::Http1, request).await, 0);
     while events < keys {
-        let line = lines.next_line().await.unwrap().unwrap();
+        let line = answer.line().await.unwrap();
         assert!(!line.starts_with(r#"{"error""#), "{line}");
         events += line.matches(r#""kv":"#).count();
     }
@@ -363,10 +348,8 @@ async fn idle_watchers_are_refused_at_half_of_the_budget() {
         idle.push(responses);
     }
     assert!(used_bytes(&node).await < 9 * MIB);
-    let metrics = http(&node, "GET /metrics", "").await;
-    let refused =
-        |line: &str| line.strip_prefix("setstone_refused_requests_total{reason=\"busy\"} ")?.parse().ok();
-    assert_eq!(metrics.lines().find_map(refused), Some(12 * 600 - node.metrics().watchers.get()));
+    let refused = scraped(&node, "setstone_refused_requests_total{reason=\"busy\"}").await;
+    assert_eq!(refused as i64, 12 * 600 - node.metrics().watchers.get());
     assert_reads_are_served(&node, 64).await;
     kv(&node)
         .await
@@ -386,11 +369,11 @@ async fn assert_cannot_starve_reads(streams: u32, open: impl Fn(u32) -> Vec<u8>)
     let mut deaf = Vec::new();
     for _ in 0..8 {
         let mut stream = TcpStream::connect(node.addresses().client).await.unwrap();
-        stream.write_all(&[PREFACE, SETTINGS, &frames].concat()).await.unwrap();
+        stream.write_all(&[&greeting()[..], &frames].concat()).await.unwrap();
         deaf.push(stream);
     }
     let is_full = async || (used_bytes(&node).await >= 12 * MIB).then_some(());
-    crate::waiting::until("the memory of reads is taken", is_full).await;
+    until("the memory of reads is taken", is_full).await;
     assert_reads_are_served(&node, 200).await;
     drop(deaf);
     node.shutdown().await;
@@ -415,23 +398,18 @@ async fn idle_streams_starve_no_read() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_that_are_cancelled_together_leave_their_connection_open() {
-    const DATA: u8 = 0;
     const RST_STREAM: u8 = 3;
-    const GOAWAY: u8 = 7;
     let node = member(1 << 30).await;
     let range = |stream| call(stream, "/etcdserverpb.KV/Range", &keys_below(1));
     let cancelled =
         |number: u32| [range(2 * number + 1), frame(RST_STREAM, 0, 2 * number + 1, &[0, 0, 0, 8])].concat();
     let cancelled = (0..3_000).map(cancelled).collect::<Vec<_>>().concat();
     let mut stream = TcpStream::connect(node.addresses().client).await.unwrap();
-    stream.write_all(&[PREFACE, SETTINGS, &cancelled, &range(6_001)].concat()).await.unwrap();
+    stream.write_all(&[&greeting()[..], &cancelled, &range(6_001)].concat()).await.unwrap();
     loop {
-        let mut head = [0; 9];
-        stream.read_exact(&mut head).await.unwrap();
-        let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
-        stream.read_exact(&mut payload).await.unwrap();
-        assert_ne!(head[3], GOAWAY, "{}", String::from_utf8_lossy(&payload));
-        if head[3] == DATA && head[5..] == 6_001_u32.to_be_bytes() {
+        let (kind, number, payload) = read_frame(&mut stream).await;
+        assert_ne!(kind, GOAWAY, "{}", String::from_utf8_lossy(&payload));
+        if (kind, number) == (DATA, 6_001) {
             break;
         }
     }
@@ -442,9 +420,9 @@ async fn calls_that_are_cancelled_together_leave_their_connection_open() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_line_sets_the_budget() {
     let directory = tempfile::tempdir().unwrap();
-    let (_, said) = refused(directory.path(), &["--memory-budget", "512"]);
+    let (_, said) = refused(directory.path(), &["--memory-budget", "512"]).await;
     assert!(said.contains("use at least 16MiB"), "{said}");
-    let process = Process::start(directory.path(), &["--memory-budget", "32MiB", "--serve-when-slow"]).await;
+    let process = process::start(directory.path(), &["--memory-budget", "32MiB", "--serve-when-slow"]).await;
     assert_eq!(process.metric("setstone_memory_budget_bytes") as usize, 32 * MIB);
     assert_eq!(process.terminate().await, 0);
 }

@@ -11,6 +11,8 @@ use setstone::{Config, Error, Node};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::support::{ClientPort as _, started};
+
 #[tokio::test]
 async fn the_example_runs_and_finds_its_directory_again() {
     let directory = tempfile::tempdir().unwrap();
@@ -51,7 +53,7 @@ async fn short_calls(store: &impl Client, prefix: &str) {
 async fn the_first_call_waits_for_the_start() {
     let node = Node::start(Config::in_memory("alone")).await.unwrap();
     short_calls(&node.client(), "embedded").await;
-    let remote = Remote::new(&node.addresses().client.to_string(), &Options::default()).unwrap();
+    let remote = node.remote();
     short_calls(&remote, "remote").await;
     node.shutdown().await;
     assert!(Kv::put(&node.client(), "a", "late").await.is_err());
@@ -75,7 +77,7 @@ async fn an_embedded_watch_begins_at_the_call() {
 #[tokio::test]
 async fn transactions_that_only_read_stay_out_of_the_log() {
     let node = Node::start(Config::in_memory("alone")).await.unwrap();
-    let remote = Remote::new(&node.addresses().client.to_string(), &Options::default()).unwrap();
+    let remote = node.remote();
     let store = node.client();
     Kv::put(&store, "k", "v").await.unwrap();
     node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
@@ -190,16 +192,7 @@ async fn the_directory_is_free_when_shutdown_returns_and_soon_after_a_drop() {
     assert_eq!(Kv::get(&second.client(), "k").await.unwrap().unwrap().version, 1);
     assert!(Kv::get(&held, "k").await.is_err());
     drop(second);
-    let deadline = Instant::now() + Duration::from_secs(20);
-    let mut tries = tokio::time::interval(Duration::from_millis(20));
-    let third = loop {
-        match Node::start(config()).await {
-            Err(Error::Locked(_)) if Instant::now() < deadline => {
-                tries.tick().await;
-            }
-            result => break result.unwrap(),
-        }
-    };
+    let third = crate::disks::once_unlocked(|| Node::start(config())).await;
     assert_eq!(Kv::get(&third.client(), "k").await.unwrap().unwrap().version, 1);
     third.shutdown().await;
 }
@@ -227,8 +220,7 @@ async fn a_member_that_listens_everywhere_is_listed_where_it_can_be_reached() {
     let everywhere = |port| ([0, 0, 0, 0], port).into();
     let config =
         Config { listen_client: everywhere(0), listen_peer: everywhere(2380), ..Config::in_memory("alone") };
-    let node = Node::start(config).await.unwrap();
-    node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+    let node = started(config).await;
     let port = node.addresses().client.port();
     let remote = Remote::new(&format!("localhost:{port}"), &Options::default()).unwrap();
     let members = remote.members().await.unwrap().value;

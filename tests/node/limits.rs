@@ -1,30 +1,28 @@
 //! Excessive requests and connections, sent to a whole node.
 
-use std::process::Stdio;
 use std::time::Duration;
 
-use prost::Message;
+use harness::frames::{SETTINGS, call, greeting, read_frame, unlimited_greeting};
+use harness::waiting::within;
+use harness::{Member, metrics, web};
 use setstone::client::{Kv, Options, Remote, Watched};
 use setstone::config::RequestLimits;
-use setstone::limits;
 use setstone::proto::etcdserverpb as pb;
 use setstone::proto::etcdserverpb::kv_client::KvClient;
-use setstone::{Config, Node};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use setstone::{Config, limits};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tonic::Code;
-use tonic::transport::Channel;
 
-use crate::process::Process;
-use crate::waiting::within;
+use crate::process;
+use crate::support::{ClientPort as _, channel, started};
 
 #[tokio::test]
 async fn large_values_pass_if_the_member_accepts_them() {
     let most = 8 << 20;
     let requests = RequestLimits { request_bytes: most, ..RequestLimits::default() };
-    let node = Node::start(Config { requests, ..Config::in_memory("large") }).await.unwrap();
-    node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
+    let node = started(Config { requests, ..Config::in_memory("large") }).await;
     let at = node.addresses().client;
     let remote = Remote::new(&at.to_string(), &Options::default()).unwrap();
     let mut watcher = remote.watch("k");
@@ -39,24 +37,15 @@ async fn large_values_pass_if_the_member_accepts_them() {
     node.client().put("k", value.clone()).await.unwrap();
 
     let json = format!("{{\"key\":\"aw==\",\"value\":\"{}\"}}", "dmRz".repeat((most - 64) / 3));
-    let mut stream = TcpStream::connect(at).await.unwrap();
-    let head = format!(
-        "POST /v3/kv/put HTTP/1.1\r\nhost: a\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-        json.len()
-    );
-    stream.write_all((head + &json).as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let answer = web::ask(at, "POST /v3/kv/put", &json).await;
+    assert_eq!(answer.status, 200, "{answer:?}");
     node.shutdown().await;
 }
 
 #[tokio::test]
 async fn requests_that_are_too_much_are_refused() {
-    let node = Node::start(Config::in_memory("alone")).await.unwrap();
-    node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
-    let endpoint = Channel::from_shared(format!("http://{}", node.addresses().client)).unwrap();
-    let mut client = KvClient::new(endpoint.connect().await.unwrap());
+    let node = started(Config::in_memory("alone")).await;
+    let mut client = KvClient::new(channel(node.addresses().client).await);
     let put = |bytes: usize| pb::PutRequest {
         key: "k".into(),
         value: vec![b'v'; bytes].into(),
@@ -103,17 +92,11 @@ async fn requests_that_are_too_much_are_refused() {
     node.shutdown().await;
 }
 
-pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// An empty SETTINGS frame.
-pub const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
-
 /// Opens an HTTP/2 connection that is idle after the greeting.
-async fn idle(process: &Process) -> TcpStream {
+async fn idle(process: &Member) -> TcpStream {
     let mut stream = TcpStream::connect(process.client).await.unwrap();
-    stream.write_all(&[PREFACE, SETTINGS].concat()).await.unwrap();
-    let mut head = [0; 9];
-    stream.read_exact(&mut head).await.unwrap();
-    assert_eq!(head[3], 4, "its SETTINGS");
+    stream.write_all(&greeting()).await.unwrap();
+    assert_eq!(read_frame(&mut stream).await.0, SETTINGS);
     stream
 }
 
@@ -133,7 +116,7 @@ async fn ten_thousand_idle_connections_are_cheap_and_are_freed() {
         println!("the limit of open files allows {count} connections only");
     }
     let directory = tempfile::tempdir().unwrap();
-    let mut process = Process::start(directory.path(), &[]).await;
+    let mut process = process::start(directory.path(), &[]).await;
     let mut clients = Vec::with_capacity(count);
     // The first connections also pay for shared state.
     for _ in 0..50 {
@@ -166,7 +149,7 @@ async fn ten_thousand_idle_connections_are_cheap_and_are_freed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_does_not_go_is_not_waited_for_until_the_grace_period_is_over() {
     let directory = tempfile::tempdir().unwrap();
-    let process = Process::start(directory.path(), &[]).await;
+    let process = process::start(directory.path(), &[]).await;
     let client = idle(&process).await;
     let began = Instant::now();
     assert_eq!(process.terminate().await, 0);
@@ -178,8 +161,7 @@ async fn a_client_that_does_not_go_is_not_waited_for_until_the_grace_period_is_o
 async fn a_low_soft_limit_of_open_files_limits_nobody() {
     let directory = tempfile::tempdir().unwrap();
     let low = ["sh", "-c", "ulimit -Sn 64 && exec \"$@\"", "sh"].map(str::to_owned);
-    let mut process = Process::spawn(&low, directory.path(), &[], Stdio::inherit());
-    process.serves().await;
+    let process = process::start_under(&low, directory.path(), &[]).await;
     let mut clients = Vec::new();
     for _ in 0..200 {
         clients.push(idle(&process).await);
@@ -189,37 +171,10 @@ async fn a_low_soft_limit_of_open_files_limits_nobody() {
     assert_eq!(process.terminate().await, 0);
 }
 
-/// Returns the frames of a gRPC call on a stream.
-pub fn call(stream: u32, path: &str, message: &impl Message) -> Vec<u8> {
-    let mut block = Vec::new();
-    let names = [
-        (":method", "POST"),
-        (":scheme", "http"),
-        (":path", path),
-        (":authority", "x"),
-        ("content-type", "application/grpc"),
-        ("te", "trailers"),
-    ];
-    for (name, value) in names {
-        block.extend([0, name.len() as u8]);
-        block.extend(name.as_bytes());
-        block.push(value.len() as u8);
-        block.extend(value.as_bytes());
-    }
-    let encoded = message.encode_to_vec();
-    let data = [&[0][..], &(encoded.len() as u32).to_be_bytes(), &encoded].concat();
-    [frame(1, 4, stream, &block), frame(0, 1, stream, &data)].concat()
-}
-
-pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let length = (payload.len() as u32).to_be_bytes();
-    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_without_manners_do_not_harm_the_process() {
     let directory = tempfile::tempdir().unwrap();
-    let mut process = Process::start(directory.path(), &[]).await;
+    let mut process = process::start(directory.path(), &[]).await;
     let store = process.remote();
     for number in 0..8 {
         Kv::put(&store, format!("k{number}"), vec![b'v'; 128 << 10]).await.unwrap();
@@ -228,11 +183,7 @@ async fn clients_without_manners_do_not_harm_the_process() {
 
     // The client requests a megabyte again and again, allows the server to send it, and never reads.
     let mut deaf = TcpStream::connect(process.client).await.unwrap();
-    let window = [&[0, 4][..], &0x7fff_ffff_u32.to_be_bytes()].concat();
-    let connection = (0x7fff_ffff_u32 - 65_535).to_be_bytes();
-    deaf.write_all(&[PREFACE, &frame(4, 0, 0, &window), &frame(8, 0, 0, &connection)].concat())
-        .await
-        .unwrap();
+    deaf.write_all(&unlimited_greeting()).await.unwrap();
     let all = pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() };
     for number in 0..1_000 {
         deaf.write_all(&call(number * 2 + 1, "/etcdserverpb.KV/Range", &all)).await.unwrap();
@@ -244,21 +195,12 @@ async fn clients_without_manners_do_not_harm_the_process() {
         half.write_all(&call(1, "/etcdserverpb.KV/Range", &all)[..40]).await.unwrap();
         halves.push(half);
     }
-    let mut old = TcpStream::connect(process.client).await.unwrap();
-    let request = "POST /etcdserverpb.KV/Range HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\
-                   Content-Type: application/grpc\r\nContent-Length: 5\r\n\r\n\0\0\0\0\0";
-    old.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    old.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.1 404"), "{answer}");
+    let grpc =
+        web::request("POST /etcdserverpb.KV/Range", &[("content-type", "application/grpc")], "\0\0\0\0\0");
+    assert_eq!(web::try_ask(process.client, grpc).await.unwrap().status, 404);
 
-    process
-        .until("all requests have arrived", |process| {
-            process.metric(
-                "grpc_server_started_total{grpc_method=\"Range\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"}",
-            ) >= 1_000.0
-        })
-        .await;
+    let ranges = metrics::started("KV", "Range");
+    process.until("all requests have arrived", |process| process.metric(&ranges) >= 1_000.0).await;
     // A small write on the same connection does not wait for the client to read.
     let small = pb::PutRequest { key: b"beside"[..].into(), ..Default::default() };
     deaf.write_all(&call(2_001, "/etcdserverpb.KV/Put", &small)).await.unwrap();

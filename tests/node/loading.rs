@@ -1,11 +1,13 @@
 //! A member whose disk takes long to open. Its ports accept connections and report this.
 
 use std::io;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
+use harness::ports::free_addresses;
+use harness::waiting::Looks;
+use harness::web::{Reply, get, try_get};
 use setstone::client::{Client, Kv};
 use setstone::config::Cluster;
 use setstone::env::files::{File, Files, Lock, Open, Space};
@@ -13,13 +15,10 @@ use setstone::env::simulated_files::SimulatedFiles;
 use setstone::proto::peer::membership_client::MembershipClient;
 use setstone::proto::peer::{AppendRequest, DescribeRequest, PrepareRequest, raft_client::RaftClient};
 use setstone::{Config, Node};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
-use tonic::transport::Channel;
 
 use crate::disks::world;
-use crate::process::free_ports;
-use crate::waiting::Looks;
+use crate::support::channel;
 
 /// Files that open those of the log only while `held` is free.
 #[derive(Debug)]
@@ -71,18 +70,6 @@ impl Files for Slow {
     }
 }
 
-/// Returns status and body of a port's answer to a GET request.
-async fn get(at: SocketAddr, path: &str) -> io::Result<(u16, String)> {
-    let mut stream = tokio::net::TcpStream::connect(at).await?;
-    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    let code = answer.split(' ').nth(1).and_then(|code| code.parse().ok());
-    let body = answer.split_once("\r\n\r\n").map(|(_, body)| body.to_owned());
-    code.zip(body).ok_or_else(|| io::ErrorKind::InvalidData.into())
-}
-
 /// Returns the environment of a node that has written `k` and stopped. Its files open only while the lock is
 /// free.
 async fn written(seed: u64, config: Config) -> (Arc<RwLock<()>>, setstone::env::Env) {
@@ -95,14 +82,10 @@ async fn written(seed: u64, config: Config) -> (Arc<RwLock<()>>, setstone::env::
     (held, env)
 }
 
-async fn peer(at: SocketAddr) -> Channel {
-    Channel::from_shared(format!("http://{at}")).unwrap().connect().await.unwrap()
-}
-
 #[tokio::test]
 #[allow(clippy::await_holding_lock)] // A thread waits for this lock, not a task.
 async fn while_the_disk_is_opened_the_ports_answer_and_say_so() {
-    let [peer_port, admin] = free_ports();
+    let [peer_port, admin] = free_addresses();
     let config = || Config {
         cluster: Cluster::Fixed { ordinal: 0, peers: vec![peer_port.to_string()] },
         listen_peer: peer_port,
@@ -114,22 +97,21 @@ async fn while_the_disk_is_opened_the_ports_answer_and_say_so() {
     let closed = held.write().unwrap();
     let starting = tokio::spawn(Node::start_in(config(), env.clone()));
     let mut looks = Looks::within(Duration::from_secs(20));
-    while !get(admin, "/livez").await.is_ok_and(|(code, _)| code == 200) {
+    while !try_get(admin, "/livez").await.is_ok_and(|answer| answer.status == 200) {
         looks.next("it is live").await;
     }
-    let (code, body) = get(admin, "/readyz").await.unwrap();
-    assert_eq!(code, 503);
+    let Reply { status, body, .. } = get(admin, "/readyz").await;
+    assert_eq!(status, 503);
     assert!(
         body.contains("[-]disk open failed: the log is being read, and the state opened or rebuilt"),
         "{body}"
     );
-    let (_, status) = get(admin, "/status").await.unwrap();
-    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    let status = get(admin, "/status").await.json();
     assert_eq!(status["disk"]["is"], "being opened");
     assert_eq!((&status["ready"], &status["serving"]), (&false.into(), &false.into()));
     // Other members learn at once that this one has nothing to report yet. They would take a partial answer
     // for a complete one.
-    let mut membership = MembershipClient::new(peer(peer_port).await);
+    let mut membership = MembershipClient::new(channel(peer_port).await);
     let silent = membership.describe(DescribeRequest::default()).await.unwrap_err();
     assert_eq!(
         (silent.code(), silent.message()),
@@ -137,7 +119,7 @@ async fn while_the_disk_is_opened_the_ports_answer_and_say_so() {
     );
     let refused = membership.prepare(PrepareRequest::default()).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unavailable);
-    let append = RaftClient::new(peer(peer_port).await).heartbeat(AppendRequest::default()).await;
+    let append = RaftClient::new(channel(peer_port).await).heartbeat(AppendRequest::default()).await;
     assert_eq!(append.unwrap_err().code(), Code::Unavailable);
     assert!(!starting.is_finished());
 
@@ -146,7 +128,7 @@ async fn while_the_disk_is_opened_the_ports_answer_and_say_so() {
     let pair = Kv::get(&node.client(), "k").await.unwrap().unwrap();
     assert_eq!(&pair.value[..], b"v");
     assert!(membership.describe(DescribeRequest::default()).await.is_ok());
-    while get(admin, "/readyz").await.unwrap().0 != 200 {
+    while get(admin, "/readyz").await.status != 200 {
         looks.next("it is ready").await;
     }
     assert_eq!(node.client().status().await.unwrap().value.errors, Vec::<String>::new());
@@ -156,30 +138,25 @@ async fn while_the_disk_is_opened_the_ports_answer_and_say_so() {
 #[tokio::test]
 #[allow(clippy::await_holding_lock)] // A thread waits for this lock, not a task.
 async fn a_start_that_is_given_up_closes_its_ports_and_keeps_the_directory_until_it_is_done() {
-    let [client, admin] = free_ports();
+    let [client, admin] = free_addresses();
     let config = || Config { listen_client: client, listen_admin: Some(admin), ..Config::in_memory("slow") };
     let (held, env) = written(4, config()).await;
 
     let closed = held.write().unwrap();
     let starting = tokio::spawn(Node::start_in(config(), env.clone()));
     let mut looks = Looks::within(Duration::from_secs(20));
-    while get(admin, "/livez").await.is_err() {
+    while try_get(admin, "/livez").await.is_err() {
         looks.next("it is live").await;
     }
     starting.abort();
-    while get(admin, "/livez").await.is_ok() {
+    while try_get(admin, "/livez").await.is_ok() {
         looks.next("the port is closed").await;
     }
     let second = Node::start_in(config(), env.clone()).await.err();
     assert!(matches!(second, Some(setstone::Error::Locked(_))), "{second:?}");
 
     drop(closed);
-    let node = loop {
-        match Node::start_in(config(), env.clone()).await {
-            Err(setstone::Error::Locked(_)) => looks.next("the directory is free").await,
-            started => break started.unwrap(),
-        }
-    };
+    let node = crate::disks::once_unlocked(|| Node::start_in(config(), env.clone())).await;
     assert!(Kv::get(&node.client(), "k").await.unwrap().is_some());
     node.shutdown().await;
 }
@@ -187,7 +164,7 @@ async fn a_start_that_is_given_up_closes_its_ports_and_keeps_the_directory_until
 #[tokio::test]
 async fn a_disk_that_cannot_be_opened_leaves_no_port_behind() {
     let directory = tempfile::tempdir().unwrap();
-    let [client, admin] = free_ports();
+    let [client, admin] = free_addresses();
     let config = || Config {
         data: setstone::config::Data::Directory(directory.path().into()),
         listen_client: client,

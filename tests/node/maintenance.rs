@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use setstone::backups;
-use setstone::client::{Alarm, AlarmKind, Client, Compact, Consistency, Kv, Options, Put, Range, Remote};
+use harness::command::{command, succeeds};
+use harness::waiting::{DEADLINE, within};
+use setstone::client::{Alarm, AlarmKind, Client, Compact, Consistency, Kv, Put, Range};
 use setstone::config::{AutoCompaction, Data, Maintenance, Tuning};
 use setstone::env::Files as _;
 use setstone::env::real_files::RealFiles;
@@ -13,11 +14,11 @@ use setstone::identity::NodeId;
 use setstone::mvcc::command::Refusal;
 use setstone::proto::content::{Change, Head, item};
 use setstone::testing::TestCluster;
-use setstone::{Config, Error, Node};
+use setstone::{Config, Error, Node, backups};
 use tokio::time::Instant;
 
 use super::disks::world;
-use super::waiting::{DEADLINE, within};
+use crate::support::{ClientPort as _, bytes_of, leader_among};
 
 const MIB: usize = 1 << 20;
 
@@ -220,7 +221,7 @@ async fn a_defragmentation_gives_back_what_compaction_freed_while_writes_go_on()
             Kv::put(&writing, format!("n{number}"), "v").await.unwrap();
         }
     });
-    let remote = Remote::new(&node.addresses().client.to_string(), &Options::default()).unwrap();
+    let remote = node.remote();
     remote.defragment().await.unwrap();
     writes.await.unwrap();
     store.defragment().await.unwrap();
@@ -241,14 +242,6 @@ async fn a_defragmentation_gives_back_what_compaction_freed_while_writes_go_on()
     node.shutdown().await;
 }
 
-async fn bytes_of(mut snapshot: setstone::client::Snapshot) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    while let Some(piece) = snapshot.next().await.unwrap() {
-        bytes.extend_from_slice(&piece);
-    }
-    bytes
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_is_the_store_as_it_was_when_it_was_asked_for() {
     let directory = tempfile::tempdir().unwrap();
@@ -259,7 +252,7 @@ async fn a_snapshot_is_the_store_as_it_was_when_it_was_asked_for() {
     for number in 0..300 {
         Kv::put(&store, format!("k{number}"), vec![7; 10_000]).await.unwrap();
     }
-    let remote = Remote::new(&node.addresses().client.to_string(), &Options::default()).unwrap();
+    let remote = node.remote();
     let (here, there) = (store.snapshot().await.unwrap(), remote.snapshot().await.unwrap());
     assert_eq!((here.header.revision, there.header.revision), (301, 301));
     // Later writes and compactions are not in the snapshot, although it has not been read yet.
@@ -353,24 +346,12 @@ async fn the_numbers_that_dashboards_read_are_fed() {
         Kv::put(&client, format!("k{number}"), "v").await.unwrap();
     }
     Kv::get(&client, "k1").await.unwrap();
-    let lead = until("the leader", async || {
-        for index in 0..3 {
-            let node = cluster.node(index)?;
-            let status = node.client().status().await.ok()?;
-            if status.value.leader == Some(status.header.member) {
-                return Some(index);
-            }
-        }
-        None
-    })
-    .await;
+    let clients = [0, 1, 2].map(|index| cluster.node(index).unwrap().client());
+    let lead = until("the leader", async || leader_among(&clients).await).await;
     let node = cluster.node(lead).unwrap();
     let number = |text: &str, name: &str| {
-        let lines: Vec<f64> = text
-            .lines()
-            .filter(|line| line.starts_with(name) && !line.starts_with('#'))
-            .map(|line| line.rsplit_once(' ').unwrap().1.parse().unwrap())
-            .collect();
+        let series = harness::metrics::series(text).filter(|(series, _)| series.starts_with(name));
+        let lines: Vec<f64> = series.map(|(_, value)| value).collect();
         assert!(!lines.is_empty(), "{name} in {text}");
         lines.iter().sum::<f64>()
     };
@@ -408,13 +389,7 @@ async fn the_numbers_that_dashboards_read_are_fed() {
 
 /// Returns the body of an HTTP answer.
 async fn get(address: std::net::SocketAddr, path: &str) -> String {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer.split_once("\r\n\r\n").unwrap().1.to_owned()
+    harness::web::get(address, path).await.body
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -451,11 +426,7 @@ async fn stock_etcdctl_saves_a_snapshot() {
     for etcdctl in etcdctls() {
         let path = directory.path().join("saved");
         let run = |arguments: &[&str]| {
-            let mut command = std::process::Command::new(&etcdctl);
-            command.env("ETCDCTL_API", "3").args(["--endpoints", &endpoint]).args(arguments);
-            let output = command.output().unwrap_or_else(|error| panic!("{etcdctl}: {error}"));
-            assert!(output.status.success(), "{etcdctl} {arguments:?}: {output:?}");
-            String::from_utf8_lossy(&output.stdout).into_owned()
+            succeeds(command(&etcdctl, &["--endpoints", &endpoint]).env("ETCDCTL_API", "3").args(arguments))
         };
         run(&["snapshot", "save", path.to_str().unwrap()]);
         assert_eq!(saved(&path).0.revision, 101);

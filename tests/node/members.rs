@@ -8,6 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use futures::FutureExt as _;
+use harness::files::files_below;
+use harness::ports::free_address;
+use harness::waiting::until;
 use setstone::client::{Client, Connection, Embedded, Endpoint, KeyValue, Kv, Options};
 use setstone::config::{Cluster, Data, Maintenance, Tuning};
 use setstone::env::files::{About, File, Lock, Open, Space};
@@ -17,8 +20,6 @@ use setstone::env::{Env, Files};
 use setstone::{Config, Error, Node};
 
 use crate::disks::world;
-use crate::ports::free_address;
-use crate::waiting::until;
 
 pub const MIB: u64 = 1 << 20;
 
@@ -29,15 +30,6 @@ pub struct Volume {
     pub total: Arc<AtomicU64>,
     /// Open files take space also without a name.
     open: Arc<Mutex<Vec<Weak<std::fs::File>>>>,
-}
-
-/// Returns the files below a directory.
-pub fn files_below(directory: &Path) -> Vec<PathBuf> {
-    let paths = std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut files: Vec<_> =
-        paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect();
-    files.sort();
-    files
 }
 
 impl Volume {
@@ -197,7 +189,7 @@ impl Members {
 
     pub async fn all_serve(&self) {
         for node in self.nodes.iter().flatten() {
-            node.ready(tokio::time::Instant::now() + 2 * crate::waiting::DEADLINE).await.unwrap();
+            node.ready(tokio::time::Instant::now() + 2 * harness::waiting::DEADLINE).await.unwrap();
         }
     }
 
@@ -226,9 +218,7 @@ impl Members {
     }
 
     pub fn metric(&self, at: usize, name: &str) -> f64 {
-        let text = self.node(at).metrics().encode();
-        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        value.unwrap_or_else(|| panic!("no {name}")).parse().unwrap()
+        crate::support::metric(self.node(at), name)
     }
 
     /// Writes the keys `prefix` + number. Each value begins with its key in angle brackets, and has `bytes` bytes.

@@ -6,34 +6,19 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
-use std::process::Command;
 
+use harness::command::{run, said, tool};
+use harness::waiting::{DEADLINE, within};
+use harness::{metrics, web};
 use setstone::Node;
 use setstone::client::{Client, Compact, Kv};
 use setstone::testing::TestCluster;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
-
-use super::waiting::{DEADLINE, within};
 
 /// Returns the series of a member, as Prometheus reads them.
 async fn scrape(node: &Node) -> BTreeMap<String, f64> {
-    let mut connection = TcpStream::connect(node.addresses().client).await.unwrap();
-    connection
-        .write_all(b"GET /metrics HTTP/1.1\r\nHost: member\r\nConnection: close\r\n\r\n")
-        .await
-        .unwrap();
-    let mut response = String::new();
-    connection.read_to_string(&mut response).await.unwrap();
-    let (head, text) = response.split_once("\r\n\r\n").unwrap();
-    assert!(head.starts_with("HTTP/1.1 200"), "{head}");
-    let series = text.lines().filter(|line| !line.starts_with('#'));
-    series
-        .map(|line| {
-            let (name, value) = line.rsplit_once(' ').unwrap();
-            (name.to_owned(), value.parse().unwrap_or_else(|_| panic!("{line}")))
-        })
-        .collect()
+    let answer = web::get(node.addresses().client, "/metrics").await;
+    assert_eq!(answer.status, 200);
+    metrics::series(&answer.body).map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 async fn work(cluster: &TestCluster, rounds: usize) {
@@ -82,11 +67,8 @@ fn evaluate(series: &str, directory: &Path) -> Result<(), String> {
     );
     let file = directory.join("test.yaml");
     std::fs::write(&file, test).unwrap();
-    let promtool = std::env::var("PROMTOOL").unwrap_or_else(|_| "promtool".into());
-    let output = Command::new(&promtool).args(["test", "rules"]).arg(&file).output();
-    let output = output.expect("PROMTOOL must name promtool, or promtool must be on the PATH");
-    let text = [output.stdout, output.stderr].concat();
-    if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&text).into_owned()) }
+    let output = run(tool("PROMTOOL", "promtool", &["test", "rules"]).arg(&file));
+    if output.status.success() { Ok(()) } else { Err(said(&output)) }
 }
 
 #[tokio::test(flavor = "multi_thread")]

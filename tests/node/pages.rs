@@ -1,14 +1,14 @@
 //! The web pages of a cluster of five with one broken member and 100,000 keys. Ignored by default, because it takes
 //! a minute: `cargo test --test node pages -- --ignored --nocapture` prints the time of each request.
 
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
-use std::process::Stdio;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use harness::web;
 use setstone::client::{Client, Put, Txn, TxnOp};
 
-use crate::process::{Process, free_ports};
+use crate::process;
+use crate::support::ClientPort as _;
 
 const KEYS: usize = 100_000;
 /// Number of times that each request is made.
@@ -17,33 +17,20 @@ const TIMES: usize = 30;
 const ALLOWED: usize = 16 << 20;
 
 /// Returns the time of one request, and its answer.
-fn ask(address: SocketAddr, path: &str, body: &str) -> (Duration, String) {
-    let method = if body.is_empty() { "GET" } else { "POST" };
-    let length = body.len();
+async fn ask(address: SocketAddr, path: &str, body: &str) -> (Duration, String) {
+    let line = format!("{} {path}", if body.is_empty() { "GET" } else { "POST" });
+    let request = web::request(&line, &[("accept", "text/html"), ("content-type", "application/json")], body);
     let start = Instant::now();
-    let mut stream = TcpStream::connect(address).unwrap();
-    let head = format!("{method} {path} HTTP/1.1\r\nHost: x\r\nAccept: text/html\r\nConnection: close\r\n");
-    write!(stream, "{head}Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200"), "{path}: {answer}");
-    (start.elapsed(), answer)
+    let answer = web::try_ask(address, request).await.unwrap();
+    assert_eq!(answer.status, 200, "{path}: {answer:?}");
+    (start.elapsed(), answer.body)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "filling 100,000 keys takes a minute; `.ci/all pages` runs it"]
 async fn pages_of_five_members_with_many_keys() {
     let root = tempfile::tempdir().unwrap();
-    let peers = free_ports::<5>().map(|address| address.to_string()).join(",");
-    let mut members = Vec::new();
-    for ordinal in 0..5 {
-        let number = ordinal.to_string();
-        let arguments = ["--peers", &peers, "--ordinal", &number, "--log", "warn"];
-        members.push(Process::spawn(&[], &root.path().join(&number), &arguments, Stdio::inherit()));
-    }
-    for member in &mut members {
-        member.serves().await;
-    }
+    let mut members = process::start_cluster::<5>(root.path(), &["--log", "warn"]).await;
     let store = members[0].remote();
     for first in (0..KEYS).step_by(100) {
         let put = |number| {
@@ -71,10 +58,13 @@ async fn pages_of_five_members_with_many_keys() {
         ("a step of a search", client, "/v3/kv/range", &search),
     ];
     // The first answer waits for the broken member.
-    assert!(ask(admin, "/pods", "").1.contains("it does not answer"));
+    assert!(ask(admin, "/pods", "").await.1.contains("it does not answer"));
     let before = members[0].resident();
     for (name, address, path, body) in requests {
-        let mut times: Vec<Duration> = (0..TIMES).map(|_| ask(address, path, body).0).collect();
+        let mut times = Vec::new();
+        for _ in 0..TIMES {
+            times.push(ask(address, path, body).await.0);
+        }
         times.sort();
         println!("{name}: median {:?}, at most {:?}", times[TIMES / 2], times[TIMES - 1]);
     }
@@ -83,7 +73,7 @@ async fn pages_of_five_members_with_many_keys() {
     let mut times = Vec::new();
     for _ in 0..5 {
         turns.tick().await;
-        times.push(ask(admin, "/pods", "").0);
+        times.push(ask(admin, "/pods", "").await.0);
     }
     println!("the pods, each time asked anew: at most {:?}", times.iter().max().unwrap());
     let after = members[0].resident();

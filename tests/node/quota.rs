@@ -1,6 +1,7 @@
 //! `compact-near-quota`: history does not fill the store, and the alarm of the quota ends with its cause.
 
 use futures::future::join_all;
+use harness::waiting::{DEADLINE, until};
 use setstone::client::{
     Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Options, Range, Refusal, Remote,
 };
@@ -11,7 +12,6 @@ use setstone::{Config, Error, Node};
 use tokio::time::Instant;
 
 use crate::members::{Members, connection_to};
-use crate::waiting::{DEADLINE, until};
 
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;

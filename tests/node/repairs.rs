@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use harness::waiting::{eventually, until};
 use setstone::client::{Client, Compact, Embedded, Kv};
 use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item};
 
 use crate::disks::{kept, not_ready};
 use crate::members::{Members, connection_to, flip};
-use crate::waiting::{eventually, until};
 
 /// Returns members that have cut their logs behind a snapshot of 1,000 keys `k…`.
 async fn filled(count: u16) -> Members {

@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use harness::files::copy;
+use harness::waiting::Looks;
 use setstone::client::{Client, Consistency, Kv, Range};
 use setstone::identity::NodeId;
 use setstone::testing::TestCluster;
-
-use crate::disks::copy;
-use crate::waiting::Looks;
 
 /// A cluster with its volumes and its acknowledged writes.
 struct World {

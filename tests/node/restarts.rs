@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use harness::Member;
 use setstone::client::{Client, Kv};
 use setstone::config::Data;
 use setstone::proto::etcdserverpb::HashRequest;
@@ -10,13 +11,14 @@ use setstone::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use setstone::{Config, Node};
 use tokio::time::Instant;
 
-use crate::process::Process;
+use crate::process;
+use crate::support::ClientPort as _;
 
 #[tokio::test]
 async fn a_restart_finds_the_state_after_a_stop_and_a_kill_and_rebuilds_a_damaged_one() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");
-    let first = Process::start(&data, &[]).await;
+    let first = process::start(&data, &[]).await;
     let store = first.remote();
     for number in 0..20 {
         Kv::put(&store, "k", format!("{number}")).await.unwrap();
@@ -26,7 +28,7 @@ async fn a_restart_finds_the_state_after_a_stop_and_a_kill_and_rebuilds_a_damage
     assert_eq!(first.terminate().await, 0);
     assert!(data.join("state/closed-cleanly").exists());
 
-    let second = Process::start(&data, &[]).await;
+    let second = process::start(&data, &[]).await;
     assert_eq!(second.metric("setstone_state_rebuild_seconds"), 0.0, "closed cleanly");
     assert_eq!(self::boot(&second), boot + 1);
     let pair = Kv::get(&second.remote(), "k").await.unwrap().unwrap();
@@ -35,17 +37,17 @@ async fn a_restart_finds_the_state_after_a_stop_and_a_kill_and_rebuilds_a_damage
     assert_eq!(Kv::put(&second.remote(), "k", "more").await.unwrap(), revision + 1);
     let hash = second.remote().hash(0).await.unwrap().value;
     let all = hash_of_all(&second).await;
-    second.kill();
+    drop(second);
 
-    let third = Process::start(&data, &[]).await;
+    let third = process::start(&data, &[]).await;
     assert_eq!(third.metric("setstone_state_rebuild_seconds"), 0.0, "killed");
     assert_eq!(self::boot(&third), boot + 2);
     assert_eq!(third.remote().hash(0).await.unwrap().value, hash);
     assert_eq!(hash_of_all(&third).await, all);
-    third.kill();
+    drop(third);
 
     empty_the_files_of(&data.join("state/pages"));
-    let fourth = Process::start(&data, &[]).await;
+    let fourth = process::start(&data, &[]).await;
     assert!(fourth.metric("setstone_state_rebuild_seconds") > 0.0, "damaged");
     assert_eq!(self::boot(&fourth), boot + 3);
     assert_eq!(fourth.remote().hash(0).await.unwrap().value, hash);
@@ -59,13 +61,13 @@ async fn a_restart_finds_the_state_after_a_stop_and_a_kill_and_rebuilds_a_damage
 #[tokio::test]
 async fn damage_that_a_read_finds_is_healed_by_the_next_start() {
     let directory = tempfile::tempdir().unwrap();
-    let first = Process::start(directory.path(), &[]).await;
+    let first = process::start(directory.path(), &[]).await;
     let value = vec![b'v'; 100_000];
     for number in 0..30 {
         Kv::put(&first.remote(), format!("k{number}"), value.clone()).await.unwrap();
     }
     assert_eq!(first.terminate().await, 0);
-    let mut second = Process::start(directory.path(), &[]).await;
+    let mut second = process::start(directory.path(), &[]).await;
     for file in std::fs::read_dir(directory.path().join("state/pages")).unwrap() {
         let path = file.unwrap().path();
         if path.extension().is_some_and(|suffix| suffix == "pages") {
@@ -79,7 +81,7 @@ async fn damage_that_a_read_finds_is_healed_by_the_next_start() {
     if let Ok(pair) = Kv::get(&second.remote(), "k15").await {
         assert_eq!(pair.unwrap().value, value);
     }
-    second.until("the third start", |process| process.http("/status").contains(r#""boot":3"#)).await;
+    second.until("the third start", |process| process.http("/status").body.contains(r#""boot":3"#)).await;
     second.serves().await;
     assert!(second.metric("setstone_state_rebuild_seconds") > 0.0);
     for number in 0..30 {
@@ -98,17 +100,13 @@ fn empty_the_files_of(directory: &Path) {
 }
 
 /// Returns the answer to etcd's `Hash`.
-async fn hash_of_all(process: &Process) -> u32 {
-    let channel = tonic::transport::Channel::from_shared(format!("http://{}", process.client)).unwrap();
-    let mut client = MaintenanceClient::new(channel.connect().await.unwrap());
+async fn hash_of_all(process: &Member) -> u32 {
+    let mut client = MaintenanceClient::new(crate::support::channel(process.client).await);
     client.hash(HashRequest::default()).await.unwrap().into_inner().hash
 }
 
-fn boot(process: &Process) -> u64 {
-    let answer = process.http("/status");
-    let (_, body) = answer.split_once("\r\n\r\n").unwrap();
-    let status: serde_json::Value = serde_json::from_str(body).unwrap();
-    status["disk"]["boot"].as_u64().unwrap()
+fn boot(process: &Member) -> u64 {
+    process.http("/status").json()["disk"]["boot"].as_u64().unwrap()
 }
 
 #[tokio::test]

@@ -2,14 +2,15 @@
 
 use std::sync::atomic::Ordering;
 
+use harness::waiting::{eventually, until};
 use setstone::client::{Client, Compact, Kv};
 use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item};
 
 use crate::disks::kept;
 use crate::members::{MIB, Members, connection_to};
-use crate::process::Process;
-use crate::waiting::{eventually, until};
+use crate::process;
+use crate::support::ClientPort as _;
 
 const QUOTA: u64 = 64 * MIB;
 const VALUE_BYTES: usize = 64 << 10;
@@ -58,7 +59,7 @@ async fn writing_beside(members: &Members, at: usize, what: &str, work: impl Fut
         assert!(!written.is_err_and(|error| error.to_string().contains("space")), "{what}: {:?}", disks());
     };
     let writes = async {
-        let mut ticks = tokio::time::interval(5 * crate::waiting::LOOK);
+        let mut ticks = tokio::time::interval(5 * harness::waiting::LOOK);
         loop {
             ticks.tick().await;
             write().await;
@@ -176,7 +177,7 @@ async fn a_full_volume_costs_no_state_and_a_rebuild_takes_no_room() {
 async fn a_kill_after_a_defragmentation_causes_no_rebuild() {
     let directory = tempfile::tempdir().unwrap();
     for round in 0..3 {
-        let process = Process::start(directory.path(), &[]).await;
+        let process = process::start(directory.path(), &[]).await;
         assert!(round == 0 || process.metric("setstone_state_rebuild_seconds") == 0.0, "round {round}");
         let store = process.remote();
         until("a write", async || Kv::put(&store, format!("k{round}"), "v").await.ok()).await;

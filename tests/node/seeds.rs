@@ -3,12 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use harness::ports::free_address;
 use setstone::client::{Client, Credentials, Kv, Options, Remote};
 use setstone::config::{Cluster, Data};
 use setstone::{Config, Node};
 use tokio::time::Instant;
 
-use crate::ports::free_address;
+use crate::support::{bytes_of, started};
 
 fn patience() -> Instant {
     Instant::now() + Duration::from_secs(60)
@@ -22,10 +23,7 @@ async fn save(to: &Path) -> i64 {
         Kv::put(&store, key, "old").await.unwrap();
     }
     let revision = Kv::put(&store, "a", "new").await.unwrap();
-    let (mut snapshot, mut bytes) = (store.snapshot().await.unwrap().value, Vec::new());
-    while let Some(piece) = snapshot.next().await.unwrap() {
-        bytes.extend_from_slice(&piece);
-    }
+    let bytes = bytes_of(store.snapshot().await.unwrap().value).await;
     std::fs::write(to, bytes).unwrap();
     node.shutdown().await;
     revision
@@ -106,8 +104,7 @@ async fn a_new_cluster_has_the_user_root_from_its_first_moment() {
             root_password_file: Some(file.clone()),
             ..Config::in_memory("alone")
         };
-        let node = Node::start(config.clone()).await.unwrap();
-        node.ready(patience()).await.unwrap();
+        let node = started(config.clone()).await;
         assert_eq!(node.requires_authentication().await, Ok(true));
         let refused = Kv::put(&client(&node, None), "k", "v").await.unwrap_err();
         assert!(refused.to_string().contains("user name is empty"), "{refused}");
@@ -118,8 +115,7 @@ async fn a_new_cluster_has_the_user_root_from_its_first_moment() {
 
         // An existing cluster keeps its users.
         std::fs::write(&file, "another").unwrap();
-        let node = Node::start(config).await.unwrap();
-        node.ready(patience()).await.unwrap();
+        let node = started(config).await;
         Kv::put(&client(&node, Some(("root", "another"))), "k", "v").await.unwrap_err();
         Kv::put(&client(&node, Some(("root", "s3cret"))), "k", "v").await.unwrap();
         node.shutdown().await;

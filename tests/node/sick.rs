@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
+use harness::ports::free_addresses;
+use harness::waiting::{DEADLINE, until};
 use setstone::client::Kv;
 use setstone::config::Cluster;
 use setstone::env::Env;
@@ -22,13 +24,10 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use crate::disks::{Stuck, world};
-use crate::limits::{PREFACE, SETTINGS};
-use crate::process::free_ports;
-use crate::waiting::{DEADLINE, until};
 
 /// Starts three members, each with the switch that makes its disk hang. The leader is the first.
 async fn members() -> Vec<(Node, watch::Sender<bool>)> {
-    let peers: [SocketAddr; 3] = free_ports();
+    let peers: [SocketAddr; 3] = free_addresses();
     let mut members = Vec::new();
     for (ordinal, listen_peer) in (0..).zip(peers) {
         let (stuck, state) = watch::channel(false);
@@ -93,7 +92,7 @@ async fn a_leader_whose_disk_hangs_hands_over_and_lets_its_clients_go_until_it_i
     assert!(report.live && !report.ready && !report.serving && report.status["disk"]["sick"].is_string());
     assert!(sick.metrics().encode().contains("setstone_disk_sick 1"));
     let mut waits_for_settings = TcpStream::connect(sick.addresses().client).await.unwrap();
-    waits_for_settings.write_all(&[PREFACE, SETTINGS].concat()).await.unwrap();
+    waits_for_settings.write_all(&harness::frames::greeting()).await.unwrap();
     assert!(waits_for_settings.read_u8().await.is_err(), "a gRPC client finds no usable connection");
     let put = || async {
         KvClient::new(channel(sick)).put(pb::PutRequest { key: "k".into(), ..Default::default() }).await

@@ -1,46 +1,37 @@
 //! SIGTERM as Kubernetes sends it: another member takes over leadership, running requests are answered, and
 //! the process ends in time.
 
-use std::process::Stdio;
 use std::time::Duration;
 
-use rustix::process::Signal;
+use harness::waiting::Looks;
+use harness::{Member, Signal};
 use setstone::client::{Client, Kv};
 use setstone::identity::NodeId;
 use tokio::time::Instant;
 
-use crate::process::{Process, free_ports};
-use crate::waiting::Looks;
+use crate::process;
+use crate::support::ClientPort as _;
 
 /// Minimum election timeout. No member campaigns earlier on its own.
 const ELECTION: Duration = Duration::from_secs(8);
 const GRACE: Duration = Duration::from_secs(20);
 
 /// Starts three members that find each other by a fixed list. Also returns the index of the leader.
-async fn three(root: &std::path::Path) -> (Vec<Process>, usize) {
-    let peers = free_ports::<3>().map(|address| address.to_string()).join(",");
+async fn three(root: &std::path::Path) -> (Vec<Member>, usize) {
     let grace = format!("{}s", GRACE.as_secs());
     let shortest = format!("{}s", ELECTION.as_secs());
-    let mut members = Vec::new();
-    for ordinal in ["0", "1", "2"] {
-        let arguments = [
-            ["--peers", &peers, "--ordinal", ordinal],
-            ["--election-min", &shortest, "--election-max", "9s"],
-            ["--drain-delay", "0s", "--grace-period", &grace],
-        ]
-        .concat();
-        members.push(Process::spawn(&[], &root.join(ordinal), &arguments, Stdio::inherit()));
-    }
-    for member in &mut members {
-        member.serves().await;
-    }
+    let arguments = [
+        ["--election-min", &shortest, "--election-max", "9s"],
+        ["--drain-delay", "0s", "--grace-period", &grace],
+    ];
+    let members = process::start_cluster::<3>(root, &arguments.concat()).await;
     let leader = leader(&members[0]).await.unwrap();
     let (leader, _) = leader;
     (members, usize::from(leader.ordinal()))
 }
 
 /// Returns the leader that this member knows, and its term.
-async fn leader(member: &Process) -> Option<(NodeId, u64)> {
+async fn leader(member: &Member) -> Option<(NodeId, u64)> {
     let status = member.remote().status().await.ok()?.value;
     Some((status.leader?, status.term))
 }
@@ -58,24 +49,20 @@ async fn a_leader_that_is_told_to_stop_hands_over_and_answers_what_is_in_flight(
     for follower in &mut members {
         follower.pause().await;
     }
-    let puts = |process: &Process| {
-        let text = process.http("/metrics");
-        let line = "grpc_server_started_total{grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} ";
-        text.lines().find_map(|text| text.strip_prefix(line)?.parse::<u64>().ok())
-    };
+    let puts = harness::metrics::started("KV", "Put");
     let in_flight = tokio::spawn(async move { Kv::put(&store, "in flight", "1").await });
-    stopping.until("the write arrived", |process| puts(process) == Some(2)).await;
+    stopping.until("the write arrived", |process| process.metric(&puts) == 2.0).await;
     assert!(!in_flight.is_finished());
     let told = Instant::now();
     stopping.signal(Signal::TERM);
-    let drains = |process: &Process| process.http("/readyz").contains("[-]not draining failed");
+    let drains = |process: &Member| process.http("/readyz").body.contains("[-]not draining failed");
     stopping.until("it is not ready any more", drains).await;
     assert!(!in_flight.is_finished());
     for follower in &members {
         follower.signal(Signal::CONT);
     }
     in_flight.await.unwrap().unwrap();
-    assert_eq!(stopping.ended().await, 0);
+    assert_eq!(stopping.exit_code().await, 0);
     let took = told.elapsed();
     assert!(took < GRACE, "{took:?}");
 
@@ -106,16 +93,16 @@ async fn a_leader_that_is_told_to_stop_hands_over_and_answers_what_is_in_flight(
 async fn a_second_sigterm_hurries() {
     let directory = tempfile::tempdir().unwrap();
     let patient = ["--drain-delay", "60s", "--grace-period", "120s"];
-    let mut member = Process::start(directory.path(), &patient).await;
+    let mut member = process::start(directory.path(), &patient).await;
     Kv::put(&member.remote(), "k", "v").await.unwrap();
     member.signal(Signal::TERM);
     // The kernel merges two signals that arrive together.
-    let drains = |process: &Process| process.http("/readyz").contains("[-]not draining failed");
+    let drains = |process: &Member| process.http("/readyz").body.contains("[-]not draining failed");
     member.until("the first was heard", drains).await;
     assert!(Kv::get(&member.remote(), "k").await.unwrap().is_some(), "it serves while it drains");
     let hurried = Instant::now();
     member.signal(Signal::TERM);
-    assert_eq!(member.ended().await, 0);
+    assert_eq!(member.exit_code().await, 0);
     assert!(hurried.elapsed() < Duration::from_secs(20), "{:?}", hurried.elapsed());
     assert!(directory.path().join("state/closed-cleanly").exists(), "hurried, and yet in order");
 }
@@ -126,16 +113,16 @@ async fn systemd_learns_when_the_member_serves_and_stops() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("notify");
     let systemd = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
-    systemd.set_read_timeout(Some(crate::waiting::DEADLINE)).unwrap();
+    systemd.set_read_timeout(Some(harness::waiting::DEADLINE)).unwrap();
     let told = || {
         let mut text = [0; 64];
         let length = systemd.recv(&mut text).unwrap();
         String::from_utf8(text[..length].to_vec()).unwrap()
     };
     let under = ["env".to_owned(), format!("NOTIFY_SOCKET={}", path.display())];
-    let member = Process::spawn(&under, &directory.path().join("data"), &[], Stdio::inherit());
+    let member = process::spawn(&under, &directory.path().join("data"), &[]);
     assert_eq!(told(), "READY=1\n");
-    assert!(member.http("/readyz").starts_with("HTTP/1.1 200"));
+    assert_eq!(member.http("/readyz").status, 200);
     assert_eq!(member.terminate().await, 0);
     assert_eq!(told(), "STOPPING=1\n");
 }

@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness::command::{run, stdout};
+use harness::files::{edit, entries};
+use harness::waiting::eventually;
 use setstone::client::{Client, Compact, Kv};
 use setstone::config::Tuning;
 use setstone::env::{self, Env};
@@ -15,8 +18,8 @@ use setstone::storage::{Log, log};
 use setstone::{Config, Node};
 use tokio::time::Instant;
 
-use crate::disks::{DISK, alone, edit, kept, not_ready, segment};
-use crate::waiting::eventually;
+use crate::disks::{DISK, alone, kept, not_ready, segment};
+use crate::support::setstone;
 
 /// The delay of the newest level, and the ending of the snapshots' names.
 const KINDS: [(Duration, &str); 2] = [(Duration::from_hours(1), "snapshot"), (Duration::ZERO, "linked")];
@@ -81,17 +84,12 @@ async fn cut_volume(directory: &Path, (level_delay, ending): (Duration, &str)) {
 
 /// Returns the paths of the snapshots.
 fn snapshots(directory: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(directory.join("snapshots")).unwrap();
-    entries.map(|entry| entry.unwrap().path()).collect()
+    entries(directory.join("snapshots"))
 }
 
 /// Changes a byte in the middle of each file of a snapshot.
 fn damage(snapshot: &Path) {
-    let files = if snapshot.is_dir() {
-        std::fs::read_dir(snapshot).unwrap().map(|entry| entry.unwrap().path()).collect()
-    } else {
-        vec![snapshot.to_owned()]
-    };
+    let files = if snapshot.is_dir() { entries(snapshot) } else { vec![snapshot.to_owned()] };
     for file in files {
         edit(&file, |bytes| {
             let middle = bytes.len() / 2;
@@ -187,9 +185,8 @@ async fn check_reads_the_pages_of_a_linked_snapshot() {
     let directory = tempfile::tempdir().unwrap();
     cut_volume(directory.path(), KINDS[1]).await;
     let check = || {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_setstone"));
-        let output = command.arg("check").arg(directory.path()).output().unwrap();
-        (output.status.code(), String::from_utf8(output.stdout).unwrap())
+        let output = run(setstone(&["check"]).arg(directory.path()));
+        (output.status.code(), stdout(&output).to_owned())
     };
     let (code, text) = check();
     assert!(code == Some(0) && text.contains(" pairs, "), "{text}");

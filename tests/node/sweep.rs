@@ -6,12 +6,12 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use harness::files::{edit, files_below};
+use harness::waiting::until;
 use setstone::client::{Client, Compact, KeyValue, Kv};
 use setstone::env::simulated::mix;
 
-use crate::disks::edit;
-use crate::members::{Members, files_below, flip};
-use crate::waiting::until;
+use crate::members::{Members, flip};
 
 /// More pages than a frame of the tree has.
 const PAGES: usize = 4_300;

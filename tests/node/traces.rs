@@ -2,9 +2,11 @@
 //!
 //! `OTELCOL` names a collector of OpenTelemetry (`.ci/collector` makes one), or it is in the path.
 
-use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use harness::command::tool;
+use harness::ports::free_address;
+use harness::waiting;
 use setstone::config::Traces;
 use setstone::proto::etcdserverpb::kv_client::KvClient;
 use setstone::proto::etcdserverpb::{PutRequest, RangeRequest};
@@ -17,9 +19,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 
-use super::ports::free_address;
-use super::process::Process;
-use super::waiting;
+use crate::process;
+use crate::support::{ClientPort as _, started};
 
 /// Passes on the spans that it receives, each with the name of its service.
 struct Collector(mpsc::UnboundedSender<(String, Span)>);
@@ -61,10 +62,9 @@ async fn collector() -> (String, mpsc::UnboundedReceiver<(String, Span)>) {
 async fn traced(collector: &str, per_million: u32) -> (Node, KvClient<tonic::transport::Channel>) {
     let traces =
         Traces { collector: collector.into(), service: "shop".into(), instance: String::new(), per_million };
-    let node = Node::start(Config { traces: Some(traces), ..Config::in_memory("traced") }).await.unwrap();
-    node.ready(tokio::time::Instant::now() + waiting::DEADLINE).await.unwrap();
-    let channel = tonic::transport::Endpoint::new(format!("http://{}", node.addresses().client)).unwrap();
-    (node, KvClient::new(channel.connect().await.unwrap()))
+    let node = started(Config { traces: Some(traces), ..Config::in_memory("traced") }).await;
+    let client = KvClient::new(crate::support::channel(node.addresses().client).await);
+    (node, client)
 }
 
 fn within<T>(parent: &str, message: T) -> Request<T> {
@@ -122,9 +122,7 @@ async fn calls_without_a_trace_begin_one_at_the_given_rate() {
 
 /// Returns how many spans were lost.
 fn metric(node: &Node) -> u64 {
-    let text = node.metrics().encode();
-    let lost = text.lines().find_map(|line| line.strip_prefix("setstone_lost_spans_total "));
-    lost.unwrap().parse().unwrap()
+    crate::support::metric(node, "setstone_lost_spans_total") as u64
 }
 
 #[tokio::test]
@@ -173,27 +171,18 @@ async fn spans_are_sent_again_when_the_collector_was_unavailable() {
 #[tokio::test]
 #[ignore = "needs a collector of OpenTelemetry"]
 async fn a_real_collector_understands_the_spans() {
-    let program = std::env::var("OTELCOL").unwrap_or_else(|_| "otelcol".into());
     let address = free_address();
     let settings = format!(
         "yaml:{{receivers: {{otlp: {{protocols: {{grpc: {{endpoint: '{address}'}}}}}}}}, exporters: {{debug: {{verbosity: detailed}}}}, \
          service: {{telemetry: {{metrics: {{level: none}}}}, pipelines: {{traces: {{receivers: [otlp], exporters: [debug]}}}}}}}}"
     );
     let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log");
-    let output = std::fs::File::create(&log).unwrap();
-    let started = Command::new(&program)
-        .args(["--config", &settings])
-        .stdin(Stdio::null())
-        .stdout(output.try_clone().unwrap())
-        .stderr(output)
-        .spawn();
-    let collector = started.expect("OTELCOL must name the collector that .ci/collector prints");
-    let _collector = Killed(collector);
-    waiting::eventually("the collector listens", || std::net::TcpStream::connect(address).is_ok()).await;
+    let mut collector =
+        harness::Process::start_with_one_log(&mut tool("OTELCOL", "otelcol", &["--config", &settings]));
+    collector.until("the collector listens", |_| std::net::TcpStream::connect(address).is_ok()).await;
     let address = address.to_string();
     let more = ["--trace-collector", &address, "--trace-sampling-rate", "1000000", "--name", "a"];
-    let member = Process::start(&directory.path().join("data"), &more).await;
+    let member = process::start(&directory.path().join("data"), &more).await;
     setstone::client::Kv::put(&member.remote(), "k", "v").await.unwrap();
     let parts = [
         "service.name: Str(setstone)",
@@ -201,19 +190,7 @@ async fn a_real_collector_understands_the_spans() {
         "etcdserverpb.KV/Put",
         "setstone.disk_seconds: Double(",
     ];
-    waiting::eventually("the collector has the span", || {
-        let text = std::fs::read_to_string(&log).unwrap();
-        parts.iter().all(|part| text.contains(part))
-    })
-    .await;
-}
-
-/// A process that is killed when this value is dropped.
-struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+    collector
+        .until("the span arrives", |collector| parts.iter().all(|part| collector.log().contains(part)))
+        .await;
 }

@@ -1,11 +1,12 @@
 //! Requests of a newer client: this version ignores fields that it does not know, and nothing else.
 
 use prost::Message;
+use setstone::Config;
 use setstone::proto::etcdserverpb as pb;
-use setstone::{Config, Node};
-use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
+
+use crate::support::started;
 
 /// One field of each wire type, with numbers that none of our messages uses.
 #[derive(Clone, PartialEq, Message)]
@@ -78,10 +79,8 @@ async fn call<R: Message + Default + 'static>(channel: &Channel, path: &'static 
 
 #[tokio::test]
 async fn fields_that_are_not_known_are_ignored() {
-    let node = Node::start(Config::in_memory("alone")).await.unwrap();
-    node.ready(Instant::now() + std::time::Duration::from_secs(20)).await.unwrap();
-    let address = format!("http://{}", node.addresses().client);
-    let channel = Channel::from_shared(address).unwrap().connect().await.unwrap();
+    let node = started(Config::in_memory("alone")).await;
+    let channel = crate::support::channel(node.addresses().client).await;
 
     let put = pb::PutRequest { key: "k".into(), value: "1".into(), ..Default::default() };
     let put = with_more(&put);

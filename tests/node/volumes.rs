@@ -1,22 +1,25 @@
 //! Volumes that are really full: small file systems, which the tests mount in namespaces of their own.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use harness::Member;
+use harness::blocking::block_on;
+use harness::waiting::Looks;
 use setstone::Error;
 use setstone::client::{Client, Kv};
 use setstone::env::Files;
 use setstone::env::real_files::RealFiles;
 
 use crate::disks::{DISK, kept, tree};
-use crate::process::{Process, refused_under};
-use crate::waiting::Looks;
+use crate::process::{self, refused_under};
+use crate::support::ClientPort as _;
 
 /// A small file system in a mount namespace that a process keeps open.
 struct Volume {
-    holder: Child,
+    holder: harness::Process,
     mount: tempfile::TempDir,
 }
 
@@ -29,19 +32,11 @@ impl Volume {
     fn of_kind(kind: &str, mebibytes: usize) -> Self {
         let mount = tempfile::tempdir().unwrap();
         let script = r#"mount -t "$3" -o "size=$2m" none "$1" && echo mounted && exec cat"#;
-        let mut holder = Command::new("unshare")
-            .args(["-m", "sh", "-c", script, "sh"])
-            .arg(mount.path())
-            .args([&mebibytes.to_string(), kind])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("unshare must be on the PATH");
-        let mut said = String::new();
-        BufReader::new(holder.stdout.take().unwrap()).read_line(&mut said).unwrap();
-        let volume = Self { holder, mount };
-        assert_eq!(said, "mounted\n", "mounting is not permitted; run as root");
-        volume
+        let mut unshare = Command::new("unshare");
+        unshare.args(["-m", "sh", "-c", script, "sh"]).arg(mount.path()).args([&mebibytes.to_string(), kind]);
+        let mut holder = harness::Process::start_with(&mut unshare, |unshare| unshare.stdin(Stdio::piped()));
+        block_on(holder.until("the mount, which needs root", |holder| holder.stdout() == "mounted\n"));
+        Self { holder, mount }
     }
 
     /// Returns the command prefix under which a process sees the file system.
@@ -80,30 +75,19 @@ impl Volume {
         std::fs::remove_file(self.root().join("filler")).unwrap();
     }
 
-    fn refused(&self) -> (i32, String) {
-        refused_under(&self.under(), &self.inside(), ARGUMENTS)
+    async fn refused(&self) -> (i32, String) {
+        refused_under(&self.under(), &self.inside(), ARGUMENTS).await
     }
 
-    fn spawn(&self, log: Stdio) -> Process {
-        Process::spawn(&self.under(), &self.inside(), ARGUMENTS, log)
-    }
-
-    /// Starts a member that does not watch the free space.
-    fn spawn_careless(&self, log: Stdio) -> Process {
-        let arguments = [ARGUMENTS, &["--disk-reserve", "0"]].concat();
-        Process::spawn(&self.under(), &self.inside(), &arguments, log)
-    }
-}
-
-impl Drop for Volume {
-    fn drop(&mut self) {
-        let _ = self.holder.kill();
-        let _ = self.holder.wait();
+    async fn start(&self, more: &[&str]) -> Member {
+        process::start_under(&self.under(), &self.inside(), &[ARGUMENTS, more].concat()).await
     }
 }
 
 /// Smallest segments, so that a small volume is soon full.
 const ARGUMENTS: &[&str] = &["--log-segment", "8MiB"];
+/// Keeps a member from watching the free space.
+const CARELESS: &[&str] = &["--disk-reserve", "0"];
 
 /// Returns whether a write was refused because the store must not grow.
 fn no_space(error: &Error) -> bool {
@@ -120,8 +104,7 @@ fn says_full(text: &str) -> bool {
 async fn a_volume_that_reports_no_size_is_not_full() {
     // ramfs ignores the size.
     let volume = Volume::of_kind("ramfs", 48);
-    let mut member = volume.spawn(Stdio::inherit());
-    member.serves().await;
+    let member = volume.start(&[]).await;
     Kv::put(&member.remote(), "k", "v").await.unwrap();
     member.remote().defragment().await.unwrap();
     assert_eq!(member.remote().alarms().await.unwrap().value, []);
@@ -135,10 +118,10 @@ async fn a_full_volume_is_told_and_left_alone() {
     // The volume is new: the member waits, says for what, and continues once there is space.
     std::fs::create_dir(volume.outside()).unwrap();
     volume.fill(usize::MAX);
-    let mut member = volume.spawn(Stdio::inherit());
-    let says_so = |process: &Process| says_full(&process.http("/status"));
+    let mut member = process::spawn(&volume.under(), &volume.inside(), ARGUMENTS);
+    let says_so = |process: &Member| says_full(&process.http("/status").body);
     member.until("it says that the volume is full", says_so).await;
-    assert!(member.http("/readyz").starts_with("HTTP/1.1 503"));
+    assert_eq!(member.http("/readyz").status, 503);
     let left = tree(&volume.outside());
     assert!(left.values().all(Vec::is_empty), "{:?}", left.keys());
     volume.free();
@@ -150,7 +133,7 @@ async fn a_full_volume_is_told_and_left_alone() {
     volume.fill(usize::MAX);
     let before = tree(&volume.outside());
     for _ in 0..2 {
-        let (code, text) = volume.refused();
+        let (code, text) = volume.refused().await;
         assert_eq!(code, DISK, "{text}");
         assert!(says_full(&text), "{text}");
         let mut after = tree(&volume.outside());
@@ -159,8 +142,7 @@ async fn a_full_volume_is_told_and_left_alone() {
         assert!(after == before, "{:?} became {:?}", before.keys(), after.keys());
     }
     volume.free();
-    let mut member = volume.spawn(Stdio::inherit());
-    member.serves().await;
+    let member = volume.start(&[]).await;
     let pair = Kv::get(&member.remote(), "k").await.unwrap().unwrap();
     assert_eq!(&pair.value[..], b"acknowledged");
     assert_eq!(member.terminate().await, 0);
@@ -171,9 +153,7 @@ async fn a_full_volume_is_told_and_left_alone() {
 async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged() {
     let volume = Volume::new(64);
     volume.fill(24 << 20);
-    let log = tempfile::NamedTempFile::new().unwrap();
-    let mut member = volume.spawn_careless(log.reopen().unwrap().into());
-    member.serves().await;
+    let mut member = volume.start(CARELESS).await;
     let store = member.remote();
     let value = |number: usize| format!("{number:06}").repeat(16_000);
     let mut acknowledged = 0;
@@ -185,8 +165,8 @@ async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged()
         assert!(acknowledged < 1_000, "it is larger than it should be");
     };
     assert!(acknowledged > 50, "{acknowledged} before {failed}");
-    assert_eq!(member.ended().await, 1, "it cannot go on");
-    let said = std::fs::read_to_string(log.path()).unwrap();
+    assert_eq!(member.exit_code().await, 1, "it cannot go on");
+    let said = member.log();
     assert!(says_full(&said), "{said}");
 
     // Further attempts change nothing: the member reports the problem and ends, and its log stays as it was.
@@ -198,15 +178,14 @@ async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged()
     let before = log_files();
     for _ in 0..2 {
         volume.fill(usize::MAX);
-        let (code, text) = volume.refused();
+        let (code, text) = volume.refused().await;
         assert_eq!(code, DISK, "{text}");
         assert!(says_full(&text), "{text}");
         assert!(log_files() == before, "its log is another one");
     }
 
     volume.free();
-    let mut member = volume.spawn_careless(Stdio::inherit());
-    member.serves().await;
+    let member = volume.start(CARELESS).await;
     let store = member.remote();
     for number in 0..acknowledged {
         let pair = Kv::get(&store, format!("k{number}")).await.unwrap();
@@ -221,8 +200,7 @@ async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged()
 async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_itself() {
     let volume = Volume::new(128);
     volume.fill(32 << 20);
-    let mut member = volume.spawn(Stdio::inherit());
-    member.serves().await;
+    let member = volume.start(&[]).await;
     let store = member.remote();
     let value = |number: usize| format!("{number:06}").repeat(40_000);
     let mut acknowledged = 0;
@@ -244,7 +222,7 @@ async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_it
     assert!(Kv::delete(&store, "k0").await.unwrap());
     assert!(no_space(&Kv::put(&store, "small", "1").await.unwrap_err()));
     assert_eq!(store.alarms().await.unwrap().value.len(), 1);
-    assert!(member.http("/status").contains("NOSPACE of 0#1"), "{}", member.http("/status"));
+    assert!(member.http("/status").body.contains("NOSPACE of 0#1"), "{:?}", member.http("/status"));
 
     volume.free();
     let mut looks = Looks::within(Duration::from_secs(30));
@@ -256,8 +234,7 @@ async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_it
         looks.next("the alarm goes").await;
     }
     assert_eq!(member.terminate().await, 0);
-    let mut member = volume.spawn(Stdio::inherit());
-    member.serves().await;
+    let member = volume.start(&[]).await;
     let pairs = member.remote().get_prefix("k").await.unwrap();
     assert_eq!(pairs.len(), acknowledged - 1);
     assert_eq!(member.terminate().await, 0);
@@ -267,8 +244,7 @@ async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_it
 #[ignore = "needs the right to mount"]
 async fn what_waits_when_a_volume_fills_up_is_refused_too() {
     let volume = Volume::new(160);
-    let mut member = volume.spawn(Stdio::inherit());
-    member.serves().await;
+    let member = volume.start(&[]).await;
     let store = member.remote();
     let value = "x".repeat(1_000_000);
     // Keep more bytes in flight than the reserve. A connection limits its own, so each write uses a new one.

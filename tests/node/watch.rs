@@ -1,9 +1,10 @@
 //! Watches over the network: a whole cluster, a leader that fails, clients that do not read, and many
 //! watchers.
 
-use std::process::Stdio;
 use std::time::Duration;
 
+use harness::Member;
+use harness::waiting::Looks;
 use setstone::client::{Client, Compact, EventKind, Kv, Watch, WatchEvent, Watched, Watcher};
 use setstone::proto::etcdserverpb as pb;
 use setstone::proto::etcdserverpb::watch_client::WatchClient;
@@ -12,11 +13,10 @@ use setstone::{Config, Node};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 
-use crate::process::{Process, free_ports};
-use crate::waiting::Looks;
+use crate::process;
+use crate::support::{ClientPort as _, channel, started};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -43,9 +43,7 @@ async fn stream(
     address: impl std::fmt::Display,
     wants_leader: bool,
 ) -> (Requests, Streaming<pb::WatchResponse>) {
-    let endpoint = Channel::from_shared(format!("http://{address}")).unwrap();
-    let mut client =
-        WatchClient::new(endpoint.connect().await.unwrap()).max_decoding_message_size(usize::MAX);
+    let mut client = WatchClient::new(channel(address).await).max_decoding_message_size(usize::MAX);
     let (requests, sent) = mpsc::channel(2_000);
     let mut request = tonic::Request::new(ReceiverStream::new(sent));
     if wants_leader {
@@ -59,9 +57,7 @@ async fn next(responses: &mut Streaming<pb::WatchResponse>) -> pb::WatchResponse
 }
 
 async fn alone() -> Node {
-    let node = Node::start(Config::in_memory("alone")).await.unwrap();
-    node.ready(Instant::now() + PATIENCE).await.unwrap();
-    node
+    started(Config::in_memory("alone")).await
 }
 
 /// Returns the next item of a watcher. Fails after a timeout.
@@ -170,9 +166,7 @@ async fn a_client_that_wants_a_leader_is_told_when_there_is_none() {
     let status = timeout(PATIENCE, responses.message()).await.unwrap().unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"));
     // From now on, all calls with this metadata fail at once, not only watches.
-    let endpoint = Channel::from_shared(format!("http://{address}")).unwrap();
-    let mut client =
-        setstone::proto::etcdserverpb::kv_client::KvClient::new(endpoint.connect().await.unwrap());
+    let mut client = setstone::proto::etcdserverpb::kv_client::KvClient::new(channel(address).await);
     let mut range =
         tonic::Request::new(pb::RangeRequest { key: "a".into(), serializable: true, ..Default::default() });
     range.metadata_mut().insert("hasleader", "true".parse().unwrap());
@@ -185,24 +179,10 @@ async fn a_client_that_wants_a_leader_is_told_when_there_is_none() {
     cluster.shutdown().await;
 }
 
-/// Starts three members as processes, each with its own data directory.
-async fn three(root: &std::path::Path) -> Vec<Process> {
-    let peers = free_ports::<3>().map(|address| address.to_string()).join(",");
-    let mut members = Vec::new();
-    for ordinal in ["0", "1", "2"] {
-        let arguments = ["--peers", &peers, "--ordinal", ordinal];
-        members.push(Process::spawn(&[], &root.join(ordinal), &arguments, Stdio::inherit()));
-    }
-    for member in &mut members {
-        member.serves().await;
-    }
-    members
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_outlives_the_leader_and_its_own_member_and_misses_nothing() {
     let root = tempfile::tempdir().unwrap();
-    let mut members = three(root.path()).await;
+    let mut members = process::start_cluster::<3>(root.path(), &[]).await;
     let endpoints: Vec<_> = members.iter().map(|member| member.client.to_string()).collect();
     let remote =
         setstone::client::Remote::new(&endpoints.join(","), &setstone::client::Options::default()).unwrap();
@@ -215,7 +195,7 @@ async fn a_watch_outlives_the_leader_and_its_own_member_and_misses_nothing() {
     for number in 0..400 {
         if number == 150 {
             let leader = members[0].remote().status().await.unwrap().value.leader.unwrap();
-            members.remove(usize::from(leader.ordinal())).kill();
+            drop(members.remove(usize::from(leader.ordinal())));
             leaders += 1;
         }
         // A write of unknown outcome may have happened. The history shows it in the end.
@@ -244,7 +224,7 @@ async fn a_watch_outlives_the_leader_and_its_own_member_and_misses_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn who_does_not_read_costs_little_hurts_nobody_and_misses_nothing() {
     let root = tempfile::tempdir().unwrap();
-    let member = Process::start(root.path(), &[]).await;
+    let member = process::start(root.path(), &[]).await;
     let remote = member.remote();
     let lazy: Vec<_> = {
         let mut lazy = Vec::new();
@@ -335,7 +315,7 @@ async fn a_thousand_watchers_on_one_stream() {
 }
 
 /// Returns the CPU time of a process so far, over all its threads.
-fn cpu(process: &Process) -> Duration {
+fn cpu(process: &Member) -> Duration {
     let tasks = std::fs::read_dir(format!("/proc/{}/task", process.id())).unwrap();
     let of = |task: std::io::Result<std::fs::DirEntry>| {
         let stat = std::fs::read_to_string(task.ok()?.path().join("schedstat")).ok()?;
@@ -349,10 +329,9 @@ async fn a_hundred_thousand_watchers_on_a_hundred_streams() {
     const STREAMS: usize = 100;
     const PER_STREAM: usize = 1_000;
     let root = tempfile::tempdir().unwrap();
-    let member = Process::start(root.path(), &[]).await;
+    let member = process::start(root.path(), &[]).await;
     let remote = member.remote();
-    let endpoint = Channel::from_shared(format!("http://{}", member.client)).unwrap();
-    let channel = endpoint.connect().await.unwrap();
+    let channel = channel(member.client).await;
     let watchers = async |name: &dyn Fn(usize, usize) -> pb::WatchCreateRequest| {
         let mut streams = Vec::new();
         for stream in 0..STREAMS {

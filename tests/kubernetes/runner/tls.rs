@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use harness::certificates::Authority;
 use serde_json::{Value, json};
 
-use super::certificates::{self, Authority, Signed};
+use super::certificates::{self, Signed};
 use super::pods::installed;
 use super::report::{NO_FAILURES, Run};
 use super::world::{LONG, Step, World, pass};
@@ -36,19 +37,19 @@ struct Certificates {
 
 impl Certificates {
     /// Creates certificates for an installation whose client Service has this address.
-    fn new(name: &str, namespace: &str, address: &str) -> Step<Self> {
+    fn new(name: &str, namespace: &str, address: &str) -> Self {
         let (clients, peers) =
-            (Authority::new(&format!("{name} clients"))?, Authority::new(&format!("{name} peers"))?);
+            (Authority::new(&format!("{name} clients")), Authority::new(&format!("{name} peers")));
         let pods = format!("*.setstone-peers.{namespace}.svc.cluster.local");
         let service = format!("setstone.{namespace}.svc");
-        let hosts = ["setstone", &service, "localhost", "127.0.0.1", address, &pods].map(str::to_owned);
-        Ok(Self {
-            client_port: clients.sign("setstone", &hosts)?,
-            load: clients.sign("load", &[])?,
-            peer_port: peers.sign("setstone-peer", &[pods])?,
+        let hosts = ["setstone", &service, "localhost", "127.0.0.1", address, &pods];
+        Self {
+            client_port: Signed::by(&clients, "setstone", &hosts),
+            load: Signed::by(&clients, "load", &[]),
+            peer_port: Signed::by(&peers, "setstone-peer", &[&pods]),
             clients,
             peers,
-        })
+        }
     }
 
     /// Writes these certificates to the Secrets, with the authorities of all of `trusted`.
@@ -243,7 +244,7 @@ fn says(world: &World, ordinal: u16, words: &[&str]) -> Option<String> {
 /// Gives one pod a certificate of another authority. No peer may accept it, the pod must say why, and the
 /// rest must continue. With the right certificate it is accepted without a restart.
 fn stranger(run: &mut Run, new: &Certificates, namespace: &str) -> Step {
-    let other = Certificates::new("other", namespace, "127.0.0.1")?;
+    let other = Certificates::new("other", namespace, "127.0.0.1");
     run.world()?.apply(&other.peer_port.secret(OTHER_SECRET, &new.peers.pem))?;
     let patch = json!({ "spec": {
         "updateStrategy": { "rollingUpdate": { "partition": 2 } },
@@ -294,8 +295,8 @@ pub fn tls(run: &mut Run) -> Step {
     let services = world.objects(FOLDER)?.into_iter().filter(|object| object["kind"] == "Service");
     world.apply_all(&services.collect::<Vec<_>>())?;
     let (namespace, address) = (world.namespace.clone(), world.service()?);
-    let old = Certificates::new("old", &namespace, &address)?;
-    let new = Certificates::new("new", &namespace, &address)?;
+    let old = Certificates::new("old", &namespace, &address);
+    let new = Certificates::new("new", &namespace, &address);
     old.put(world, &[&old])?;
     let begin = Instant::now();
     world.install(FOLDER, &|_| ())?;

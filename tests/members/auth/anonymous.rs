@@ -253,7 +253,7 @@ impl Round {
 
 /// Calls every method again and again, until all of them ask for a user. Panics if one passes without.
 pub async fn call_until_all_ask_for_a_user(to: SocketAddr) {
-    let mut looks = crate::waiting::Looks::within(3 * PATIENCE);
+    let mut looks = harness::waiting::Looks::within(3 * PATIENCE);
     while !Round::send(to, |_| true).await.assert_refused().await {
         looks.next("every method asks for a user").await;
     }

@@ -6,6 +6,7 @@ use setstone::{Config, limits};
 use tokio::time::Instant;
 
 use super::world::*;
+use crate::support::started;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_survive_a_restart_a_lost_engine_and_a_snapshot() {
@@ -33,7 +34,7 @@ async fn users_survive_a_restart_a_lost_engine_and_a_snapshot() {
         if lost {
             std::fs::remove_dir_all(directory.path().join("state")).unwrap();
         }
-        let node = start(config()).await;
+        let node = started(config()).await;
         let calls = Calls::to(node.addresses().client).await;
         assert_eq!(said(&calls.range("r", "", false).await), Said::Nobody, "it is enabled");
         assert_eq!(

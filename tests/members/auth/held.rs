@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use futures::future::{BoxFuture, join_all};
+use harness::ports::free_address;
 use parking_lot::Mutex;
 use setstone::config::{Cluster, Data, Tokens};
 use setstone::env::clock::SystemClock;
@@ -22,7 +23,6 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::Instant;
 
 use super::world::{PATIENCE, config};
-use crate::ports::free_address;
 
 /// The readers that wait while a port is held; `None` while it is not.
 type Hold = Arc<Mutex<Option<Vec<Waker>>>>;

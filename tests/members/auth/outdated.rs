@@ -1,6 +1,7 @@
 //! A client without a user, or with a token from before a change of users, gets nothing and writes nothing.
 
 use futures::StreamExt as _;
+use harness::waiting::Looks;
 use setstone::client::{Client, Connection, Credentials, Kv, Options};
 use setstone::proto::content::Head;
 use setstone::{Node, limits};
@@ -10,7 +11,6 @@ use super::held::stop_all;
 use super::phases::open_cluster;
 use super::tokens::jwt;
 use super::world::*;
-use crate::waiting::Looks;
 
 async fn with_signed_tokens() -> (Node, setstone::client::Remote) {
     with_users(config(jwt("ES256", None, Some("ec.pem")), limits::TOKEN_TTL)).await

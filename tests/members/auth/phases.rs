@@ -1,8 +1,8 @@
 //! In no phase of its life does a member serve a client without a user.
 
-use std::path::Path;
-
 use futures::future::join_all;
+use harness::files::copy;
+use harness::waiting::{Looks, eventually, until};
 use setstone::client::{Client, Connection, Endpoint, Kv, Options, Remote, Watch, Watched};
 use setstone::config::Cluster;
 use setstone::identity::{REQUEST_FILE, Recovery, Request};
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use super::anonymous::{Call, KEY, Outcome, Round, call_until_all_ask_for_a_user};
 use super::held::{Member, start_all, stop_all};
 use super::world::*;
-use crate::waiting::{Looks, eventually, until};
+use crate::support::bytes_of;
 
 /// Starts a cluster without users, and waits until every member has caught up.
 pub async fn open_cluster(count: u16) -> (TempDir, Vec<Member>) {
@@ -62,18 +62,6 @@ async fn start_held_under_calls(member: &mut Member) {
     };
     tokio::join!(calls, start);
     assert_eq!(member.node().requires_authentication().await, Ok(true));
-}
-
-fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
-        if from.is_dir() {
-            copy(&from, &to);
-        } else {
-            std::fs::copy(from, to).unwrap();
-        }
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -161,10 +149,7 @@ async fn not_as_a_new_pod_that_installs_a_snapshot() {
 async fn not_while_a_cluster_starts_from_a_backup_with_users() {
     let (directory, mut source) = open_cluster(1).await;
     close(&source[0]).await;
-    let (mut snapshot, mut bytes) = (source[0].node().client().snapshot().await.unwrap().value, Vec::new());
-    while let Some(piece) = snapshot.next().await.unwrap() {
-        bytes.extend_from_slice(&piece);
-    }
+    let bytes = bytes_of(source[0].node().client().snapshot().await.unwrap().value).await;
     stop_all(&mut source).await;
     let seed = directory.path().join("seed.db");
     std::fs::write(&seed, bytes).unwrap();

@@ -11,6 +11,7 @@ use setstone::testing::TestCluster;
 use tokio::time::Instant;
 
 use super::world::*;
+use crate::support::started;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_is_sent_in_either_header_and_looked_up_as_it_is() {
@@ -262,7 +263,7 @@ async fn keys_that_cannot_be_used_end_the_start_and_are_named() {
     }
     // A member with only the public key accepts tokens, but cannot issue any.
     let (node, _) = {
-        let node = start(config(jwt("RS256", Some("rsa.pub"), None), limits::TOKEN_TTL)).await;
+        let node = started(config(jwt("RS256", Some("rsa.pub"), None), limits::TOKEN_TTL)).await;
         set_up(&remote(node.addresses().client, None)).await;
         (node, Arc::new(()))
     };

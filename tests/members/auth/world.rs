@@ -8,9 +8,10 @@ use setstone::client::{Access, Credentials, Options, Permission, Remote};
 use setstone::config::{AuthConfig, Tokens};
 use setstone::proto::etcdserverpb as pb;
 use setstone::{Config, Node, limits};
-use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
+
+use crate::support::started;
 
 /// Long enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(30);
@@ -22,14 +23,8 @@ pub fn config(tokens: Tokens, token_ttl: Duration) -> Config {
     Config { auth, ..Config::in_memory("alone") }
 }
 
-pub async fn start(config: Config) -> Node {
-    let node = Node::start(config).await.unwrap();
-    node.ready(Instant::now() + PATIENCE).await.unwrap();
-    node
-}
-
 pub async fn alone() -> Node {
-    start(config(Tokens::Simple, limits::TOKEN_TTL)).await
+    started(config(Tokens::Simple, limits::TOKEN_TTL)).await
 }
 
 pub fn remote(endpoints: impl std::fmt::Display, user: Option<(&str, &str)>) -> Remote {
@@ -61,7 +56,7 @@ pub async fn set_up(client: &Remote) {
 
 /// Starts a member with these users. Also returns a client of `root`.
 pub async fn with_users(config: Config) -> (Node, Remote) {
-    let node = start(config).await;
+    let node = started(config).await;
     set_up(&remote(node.addresses().client, None)).await;
     let root = remote(node.addresses().client, Some(("root", "root")));
     (node, root)
@@ -76,7 +71,7 @@ pub struct Calls {
 
 impl Calls {
     pub async fn to(address: impl std::fmt::Display) -> Self {
-        let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
+        let channel = crate::support::channel(address).await;
         Self { channel, header: None }
     }
 

@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use pb::compare::{CompareResult, CompareTarget, TargetUnion};
+use pb::request_op::Request;
+use pb::response_op::Response;
 use setstone::client::prefix_end;
-use setstone::proto::etcdserverpb as pb;
 use setstone::proto::etcdserverpb::kv_client::KvClient;
 use setstone::proto::etcdserverpb::lease_client::LeaseClient;
 use setstone::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use setstone::proto::mvccpb;
+use setstone::proto::{etcdserverpb as pb, mvccpb};
 use setstone::testing::TestCluster;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use pb::compare::{CompareResult, CompareTarget, TargetUnion};
-use pb::request_op::Request;
-use pb::response_op::Response;
+use crate::locks::channel;
 
 /// Connection of an API server to a member.
 #[derive(Clone)]
@@ -32,11 +32,6 @@ pub enum Done {
     At(i64),
     /// The condition failed. This pair exists instead, if any.
     Instead(Option<mvccpb::KeyValue>),
-}
-
-pub async fn channel(cluster: &TestCluster, member: usize) -> Channel {
-    let address = cluster.node(member).unwrap().addresses().client;
-    Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
 }
 
 fn op(request: Request) -> pb::RequestOp {

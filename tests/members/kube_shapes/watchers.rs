@@ -5,10 +5,10 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use pb::watch_request::RequestUnion;
 use setstone::client::prefix_end;
-use setstone::proto::etcdserverpb as pb;
 use setstone::proto::etcdserverpb::watch_client::WatchClient;
-use setstone::proto::mvccpb;
+use setstone::proto::{etcdserverpb as pb, mvccpb};
 use setstone::testing::TestCluster;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -16,10 +16,8 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use pb::watch_request::RequestUnion;
-
 use super::PATIENCE;
-use super::server::channel;
+use crate::locks::channel;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {

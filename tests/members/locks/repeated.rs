@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use harness::waiting::within;
 use setstone::client::{Client, Kv, Leadership, Lock, Remote};
 use setstone::proto::v3electionpb::ProclaimRequest;
 use setstone::proto::v3electionpb::election_client::ElectionClient;
@@ -15,7 +16,6 @@ use tonic::transport::Channel;
 use super::{PATIENCE, ask, campaign, channel, lease, queue, queued, soon};
 use crate::auth::held::{Member, stop_all};
 use crate::auth::phases::open_cluster;
-use crate::waiting::within;
 
 #[derive(Clone, Copy, Debug)]
 enum Service {
@@ -37,7 +37,7 @@ impl Service {
 }
 
 async fn connect(member: &Member) -> Channel {
-    Channel::from_shared(format!("http://{}", member.address())).unwrap().connect().await.unwrap()
+    crate::support::channel(member.address()).await
 }
 
 /// Waits until the cluster has applied an entry after `index`.

@@ -5,21 +5,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
-use setstone::client::{Access, ClientTls, Connector, Credentials, Kv, Options, Permission, Remote};
+use harness::certificates::{Authority, Wanted};
+use harness::command::{command, etcd_directory, run_async, said};
+use harness::waiting::until;
+use setstone::client::{Access, ClientTls, Credentials, Kv, Options, Permission, Remote};
 use setstone::config::AuthConfig;
 use setstone::{Config, limits};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::authority::{Authority, Wanted};
-use super::world::{World, alone, connected, hasty, options, remote, start};
-use crate::waiting::until;
+use super::world::{World, alone, hasty, https, options, remote};
+use crate::support::{SETSTONE, started};
 
 #[tokio::test]
 async fn the_common_name_is_the_user() {
     let world = World::new();
     let auth =
         AuthConfig { bcrypt_cost: limits::BCRYPT_COST_MIN, common_names: true, ..AuthConfig::default() };
-    let node = start(Config { client_tls: Some(world.mutual()), auth, ..Config::in_memory("alone") }).await;
+    let node = started(Config { client_tls: Some(world.mutual()), auth, ..Config::in_memory("alone") }).await;
     let at = node.addresses().client;
     let root = remote(at, Some(world.user("root")));
     root.user_add("root", Some("root")).await.unwrap();
@@ -49,16 +50,7 @@ async fn the_common_name_is_the_user() {
     Remote::new(&at.to_string(), &as_root).unwrap().put("b1", "w").await.unwrap();
 
     // The gateway does not identify users by certificates.
-    let connector = Connector::new(world.user("alice")).unwrap();
-    let mut stream = connector.connect(Box::new(connected(at).await), "localhost").await.unwrap();
-    let body = "{\"key\":\"YTE=\"}";
-    let request = format!(
-        "POST /v3/kv/range HTTP/1.1\r\nhost: a\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    let _ = stream.read_to_string(&mut answer).await;
+    let answer = https(at, world.user("alice"), "POST /v3/kv/range", r#"{"key":"YTE="}"#).await;
     assert!(answer.contains("etcdserver: user name is empty"), "{answer}");
     node.shutdown().await;
 }
@@ -67,7 +59,7 @@ async fn the_common_name_is_the_user() {
 async fn without_etcds_flag_a_common_name_is_nobody() {
     let world = World::new();
     let auth = AuthConfig { bcrypt_cost: limits::BCRYPT_COST_MIN, ..AuthConfig::default() };
-    let node = start(Config { client_tls: Some(world.mutual()), auth, ..Config::in_memory("alone") }).await;
+    let node = started(Config { client_tls: Some(world.mutual()), auth, ..Config::in_memory("alone") }).await;
     let root = remote(node.addresses().client, Some(world.user("root")));
     root.user_add("root", Some("root")).await.unwrap();
     root.role_add("root").await.unwrap();
@@ -209,11 +201,8 @@ async fn the_command_line_speaks_tls() {
 #[tokio::test]
 #[ignore = "needs etcdctl in ETCD_BIN"]
 async fn etcdctl_speaks_tls() {
-    let directory = std::env::var("ETCD_BIN").expect("ETCD_BIN must name the directory of etcdctl 3.7");
-    speaks_tls(&format!("{directory}/etcdctl")).await;
+    speaks_tls(etcd_directory().join("etcdctl").to_str().unwrap()).await;
 }
-
-const SETSTONE: &str = env!("CARGO_BIN_EXE_setstone");
 
 /// Writes and reads with a command line that has etcdctl's flags for TLS.
 async fn speaks_tls(program: &str) {
@@ -224,17 +213,8 @@ async fn speaks_tls(program: &str) {
     let (ca, cert, key) =
         (world.shelf.text("alice-ca.crt"), world.shelf.text("alice.crt"), world.shelf.text("alice.key"));
     let run = async |program: &str, arguments: &[&str]| {
-        let mut command = tokio::process::Command::new(program);
-        for (name, _) in
-            std::env::vars().filter(|(name, _)| name.starts_with("ETCDCTL_") || name.starts_with("SETSTONE_"))
-        {
-            command.env_remove(name);
-        }
-        let output = command.args(arguments).kill_on_drop(true).output().await.unwrap();
-        (
-            output.status.success(),
-            String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr),
-        )
+        let output = run_async(command(program, arguments)).await;
+        (output.status.success(), said(&output))
     };
     let endpoint = ["--endpoints", &at];
     let secure = ["--cacert", &ca, "--cert", &cert, "--key", &key];

@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use harness::certificates::{Authority, Wanted};
+use harness::waiting::until;
 use hyper_util::rt::TokioIo;
 use setstone::client::{self, ClientTls, Connector, Kv};
 use setstone::identity::NodeId;
@@ -13,10 +15,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
-use super::authority::{Authority, Wanted};
 use super::pods::Pods;
 use super::world::{connected, is_refused, refused};
-use crate::waiting::until;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_form_a_cluster_and_survive_their_leader() {

@@ -7,7 +7,10 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use setstone::client::{Client, Connection, Endpoint, Options, Remote};
+use harness::certificates::{Authority, Wanted};
+use harness::ports::free_address;
+use harness::waiting::{DEADLINE, until};
+use setstone::client::{Connection, Endpoint, Options, Remote};
 use setstone::config::{Cluster, PeerTls, SizeFrom};
 use setstone::env::clock::SystemClock;
 use setstone::env::network::Tcp;
@@ -20,9 +23,7 @@ use setstone::transport::tls::{Identity, Tls};
 use setstone::{Config, Node};
 use tokio::time::Instant;
 
-use super::authority::{Authority, Shelf, Wanted};
-use super::ports::free_address;
-use crate::waiting::{DEADLINE, until};
+use super::shelf::Shelf;
 
 /// DNS records of the pods.
 #[derive(Debug)]
@@ -220,8 +221,7 @@ impl Pods {
                 let Some(node) = &pod.node else { continue };
                 let endpoint: Endpoint = node.addresses().client.to_string().parse().unwrap();
                 let options = Options { timeout: Duration::from_secs(1), ..Options::default() };
-                let status = Connection::new(endpoint, &options).status().await;
-                if status.is_ok_and(|status| status.value.leader == Some(status.header.member)) {
+                if crate::support::leads(&Connection::new(endpoint, &options)).await {
                     return Some(ordinal);
                 }
             }

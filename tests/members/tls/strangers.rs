@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use harness::certificates::{Authority, Wanted};
 use rustls::pki_types::ServerName;
 use rustls::pki_types::pem::PemObject;
 use setstone::Config;
@@ -10,8 +11,8 @@ use setstone::client::{ClientTls, Connector, Kv};
 use setstone::transport::tls::{Protocol, Tls, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::authority::{Authority, Wanted};
-use super::world::{World, alone, connected, hasty, is_refused, refused, remote, start};
+use super::world::{World, alone, connected, hasty, https, is_refused, refused, remote};
+use crate::support::started;
 
 #[tokio::test]
 async fn without_a_good_certificate_there_is_no_answer() {
@@ -91,19 +92,11 @@ async fn a_client_that_trusts_somebody_else_sends_nothing() {
 async fn health_and_json_are_behind_tls_too() {
     let world = World::new();
     let node = alone(Some(world.one_sided())).await;
-    let connector = Connector::new(world.nobody()).unwrap();
-    for (request, expected) in [
-        ("GET /health HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n", "\"health\":\"true\""),
-        (
-            "POST /v3/kv/put HTTP/1.1\r\nhost: a\r\nconnection: close\r\ncontent-length: 26\r\n\r\n{\"key\":\"aw==\",\"value\":\"\"}\n",
-            "\"revision\":\"2\"",
-        ),
+    for (line, body, expected) in [
+        ("GET /health", "", r#""health":"true""#),
+        ("POST /v3/kv/put", r#"{"key":"aw==","value":""}"#, r#""revision":"2""#),
     ] {
-        let stream = connected(node.addresses().client).await;
-        let mut stream = connector.connect(Box::new(stream), "localhost").await.unwrap();
-        stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        let _ = stream.read_to_string(&mut answer).await;
+        let answer = https(node.addresses().client, world.nobody(), line, body).await;
         assert!(answer.contains(expected), "{answer}");
     }
     node.shutdown().await;
@@ -193,5 +186,5 @@ async fn files_that_are_no_certificates_are_refused_at_the_start() {
         let error = setstone::Node::start(config).await.err().unwrap().to_string();
         assert!(error.contains(said), "{error}");
     }
-    start(Config::in_memory("alone")).await.shutdown().await;
+    started(Config::in_memory("alone")).await.shutdown().await;
 }

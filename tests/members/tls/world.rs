@@ -3,14 +3,16 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use harness::certificates::{Authority, Wanted};
+use harness::waiting::until;
+use harness::web::{Connection, request};
 use setstone::client::{ClientTls, Connector, Options, Remote};
 use setstone::transport::tls::{Identity, Tls};
 use setstone::{Config, Node};
 use tokio::net::TcpStream;
-use tokio::time::Instant;
 
-use super::authority::{Authority, Shelf, Wanted};
-use crate::waiting::{DEADLINE, until};
+use super::shelf::Shelf;
+use crate::support::started;
 
 /// An authority, and the certificate of a member's client port, for `localhost` and its address.
 pub struct World {
@@ -56,13 +58,7 @@ impl World {
 
 /// Starts a member in memory whose client port has these settings.
 pub async fn alone(tls: Option<Tls>) -> Node {
-    start(Config { client_tls: tls, ..Config::in_memory("alone") }).await
-}
-
-pub async fn start(config: Config) -> Node {
-    let node = Node::start(config).await.unwrap();
-    node.ready(Instant::now() + DEADLINE).await.unwrap();
-    node
+    started(Config { client_tls: tls, ..Config::in_memory("alone") }).await
 }
 
 pub fn options(tls: Option<ClientTls>) -> Options {
@@ -86,11 +82,16 @@ pub async fn connected(at: SocketAddr) -> TcpStream {
     TcpStream::connect(at).await.unwrap()
 }
 
+/// Sends an HTTP request over TLS, and returns the body of the answer.
+pub async fn https(at: SocketAddr, tls: ClientTls, line: &str, body: &str) -> String {
+    let stream = Connector::new(tls).unwrap().connect(Box::new(connected(at).await), "localhost").await;
+    Connection::over(stream.unwrap()).await.ask(request(line, &[], body)).await.unwrap().body
+}
+
 /// Returns the number of connections that a port has refused for a reason.
 pub fn refused(node: &Node, port: &str, reason: &str) -> u64 {
-    let begin = format!("setstone_refused_connections_total{{port=\"{port}\",reason=\"{reason}\"}} ");
-    let text = node.metrics().encode();
-    text.lines().find_map(|line| line.strip_prefix(&begin)).map_or(0, |count| count.parse().unwrap())
+    let series = format!("setstone_refused_connections_total{{port=\"{port}\",reason=\"{reason}\"}}");
+    harness::metrics::value(&node.metrics().encode(), &series).unwrap_or(0.0) as u64
 }
 
 /// Waits until a port has refused more connections for a reason than `before`.
