@@ -1,6 +1,5 @@
-//! A certificate authority that signs and revokes certificates, and files for them.
+//! A certificate authority that signs and revokes certificates.
 
-use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
@@ -10,10 +9,8 @@ use rcgen::{
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams,
     SerialNumber, date_time_ymd,
 };
-use setstone::client::ClientTls;
-use setstone::transport::tls;
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 
 /// A certificate authority.
 pub struct Authority {
@@ -25,10 +22,13 @@ pub struct Authority {
 /// Content of a certificate.
 #[derive(Clone)]
 pub struct Wanted<'a> {
+    /// Common name of the subject.
     pub common_name: &'a str,
+    /// Names and addresses for which it is valid.
     pub hosts: &'a [&'a str],
     /// Start and end of its validity, in days from now.
     pub days: (i32, i32),
+    /// Serial number, by which it can be revoked.
     pub serial: u64,
 }
 
@@ -48,7 +48,8 @@ macro_rules! days_from_now {
     }};
 }
 
-fn pem(label: &str, der: &[u8]) -> String {
+/// Encodes a certificate, a key or a list in PEM format.
+pub fn pem(label: &str, der: &[u8]) -> String {
     let text = STANDARD.encode(der);
     let lines: Vec<&str> =
         text.as_bytes().chunks(64).map(|line| std::str::from_utf8(line).unwrap()).collect();
@@ -56,6 +57,7 @@ fn pem(label: &str, der: &[u8]) -> String {
 }
 
 impl Authority {
+    /// Creates an authority with this common name.
     pub fn new(name: &str) -> Self {
         let mut params = CertificateParams::new(Vec::<String>::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -101,48 +103,4 @@ impl Authority {
         };
         pem("X509 CRL", params.signed_by(&self.issuer).unwrap().der())
     }
-}
-
-/// Directory for certificates, keys and lists.
-pub struct Shelf(tempfile::TempDir);
-
-impl Shelf {
-    pub fn new() -> Self {
-        Self(tempfile::tempdir().unwrap())
-    }
-
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
-    }
-
-    pub fn text(&self, name: &str) -> String {
-        self.path(name).to_str().unwrap().to_owned()
-    }
-
-    /// Replaces a file atomically, as tools for certificates do.
-    pub fn put(&self, name: &str, content: &str) -> PathBuf {
-        let (path, beside) = (self.path(name), self.path(&format!("{name}.new")));
-        std::fs::write(&beside, content).unwrap();
-        std::fs::rename(beside, &path).unwrap();
-        path
-    }
-
-    /// Writes a certificate and its key to `NAME.crt` and `NAME.key`.
-    pub fn keep(&self, name: &str, signed: &(String, String)) -> tls::KeyPair {
-        // Write the key first. Until both are written, they do not match.
-        let key = self.put(&format!("{name}.key"), &signed.1);
-        tls::KeyPair { certificate: self.put(&format!("{name}.crt"), &signed.0), key }
-    }
-
-    /// Returns the settings of a client that trusts an authority and presents a certificate.
-    pub fn client(&self, name: &str, trusted: &Authority, shown: Option<&(String, String)>) -> ClientTls {
-        let ca = self.put(&format!("{name}-ca.crt"), &trusted.pem);
-        let identity = shown.map(|signed| self.keep(name, signed));
-        ClientTls { trusted_ca: Some(ca), identity, takes_any_server: false }
-    }
-}
-
-/// Returns a path as text, for options.
-pub fn text(path: &Path) -> &str {
-    path.to_str().unwrap()
 }

@@ -1,6 +1,4 @@
 //! Polling for conditions, with a deadline.
-// Each test program uses only a part of this module.
-#![allow(dead_code)]
 
 use std::time::Duration;
 
@@ -18,6 +16,7 @@ pub struct Looks {
 }
 
 impl Looks {
+    /// Starts checks that may take `patience` in all.
     pub fn within(patience: Duration) -> Self {
         let mut ticks = tokio::time::interval(LOOK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

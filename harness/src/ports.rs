@@ -21,3 +21,15 @@ pub fn free_address() -> SocketAddr {
         }
     }
 }
+
+/// Returns several free addresses.
+pub fn free_addresses<const COUNT: usize>() -> [SocketAddr; COUNT] {
+    [(); COUNT].map(|()| free_address())
+}
+
+/// Connects from another loopback address.
+pub async fn connect_from(host: [u8; 4], to: SocketAddr) -> tokio::net::TcpStream {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind((host, 0).into()).unwrap();
+    socket.connect(to).await.unwrap()
+}

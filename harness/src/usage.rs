@@ -1,6 +1,4 @@
 //! Resources that a process uses, from `/proc`.
-// Each test program uses only a part of this module.
-#![allow(dead_code)]
 
 use std::time::Duration;
 
