@@ -11,6 +11,8 @@
 
 #[path = "disasters/member.rs"]
 mod member;
+#[path = "disasters/quarantine.rs"]
+mod quarantine;
 #[path = "disasters/restarts.rs"]
 mod restarts;
 
@@ -41,6 +43,7 @@ fn blocks<const N: usize>(title: &str) -> [String; N] {
 fn every_section_has_a_test() {
     let tested = [
         "A lost majority",
+        "A member that differs",
         "A total loss",
         "A wrong delete",
         "Before it happens",

@@ -27,3 +27,15 @@ const _: () = {
     const fn is_unwind_safe<T: std::panic::UnwindSafe>() {}
     is_unwind_safe::<setstone::transport::messages::Messages<()>>();
 };
+
+/// The released server of the peers' calls passes them on to the core, which has no member yet.
+#[tokio::test]
+async fn the_released_service_between_members_answers() {
+    use setstone::proto::peer::raft_client::RaftClient;
+    use setstone::proto::peer::{AppendRequest, VoteRequest};
+
+    let mut client = RaftClient::new(setstone::raft::Service::new().into_server());
+    let vote = client.vote(VoteRequest::default()).await.unwrap_err();
+    let append = client.append(tokio_stream::once(AppendRequest::default())).await.unwrap_err();
+    assert_eq!([vote.code(), append.code()], [tonic::Code::Unavailable; 2]);
+}

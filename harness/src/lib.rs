@@ -17,6 +17,9 @@ pub mod metrics;
 pub mod mock;
 pub mod ports;
 mod process;
+#[path = "../../src/core/status.rs"]
+#[allow(missing_docs)]
+pub mod status;
 pub mod usage;
 pub mod waiting;
 pub mod web;

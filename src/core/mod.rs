@@ -52,3 +52,13 @@ const fn without_segment<const LENGTH: usize>(path: &str) -> [u8; LENGTH] {
     end.copy_from_slice(rest.split_at(SEGMENT.len()).1);
     target
 }
+
+#[cfg(all(test, feature = "cli"))]
+mod tests {
+    #[test]
+    fn the_targets_of_the_log_do_not_name_this_module() {
+        let span =
+            tracing::subscriber::with_default(tracing_subscriber::registry(), || tracing::error_span!("any"));
+        assert_eq!(span.metadata().map(tracing::Metadata::target), Some("setstone::tests"));
+    }
+}

@@ -29,7 +29,7 @@ fn messages<T>(request: Request<Streaming<T>>) -> Request<impl Stream<Item = T>>
 }
 
 fn boxed<T: 'static>(response: Response<Streaming<T>>) -> Response<Answers<T>> {
-    response.map(|answers| answers.boxed())
+    response.map(futures::StreamExt::boxed)
 }
 
 /// Implements a service with the client that `$client` returns. `$more` has the methods that are not unary.

@@ -257,8 +257,8 @@ async fn a_founder_is_killed_while_it_starts_from_a_backup() {
     let world = World::begin(&["--seed", &file], |_| {}).await;
     for said in ["is being fetched", "is being started from", "is being started from"] {
         until(said, async || {
-            let status = status_of(&world, 0).await.unwrap_or_default().to_string();
-            let is_founded = status.contains("\"serving\":true");
+            let status = status_of(&world, 0).await.unwrap_or_default();
+            let (is_founded, status) = (status.serving, serde_json::to_string(&status).unwrap());
             (is_founded || status.contains(said)).then_some(())
         })
         .await;

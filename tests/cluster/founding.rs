@@ -26,7 +26,7 @@ pub async fn one_cluster(world: &World) {
     let mut clusters = BTreeSet::new();
     for ordinal in 0..world.playground.status().replicas {
         let status = until(&format!("pod {ordinal} answers"), async || status_of(world, ordinal).await).await;
-        clusters.insert(status["disk"]["cluster"].as_str().unwrap().to_owned());
+        clusters.insert(status.disk.cluster);
     }
     assert_eq!(clusters.len(), 1, "{clusters:?}");
 }
@@ -77,10 +77,7 @@ async fn an_install_that_is_scaled_before_it_is_complete() {
     let why = until("the pod that is alone says what it waits for", async || {
         let status = status_of(&world, 0).await?;
         let alone = world.playground.status().pods.len() == 1;
-        status["start"]["decided"]
-            .as_str()
-            .filter(|said| alone && said.contains("setstone-1"))
-            .map(str::to_owned)
+        Some(status.start.decided).filter(|said| alone && said.contains("setstone-1"))
     })
     .await;
     println!("{why}");

@@ -75,7 +75,7 @@ async fn the_last_pod_of_a_set_waits_for_no_others() {
 }
 
 async fn hint(world: &World) -> Option<String> {
-    status_of(world, 0).await?["start"]["hint"].as_str().map(str::to_owned)
+    status_of(world, 0).await?.start.hint
 }
 
 /// A single pod cannot found its cluster yet, and its StatefulSet is changed. It founds one afterwards. But

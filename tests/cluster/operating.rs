@@ -54,7 +54,7 @@ async fn a_cluster_that_lost_its_majority_goes_on_when_somebody_says_so() {
     let command = format!("kubectl exec setstone-0 -- setstone recover --cluster {} --yes", old.cluster);
     for ordinal in 0..3 {
         until(&format!("pod {ordinal} names the survivor"), async || {
-            let hint = status_of(&world, ordinal).await?["start"]["hint"].as_str()?.to_owned();
+            let hint = status_of(&world, ordinal).await?.start.hint?;
             (hint.contains(&command) && hint.contains("1#1 is gone, 2#1 is gone")).then_some(())
         })
         .await;
@@ -100,7 +100,8 @@ async fn a_recovery_does_not_pass_over_a_disk_that_cannot_read_its_log() {
     one.and(two).unwrap();
     let says = async |field: &str, text: &str| {
         until(text, async || {
-            status_of(&world, 0).await?["start"][field].as_str()?.contains(text).then_some(())
+            let start = status_of(&world, 0).await?.start;
+            (if field == "hint" { start.hint? } else { start.decided }).contains(text).then_some(())
         })
         .await;
     };

@@ -50,10 +50,7 @@ async fn without_an_answer_about_the_size_nothing_changes() {
     // less: no member is removed.
     world.playground.set_api_server(ApiMode::Forbidden).await.unwrap();
     world.playground.scale(4).await.unwrap();
-    until("pod 3 says what it does", async || {
-        status_of(&world, 3).await?["start"]["decided"].as_str().map(str::to_owned)
-    })
-    .await;
+    until("pod 3 says what it does", async || Some(status_of(&world, 3).await?.start.decided)).await;
     load.more(100).await;
     world.playground.scale(2).await.unwrap();
     world.playground.wait_until(DEADLINE, |status| status.pods.len() == 2).await.unwrap();

@@ -169,7 +169,7 @@ async fn a_volume_of_another_cluster_is_refused() {
     copy(&kept.path().join("setstone-1"), &world.file("saved/setstone-1"));
     world.playground.rollback_volume(1).await.unwrap();
     let why = until("the volume of another cluster is refused", async || {
-        let said = status_of(&world, 1).await?["start"]["decided"].as_str()?.to_owned();
+        let said = status_of(&world, 1).await?.start.decided;
         said.contains("refusing").then_some(said)
     })
     .await;

@@ -41,7 +41,11 @@ const SECOND: Release = Release {
     reads: Level(2),
     refusal: Some("which reads up to level 2. Nothing was changed"),
 };
-const LATEST: Release = Release { commit: "14cec6d", reads: Level(3), refusal: None };
+const LATEST: Release = Release {
+    commit: "14cec6d",
+    reads: Level(3),
+    refusal: Some("which reads up to level 3. Nothing was changed"),
+};
 
 fn decompress(archive: &Path) -> Vec<u8> {
     let output = Command::new("xz").arg("-dc").arg(archive).output().expect("xz must be on the PATH");

@@ -140,10 +140,7 @@ async fn swapped(world: &World) {
     world.playground.swap_volumes(1, 2).await.unwrap();
     for (ordinal, other) in [(1, 2), (2, 1)] {
         let why = until(&format!("pod {ordinal} refuses the disk"), async || {
-            status_of(world, ordinal).await?["start"]["decided"]
-                .as_str()
-                .filter(|text| text.contains("refusing"))
-                .map(str::to_owned)
+            Some(status_of(world, ordinal).await?.start.decided).filter(|text| text.contains("refusing"))
         })
         .await;
         println!("pod {ordinal} after {:?}: {why}", begin.elapsed());

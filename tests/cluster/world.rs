@@ -211,7 +211,7 @@ pub fn prefix(key: &[u8]) -> Range {
 }
 
 /// Returns the status of a pod.
-pub async fn status_of(world: &World, ordinal: Ordinal) -> Option<serde_json::Value> {
+pub async fn status_of(world: &World, ordinal: Ordinal) -> Option<harness::status::MemberStatus> {
     serde_json::from_str(&ask_admin(world.pod(ordinal).address?, "/status").await?.body).ok()
 }
 

@@ -69,6 +69,12 @@ impl Member {
         &self.settings["SETSTONE_LISTEN_PEER"]
     }
 
+    /// Lets the member listen at another address than the one at which its peers call it. Returns that address.
+    pub fn listen_elsewhere(&mut self) -> String {
+        self.settings.insert("SETSTONE_LISTEN_PEER", free_address().to_string());
+        self.peer().to_owned()
+    }
+
     fn shell(&self, script: &str) -> Command {
         let programs = Path::new(env!("CARGO_BIN_EXE_setstone")).parent().unwrap();
         let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());

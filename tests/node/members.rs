@@ -20,6 +20,7 @@ use setstone::env::{Env, Files};
 use setstone::{Config, Error, Node};
 
 use crate::disks::world;
+use crate::support::member_status;
 
 pub const MIB: u64 = 1 << 20;
 
@@ -252,7 +253,7 @@ impl Members {
     }
 
     pub fn applied(&self, at: usize) -> u64 {
-        self.node(at).health().status["consensus"]["appliedIndex"].as_u64().unwrap()
+        member_status(self.node(at)).consensus.applied_index
     }
 
     fn newest_snapshot(&self, at: usize) -> u64 {

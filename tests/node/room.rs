@@ -11,6 +11,7 @@ use crate::disks::kept;
 use crate::members::{MIB, Members, connection_to};
 use crate::process;
 use crate::support::ClientPort as _;
+use crate::support::member_status;
 
 const QUOTA: u64 = 64 * MIB;
 const VALUE_BYTES: usize = 64 << 10;
@@ -92,7 +93,7 @@ async fn a_member_at_its_quota_catches_up_is_repaired_and_joins_anew() {
                 }
                 for at in [0, 1] {
                     members.snapshot(at).await;
-                    let purged = || members.node(at).health().status["consensus"]["purgedIndex"].as_u64();
+                    let purged = || member_status(members.node(at)).consensus.purged_index;
                     eventually("the log is cut", || purged() > Some(missed)).await;
                 }
             }

@@ -5,6 +5,7 @@
 use std::fmt::Display;
 use std::process::Command;
 
+use harness::status::MemberStatus;
 use harness::waiting::DEADLINE;
 use setstone::client::{Client, Options, Remote, Snapshot};
 use setstone::{Config, Node};
@@ -28,6 +29,11 @@ pub async fn started(config: Config) -> Node {
 /// Waits until a member is ready.
 pub async fn ready(node: &Node) {
     node.ready(tokio::time::Instant::now() + DEADLINE).await.unwrap();
+}
+
+/// Returns the status of a member.
+pub fn member_status(node: &Node) -> MemberStatus {
+    MemberStatus::of(&node.health().status).unwrap()
 }
 
 /// Returns the value of a member's series, which must exist.

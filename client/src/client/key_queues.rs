@@ -44,7 +44,7 @@ struct Table {
 
 #[derive(Debug)]
 struct Queue {
-    /// HeldKey by the task whose turn it is. tokio's lock is first come, first served.
+    /// Held by the task whose turn it is. tokio's lock is first come, first served.
     pace: Arc<tokio::sync::Mutex<Pace>>,
     /// Time of the last write.
     moved: Mutex<Instant>,

@@ -99,7 +99,7 @@ pub(super) struct Accounts {
 #[derive(Debug, Default)]
 struct Account {
     held: AtomicUsize,
-    /// Charge by the first of the tasks that wait, so that a release wakes only that one.
+    /// Held by the first of the tasks that wait, so that a release wakes only that one.
     first: tokio::sync::Mutex<()>,
 }
 

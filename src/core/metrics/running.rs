@@ -39,7 +39,7 @@ stages! {
     Quorum = "quorum";
     /// Until the log entry was applied.
     Apply = "apply";
-    /// TimerValues from the applied state.
+    /// Reading from the applied state.
     Read = "read";
 }
 

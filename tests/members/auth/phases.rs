@@ -16,6 +16,7 @@ use super::anonymous::{Call, KEY, Outcome, Round, call_until_all_ask_for_a_user}
 use super::held::{Member, start_all, stop_all};
 use super::world::*;
 use crate::support::bytes_of;
+use crate::support::member_status;
 
 /// Starts a cluster without users, and waits until every member has caught up.
 pub async fn open_cluster(count: u16) -> (TempDir, Vec<Member>) {
@@ -51,7 +52,7 @@ async fn start_held_under_calls(member: &mut Member) {
     let start = async {
         member.hold();
         member.start().await;
-        let runs = || member.node().health().status["consensus"]["failure"].is_null();
+        let runs = || member_status(member.node()).consensus.failure.is_none();
         eventually("consensus runs", runs).await;
         let round = Round::send(member.address(), |_| true).await;
         // This call does not wait for the leader, so the member has seen the others when it is answered.
@@ -129,7 +130,7 @@ async fn not_as_a_new_pod_that_installs_a_snapshot() {
     }
     start_all(&mut members[..2]).await;
     close(&members[0]).await;
-    let has_snapshot = |member: &Member| member.node().health().status["disk"]["snapshotBytes"] != 0;
+    let has_snapshot = |member: &Member| member_status(member.node()).disk.snapshot_bytes != 0;
     until("both members have a snapshot", async || {
         Kv::put(&members[0].node().client(), "k", vec![7; 16 << 10]).await.unwrap();
         members[..2].iter().all(has_snapshot).then_some(())
@@ -170,8 +171,7 @@ async fn a_survivor_serves_its_users_until_it_restarts_and_no_other_client_while
     let header = root.range(KEY, "", false).await.unwrap().header.unwrap();
     members[1].stop().await;
     let survivor = &mut members[0];
-    eventually("the leader is gone", || survivor.node().health().status["consensus"]["leader"].is_null())
-        .await;
+    eventually("the leader is gone", || member_status(survivor.node()).consensus.leader.is_none()).await;
     assert_eq!(root.range(KEY, "", true).await.unwrap().kvs[0].value, "for root");
     assert_eq!(said(&alice.range("r", "s", true).await), Said::Fine);
     let status: pb::StatusResponse =
@@ -291,7 +291,7 @@ async fn a_starting_member_reports_no_old_revision_and_no_old_write_as_new() {
     let member = &mut members[2];
     member.hold();
     member.start().await;
-    eventually("consensus runs", || member.node().health().status["consensus"]["failure"].is_null()).await;
+    eventually("consensus runs", || member_status(member.node()).consensus.failure.is_none()).await;
     let client: Remote = remote(member.address(), None);
     let mut watcher = Client::watch(&client, Watch { key: "k".into(), ..Watch::default() });
     let embedded = member.node().client();

@@ -30,7 +30,7 @@ pub(crate) fn read(kind: &MessageDescriptor, text: &[u8]) -> Result<DynamicMessa
     read_within(kind, text, limits::TXN_OPERATIONS)
 }
 
-/// Reads one message from `text`, which holds nothing else. It has allowance for a transaction with `txn_operations`.
+/// Reads one message from `text`, which holds nothing else. It allows a transaction with `txn_operations`.
 ///
 /// # Errors
 /// `InvalidArgument` with the mistake and its position.

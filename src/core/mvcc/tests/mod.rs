@@ -171,6 +171,7 @@ impl Store {
 }
 
 /// Returns the reason of a request that was refused.
+#[allow(clippy::needless_pass_by_value)] // For `map_err`.
 pub(super) fn refusal(rejection: Rejection) -> Refusal {
     let Rejection::Refused(refusal) = rejection else { panic!("{rejection:?}") };
     refusal

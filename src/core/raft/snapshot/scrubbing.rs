@@ -1,4 +1,4 @@
-//! LongRead the newest snapshot in steps, for the scrub.
+//! Reading the newest snapshot in steps, for the scrub.
 
 use super::Store;
 use crate::core::storage::SnapshotReader;

@@ -104,7 +104,7 @@ impl Consensus {
         self.inner.machine.with_state(|state| state.keys_visited(command, false, limits::LONG_APPLY_KEYS))
     }
 
-    /// Waits for a client's turn to write. Returns it with the deadline of the write. PendingForward does not count towards
+    /// Waits for a client's turn to write. Returns it with the deadline of the write. Waiting does not count towards
     /// [`limits::REQUEST_TIMEOUT`] as long as the cluster applies other writes.
     async fn turn(&self, share: &Share, cost: usize) -> Result<(Turn, Instant), Error> {
         let (mut turn, came) = (pin!(share.write(cost)), Instant::now());
