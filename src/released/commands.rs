@@ -223,6 +223,7 @@ pub(super) fn released_outcome(outcome: live::Outcome) -> Outcome {
         live::Outcome::Admitted(id) => Outcome::Admitted(id),
         live::Outcome::Auth => Outcome::Auth,
         live::Outcome::Authenticated { token, revision } => Outcome::Authenticated { token, revision },
+        #[allow(clippy::match_wildcard_for_single_variants)] // The core's outcomes grow.
         _ => Outcome::Cluster,
     }
 }
