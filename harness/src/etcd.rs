@@ -81,11 +81,16 @@ impl Member {
         flags.concat().into_iter().map(str::to_owned).collect()
     }
 
-    /// Starts the member with its own flags and `more`, and does not wait. Of equal flags, the last one counts.
-    pub fn spawn(&mut self, more: &[&str]) {
+    /// Returns the command with the member's own flags.
+    pub fn command(&self) -> Command {
         let mut command = command(&self.program[0], &[]);
-        command.args(&self.program[1..]).args(self.flags()).arg("--log-outputs").arg(&self.log);
-        self.replace(command.args(more));
+        command.args(&self.program[1..]).args(self.flags());
+        command
+    }
+
+    /// Starts the member with its log and `more`, and does not wait. Of equal flags, the last one counts.
+    pub fn spawn(&mut self, more: &[&str]) {
+        self.replace(self.command().arg("--log-outputs").arg(&self.log).args(more));
     }
 
     /// Kills the member's process, deletes its log, and starts this command instead.

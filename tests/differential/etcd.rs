@@ -81,7 +81,8 @@ impl Etcd {
 
     /// Starts the member with its arguments, and waits until it serves. An alarm does not hinder it.
     pub async fn start_again(&mut self) {
-        self.member.spawn(&self.arguments.iter().map(String::as_str).collect::<Vec<_>>());
+        // Not `spawn`, because etcd 3.4 cannot log to a file with its default logger.
+        self.member.replace(self.member.command().args(&self.arguments));
         within(PATIENCE, "etcd is healthy", async || {
             self.member.process().assert_runs();
             let health = try_get(self.address, "/health").await.ok()?.body;

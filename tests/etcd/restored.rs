@@ -10,7 +10,7 @@ use harness::command::{command, etcd_directory, succeeds};
 use setstone::proto::etcdserverpb::RangeRequest;
 use setstone::proto::etcdserverpb::kv_client::KvClient;
 
-use super::{Member, SETSTONE, etcd, initial_cluster, start_all, until};
+use super::{Member, SETSTONE, initial_cluster, start_all, until};
 
 fn tool(name: &str) -> Command {
     command(etcd_directory().join(name), &[])
@@ -62,8 +62,8 @@ fn lose_own_files(member: &mut Member) {
 
 /// Checks that a start is refused with this text.
 async fn is_refused(member: &mut Member, more: &[&str], text: &str) {
-    let flags = member.flags();
-    member.replace(etcd(&[]).args(flags).args(more));
+    let mut command = member.command();
+    member.replace(command.args(more));
     assert_eq!((member.exit_code().await, member.process().log().contains(text)), (12, true), "{text}");
 }
 
