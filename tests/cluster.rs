@@ -133,12 +133,12 @@ async fn a_pod_that_was_away_for_long_catches_up_from_a_snapshot() {
     // The pod is killed while it is stopped, so it cannot receive these writes.
     let load = Load::start_at(world.without(away), "load");
     load.more(2_000).await;
-    let index = async |ordinal, name| world::status_of(&world, ordinal).await?["consensus"][name].as_u64();
+    let raft = async |ordinal| Some(world::status_of(&world, ordinal).await?.consensus);
     let missed =
-        until("an entry that the pod lacks", async || index((away + 1) % 3, "lastIndex").await).await;
+        until("an entry that the pod lacks", async || Some(raft((away + 1) % 3).await?.last_index)).await;
     for ordinal in (0..3).filter(|ordinal| *ordinal != away) {
         until(&format!("member {ordinal} cuts its log"), async || {
-            index(ordinal, "purgedIndex").await.filter(|purged| *purged >= missed)
+            raft(ordinal).await?.purged_index.filter(|purged| *purged >= missed)
         })
         .await;
     }
