@@ -1,5 +1,7 @@
 //! A member whose store differs, because the network has altered an entry on its way.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use harness::waiting::until;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -10,6 +12,7 @@ use super::member::{SERVE, cluster, start_all};
 
 const SENT: &str = "sent-by-the-client";
 const ALTERED: &str = "changed-on-the-way";
+static IS_LINK_FAULTY: AtomicBool = AtomicBool::new(true);
 
 /// Passes a connection on to `target`, and alters one value in what it sends.
 async fn alter(mut from: TcpStream, target: String) -> std::io::Result<()> {
@@ -18,7 +21,8 @@ async fn alter(mut from: TcpStream, target: String) -> std::io::Result<()> {
     let forth = async {
         let mut buffer = vec![0; 1 << 16];
         while let length @ 1.. = questions.read(&mut buffer).await? {
-            if let Some(at) = buffer[..length].windows(SENT.len()).position(|part| part == SENT.as_bytes()) {
+            let found = buffer[..length].windows(SENT.len()).position(|part| part == SENT.as_bytes());
+            if let Some(at) = found.filter(|_| IS_LINK_FAULTY.load(Ordering::Relaxed)) {
                 buffer[at..at + SENT.len()].copy_from_slice(ALTERED.as_bytes());
             }
             onward.write_all(&buffer[..length]).await?;
@@ -60,6 +64,7 @@ async fn the_majority_serves_until_the_member_that_differs_is_replaced() {
     assert_eq!(sound.values(["k", "later"]), [SENT, "1"]);
 
     odd.kill();
+    IS_LINK_FAULTY.store(false, Ordering::Relaxed);
     odd.succeeds(&save);
     odd.succeeds(&replace);
     odd.start(SERVE).await;

@@ -10,7 +10,7 @@ use setstone::simulation::plan::Plan;
 fn many_seeds_have_each_part() {
     let (mut standing, mut resized, mut users) = (0, 0, 0);
     let (mut at_once, mut older) = (0, 0);
-    for plan in (0..1_000).map(Plan::of) {
+    for plan in (0..4_000).map(Plan::of) {
         let stops = plan.faults.iter().any(|(_, fault)| matches!(fault, Fault::Stopped { .. }));
         assert!(plan.restored.is_none() || plan.lost.is_empty() && plan.rollback.is_none(), "{plan:?}");
         if let Some(resize) = plan.resized {

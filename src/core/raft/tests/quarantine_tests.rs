@@ -101,6 +101,7 @@ async fn a_member_in_quarantine_with_the_longest_log_passes_it_on() {
         .await;
     behind.consensus.barrier().await.unwrap();
     assert_eq!(value(behind, "later").await.unwrap(), "v");
+    cluster.members[leader].restart().await;
     cluster.stop().await;
 }
 
