@@ -60,6 +60,8 @@ async fn the_majority_serves_until_the_member_that_differs_is_replaced() {
     assert!(alarms.contains("2#1 differ from the majority"), "{alarms}");
     odd.fails_with("setstone status", "store_agrees").await;
     assert!(odd.run("setstone get k --consistency s --timeout 1s").is_err());
+    assert!(odd.log().contains("it serves no client and sends no snapshot"));
+    assert!(sound.succeeds("setstone status").contains("that member serves no client"));
     sound.succeeds("setstone put later 1");
     assert_eq!(sound.values(["k", "later"]), [SENT, "1"]);
 

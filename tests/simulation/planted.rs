@@ -12,35 +12,34 @@ use super::on_fast_ground;
 const SEEDS: u64 = 1_000;
 
 /// Each bug, a seed that finds it on fast ground, and a part of the expected complaint.
-const FOUND: [(Bug, u64, &str); 52] = [
-    (Bug::AcknowledgeBeforeSync, 0, "a disk that is not its own"),
-    (Bug::NoDirectorySync, 1, "has forgotten that it is a member"),
+const FOUND: [(Bug, u64, &str); 51] = [
+    (Bug::AcknowledgeBeforeSync, 358, "not damaged or replaced"),
+    (Bug::NoDirectorySync, 210, "has forgotten that it is a member"),
     (Bug::ForgetVote, 0, "has forgotten a vote"),
-    (Bug::FlushedTooEarly, 1, "has forgotten entries"),
-    (Bug::ForgetTruncation, 23, "applied ("),
+    (Bug::ForgetTruncation, 200, "applied ("),
     (Bug::CutTooFar, 0, "cuts its log"),
-    (Bug::UnsyncedSnapshot, 1, "is lost"),
+    (Bug::UnsyncedSnapshot, 210, "is lost"),
     (Bug::LinkUnsynced, 5028, "is lost"),
-    (Bug::InstallHalf, 11, "is lost"),
+    (Bug::InstallHalf, 11, "LIVENESS"),
     (Bug::ApplyBeforeSync, 0, "its own disk does not have it"),
     (Bug::LoseApplied, 0, "the state of"),
     (Bug::IgnoreMarks, 0, "a disk that is not its own"),
     (Bug::LeaveFileOpen, 0, "open files"),
     (Bug::KeepState, 0, "holders of its state"),
     (Bug::ReadWithoutQuorum, 136, "STALE"),
-    (Bug::ApplyTwice, 1, "nobody can have done that"),
+    (Bug::ApplyTwice, 60, "nobody can have done that"),
     (Bug::UnequalApply, 0, "with digest"),
-    (Bug::SkipApply, 0, "the state of"),
+    (Bug::SkipApply, 6, "the state of"),
     (Bug::BootstrapAlone, 0, "disks of 3 have it"),
     (Bug::ForwardTwice, 0, "nobody can have done that"),
     (Bug::IgnoreCompare, 0, "Swapped(true)"),
-    (Bug::ForgetLastPages, 39, "the state of"),
+    (Bug::ForgetLastPages, 262, "the state of"),
     (Bug::NoReadIndex, 0, "STALE"),
     (Bug::NoWaitForApply, 0, "STALE"),
     (Bug::ForgetBoot, 20, "is lost"),
     (Bug::UnknownIsRefused, 3, "nobody can have done that"),
-    (Bug::IgnoreOrdinal, 57, "a disk that is not its own"),
-    (Bug::AcceptForeignMessage, 102, "follower log reversion"),
+    (Bug::IgnoreOrdinal, 140, "a disk that is not its own"),
+    (Bug::AcceptForeignMessage, 40, "follower log reversion"),
     (Bug::RemoveSilent, 3, "not damaged or replaced"),
     (Bug::WatchForgetLost, 3, "WATCH: "),
     (Bug::WatchTellTwice, 4, "after everything up to"),
@@ -48,7 +47,7 @@ const FOUND: [(Bug, u64, &str); 52] = [
     (Bug::WatchProgressTooEarly, 0, "was told that it has all up to"),
     (Bug::PromiseUnconfirmed, 7023, "as gone, but it has not ended"),
     (Bug::ExpireOfDeposedLeader, 7, "EARLY"),
-    (Bug::ShortLeases, 7, "EARLY"),
+    (Bug::ShortLeases, 242, "EARLY"),
     (Bug::NeverExpire, 0, "LATE"),
     (Bug::KeepAllInMemory, 0, "LIMIT: "),
     (Bug::WatchQueueEndless, 3, "LIMIT: "),
@@ -56,11 +55,11 @@ const FOUND: [(Bug, u64, &str); 52] = [
     (Bug::ReadersWrite, 120, "FORBIDDEN"),
     (Bug::AskOnlyAtTheDoor, 140, "REVOKED"),
     (Bug::CompactYoung, 203, "YOUNG"),
-    (Bug::NeverCompact, 205, "owes automatic compaction"),
+    (Bug::NeverCompact, 19, "owes automatic compaction"),
     (Bug::FillUnnoticed, 200, "owes a refusal"),
     (Bug::AlarmStays, 200, "every volume has had room for long"),
-    (Bug::CorruptUntold, 265, "owes the alarm CORRUPT"),
-    (Bug::CorruptMisnamed, 265, "is wrong, and the alarms are"),
+    (Bug::CorruptUntold, 340, "owes the alarm CORRUPT"),
+    (Bug::CorruptMisnamed, 96, "is wrong, and the alarms are"),
     (Bug::MissRestore, 3001, "is not that of another member"),
     (Bug::RestoreHalf, 3001, "RESTORE: "),
     (Bug::StartEmpty, 3000, "STALE"),
@@ -69,7 +68,7 @@ const FOUND: [(Bug, u64, &str); 52] = [
 
 /// The same for the cures.
 const REVERTED: [(&str, u64, &str); 5] = [
-    ("KnownUsers", 120, "NO USER"),
+    ("KnownUsers", 228, "NO USER"),
     ("WholeTree", 6035, "the state of"),
     ("SickDisks", 7079, "sound member"),
     ("SendAgain", 7023, "UNKNOWN"),
@@ -98,6 +97,8 @@ fn planted_bugs_are_found_by_what_ought_to_find_them() {
             });
         }
     });
+    // A slow flush widens the gap in which the power must fail.
+    must_find(&["--bug", &Bug::FlushedTooEarly.to_string()], 496, "has forgotten entries");
 }
 
 #[test]

@@ -48,6 +48,7 @@ fn first_section(file: &[u8], wanted: fn(SectionKind) -> bool) -> Result<(Sectio
     // rustls needs each marker on a line of its own, which templates and editors do not always keep. It has no kind for a
     // public key of PKCS #1.
     let text = String::from_utf8_lossy(file)
+        .replace(|c: char| c.is_whitespace() && !c.is_ascii(), " ")
         .replace("RSA PUBLIC KEY", "PUBLIC KEY")
         .replace("-----BEGIN ", "\n-----BEGIN ")
         .replace("-----END ", "\n-----END ")
@@ -63,10 +64,15 @@ fn first_section(file: &[u8], wanted: fn(SectionKind) -> bool) -> Result<(Sectio
     })
 }
 
+fn is_key(kind: SectionKind) -> bool {
+    use SectionKind::{EcPrivateKey, PrivateKey, PublicKey, RsaPrivateKey};
+    matches!(kind, PublicKey | PrivateKey | RsaPrivateKey | EcPrivateKey)
+}
+
 /// Reads the private key in a file.
 pub(super) fn private_key(file: &[u8]) -> Result<Private, KeyError> {
     // People put the certificate before the key.
-    match first_section(file, |kind| kind != SectionKind::Certificate && kind != SectionKind::Csr)? {
+    match first_section(file, is_key)? {
         (SectionKind::PrivateKey, der) => Ok(Private::Pkcs8(der)),
         (SectionKind::RsaPrivateKey, der) => Ok(Private::Pkcs1(der)),
         (SectionKind::EcPrivateKey, der) => Ok(Private::Sec1(der)),
@@ -78,7 +84,7 @@ pub(super) fn private_key(file: &[u8]) -> Result<Private, KeyError> {
 /// content of the bit string.
 pub(super) fn public_key(file: &[u8], is_rsa: bool) -> Result<Vec<u8>, KeyError> {
     let malformed = |_: der::Error| KeyError::Rejected("it is malformed".into());
-    let key = match first_section(file, |kind| kind != SectionKind::Csr)? {
+    let key = match first_section(file, |kind| is_key(kind) || kind == SectionKind::Certificate)? {
         (SectionKind::PublicKey, der) => match SubjectPublicKeyInfoOwned::from_der(&der) {
             // PKCS #1: the modulus and the exponent.
             Err(_) if Vec::<UintRef<'_>>::from_der(&der).is_ok() => {

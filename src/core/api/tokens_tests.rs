@@ -153,3 +153,15 @@ fn what_is_wrong_with_a_key_is_said() {
     let torn = &key!("rsa.pub")[..100];
     assert_eq!(said("RS256", Some(torn), None), KeyError::NotPem);
 }
+
+#[test]
+fn keys_are_found_in_files_as_people_save_them() {
+    let list = "-----BEGIN X509 CRL-----\nMAA=\n-----END X509 CRL-----\n";
+    for (method, public, private) in all() {
+        for (before, line_end) in [("\u{feff}", "\r\n"), ("", " "), ("", "\n\u{a0}\u{a0}"), (list, "\n")] {
+            let saved = |key| format!("{before}{}", str::from_utf8(key).unwrap().replace('\n', line_end));
+            let read = signed(method, Some(saved(public).as_bytes()), Some(saved(private).as_bytes()));
+            assert_eq!(read.err(), None, "{method} {before:?} {line_end:?}");
+        }
+    }
+}

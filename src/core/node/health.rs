@@ -17,12 +17,12 @@ use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::membership::ready::{self, Look};
 use crate::core::membership::{Local as _, Readiness, StartState, Step, readiness};
+use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 use crate::core::raft::store::{MemberInfo, Store};
 use crate::core::raft::{Gate, level_held_back};
 use crate::core::status::{self, MemberStatus};
 use crate::core::storage::Log;
 use crate::core::transport::dismissal::Dismissal;
-use crate::core::watch::Hub;
 
 /// Interval between evaluations of readiness. Changes of the leader and of the start decision trigger
 /// additional ones. Each evaluation wakes an idle member.
@@ -41,7 +41,7 @@ pub(super) struct Health {
     ready: watch::Sender<bool>,
     /// Whether clients stay while the disk is sick, but has not hung.
     serves_when_slow: bool,
-    clients: OnceLock<(Dismissal, Hub)>,
+    dismissal: OnceLock<Dismissal>,
     inner: Mutex<Inner>,
 }
 
@@ -102,7 +102,7 @@ impl Health {
             serving,
             ready,
             serves_when_slow: false,
-            clients: OnceLock::new(),
+            dismissal: OnceLock::new(),
             inner: Mutex::new(inner),
         }
     }
@@ -112,9 +112,9 @@ impl Health {
         Self { serves_when_slow, ..self }
     }
 
-    /// Sets the switches by which a member lets its clients go, and ends the watches of its own process.
-    pub(super) fn bind_clients(&self, dismissal: Dismissal, hub: Hub) {
-        self.clients.get_or_init(|| (dismissal, hub));
+    /// Sets the switch by which a member lets its clients go.
+    pub(super) fn bind_dismissal(&self, dismissal: Dismissal) {
+        self.dismissal.get_or_init(|| dismissal);
     }
 
     /// Makes the member unready from now on.
@@ -215,9 +215,8 @@ impl Health {
         let start = self.start.borrow().clone();
         let (mut readiness, sickness) = (readiness(&self.gather(&start)), self.reason_to_dismiss());
         let quarantine = self.gate.consensus().and_then(|consensus| consensus.check_quarantine().err());
-        if let Some((dismissal, hub)) = self.clients.get() {
+        if let Some(dismissal) = self.dismissal.get() {
             dismissal.set(sickness.is_some() || quarantine.is_some());
-            hub.set_paused(quarantine.is_some());
         }
         for (name, detail) in
             [("disk_sound", sickness), ("store_agrees", quarantine.map(|error| error.to_string()))]
@@ -307,7 +306,7 @@ impl Health {
             scale: self.scale.borrow().clone(),
             disk: self.disk_status(),
             times: self.gate.consensus().map(timing),
-            alarms: self.gate.alarms().iter().map(ToString::to_string).collect(),
+            alarms: self.gate.alarms().into_iter().map(|alarm| self.describe(alarm)).collect(),
             members: self.gate.members().into_iter().map(member).collect(),
             backup_failures: Uploads::failures(&texts).into_iter().map(Into::into).collect(),
             level_held_back: position
@@ -329,6 +328,15 @@ impl Health {
                 failure: position.failure,
             },
         }
+    }
+
+    /// Returns an alarm with its effect.
+    fn describe(&self, alarm: Alarm) -> String {
+        let stops_all = self.gate.consensus().is_none_or(|consensus| consensus.machine().is_corrupt());
+        if alarm.kind == AlarmKind::Corrupt && !stops_all {
+            return format!("CORRUPT of {}: that member serves no client until it is replaced", alarm.member);
+        }
+        alarm.to_string()
     }
 
     fn disk_status(&self) -> status::DiskStatus {

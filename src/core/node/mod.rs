@@ -341,7 +341,7 @@ impl Instance {
             stopping: self.refusing.clone(),
         };
         let api = Api::new(parts, &self.config);
-        self.health.bind_clients(api.dismissal(), self.hub.clone());
+        self.health.bind_dismissal(api.dismissal());
         self.api.get_or_init(|| api.clone());
         let (tasks, closing) = (&self.tasks, &self.closing);
         let door = run::peer_door(&self.metrics);

@@ -146,7 +146,7 @@ impl Runner {
             return Err(Error::Start("the disk has no identity".into()));
         };
         self.plant(founding).await?;
-        watched::bind(&self.hub, &opened.machine);
+        watched::bind(&self.hub, &opened.machine, mine.node);
         opened.machine.access().set_token_ttl(self.token_ttl);
         let consensus = Consensus::start(Parts {
             mine,

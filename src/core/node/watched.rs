@@ -8,6 +8,7 @@ use crate::core::api::WATCH_ENCODE;
 use crate::core::budget::Budget;
 use crate::core::env::Random;
 use crate::core::error::Error;
+use crate::core::identity::NodeId;
 use crate::core::metrics::Metrics;
 use crate::core::mvcc::command::Refusal;
 use crate::core::mvcc::{EventsRead, KeyValue, WatchedKeys};
@@ -23,9 +24,20 @@ pub(super) fn hub(budget: Budget, tuning: &Tuning, random: Arc<dyn Random>, metr
 
 /// Lets the hub receive applied events, and lets its sessions read the history. Must be called before
 /// consensus runs.
-pub(super) fn bind(hub: &Hub, machine: &Arc<Machine>) {
+pub(super) fn bind(hub: &Hub, machine: &Arc<Machine>, mine: NodeId) {
     machine.bind_budget(hub.budget());
     hub.bind(Arc::new(Watched(machine.clone())));
+    let weak = hub.downgrade();
+    machine.bind_quarantine(move |members| {
+        if members.contains(&mine) {
+            tracing::error!(
+                "this member's store differs from that of the majority; it serves no client and sends no snapshot. Replace its volume"
+            );
+        }
+        if let Some(hub) = weak.get() {
+            hub.set_paused(members.contains(&mine));
+        }
+    });
     let hub = hub.downgrade();
     machine.bind_events(Arc::new(move |published| {
         let Some(hub) = hub.get() else { return };

@@ -1,6 +1,7 @@
 //! Figures, alarms and metrics, kept beside the state, so that probes and consensus do not wait for its lock.
 
 use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -47,12 +48,22 @@ impl Figures {
     }
 }
 
+/// Learns which members are in quarantine, before any reader of the state does.
+struct QuarantineSink(Box<dyn Fn(&BTreeSet<NodeId>) + Send + Sync>);
+
+impl std::fmt::Debug for QuarantineSink {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("QuarantineSink")
+    }
+}
+
 /// Values beside the state, which can be read without its lock.
 #[derive(Debug, Default)]
 pub(super) struct Summary {
     figures: Mutex<Figures>,
     cluster: Mutex<Arc<Cluster>>,
     quarantined: watch::Sender<BTreeSet<NodeId>>,
+    quarantine_sink: OnceLock<AssertUnwindSafe<QuarantineSink>>,
     /// What may refuse a command: the kinds of raised alarms, and the following of another store, as bits. Every
     /// write checks them, and must not wait for apply.
     refusals: AtomicU8,
@@ -88,7 +99,12 @@ impl Summary {
     pub(super) fn update_all(&self, state: &State) {
         *self.cluster.lock() = Arc::new(state.cluster().clone());
         let now = state.cluster().alarms.quarantined();
-        self.quarantined.send_if_modified(|before| std::mem::replace(before, now) != *before);
+        if now != *self.quarantined.borrow() {
+            if let Some(AssertUnwindSafe(QuarantineSink(sink))) = self.quarantine_sink.get() {
+                sink(&now);
+            }
+            self.quarantined.send_replace(now);
+        }
         self.update(state);
     }
 
@@ -144,6 +160,12 @@ impl Machine {
     /// Whether a member is in quarantine, because its store differs from that of the majority.
     pub(crate) fn quarantines(&self, member: NodeId) -> bool {
         self.summary.quarantined.borrow().contains(&member)
+    }
+
+    /// Calls `sink` with the members in quarantine: now, and while a change is applied. Call it once, before consensus runs.
+    pub(crate) fn bind_quarantine(&self, sink: impl Fn(&BTreeSet<NodeId>) + Send + Sync + 'static) {
+        sink(&self.summary.quarantined.borrow());
+        self.summary.quarantine_sink.get_or_init(|| AssertUnwindSafe(QuarantineSink(Box::new(sink))));
     }
 
     /// Follows the members that are in quarantine.

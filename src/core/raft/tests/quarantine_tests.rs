@@ -120,6 +120,25 @@ async fn a_quarantine_outlasts_a_restart_and_returns_after_a_disarm() {
     cluster.stop().await;
 }
 
+/// The watchers' hub depends on this: no task runs between the alarm and the pause.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quarantine_is_reported_at_the_start_and_while_its_end_is_applied() {
+    let (cluster, leader, odd) = with_one_apart(1).await;
+    applied(&cluster, leader).await;
+    let (sender, reports) = std::sync::mpsc::channel();
+    cluster.members[odd]
+        .consensus
+        .machine()
+        .bind_quarantine(move |members| sender.send(members.len()).unwrap());
+    assert_eq!(reports.try_recv(), Ok(1));
+    let consensus = &cluster.members[leader].consensus;
+    let disarm = AlarmCommand { alarm: consensus.alarms()[0], cause: Cause::Held, raised: false };
+    consensus.set_alarm(disarm).await.unwrap();
+    applied(&cluster, leader).await;
+    assert_eq!(reports.try_recv(), Ok(0));
+    cluster.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn all_stop_after_a_second_difference_of_three() {
     let (cluster, leader, _) = with_one_apart(1).await;
