@@ -49,6 +49,7 @@ impl Figures {
 }
 
 /// Learns which members are in quarantine, before any reader of the state does.
+#[allow(clippy::type_complexity)]
 struct QuarantineSink(Box<dyn Fn(&BTreeSet<NodeId>) + Send + Sync>);
 
 impl std::fmt::Debug for QuarantineSink {
