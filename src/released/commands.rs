@@ -209,7 +209,7 @@ pub struct Reply {
 }
 
 /// Converts the outcome of a released command, which the released type can hold.
-#[allow(unreachable_patterns)]
+#[allow(unreachable_patterns, clippy::match_wildcard_for_single_variants)]
 pub(super) fn released_outcome(outcome: live::Outcome) -> Outcome {
     match outcome {
         live::Outcome::Put(previous) => Outcome::Put(previous),
@@ -223,7 +223,6 @@ pub(super) fn released_outcome(outcome: live::Outcome) -> Outcome {
         live::Outcome::Admitted(id) => Outcome::Admitted(id),
         live::Outcome::Auth => Outcome::Auth,
         live::Outcome::Authenticated { token, revision } => Outcome::Authenticated { token, revision },
-        #[allow(clippy::match_wildcard_for_single_variants)] // The core's outcomes grow.
         _ => Outcome::Cluster,
     }
 }
