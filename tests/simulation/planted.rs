@@ -53,7 +53,7 @@ const FOUND: [(Bug, u64, &str); 51] = [
     (Bug::WatchQueueEndless, 3, "LIMIT: "),
     (Bug::LockAfterAnyEnd, 4, "TWICE"),
     (Bug::ReadersWrite, 120, "FORBIDDEN"),
-    (Bug::AskOnlyAtTheDoor, 140, "REVOKED"),
+    (Bug::AskOnlyAtTheDoor, 3, "REVOKED"),
     (Bug::CompactYoung, 203, "YOUNG"),
     (Bug::NeverCompact, 19, "owes automatic compaction"),
     (Bug::FillUnnoticed, 200, "owes a refusal"),
