@@ -66,6 +66,10 @@ fn on_fast_ground(seed: u64, options: &[&str]) -> String {
 fn the_first_seeds() {
     // Each remainder by 8 has a kind of plan of its own.
     (0..16).for_each(one_schedule);
+    // These spoil a store. The first stops all members, the second only that one.
+    for seed in [96, 588] {
+        one_schedule(seed);
+    }
 }
 
 /// Each file in `findings` holds the plan and the ground of a seed that found a fault which no test beside the code covers.
