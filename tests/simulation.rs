@@ -103,6 +103,8 @@ fn the_simulator_does_not_blame_sound_members() {
     one_schedule(60_000_489);
     // Two pods have another cluster's volume, and the audit waits for each.
     one_schedule(60_000_692);
+    // The followed store could write far faster than a slow disk repeats.
+    one_schedule(61_000_122);
 }
 
 #[test]

@@ -99,7 +99,8 @@ impl Move<'_> {
         let enough = self.reached.get() + REPEATED;
         while self.shared.now.millis() < until || self.origin.borrow().revision() < enough {
             self.write();
-            sleep(Duration::from_millis(self.dice.within(5, 100))).await;
+            // On slow ground, the small messages of `repeat` would otherwise need minutes for the backlog.
+            sleep(self.shared.ground.stretched(Duration::from_millis(self.dice.within(5, 100)))).await;
         }
     }
 
