@@ -24,6 +24,7 @@ pub fn retry<T, E: Display>(patience: Duration, mut attempt: impl FnMut() -> Res
             Ok(done) => return done,
             Err(error) => assert!(Instant::now() < deadline, "not in time: {error}"),
         }
+        // Another process announces nothing. The pause only spaces the attempts; the condition ends the wait.
         std::thread::sleep(PAUSE);
     }
 }

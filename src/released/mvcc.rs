@@ -113,5 +113,6 @@ impl cluster::Cluster {
 }
 
 impl auth::Principal {
+    /// The released name of `ANONYMOUS`.
     pub const NOBODY: Self = Self::ANONYMOUS;
 }

@@ -13,7 +13,7 @@ use super::workload::Caller;
 use crate::client::AlarmKind;
 use crate::core::error::Error;
 
-/// Pause between two attempts.
+/// Pause between two attempts, in simulated time. Each loop ends by its condition, or at the driver's deadline.
 const AGAIN: Duration = Duration::from_millis(100);
 /// etcd's error messages for requests that an alarm refuses.
 const NO_SPACE: &str = "database space exceeded";
