@@ -39,7 +39,7 @@ pub use backups::Backups;
 pub use initial::InitialCluster;
 pub use maintenance::{AutoCompaction, Maintenance};
 pub(crate) use member::MemberConfig;
-pub(crate) use recovery::{Keeping, Seeding, parse_cluster};
+pub(crate) use recovery::{Keeping, Seeding};
 pub use slow::SlowRequests;
 pub use tls::PeerTls;
 pub use traces::Traces;

@@ -29,6 +29,8 @@ mod changes;
 mod etcdctl;
 #[path = "cli/expiry.rs"]
 mod expiry;
+#[path = "cli/folders.rs"]
+mod folders;
 #[path = "cli/inputs.rs"]
 mod inputs;
 #[path = "cli/large.rs"]

@@ -165,6 +165,24 @@ async fn a_restarted_survivor_yields_a_backup_and_goes_on_without_a_silent_membe
 }
 
 #[tokio::test]
+async fn a_survivor_that_lagged_says_that_the_backups_are_newer() {
+    let root = tempfile::tempdir().unwrap();
+    let ([status, ..], [serve, _]) = (blocks::<3>("A lost majority"), blocks("Before it happens"));
+    let mut members = cluster::<3>(root.path());
+    std::fs::create_dir(root.path().join("backups")).unwrap();
+    members
+        .iter_mut()
+        .for_each(|member| member.set("BACKUPS", root.path().join("backups").to_str().unwrap()));
+    start_all(&mut members, &serve).await;
+    members[0].kill();
+    until("a write", async || members[1].run("setstone put k newer").ok()).await;
+    uploaded(&members[1]).await;
+    members[1..].iter_mut().for_each(Member::lose);
+    members[0].spawn(&serve);
+    members[0].fails_with(&status, "may have newer writes").await;
+}
+
+#[tokio::test]
 async fn volumes_from_different_moments_end_with_the_newest_one() {
     let root = tempfile::tempdir().unwrap();
     let [save, seed] = blocks("Volumes from different moments");

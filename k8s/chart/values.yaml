@@ -58,7 +58,7 @@ extraEnvVars: []
 seed: ""
 # Whether a folder without backups founds an empty cluster. Otherwise the pods wait for a backup.
 seedMayBeEmpty: false
-# Time (2026-01-31T09:30:00Z) or revision in that folder to start from, instead of the newest, and the id of the cluster
+# Time (2026-01-31T09:30:00Z) or revision in that folder to start from, instead of the newest, and the id of the cluster or history
 # whose backups to use, in quotes. With either, the folder may not be empty. Remove both once the cluster runs, or an
 # installation after the next loss goes back to them again.
 seedAt: ""
@@ -77,6 +77,12 @@ backup:
   # Retention: by the number of full backups, and by age, such as 7d.
   keep: null
   keepFor: ""
+  # A CronJob that reads all that a restore needs. With `changes`, it also compares that with the cluster.
+  check:
+    # When it runs, such as "17 * * * *". Empty for never.
+    schedule: ""
+    # It fails if the newest state in the folder is older than this, such as 1m, or 13h without `changes`.
+    maxAge: ""
 
 # Names of an existing ConfigMap and an existing Secret with further variables.
 extraEnvVarsCM: ""

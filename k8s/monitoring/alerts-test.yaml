@@ -203,6 +203,22 @@ tests:
         exp_samples: [{labels: '{alertname="SetstoneBackupLags", job="s"}', value: 1}]
       - {expr: ALERTS, eval_time: 6m, exp_samples: []}
 
+  - name: the folder stays unusable through an election, and then a clock is wrong
+    interval: 1m
+    input_series:
+      - {series: 'setstone_backup_folder_unusable{job="s", instance="0"}', values: 1x3 0x40}
+      - {series: 'setstone_backup_folder_unusable{job="s", instance="1"}', values: 0x3 1x4 0x35}
+      - {series: 'setstone_clock_difference_seconds{job="s", instance="1"}', values: 0x9 3x15 0x18}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="SetstoneBackupUnusable", job="s"}', value: 1}]
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 22m
+        exp_samples: [{labels: '{alertname="SetstoneClocksDiffer", job="s"}', value: 1}]
+      - {expr: ALERTS, eval_time: 30m, exp_samples: []}
+
   - name: a chain ends with a gap, on a new pod before its first scrape
     interval: 1m
     input_series:

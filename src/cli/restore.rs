@@ -1,6 +1,6 @@
 //! `setstone snapshot restore`: replaces the content of a running cluster by that of a backup.
 
-mod preview;
+pub(super) mod preview;
 
 use std::io::{IsTerminal, Write};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::saved::Moment;
 use super::{Global, output};
 use crate::client::content::{Head, Item};
 use crate::client::{Answer, Client, Connection};
-use crate::core::backups::folder::names::time;
+use crate::core::backups::folder::names::{Descent, time};
 use crate::core::backups::folder::{At, Folder, Saved};
 use crate::core::backups::place::{Place, PlaceError, Places};
 use crate::core::backups::{self, BackupError, Content, Survey};
@@ -131,9 +131,10 @@ async fn note_descent(place: &Place, saved: &Saved, cluster: ClusterId) -> Resul
     if !folder.places.is_folder(place).await? {
         return Ok(());
     }
-    let catalog = folder.glance().await?;
+    let mut catalog = folder.catalog().await?;
     if catalog.knows(cluster) {
-        folder.note_descent(&catalog, cluster, &[origin.cluster], SystemClock.unix_millis()).await?;
+        let descent = Descent { cluster, millis: SystemClock.unix_millis(), parent: origin.cluster };
+        folder.note_descent(&mut catalog, descent, 0).await?;
     }
     Ok(())
 }

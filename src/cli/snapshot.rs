@@ -1,24 +1,24 @@
 //! `setstone snapshot`: saves a snapshot of one member's store; lists, verifies and restores saved ones.
 
+mod check;
+mod list;
 mod offline;
 
 use std::io::{IsTerminal as _, Write};
 use std::path::PathBuf;
 use std::time::Instant;
 
-use chrono::{DateTime, SecondsFormat};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::Global;
 use super::exit::{Exit, Failure};
 use super::output::{self, header_json};
+use super::restore;
 use super::saved::Moment;
-use super::{restore, snapshot_status};
 use crate::client::{Client, Connection, Snapshot};
-use crate::core::backups::folder::{self, Folder, Reach, Saved};
-use crate::core::backups::place::name::Name;
-use crate::core::backups::place::{Fetched, Found, Place, PlaceError, Places, Spool, Upload};
+use crate::core::backups::folder::{self, Only, Saved};
+use crate::core::backups::place::{Fetched, Place, PlaceError, Places, Spool, Upload};
 use crate::core::env::Files as _;
 use crate::core::env::files::Open;
 use crate::core::error::Error;
@@ -33,6 +33,7 @@ Examples:
   setstone snapshot save - | gzip > backup.db.gz
   setstone snapshot save --data-dir /var/lib/setstone backup.db
   setstone snapshot status backup.db
+  setstone snapshot status s3://backups/setstone --compare --max-age 1m
   setstone snapshot list s3://backups/setstone
   setstone snapshot export s3://backups/setstone noon.db --at 2026-01-31T12:00:00Z
   setstone snapshot restore backup.db
@@ -73,6 +74,8 @@ enum Command {
         place: Place,
         #[command(flatten)]
         moment: Moment,
+        #[command(flatten)]
+        checks: check::Checks,
     },
     /// Write one state of a folder of backups as a file in etcd's format
     Export {
@@ -92,6 +95,15 @@ enum Command {
         #[arg(value_name = "WHERE")]
         folder: Place,
     },
+    /// Give up one of several histories in a folder, so that restores take another one. Nothing is removed
+    Abandon {
+        /// A directory, s3://BUCKET/FOLDER, gs://BUCKET/FOLDER or az://CONTAINER/FOLDER
+        #[arg(value_name = "FOLDER")]
+        folder: Place,
+        /// A cluster or one of its histories, as `snapshot list` names it
+        #[arg(value_name = "ID")]
+        history: Only,
+    },
     /// Replace all keys, leases and users of a running cluster by those of a backup
     #[command(after_help = restore::HELP)]
     Restore(restore::Arguments),
@@ -107,19 +119,14 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
                 None => save(&place, global, out).await,
             }
         }
-        Command::Status { place, moment } => {
-            let saved = moment.fetch(&place).await?;
-            match saved.file() {
-                Some(file) => snapshot_status::run(file, global, out),
-                None => snapshot_status::run(&exported(&saved)?.1, global, out),
-            }
-        }
+        Command::Status { place, moment, checks } => check::status(&place, moment, checks, global, out).await,
         Command::Export { folder, place, moment } => {
             let mut messages = std::io::stderr();
             let out = messages_beside(&place, out, &mut messages)?;
             export(&moment.fetch(&folder).await?, &place, global, out).await
         }
-        Command::List { folder } => list(&folder, global, out).await,
+        Command::List { folder } => list::list(&folder, global, out).await,
+        Command::Abandon { folder, history } => list::abandon(&folder, history, global, out).await,
         Command::Restore(arguments) => restore::run(&arguments, global, out).await,
     }
 }
@@ -241,79 +248,6 @@ async fn receive(snapshot: &mut Snapshot, upload: &mut Upload) -> Result<u64, Fa
     Ok(snapshot.received())
 }
 
-async fn list(folder: &Place, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
-    let catalog = Folder { places: Places::real(), place: folder.clone() }.catalog().await?;
-    print_list(&catalog.files, &folder::reachable(&catalog), global.json, out)?;
-    Ok(Exit::Ok)
-}
-
-/// Prints backups, oldest first. The name tells time and revision of those that members made by themselves.
-fn print_list(
-    found: &[Found],
-    reachable: &[Reach],
-    as_json: bool,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
-    let mut rows: Vec<(u64, Option<i64>, &Found)> = found
-        .iter()
-        .map(|found| match Name::parse(&found.name) {
-            Some(name) => (name.millis(), Some(name.revision), found),
-            None => (found.modified_millis, None, found),
-        })
-        .collect();
-    rows.sort_by_key(|(millis, ..)| *millis);
-    if as_json {
-        let rows: Vec<_> = rows
-            .iter()
-            .map(|(millis, revision, found)| {
-                json!({ "name": found.name, "time": time(*millis), "size": found.bytes, "revision": revision })
-            })
-            .collect();
-        let reach = |Reach { millis, revisions, cluster }: &Reach| {
-            json!({
-                "cluster": cluster.to_string(),
-                "from": folder::names::time(millis.0),
-                "to": folder::names::time(millis.1),
-                "from_revision": revisions.0,
-                "to_revision": revisions.1,
-            })
-        };
-        let reachable: Vec<_> = reachable.iter().map(reach).collect();
-        return output::print_json(out, &json!({ "backups": rows, "reachable": reachable }));
-    }
-    let mut table = output::table(&["NAME", "TIME", "SIZE", "REVISION"]);
-    for (millis, revision, found) in rows {
-        table.add_row([
-            found.name.clone(),
-            time(millis),
-            output::bytes(i64::try_from(found.bytes).unwrap_or(i64::MAX)),
-            revision.map(|revision| revision.to_string()).unwrap_or_default(),
-        ]);
-    }
-    output::right_align(&mut table, &[2, 3]);
-    output::print_fitted(out, table, output::list_width())?;
-    // Without changes, the first table says it all.
-    if reachable
-        .iter()
-        .any(|reach| reach.millis.0 != reach.millis.1 || reach.revisions.0 != reach.revisions.1)
-    {
-        let mut table = output::table(&["CLUSTER", "REACHABLE FROM", "TO", "REVISIONS"]);
-        for Reach { millis, revisions, cluster } in reachable {
-            let [from, to] = [millis.0, millis.1].map(folder::names::time);
-            table.add_row([cluster.to_string(), from, to, format!("{} to {}", revisions.0, revisions.1)]);
-        }
-        writeln!(out)?;
-        output::print_fitted(out, table, output::list_width())?;
-    }
-    Ok(())
-}
-
-/// Formats a time as RFC 3339.
-fn time(unix_millis: u64) -> String {
-    let stamp = i64::try_from(unix_millis).ok().and_then(DateTime::from_timestamp_millis);
-    stamp.unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -322,25 +256,5 @@ mod tests {
     fn a_login_without_a_leader_names_the_other_way() {
         assert!(refused(Error::NoLeader).text.contains("snapshot save --data-dir"));
         assert!(!refused(Error::Stopped).text.contains("--data-dir"));
-    }
-
-    #[test]
-    fn a_list_goes_by_time_and_shows_what_is_known() {
-        let made = "setstone-5f2a9c0d11e04b7a-20260131T060000Z-r4711-m2.snapshot";
-        let found = |name: &str, modified_millis| Found { name: name.into(), bytes: 2_048, modified_millis };
-        // The copy was made later than the backup.
-        let list = [found("by-hand.db", 1_769_839_201_000), found(made, 1_769_999_999_000)];
-        let mut out = Vec::new();
-        print_list(&list, &[], true, &mut out).unwrap();
-        let document: serde_json::Value = serde_json::from_slice(&out).unwrap();
-        let expected = json!({ "backups": [
-            { "name": made, "time": "2026-01-31T06:00:00Z", "size": 2_048, "revision": 4_711 },
-            { "name": "by-hand.db", "time": "2026-01-31T06:00:01Z", "size": 2_048, "revision": null },
-        ], "reachable": [] });
-        assert_eq!(document, expected);
-        let mut out = Vec::new();
-        print_list(&list, &[], false, &mut out).unwrap();
-        let table = String::from_utf8(out).unwrap();
-        assert!(table.contains("2026-01-31T06:00:01Z") && table.contains("4711"), "{table}");
     }
 }

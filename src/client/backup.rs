@@ -64,7 +64,8 @@ async fn copy(snapshot: &mut Snapshot, upload: &mut Upload) -> Result<(), Error>
 
 async fn restore(local: &Local, place: &Place) -> Result<i64, Error> {
     let unreadable = |error: BackupError| Error::Invalid(format!("{place}: {error}"));
-    let saved = folder::fetch(&Places::real(), place, Wanted::default(), &Spool::temporary()).await;
+    // Only the choice of a time needs the clock.
+    let saved = folder::fetch(&Places::real(), place, Wanted::default(), 0, &Spool::temporary()).await;
     let saved = saved.map_err(|error| match error {
         FetchError::Place(error) => of_place(&error),
         FetchError::Empty(_) => Error::Invalid(error.to_string()),

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use crate::core::backups::folder::Wanted;
-pub(crate) use crate::core::backups::folder::parse_cluster;
 
 /// What the members do in the folder of backups, beside making one now and then.
 #[derive(Clone, Copy, Debug, Default)]
@@ -12,6 +11,20 @@ pub(crate) struct Keeping {
     pub(crate) changes: bool,
     /// Time that stays reachable.
     pub(crate) keep_for: Option<Duration>,
+    /// A time to keep that was ignored, and the longer interval between backups.
+    pub(crate) too_short: Option<(Duration, Duration)>,
+}
+
+impl Keeping {
+    /// Returns why the time to keep is ignored, if it is.
+    pub(crate) fn mistake(&self) -> Option<String> {
+        let (age, every) = self
+            .too_short
+            .map(|(age, every)| (humantime::format_duration(age), humantime::format_duration(every)))?;
+        Some(format!(
+            "{age} is shorter than --backup-every ({every}). A plain number means seconds; write a unit, as in 30d"
+        ))
+    }
 }
 
 /// How a new cluster starts from its seed.

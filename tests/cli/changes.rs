@@ -8,13 +8,13 @@ use setstone::proto::content::Change;
 use super::*;
 
 /// A folder of backups.
-struct Folder {
-    path: String,
+pub(super) struct Folder {
+    pub(super) path: String,
     root: tempfile::TempDir,
 }
 
 impl Folder {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("backups").display().to_string();
         std::fs::create_dir(root.path().join("disk")).unwrap();
@@ -23,12 +23,12 @@ impl Folder {
     }
 
     /// Makes every access fail.
-    fn fail(&self) {
+    pub(super) fn fail(&self) {
         std::fs::write(self.beside("file"), "no directory").unwrap();
         self.link_to("file");
     }
 
-    fn come_back(&self) {
+    pub(super) fn come_back(&self) {
         self.link_to("disk");
     }
 
@@ -38,16 +38,16 @@ impl Folder {
     }
 
     /// Starts a member that uploads its changes here.
-    fn member(&self, more: &[&str]) -> Member {
+    pub(super) fn member(&self, more: &[&str]) -> Member {
         Member::start(&[&["--memory", "--backup-to", &self.path, "--backup-changes"], more].concat())
     }
 
-    fn beside(&self, name: &str) -> String {
+    pub(super) fn beside(&self, name: &str) -> String {
         self.root.path().join(name).display().to_string()
     }
 
     /// Waits until a revision can be restored. Returns the last reachable time of its chain.
-    fn reaches(&self, revision: i64) -> String {
+    pub(super) fn reaches(&self, revision: i64) -> String {
         until(&format!("revision {revision} is uploaded"), || {
             let list = json(&output(&["snapshot", "list", &self.path, "--json"]));
             let has = |reach: &&Value| {
@@ -58,7 +58,7 @@ impl Folder {
     }
 
     /// Returns all pieces, in order.
-    fn pieces(&self) -> Vec<PathBuf> {
+    pub(super) fn pieces(&self) -> Vec<PathBuf> {
         let inside = |folder: &Path| {
             std::fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path())
         };
@@ -70,11 +70,11 @@ impl Folder {
 }
 
 /// Runs a write, and returns its revision.
-fn write(member: &Member, line: &str) -> i64 {
+pub(super) fn write(member: &Member, line: &str) -> i64 {
     member.must(line).split_whitespace().last().unwrap().parse().unwrap()
 }
 
-fn grant(member: &Member, seconds: u32) -> String {
+pub(super) fn grant(member: &Member, seconds: u32) -> String {
     member.must(&format!("lease grant {seconds}")).split_whitespace().nth(1).unwrap().to_owned()
 }
 
@@ -329,7 +329,7 @@ fn the_backlog_of_an_outage_goes_up_in_several_pieces() {
 }
 
 #[test]
-fn after_a_rollback_of_the_volume_the_folder_has_the_newer_history() {
+fn after_a_rollback_of_the_volume_both_histories_stay_until_one_is_abandoned() {
     let folder = Folder::new();
     let (data, copy, peer) =
         (folder.beside("data"), folder.beside("copy"), format!("http://{}", free_address()));
@@ -357,7 +357,11 @@ fn after_a_rollback_of_the_volume_the_folder_has_the_newer_history() {
     write(&start(&[]), "put a other");
     let member = start(&uploads);
     folder.reaches(write(&member, "put b 1"));
-    assert_eq!((&*newest(), metric(&member, "setstone_backup_gaps_total")), ("other", 1));
+    let list = json(&output(&["snapshot", "list", &folder.path, "--json"]));
+    assert!(refusal_of_seed(&["--seed", &folder.path]).contains("do not descend"));
+    let lost = list["reachable"].as_array().unwrap().first();
+    member.must(&format!("snapshot abandon {} {}", folder.path, lost.unwrap()["history"].as_str().unwrap()));
+    assert_eq!(newest(), "other");
 }
 
 #[test]
@@ -390,6 +394,6 @@ fn failed_backups_show_in_status_and_events() {
     assert!(!member.must("status").contains("fail"));
 }
 
-fn metric(member: &Member, name: &str) -> i64 {
+pub(super) fn metric(member: &Member, name: &str) -> i64 {
     member.process.metric(name) as i64
 }

@@ -151,3 +151,27 @@ async fn a_restore_to_a_revision_equals_the_store_at_that_revision() {
     assert!(plain(&everything(store).await.1) == plain(expected));
     world.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_knows_since_when_writes_wait() {
+    let root = tempfile::tempdir().unwrap();
+    let (folder, away) = (root.path().join("backups"), root.path().join("away"));
+    std::fs::create_dir(&folder).unwrap();
+    let world = World::start(&["--backup-to", folder.to_str().unwrap(), "--backup-changes"]).await;
+    uploaded(folder.to_str().unwrap(), 1).await;
+    std::fs::rename(&folder, &away).unwrap();
+    let put = Put { key: "k".into(), ..Put::default() };
+    let revision = world.remote.put(put).await.unwrap().header.revision;
+    let (old, lag) =
+        (world.leader().await, async |member| world.metric(member, "setstone_backup_lag_seconds").await);
+    let before = until("the lag grows", async || lag(old).await.filter(|lag| *lag >= 12.0)).await;
+    world.signal(old, Signal::STOP);
+    let new = world.leader_other_than(Some(old)).await;
+    let after = until("the new leader has a lag", async || lag(new).await.filter(|lag| *lag > 0.0)).await;
+    // Two members look at their states at different moments.
+    assert!(after >= before - 2.0, "{before} s, then {after} s");
+    world.signal(old, Signal::CONT);
+    std::fs::rename(&away, &folder).unwrap();
+    uploaded(folder.to_str().unwrap(), revision).await;
+    world.stop().await;
+}

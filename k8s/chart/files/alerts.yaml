@@ -140,7 +140,24 @@ groups:
           severity: warning
         annotations:
           summary: The writes of the last {{ $value | humanizeDuration }} are in no backup.
-          description: The object store is slow or unreachable, and a total loss would lose these writes. `setstone events` in any pod shows failed uploads.
+          description: The object store is slow or unreachable, or the folder cannot be restored. A total loss would lose these writes. `setstone events` in any pod says why.
+      - alert: SetstoneBackupUnusable
+        expr: max by (namespace, job) (setstone_backup_folder_unusable) > 0
+        # The leader mends a folder that has lost objects by itself.
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A restore from the folder of backups would fail, or would not give this cluster's newest state.
+          description: "`setstone status` in any pod says why. Another cluster, or a copy of this one, may use the same folder."
+      - alert: SetstoneClocksDiffer
+        expr: max by (namespace, job) (setstone_clock_difference_seconds) >= 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The clocks of two members differ by {{ $value | humanizeDuration }}.
+          description: A restore to a time relies on them. The log of the leader names the member; synchronize the clock of its node.
       - alert: SetstoneBackupGap
         expr: |
           max by (namespace, job) (

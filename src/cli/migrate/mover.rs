@@ -20,6 +20,7 @@ use crate::cli::restore::leader;
 use crate::client::content::{Change, Item, Lease, Repeat, item::Item as Kind};
 use crate::client::{Client, Following, Refusal, WatchEvent, Watched, Watcher};
 use crate::core::error::Error;
+use crate::core::identity::ClusterId;
 use crate::core::limits;
 
 /// Interval at which the lag is measured.
@@ -51,6 +52,8 @@ pub(super) struct Mover {
     pub obstacle: String,
     /// Revision of the cluster when it was last seen to follow the etcd; 0 if it never was.
     revision: i64,
+    /// Id of the cluster at that time.
+    cluster: ClusterId,
     /// Times to live of the leases that keys have named.
     leases: BTreeMap<i64, i64>,
     /// Time for which the next watch may be silent.
@@ -71,6 +74,7 @@ impl Mover {
             source,
             obstacle,
             revision: 0,
+            cluster: ClusterId::default(),
             leases,
             silence: limits::MIGRATE_SILENCE,
         })
@@ -137,7 +141,7 @@ impl Mover {
         let revision = state.header.revision;
         match state.value.source {
             Some(source) if source == self.source => {
-                self.revision = revision;
+                (self.revision, self.cluster) = (revision, state.header.cluster);
                 if self.to.is_outdated().await.map_err(cannot("read a lease of the cluster"))? {
                     return Ok(Err(End::Load("the content of the cluster is outdated".into())));
                 }
@@ -145,6 +149,11 @@ impl Mover {
             }
             _ if self.revision == 0 => Ok(Err(End::Load("the cluster does not follow the etcd yet".into()))),
             Some(_) => Err(Error::Invalid("the cluster follows another store now; this command ends".into())),
+            None if state.header.cluster != self.cluster => Err(Error::Invalid(format!(
+                "the cluster {} followed the etcd, and {} answers in its place now, without following it. No cut-over \
+                 has opened it: keep the clients on the etcd, and start the move again with an empty cluster",
+                self.cluster, state.header.cluster
+            ))),
             None if revision >= self.revision => Ok(Err(End::Opened(revision))),
             None => Err(Error::Invalid(format!(
                 "the cluster was at revision {} and is at {revision} now: it has lost its content",

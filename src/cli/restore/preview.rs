@@ -11,7 +11,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::cli::text::Encoding;
 use crate::cli::{Global, output};
 use crate::client::content::item::Item as Kind;
-use crate::client::{Client as _, Range};
+use crate::client::{Client as _, Range, Remote};
 use crate::core::backups::folder::Saved;
 use crate::core::backups::folder::names::time;
 use crate::core::backups::{Content, Survey};
@@ -21,9 +21,9 @@ const EXAMPLES: usize = 5;
 
 /// Keys to which the same would happen.
 #[derive(Default)]
-struct Keys {
-    count: u64,
-    first: Vec<Bytes>,
+pub(in crate::cli) struct Keys {
+    pub(in crate::cli) count: u64,
+    pub(in crate::cli) first: Vec<Bytes>,
 }
 
 impl Keys {
@@ -41,27 +41,42 @@ impl Keys {
     }
 }
 
-pub(super) async fn run(
+/// Returns the keys that only the content has, that differ, and that only the cluster has. If the cluster is read at a
+/// revision, the revisions and versions of keys count too.
+pub(in crate::cli) async fn differences(
     saved: &Saved,
-    survey: &Survey,
     mut content: Box<dyn Content>,
-    global: &Global,
-    out: &mut dyn Write,
-) -> Result<Exit, Failure> {
+    store: &Remote,
+    revision: Option<i64>,
+) -> Result<[Keys; 3], Failure> {
     let (hasher, mut theirs) = (RandomState::new(), BTreeMap::new());
+    let hash = |value: &[u8], lease: i64, numbers: [i64; 3]| {
+        hasher.hash_one((value, lease, revision.map(|_| numbers)))
+    };
     while let Some(item) = content.next().map_err(|error| Failure::backup(saved.path(), &error))? {
         if let Some(Kind::Change(change)) = item.item {
-            theirs.insert(Bytes::copy_from_slice(&change.key), hasher.hash_one((change.value, change.lease)));
+            let numbers = [change.create_revision, change.revision, change.version];
+            theirs.insert(Bytes::copy_from_slice(&change.key), hash(&change.value, change.lease, numbers));
         }
     }
-    let store = global.client()?;
     let [mut added, mut changed, mut removed] = [(); 3].map(|()| Keys::default());
-    let mut pages = store.pages(Range { key: "\0".into(), range_end: "\0".into(), ..Range::default() });
+    let all = Range {
+        key: "\0".into(),
+        range_end: "\0".into(),
+        revision: revision.unwrap_or(0),
+        ..Range::default()
+    };
+    let mut pages = store.pages(all);
     while let Some(page) = pages.next().await.transpose()? {
         for kv in page.kvs {
             match theirs.remove(&kv.key) {
                 None => removed.add(&kv.key),
-                Some(hash) if hash != hasher.hash_one((kv.value, kv.lease)) => changed.add(&kv.key),
+                Some(saved)
+                    if saved
+                        != hash(&kv.value, kv.lease, [kv.create_revision, kv.mod_revision, kv.version]) =>
+                {
+                    changed.add(&kv.key)
+                }
                 Some(_) => {}
             }
         }
@@ -69,6 +84,18 @@ pub(super) async fn run(
     for key in theirs.keys() {
         added.add(key);
     }
+    Ok([added, changed, removed])
+}
+
+pub(super) async fn run(
+    saved: &Saved,
+    survey: &Survey,
+    content: Box<dyn Content>,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
+    let store = global.client()?;
+    let [added, changed, removed] = differences(saved, content, &store, None).await?;
     let (leases, users) = (store.leases().await?.value.len(), store.user_list().await?.value.len());
     let (is_enabled, head) = (store.auth_status().await?.value.enabled, survey.head);
     if global.json {

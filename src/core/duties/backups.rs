@@ -6,16 +6,18 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use sha2::{Digest as _, Sha256};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::backup_turns::{Retention, newest, patience, rank, surplus, surplus_parts, until_turn};
+use super::backup_turns::{Schedule, patience, rank};
 use super::uploads::{Surroundings, Unbased, Uploading};
 use crate::config::Backups;
-use crate::core::backups::folder::{Catalog, Folder, Uploads};
+use crate::core::backups::folder::notes::{Branch, Label, Note};
+use crate::core::backups::folder::retention::{Retention, old_backups, old_notes, old_parts};
+use crate::core::backups::folder::{Catalog, Folder, Line, Lineage, Uploads};
 use crate::core::backups::place::name::Name;
 use crate::core::backups::place::{Place, PlaceError, Remedy};
 use crate::core::error::Error;
-use crate::core::identity::{ClusterId, NodeId};
+use crate::core::identity::Ordinal;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 use crate::core::raft::backup::Backup;
@@ -23,25 +25,25 @@ use crate::core::raft::store::Store;
 
 /// The member that makes backups.
 trait Member: Send + Sync {
-    fn id(&self) -> (ClusterId, NodeId);
-    /// Returns the clusters from which the member's own may have its content.
-    fn parents(&self) -> Vec<ClusterId>;
+    /// Returns the branch to which the state belongs, and the member's ordinal.
+    fn id(&self) -> (Branch, Ordinal);
+    /// Writes what the folder must know before an upload.
+    fn introduce<'a>(&'a self, catalog: &'a mut Catalog) -> BoxFuture<'a, Result<(), PlaceError>>;
     /// Returns the member's place in the order of those that make backups; `None` while it cannot make one.
     fn rank(&self) -> Option<u32>;
     /// Returns all of the store, at a revision that is current.
-    fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>>;
+    fn backup(&self) -> BoxFuture<'_, Result<(Backup, Label), Error>>;
     /// Tells the cluster why a backup has failed, or that one was made.
     fn report<'a>(&'a self, failure: Option<&'a str>) -> BoxFuture<'a, ()>;
 }
 
 impl Member for Uploading {
-    fn id(&self) -> (ClusterId, NodeId) {
-        let mine = self.consensus.mine();
-        (mine.cluster, mine.node)
+    fn id(&self) -> (Branch, Ordinal) {
+        (self.branch(), self.consensus.id().ordinal())
     }
 
-    fn parents(&self) -> Vec<ClusterId> {
-        Self::parents(self)
+    fn introduce<'a>(&'a self, catalog: &'a mut Catalog) -> BoxFuture<'a, Result<(), PlaceError>> {
+        Box::pin(Self::introduce(self, catalog))
     }
 
     fn rank(&self) -> Option<u32> {
@@ -51,11 +53,22 @@ impl Member for Uploading {
         rank(consensus.id(), &consensus.membership()?.ids(), leader)
     }
 
-    fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {
+    fn backup(&self) -> BoxFuture<'_, Result<(Backup, Label), Error>> {
         Box::pin(async move {
-            self.consensus.barrier().await?;
-            self.consensus.check_quarantine()?;
-            Store::backup(&self.consensus).await
+            let (consensus, until) = (&self.consensus, Instant::now() + limits::TIMELINE_PATIENCE);
+            consensus.barrier().await?;
+            // A copy of the volumes must not make a backup in the timeline of the original.
+            while self.awaits_leader() && Instant::now() < until {
+                sleep(limits::UPLOAD_POLL).await;
+            }
+            consensus.check_quarantine()?;
+            let index = consensus.position().applied_index;
+            let backup = Store::backup(consensus).await?;
+            consensus.machine().wait_idle().await;
+            // A later timeline has the backup in its history too.
+            let follows =
+                consensus.machine().with_state(|state| state.following().map_or(0, |source| source.cluster));
+            Ok((backup, Label { timeline: self.branch().timeline, index, follows }))
         })
     }
 
@@ -80,9 +93,19 @@ enum Failure {
 }
 
 /// Makes backups until consensus ends.
-pub(super) async fn run(member: Uploading, settings: Backups, unbased: Unbased) {
+pub(super) async fn run(member: Uploading, settings: Backups) {
     let (world, metrics) = (member.world.clone(), member.consensus.metrics().clone());
+    let unbased = member.progress.unbased.clone();
     Keeper { unbased, ..Keeper::new(member, settings, world, metrics) }.run().await;
+}
+
+/// A backup that was written.
+struct Written {
+    name: Name,
+    sum: Sum,
+    taken: Instant,
+    /// Whether a chain needed it before it was due.
+    is_out_of_turn: bool,
 }
 
 struct Keeper<M> {
@@ -93,21 +116,18 @@ struct Keeper<M> {
     metrics: Metrics,
     /// A chain of changes for which this member makes a backup out of turn.
     unbased: Unbased,
-    /// When this process began to look, in seconds since the Unix epoch.
-    started: u64,
-    /// Time of the newest backup that this member knows.
-    newest: Option<u64>,
-    /// A backup that was written, and is still to be read back.
-    unverified: Option<(Name, Sum)>,
+    schedule: Schedule,
+    /// A backup that is still to be read back.
+    unverified: Option<Written>,
 }
 
 impl<M: Member> Keeper<M> {
     fn new(member: M, settings: Backups, world: Surroundings, metrics: Metrics) -> Self {
         metrics.backup_interval.set(settings.every.as_secs() as i64);
-        let started = world.clock.unix_millis() / 1_000;
+        let schedule = Schedule::new(settings.every, Instant::now());
         let folder = Folder { places: world.places.clone(), place: settings.to.clone() };
         let unbased = Unbased::default();
-        Self { member, settings, world, folder, metrics, unbased, started, newest: None, unverified: None }
+        Self { member, settings, world, folder, metrics, unbased, schedule, unverified: None }
     }
 
     async fn run(mut self) {
@@ -120,15 +140,11 @@ impl<M: Member> Keeper<M> {
         }
     }
 
-    fn now(&self) -> u64 {
-        self.world.clock.unix_millis() / 1_000
-    }
-
     fn until_turn(&self, rank: u32) -> Duration {
         if self.unbased.get().is_some() || self.unverified.is_some() {
             return Duration::ZERO;
         }
-        until_turn(self.settings.every, rank, self.started, self.newest, self.now())
+        self.schedule.until_turn(rank, Instant::now())
     }
 
     /// Makes a backup if it is this member's turn. Returns the time until the next step, which is short, because the
@@ -161,29 +177,29 @@ impl<M: Member> Keeper<M> {
     }
 
     async fn take_turn(&mut self, rank: u32) -> Result<(), Failure> {
-        let catalog = self.look().await?;
+        let mut catalog = self.look().await?;
         // Another member may have made one.
         if self.unverified.is_none() && self.until_turn(rank).is_zero() {
-            let (cluster, _) = self.member.id();
-            let now = self.world.clock.unix_millis();
-            self.folder.note_descent(&catalog, cluster, &self.member.parents(), now).await?;
-            self.unverified = Some(self.make().await?);
+            self.unverified = Some(self.make(&mut catalog).await?);
         }
-        if let Some(name) = self.confirm().await? {
-            self.remove_old(catalog, &name).await;
+        if let Some(made) = self.confirm().await?
+            && let Err(error) = self.remove_old(&made).await
+        {
+            self.metrics.backup_failures.inc();
+            tracing::warn!(%error, "old uploads could not be removed; the next backup tries again");
         }
         Ok(())
     }
 
-    /// Reads back the backup that was written, if there is one. Returns its name if it is sound.
-    async fn confirm(&mut self) -> Result<Option<Name>, Failure> {
-        let Some((name, written)) = self.unverified.take() else { return Ok(None) };
-        let place = self.folder.at(&name);
-        match self.verify(&place, &written).await {
+    /// Reads back the backup that was written, if there is one. Returns it if it is sound.
+    async fn confirm(&mut self) -> Result<Option<Written>, Failure> {
+        let Some(written) = self.unverified.take() else { return Ok(None) };
+        let (name, bytes, place) = (written.name, written.sum.bytes, self.folder.at(&written.name));
+        match self.verify(&place, &written.sum).await {
             Ok(()) => {}
             // A backup that cannot be read may be sound, and may be the only one.
             Err(Failure::Place(error)) => {
-                self.unverified = (error.remedy == Remedy::Wait).then_some((name, written));
+                self.unverified = (error.remedy == Remedy::Wait).then_some(written);
                 return Err(Failure::Unverified(error));
             }
             Err(failure) => {
@@ -192,55 +208,68 @@ impl<M: Member> Keeper<M> {
                 return Err(failure);
             }
         }
-        self.newest = Some(name.seconds);
-        self.unbased.end_if(|chain| chain.precedes(&name));
+        self.schedule.made(name, written.taken);
+        let has_timeline = self.member.id().0.timeline != 0;
+        self.unbased.end_if(|chain| chain.precedes(&name) || has_timeline && chain.revision <= name.revision);
         self.metrics.backup_time.set(name.seconds as i64);
-        self.metrics.backup_bytes.set(written.bytes as i64);
-        tracing::info!(%place, bytes = written.bytes, revision = name.revision, "a backup was made and verified");
+        self.metrics.backup_bytes.set(bytes as i64);
+        tracing::info!(%place, bytes, revision = name.revision, "a backup was made and verified");
         self.member.report(None).await;
-        Ok(Some(name))
+        Ok(Some(written))
     }
 
-    /// Removes the backups that are no longer kept, and then the changes that only these needed.
-    async fn remove_old(&self, catalog: Catalog, made: &Name) {
-        let Catalog { backups: mut kept, parts, .. } = catalog;
-        kept.retain(|name| name != made);
-        kept.push(*made);
-        let retention = Retention { count: self.settings.keep, age: self.world.keeping.keep_for };
-        for old in surplus(kept.clone(), made, retention) {
-            let place = self.folder.at(&old);
-            match self.folder.places.remove(&place).await {
+    /// Removes the backups that are no longer kept, and then what only these needed.
+    async fn remove_old(&self, made: &Written) -> Result<(), PlaceError> {
+        let (folder, own) = (&self.folder, self.member.id().0);
+        // A backup out of turn displaces none.
+        let count = self.settings.keep.saturating_add(usize::from(made.is_out_of_turn));
+        let retention = Retention { count, age: self.world.keeping.keep_for, every: self.settings.every };
+        let mut catalog = folder.catalog().await?;
+        let Some(backups) =
+            folder.decide(&mut catalog, |catalog| old_backups(catalog, own, &made.name, retention)).await?
+        else {
+            tracing::info!(
+                "no old backup is removed while a restore would not give this cluster's newest state"
+            );
+            return Ok(());
+        };
+        let mut result = Ok(());
+        for old in backups {
+            let place = folder.at(&old);
+            match folder.places.remove(&place).await {
                 Ok(()) => {
                     tracing::info!(%place, "an old backup was removed");
-                    kept.retain(|name| *name != old);
+                    catalog.backups.retain(|name| *name != old);
                 }
-                Err(error) => {
-                    self.metrics.backup_failures.inc();
-                    tracing::warn!(%error, "an old backup could not be removed; the next one tries again");
-                }
+                // A lock may keep only this one.
+                Err(error) => result = Err(error),
             }
         }
+        let notes = folder.decide(&mut catalog, |catalog| old_notes(catalog, own)).await?;
         // This takes minutes in an object store, which a chain without a backup must not wait.
-        let may_go_on = |_: &_| self.unbased.get().is_none();
-        for old in surplus_parts(&parts, &kept, made).into_iter().take_while(may_go_on) {
-            if let Err(error) = self.folder.places.remove_folder(&self.folder.at(&old)).await {
-                self.metrics.backup_failures.inc();
-                return tracing::warn!(%error, "old changes could not be removed; the next backup tries again");
-            }
+        let parts = folder.decide(&mut catalog, |catalog| old_parts(catalog, own)).await?;
+        for old in parts.into_iter().take_while(|_| self.unbased.get().is_none()) {
+            folder.places.remove_folder(&folder.at(&old)).await?;
         }
+        for old in notes {
+            folder.places.remove(&folder.at(&old)).await?;
+        }
+        result
     }
 
     /// Reads the names in the folder.
     async fn look(&mut self) -> Result<Catalog, Failure> {
-        let catalog = self.folder.glance().await?;
-        let (cluster, _) = self.member.id();
-        let is_sound =
-            |name: &Name| self.unverified.as_ref().is_none_or(|(unverified, _)| unverified != name);
-        let mine: Vec<Name> =
-            catalog.backups.iter().copied().filter(|name| name.cluster == cluster).filter(is_sound).collect();
-        self.newest = newest(&mine, self.now(), self.settings.every);
-        self.unbased.end_if(|chain| mine.iter().any(|name| chain.precedes(name)));
-        if let Some(name) = mine.iter().find(|name| Some(name.seconds) == self.newest) {
+        let (mut catalog, own) = (self.folder.catalog().await?, self.member.id().0);
+        self.member.introduce(&mut catalog).await?;
+        catalog.backups.retain(|name| self.unverified.as_ref().is_none_or(|written| written.name != *name));
+        let newest = |catalog: &Catalog| {
+            let line = Line::whole(&Lineage::new(catalog), own)?;
+            self.unbased.end_if(|chain| line.has_backup_for(chain));
+            Ok(line.newest_backup())
+        };
+        let newest = self.folder.decide(&mut catalog, newest).await?;
+        self.schedule.saw(newest, Instant::now(), self.world.clock.unix_millis());
+        if let Some(name) = newest {
             let file = catalog.files.iter().find(|file| file.name == name.to_string());
             self.metrics.backup_time.set(name.seconds as i64);
             self.metrics.backup_bytes.set(file.map_or(0, |file| file.bytes as i64));
@@ -249,14 +278,30 @@ impl<M: Member> Keeper<M> {
     }
 
     /// Writes a backup under a new name.
-    async fn make(&self) -> Result<(Name, Sum), Failure> {
-        let chain = self.unbased.get().map_or(0, |(chain, _)| chain.millis);
-        let backup = self.member.backup().await?;
-        let (cluster, node) = self.member.id();
+    async fn make(&self, catalog: &mut Catalog) -> Result<Written, Failure> {
+        let is_out_of_turn = !self.schedule.until_turn(0, Instant::now()).is_zero();
+        let (backup, label) = self.member.backup().await?;
+        let ((own, member), taken) = (self.member.id(), backup.taken);
+        let millis = self.world.clock.unix_millis().saturating_sub(taken.elapsed().as_millis() as u64);
+        // Without a label, only a later time tells that a chain continues the backup.
+        let chain = self
+            .unbased
+            .get()
+            .filter(|(chain, _)| label.timeline == 0 && chain.revision <= backup.revision());
         // Rounded up, so that the backup holds nothing from after its time.
-        let seconds = self.world.clock.unix_millis().max(chain).div_ceil(1_000);
-        let name = Name { cluster, seconds, revision: backup.revision(), member: node.ordinal() };
-        Ok((name, self.save(&self.folder.at(&name), backup).await?))
+        let seconds = millis.max(chain.map_or(0, |(chain, _)| chain.millis)).div_ceil(1_000);
+        let name = Name { cluster: own.cluster, seconds, revision: backup.revision(), member };
+        let note = (label.timeline != 0).then_some(Note::Label(name, label));
+        if let Some(note) = &note {
+            self.member.introduce(catalog).await?;
+            self.folder.note(note).await?;
+        }
+        let saved = self.save(&self.folder.at(&name), backup).await;
+        if let (Err(_), Some(note)) = (&saved, &note) {
+            // If this fails too, retention removes the label.
+            let _ = self.folder.places.remove(&self.folder.at(note)).await;
+        }
+        Ok(Written { name, sum: saved?, taken, is_out_of_turn })
     }
 
     /// Writes a backup. Nothing remains of it after an error.

@@ -3,13 +3,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::*;
 use crate::core::backups::place::Places;
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::env::tasks::Threads;
 use crate::core::env::{Clock, Files as _};
+use crate::core::identity::ClusterId;
 
 const FOLDER: &str = "/backups";
 const EVERY: Duration = Duration::from_hours(6);
@@ -34,12 +34,12 @@ struct World {
 struct Fake(u16, Arc<Mutex<[Option<u32>; 3]>>);
 
 impl Member for Fake {
-    fn id(&self) -> (ClusterId, NodeId) {
-        (ClusterId(7), NodeId::new(self.0, 1))
+    fn id(&self) -> (Branch, Ordinal) {
+        (Branch { cluster: ClusterId(7), timeline: 0 }, self.0)
     }
 
-    fn parents(&self) -> Vec<ClusterId> {
-        Vec::new()
+    fn introduce<'a>(&'a self, _: &'a mut Catalog) -> BoxFuture<'a, Result<(), PlaceError>> {
+        Box::pin(async { Ok(()) })
     }
 
     fn report<'a>(&'a self, _: Option<&'a str>) -> BoxFuture<'a, ()> {
@@ -50,8 +50,8 @@ impl Member for Fake {
         self.1.lock()[usize::from(self.0)]
     }
 
-    fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {
-        Box::pin(async { Ok(Backup::of_bytes(Bytes::from(vec![7; 100_000]), 42)) })
+    fn backup(&self) -> BoxFuture<'_, Result<(Backup, Label), Error>> {
+        Box::pin(async { Ok((Backup::of_bytes(Bytes::from(vec![7; 100_000]), 42), Label::default())) })
     }
 }
 
@@ -127,7 +127,7 @@ async fn only_old_backups_of_this_cluster_are_removed() {
 
 #[tokio::test(start_paused = true)]
 async fn backups_go_by_age_and_take_their_changes_along() {
-    use crate::core::backups::folder::names::{Chain, Part};
+    use crate::core::backups::folder::names::{Chain, Part, PieceName};
     let world = World::new();
     let mut keeper = world.keeper(0, 1);
     keeper.world.keeping.keep_for = Some(Duration::from_hours(10));
@@ -140,12 +140,16 @@ async fn backups_go_by_age_and_take_their_changes_along() {
         revision,
     });
     let folder = keeper.folder.clone();
-    for part in &parts {
-        folder.places.put(&folder.at(part).join("piece"), Bytes::new()).await.unwrap();
+    for (part, to) in parts.into_iter().zip([30, 50, 51]) {
+        for number in part.number..part.number + 1_000 {
+            let from = if number == part.number { part.revision } else { to };
+            let piece = PieceName { part, number, millis: 0, from, to };
+            folder.places.put(&folder.at(&piece), Bytes::new()).await.unwrap();
+        }
     }
     let _ = timeout(Duration::from_hours(25), keeper.run()).await;
-    assert_eq!(world.made(), [(12, 0), (18, 0), (24, 0)]);
-    assert_eq!(folder.glance().await.unwrap().parts, parts[1..]);
+    assert_eq!(world.made(), [(6, 0), (12, 0), (18, 0), (24, 0)]);
+    assert_eq!(folder.catalog().await.unwrap().parts, parts[1..]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,7 +185,7 @@ async fn a_backup_that_cannot_be_read_back_stays_and_removes_no_other() {
     world.run(1, Duration::from_hours(1)).await;
     sleep(EVERY).await;
     let mut keeper = world.keeper(0, 1);
-    keeper.unverified = Some(keeper.make().await.unwrap());
+    keeper.unverified = Some(keeper.make(&mut Catalog::default()).await.unwrap());
     world.files.stop_after(0);
     world.files.create_dir_all(Path::new("/fails")).unwrap_err();
     assert!(matches!(keeper.confirm().await, Err(Failure::Unverified(_))));

@@ -2,49 +2,22 @@
 //! write waits for it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use bytes::Bytes;
-use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::Instant;
 
-use super::uploads::{Unbased, Uploading};
-use crate::core::backups::folder::names::{Chain, Part, PieceName, time};
-use crate::core::backups::folder::piece::{self, Piece, Rest};
-use crate::core::backups::folder::{Catalog, Folder, Ledger, Uploads};
-use crate::core::backups::place::PlaceError;
+use super::tenure::{Failure, Found, Tenure};
+use crate::core::backups::folder::names::{PieceName, time};
+use crate::core::backups::folder::notes::Branch;
+use crate::core::backups::folder::piece::{self, Piece};
+use crate::core::backups::folder::{Batch, Catalog, Expected, Line, Lineage, Tip};
 use crate::core::env::run_blocking;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::mvcc::command::Refusal;
-use crate::core::raft::machine::{Machine, View};
+use crate::core::raft::machine::Machine;
 use crate::core::raft::store::Store as _;
-
-/// Why uploads do not go on.
-#[derive(Debug, thiserror::Error)]
-enum Failure {
-    #[error(transparent)]
-    Place(#[from] PlaceError),
-    #[error(transparent)]
-    Store(#[from] Error),
-}
-
-/// The end of a chain.
-#[derive(Clone, Copy, Debug)]
-struct Tip {
-    chain: Chain,
-    /// The subfolder that this leader writes to.
-    part: Option<Part>,
-    /// Number of the next piece.
-    number: u64,
-    revision: i64,
-    /// Mark of that revision.
-    mark: Option<u32>,
-    /// Number of the restore that brought the content.
-    content: u64,
-    /// Time of the last piece.
-    millis: u64,
-}
 
 /// The changes of some revisions, which become a piece.
 struct Read {
@@ -86,229 +59,188 @@ fn mark_at(machine: &Machine, revision: i64) -> Result<Option<u32>, Error> {
     }
 }
 
-/// Uploads changes whenever this member leads, until consensus ends.
-pub(super) async fn run(member: Uploading, folder: Folder, unbased: Unbased) {
-    let consensus = member.consensus.clone();
-    loop {
-        let (leader, term) = consensus.leader_and_term();
-        let uploads = async {
-            if leader != Some(consensus.id()) {
-                return std::future::pending().await;
-            }
-            let (waiting, hold) = (Mutex::new(Some(Instant::now())), Mutex::new(None));
-            Uploader { member: &member, folder: &folder, unbased: &unbased, term, waiting, hold }.run().await;
-        };
-        tokio::select! {
-            () = uploads => {}
-            is_running = consensus.wait_for_leader_change(leader) => if !is_running { return },
-        }
-        unbased.end_if(|_| true);
-        consensus.metrics().changes.lag.set(0);
-    }
+/// Returns the usual time for an upload of `bytes`, after one of `last_bytes` took `last`.
+fn usual_time(last: Duration, last_bytes: usize, bytes: usize) -> Duration {
+    let slowest = Duration::from_secs((bytes / limits::UPLOAD_SLOWEST) as u64);
+    last.mul_f64(bytes as f64 / last_bytes.max(1) as f64).min(slowest).max(last)
 }
 
-/// The uploads of one leader.
-struct Uploader<'a> {
-    member: &'a Uploading,
-    folder: &'a Folder,
-    unbased: &'a Unbased,
-    term: u64,
-    /// Time up to which all writes are uploaded; `None` if there are no later ones.
-    waiting: Mutex<Option<Instant>>,
-    /// Keeps compaction from removing the changes that come next.
-    hold: Mutex<Option<View>>,
-}
-
-impl Uploader<'_> {
-    /// Runs until the term ends.
-    async fn run(&self) {
-        self.hold(0, Instant::now()).await;
-        let measure = async {
-            while self.leads() {
-                let since =
-                    self.waiting.lock().iter().copied().chain(self.unbased.get().map(|(_, at)| at)).min();
-                let lag = since.map_or(0, |since| since.elapsed().as_secs());
-                self.member.consensus.metrics().changes.lag.set(lag as i64);
-                sleep(limits::PIECE_INTERVAL).await;
-            }
-        };
-        let upload = async {
-            let mut tip = self.retry(|| self.take_over()).await;
-            loop {
-                let ended = self.follow(tip).await;
-                tip = self.retry(|| self.begin(Some(ended))).await;
-            }
-        };
-        tokio::select! {
-            () = measure => {}
-            () = upload => {}
-        }
-    }
-
-    fn leads(&self) -> bool {
-        let consensus = &self.member.consensus;
-        consensus.leader_and_term() == (Some(consensus.id()), self.term) && !consensus.is_quarantined()
-    }
-
+impl Tenure<'_> {
     /// Keeps the changes after `revision` for some seconds after `since`.
-    async fn hold(&self, revision: i64, since: Instant) {
-        self.machine().wait_idle().await;
-        *self.hold.lock() = Some(self.machine().hold_after(revision, since + limits::PIECE_HOLD));
-    }
-
-    fn waiting_since(&self) -> Instant {
-        self.waiting.lock().unwrap_or_else(Instant::now)
-    }
-
-    /// Repeats a step until it succeeds.
-    async fn retry<T, F: Future<Output = Result<T, Failure>>>(&self, step: impl Fn() -> F) -> T {
-        let mut is_logged = false;
-        loop {
-            let failure = match step().await {
-                Ok(done) => return done,
-                Err(failure) => failure,
-            };
-            if self.waiting.lock().is_some_and(|since| since.elapsed() >= limits::PIECE_LATE) {
-                if !std::mem::replace(&mut is_logged, true) {
-                    tracing::warn!(%failure, "changes are not uploaded; trying again");
-                    self.member.consensus.metrics().backup_failures.inc();
-                }
-                self.member.report(Uploads::Changes, Some(&failure.to_string())).await;
-            }
-            sleep(limits::PIECE_INTERVAL).await;
-        }
-    }
-
-    fn machine(&self) -> &std::sync::Arc<Machine> {
-        self.member.consensus.machine()
+    pub(super) async fn hold(&self, revision: i64, since: Instant) {
+        let machine = self.member.consensus.machine();
+        machine.wait_idle().await;
+        *self.hold.lock() = Some(machine.hold_after(revision, since + limits::PIECE_HOLD));
     }
 
     async fn blocking<T: Send + 'static>(
         &self,
         job: impl FnOnce(&Machine) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
-        let machine = self.machine().clone();
+        let machine = self.member.consensus.machine().clone();
         let done = run_blocking(&*self.member.world.tasks, move || job(&machine)).await;
         Ok(done.map_err(|_| Error::Stopped)??)
     }
 
-    /// Finds the end of the newest chain. Begins a new chain if there is none, or if the store does not continue it.
-    async fn take_over(&self) -> Result<Tip, Failure> {
-        self.member.consensus.barrier().await?;
-        let catalog = self.folder.glance().await?;
-        let Some(last) = self.last_piece(&catalog).await? else { return self.begin(None).await };
-        let (chain, number, revision, millis) = (last.part.chain, last.number + 1, last.to, last.millis);
-        let content = self.machine().with_state(State::restored);
-        let tip = Tip { chain, part: None, number, revision, mark: None, content, millis };
-        let Ok(piece) = piece::decode(&last, &self.folder.read(last).await?) else {
-            return self.begin(Some(tip)).await;
+    /// Finds the last piece in the history of this store.
+    pub(super) async fn find_chain(&self, catalog: &mut Catalog, branch: Branch) -> Result<Found, Failure> {
+        let (member, machine) = (self.member, self.member.consensus.machine());
+        let revision = machine.figures().revision;
+        // Without timelines, a chain cannot fork.
+        let end = branch.at(if member.has_timelines() { revision } else { i64::MAX });
+        let find = |catalog: &Catalog| {
+            let line = Line::new(&Lineage::new(catalog), end)?;
+            Ok(line.last_piece().map(|last| (last, line.has_backup_for(&last.part.chain))))
+        };
+        let Some((last, is_based)) = member.folder.decide(catalog, find).await? else {
+            return Ok(Found::None);
+        };
+        let unread = Piece { content: machine.with_state(State::restored), ..Piece::default() };
+        let closed = Tip::after(&last, &unread, self.term);
+        let Ok(fields) = piece::decode(&last, &member.folder.read(last).await?) else {
+            return Ok(Found::Closed(closed));
         };
         // Terms and revisions go back, or name other writes, after all volumes were rolled back.
-        let is_behind = self.term < last.part.term || self.machine().figures().revision < revision;
-        if is_behind
-            || piece::differ(piece.after, self.blocking(move |machine| mark_at(machine, revision)).await?)
-        {
-            return self.begin(Some(tip)).await;
+        if revision < last.to || !member.has_timelines() && self.term < last.part.term {
+            return Ok(Found::Closed(closed));
         }
-        if !catalog.backups.iter().any(|backup| chain.precedes(backup)) {
-            self.unbased.set(chain, self.waiting_since());
+        if piece::differ(fields.after, self.blocking(move |machine| mark_at(machine, last.to)).await?) {
+            return Ok(Found::Forked(closed));
         }
-        Ok(Tip { mark: piece.after, content: piece.content, ..tip })
+        if !is_based {
+            member.progress.unbased.set(last.part.chain, self.began);
+        }
+        Ok(Found::Open(Tip::after(&last, &fields, self.term)))
     }
 
-    async fn last_piece(&self, catalog: &Catalog) -> Result<Option<PieceName>, PlaceError> {
-        let cluster = self.member.consensus.mine().cluster;
-        for part in catalog.parts.iter().rev().filter(|part| part.chain.cluster == cluster) {
-            if let Some(last) = self.folder.pieces(*part).await?.pop() {
-                return Ok(Some(last));
+    /// Uploads the changes, chain after chain.
+    pub(super) async fn upload(&self, own: Branch, found: Found) {
+        let term = own.timeline.max(self.term);
+        let mut ended = match found {
+            Found::None => None,
+            Found::Closed(tip) | Found::Forked(tip) => Some(tip),
+            Found::Open(mut tip) => {
+                let age = Duration::from_millis(self.member.now().saturating_sub(tip.millis));
+                self.member.progress.backlog.lock().resume(tip.revision, age, Instant::now());
+                (tip.term, self.standing.lock().uploaded) = (term, Some(tip.revision));
+                self.member.look().await;
+                Some(self.follow(tip).await)
             }
+        };
+        loop {
+            let tip = self.retry(|| self.begin(term, ended)).await;
+            ended = Some(self.follow(tip).await);
         }
-        Ok(None)
     }
 
     /// Begins a chain at the present revision, after the one that ends at `ended`.
-    async fn begin(&self, ended: Option<Tip>) -> Result<Tip, Failure> {
-        let cluster = self.member.consensus.mine().cluster;
-        let catalog = self.folder.glance().await?;
-        self.folder.note_descent(&catalog, cluster, &self.member.parents(), self.member.now()).await?;
-        // A clock that was set back must not hide the new chain behind the old one.
-        let millis = ended.map_or(0, |tip| tip.millis + 1).max(self.member.now());
-        // Nor may the chain of a deposed leader hide that of its successor.
-        self.member.consensus.barrier().await?;
-        if !self.leads() {
+    async fn begin(&self, term: u64, ended: Option<Tip>) -> Result<Tip, Failure> {
+        let member = self.member;
+        // The chain of a deposed leader must not hide that of its successor.
+        member.consensus.barrier().await?;
+        if !member.leads(self.term) {
             return Err(Error::NoLeader.into());
         }
+        let since = Instant::now().checked_sub(self.waiting_for()).unwrap_or(self.began);
         self.hold(0, Instant::now()).await;
-        let (revision, content) = self.machine().with_state(|state| (state.revision(), state.restored()));
-        let mark = self.blocking(move |machine| mark_at(machine, revision)).await?;
-        let chain = Chain { cluster, millis, revision };
-        self.unbased.set(chain, self.waiting_since());
-        if let Some(ended) = ended.filter(|ended| ended.content == content) {
-            let (last, from) = (time(ended.millis), ended.revision);
-            let text = format!(
-                "the uploaded changes have a gap after {last}, revision {from}; a new chain begins at revision {revision}"
-            );
-            tracing::warn!("{text}");
-            self.member.consensus.metrics().changes.gaps.inc();
-            self.member.note(&text).await;
-        }
-        Ok(Tip { chain, part: None, number: 0, revision, mark, content, millis })
-    }
-
-    /// Continues a chain as long as the store has its next changes. Returns its end.
-    async fn follow(&self, mut tip: Tip) -> Tip {
-        let (mut ledger, mut looked) = (Ledger::default(), self.waiting_since());
-        loop {
-            self.machine().wait_idle().await;
-            let before = std::mem::replace(&mut looked, Instant::now());
-            let (content, revision, rest) =
-                self.machine().with_state(|state| (state.restored(), state.revision(), ledger.look(state)));
-            let has_changed = revision != tip.revision || content != tip.content || rest != Rest::default();
-            *self.waiting.lock() = has_changed.then_some(before);
-            if content != tip.content {
-                return tip;
-            }
-            let (millis, mut rest) = (self.member.now().max(tip.millis), has_changed.then_some(rest));
-            while let Some(mut known) = rest.take() {
-                let step = || self.blocking(move |machine| read(machine, tip, revision));
-                let Some(read) = self.retry(step).await else { return tip };
-                let named = ledger.named(&read.leases, &mut known);
-                let mut fields = Piece { named, ..Piece::default() };
-                // Leases and users are those of the last revision, so they wait for the end of a backlog.
-                if read.to == revision {
-                    fields.rest = Some(known);
-                } else {
-                    rest = Some(known);
-                }
-                let (name, bytes) = self.seal(&mut tip, read, fields, millis);
-                let place = self.folder.at(&name);
-                self.hold(tip.revision, looked).await;
-                self.retry(|| async { Ok(self.folder.places.put(&place, bytes.clone()).await?) }).await;
-            }
-            self.hold(tip.revision, Instant::now()).await;
-            if has_changed {
-                *self.waiting.lock() = Some(looked);
-                self.member.report(Uploads::Changes, None).await;
-            }
-            sleep_until(looked + limits::PIECE_INTERVAL).await;
-        }
-    }
-
-    /// Completes the next piece, and moves the tip past it.
-    fn seal(&self, tip: &mut Tip, mut read: Read, fields: Piece, millis: u64) -> (PieceName, Bytes) {
-        let Tip { chain, number, revision, content, .. } = *tip;
-        let open = tip.part.filter(|part| number - part.number < limits::PART_PIECES);
-        let part = open.unwrap_or(Part { chain, term: self.term, number, revision });
-        let name = PieceName { part, number, millis, from: revision, to: read.to };
-        read.encoder.add(&Piece {
-            name: name.to_string(),
-            content,
-            before: tip.mark,
-            after: read.mark,
-            ..fields
+        let first = member.consensus.machine().with_state(|state| {
+            let mut backlog = member.progress.backlog.lock();
+            backlog.clear();
+            backlog.look(state, Instant::now(), member.now());
+            backlog.batch()
         });
-        *tip =
-            Tip { part: Some(part), number: number + 1, revision: read.to, mark: read.mark, millis, ..*tip };
-        (name, read.encoder.finish())
+        let sight = first.ok_or(Error::Stopped)?.sight;
+        let mut tip = Tip::first(member.consensus.mine().cluster, &sight, ended.map(|tip| tip.chain), term);
+        tip.mark = self.blocking(move |machine| mark_at(machine, sight.revision)).await?;
+        member.progress.unbased.set(tip.chain, since);
+        {
+            let mut standing = self.standing.lock();
+            (standing.uploaded, standing.expected, standing.must_mend) =
+                (Some(tip.revision), Expected::default(), false);
+        }
+        if let Some(ended) = ended.filter(|ended| ended.content == sight.content) {
+            let (last, from, revision) = (time(ended.millis), ended.revision, sight.revision);
+            member.consensus.metrics().changes.gaps.inc();
+            member.warn(&format!(
+                "the uploaded changes have a gap after {last}, revision {from}; a new chain begins at revision {revision}"
+            ));
+        }
+        Ok(tip)
+    }
+
+    /// Continues a chain as long as the store has its next changes, and the folder its earlier ones. Returns its end.
+    async fn follow(&self, mut tip: Tip) -> Tip {
+        let progress = &self.member.progress;
+        while !self.standing.lock().must_mend {
+            let batch = progress.backlog.lock().batch();
+            // In this order, no look is from the time of another timeline.
+            let Some(batch) = batch.filter(|_| self.member.uploads()) else {
+                self.hold(tip.revision, Instant::now()).await;
+                progress.looked.notified().await;
+                continue;
+            };
+            let is_uploaded = batch.sight.revision < tip.revision;
+            if batch.sight.content != tip.content
+                || !is_uploaded && !self.upload_batch(&mut tip, batch.clone()).await
+            {
+                break;
+            }
+            progress.backlog.lock().forget(&batch);
+        }
+        tip
+    }
+
+    /// Uploads the pieces of a batch. Returns false if some of its changes are compacted.
+    async fn upload_batch(&self, tip: &mut Tip, mut batch: Batch) -> bool {
+        let mut opening = tip.open(&batch);
+        loop {
+            let (from, to) = (*tip, batch.sight.revision);
+            // Before the empty piece goes up, so that compaction does not overtake the changes meanwhile.
+            let read = self.retry(|| self.blocking(move |machine| read(machine, from, to))).await;
+            if let Some(read) = &read {
+                self.hold(read.to, batch.sight.at).await;
+            }
+            if let Some((name, fields)) = opening.take() {
+                self.put(name, piece::Encoder::new(), &fields).await;
+            }
+            let Some(read) = read else { return false };
+            let named = self.member.progress.backlog.lock().named(&read.leases, &mut batch);
+            let (name, fields) = tip.advance(&batch, read.to, read.mark);
+            self.put(name, read.encoder, &Piece { named, ..fields }).await;
+            if read.to == to {
+                return true;
+            }
+        }
+    }
+
+    async fn put(&self, name: PieceName, mut encoder: piece::Encoder, fields: &Piece) {
+        encoder.add(fields);
+        let (folder, bytes) = (&self.member.folder, encoder.finish());
+        let (place, last) = (folder.at(&name), self.standing.lock().last_piece);
+        let usual = usual_time(
+            last.map_or(Duration::ZERO, |(_, took, _)| took),
+            last.map_or(1, |(.., size)| size),
+            bytes.len(),
+        );
+        let took = self.retry(|| async { Ok(folder.put(&place, bytes.clone(), usual).await?) }).await;
+        let mut standing = self.standing.lock();
+        (standing.uploaded, standing.last_piece) = (Some(name.to), Some((Instant::now(), took, bytes.len())));
+        standing.expected = Expected { revision: name.to, piece: Some(name) };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_piece_on_a_slow_link_is_not_taken_for_a_lost_one() {
+        let usual = |millis, last_bytes, bytes| {
+            usual_time(Duration::from_millis(millis), last_bytes, bytes).as_millis()
+        };
+        assert_eq!(usual(30, 200, 400), 30, "small pieces take a round trip");
+        assert_eq!(usual(30, 200, 8 << 20), 64_000, "the speed is not known");
+        assert_eq!(usual(100, 1 << 20, 2 << 20), 200);
+        assert_eq!(usual(4_000, 200, 100), 4_000, "every request is slow");
     }
 }

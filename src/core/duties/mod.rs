@@ -6,37 +6,44 @@
 //! * `compactor`: automatic compaction
 //! * `quota`: compaction near the quota, and the end of its alarm; `quota_plan` decides
 //! * `corruption`: comparison of the members' stores
-//! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one, and what is kept
-//! * `changes`: the leader uploads the changes between these backups; `uploads`: what both share
+//! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one
+//! * `tenure`: the leader's part in that folder, with `changes` and `inspection`; `uploads`: what all these share
+//! * `clocks`: comparison of the members' clocks
 
 mod backup_turns;
 mod backups;
 mod changes;
+mod clocks;
 mod compactor;
 mod corruption;
+mod inspection;
 mod quota;
 mod quota_plan;
 mod scrub;
 mod space;
+mod tenure;
 mod uploads;
 
 #[cfg(test)]
+pub(crate) use clocks::run as compare_clocks;
+#[cfg(test)]
 pub(crate) use corruption::{compare_digests_now, compare_now, digests_periodically};
 pub(crate) use space::Volume;
-pub(crate) use uploads::Surroundings;
+pub(crate) use uploads::{Surroundings, Uploading};
 
 use crate::config::Tuning;
 use crate::core::backups::folder::Folder;
+use crate::core::env::simulated;
 use crate::core::raft::Consensus;
 
-/// Starts the background tasks of a member. They end with consensus.
+/// Starts the background tasks of a member. They end with consensus. Returns the uploads, if there are any.
 pub(crate) fn start(
     consensus: &Consensus,
     tuning: &Tuning,
     compact_near_quota: bool,
     volume: Volume,
     surroundings: Surroundings,
-) {
+) -> Option<Uploading> {
     let maintenance = &tuning.maintenance;
     if maintenance.disk_reserve_bytes > 0 {
         let (reserve, segment) = (maintenance.disk_reserve_bytes, tuning.log_segment_bytes);
@@ -56,13 +63,22 @@ pub(crate) fn start(
     if let Some(interval) = maintenance.corrupt_check_interval {
         consensus.spawn(corruption::periodically(consensus.clone(), interval));
     }
-    if let Some(settings) = &maintenance.backups {
-        let folder = Folder { places: surroundings.places.clone(), place: settings.to.clone() };
-        let member = uploads::Uploading { consensus: consensus.clone(), world: surroundings };
-        let unbased = uploads::Unbased::default();
-        if member.world.keeping.changes {
-            consensus.spawn(changes::run(member.clone(), folder, unbased.clone()));
-        }
-        consensus.spawn(backups::run(member, settings.clone(), unbased));
+    // Nobody reads the warning in a simulation, and further messages would change what each seed does.
+    if !simulated::is_running() {
+        consensus.spawn(clocks::run(consensus.clone(), surroundings.clock.clone()));
     }
+    let settings = maintenance.backups.as_ref()?;
+    let folder = Folder { places: surroundings.places.clone(), place: settings.to.clone() };
+    let member = Uploading {
+        consensus: consensus.clone(),
+        world: surroundings,
+        folder,
+        progress: std::sync::Arc::default(),
+    };
+    if member.world.keeping.changes {
+        consensus.spawn(member.clone().keep_looking());
+    }
+    consensus.spawn(tenure::run(member.clone()));
+    consensus.spawn(backups::run(member.clone(), settings.clone()));
+    Some(member)
 }

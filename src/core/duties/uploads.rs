@@ -1,23 +1,25 @@
 //! What full backups and the uploads of changes share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::config::Keeping;
-use crate::core::backups::folder::Uploads;
-use crate::core::backups::folder::names::Chain;
-use crate::core::backups::place::Places;
+use crate::core::backups::folder::names::{Chain, Descent};
+use crate::core::backups::folder::notes::{Branch, Note};
+use crate::core::backups::folder::{Backlog, Catalog, Folder, Uploads};
+use crate::core::backups::place::{PlaceError, Places};
 use crate::core::env::{Clock, Random, Tasks};
 use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::mvcc::State;
-use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
+use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Request};
+use crate::core::mvcc::timeline::{TIMELINE_LEVEL, Timeline};
 use crate::core::raft::Consensus;
-use crate::core::raft::store::Store;
 
 /// The world of the uploads.
 #[derive(Clone)]
@@ -61,11 +63,24 @@ impl Unbased {
     }
 }
 
+/// What the tasks of a member share.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    pub(super) backlog: Mutex<Backlog>,
+    /// Notified after each look.
+    pub(super) looked: Notify,
+    pub(super) unbased: Unbased,
+    /// The branch that this process has begun to upload, and the term in which it did.
+    pub(super) own: Mutex<Option<(Branch, u64)>>,
+}
+
 /// A member that uploads.
 #[derive(Clone)]
-pub(super) struct Uploading {
+pub(crate) struct Uploading {
     pub(super) consensus: Consensus,
     pub(super) world: Surroundings,
+    pub(super) folder: Folder,
+    pub(super) progress: Arc<Progress>,
 }
 
 impl Uploading {
@@ -73,33 +88,165 @@ impl Uploading {
         self.world.clock.unix_millis()
     }
 
-    /// Returns the clusters from which this one may have its content.
-    pub(super) fn parents(&self) -> Vec<ClusterId> {
-        let seed = ClusterId(self.consensus.machine().with_state(State::restored));
-        self.world.supersedes.iter().copied().chain([seed]).collect()
+    pub(super) fn has_timelines(&self) -> bool {
+        self.consensus.machine().figures().level >= TIMELINE_LEVEL
+    }
+
+    pub(super) fn timeline(&self) -> Option<Timeline> {
+        self.consensus
+            .machine()
+            .figures()
+            .timeline
+            .filter(|timeline| timeline.cluster == self.consensus.mine().cluster)
+    }
+
+    /// Returns the branch to which the state belongs.
+    pub(super) fn branch(&self) -> Branch {
+        Branch {
+            cluster: self.consensus.mine().cluster,
+            timeline: self.timeline().map_or(0, |timeline| timeline.id),
+        }
+    }
+
+    pub(super) fn leads(&self, term: u64) -> bool {
+        self.consensus.leader_and_term() == (Some(self.consensus.id()), term)
+            && !self.consensus.is_quarantined()
+    }
+
+    /// Returns whether this process uploads the changes. A former leader does until its successor has begun a timeline:
+    /// all that it has applied until then is in that timeline's history.
+    pub(super) fn uploads(&self) -> bool {
+        match *self.progress.own.lock() {
+            None => false,
+            Some((Branch { timeline: 0, .. }, term)) => self.leads(term) && !self.has_timelines(),
+            Some((own, _)) => own == self.branch() && !self.consensus.is_quarantined(),
+        }
+    }
+
+    /// Returns whether there is a leader which has not taken over the uploads yet.
+    pub(super) fn awaits_leader(&self) -> bool {
+        let (leader, term) = self.consensus.leader_and_term();
+        let has_begun = if leader == Some(self.consensus.id()) {
+            self.uploads()
+        } else {
+            !self.has_timelines() || self.timeline().is_some_and(|timeline| timeline.term >= term)
+        };
+        self.consensus.leader_is_alive() && !has_begun
+    }
+
+    /// Adds the present state to the backlog.
+    pub(super) async fn look(&self) {
+        let machine = self.consensus.machine();
+        machine.wait_idle().await;
+        machine.with_state(|state| self.progress.backlog.lock().look(state, Instant::now(), self.now()));
+        self.progress.looked.notify_one();
+    }
+
+    /// Looks at the state each second, until consensus ends.
+    pub(super) async fn keep_looking(self) {
+        loop {
+            // A member that is cut off does not learn when changes are made.
+            if self.consensus.leader_is_alive() || self.uploads() {
+                self.look().await;
+            }
+            if !(self.uploads() || self.consensus.is_leader()) && self.failure(Uploads::Changes).is_none() {
+                self.progress.backlog.lock().forget_old(Instant::now());
+            }
+            sleep(limits::PIECE_INTERVAL).await;
+        }
+    }
+
+    /// Waits until the changes up to now are uploaded, or are another member's task. That member may need this one for a
+    /// majority until it has taken over.
+    pub(crate) async fn finish(&self) {
+        let Progress { backlog, unbased, .. } = &*self.progress;
+        let mut last = None;
+        while self.world.keeping.changes {
+            if !self.awaits_leader() {
+                if !self.uploads() {
+                    return;
+                }
+                if last.is_none() {
+                    self.look().await;
+                }
+                let waits = {
+                    let backlog = backlog.lock();
+                    backlog.waits(*last.get_or_insert(backlog.count()))
+                };
+                if !waits && unbased.get().is_none() {
+                    return;
+                }
+            }
+            sleep(limits::UPLOAD_POLL).await;
+        }
+    }
+
+    /// Writes what the folder must know before an upload: the present timeline, and where the content came from.
+    pub(super) async fn introduce(&self, catalog: &mut Catalog) -> Result<(), PlaceError> {
+        let (machine, cluster) = (self.consensus.machine(), self.consensus.mine().cluster);
+        machine.wait_idle().await;
+        let seed = ClusterId(machine.with_state(State::restored));
+        for parent in self.world.supersedes.iter().copied().chain([seed]) {
+            if parent == cluster || !catalog.knows(parent) || catalog.descends(cluster, parent) {
+                continue;
+            }
+            // A seed or a recovery that raises the revision also compacts at it.
+            let (figures, theirs) = (machine.figures(), catalog.highest(Some(parent)));
+            let descent = Descent { cluster, millis: self.now(), parent };
+            self.folder.note_descent(catalog, descent, figures.compacted.max(0)).await?;
+            let jump = i64::from(limits::RECOVERY_REVISIONS);
+            let taken = if figures.compacted - theirs > jump / 2 {
+                figures.compacted - jump
+            } else {
+                figures.revision
+            };
+            if theirs > taken {
+                self.warn(&format!(
+                    "the folder of backups has newer writes than this cluster took over: revision {theirs} instead of \
+                     {taken}. `setstone snapshot restore FOLDER --from-cluster {parent}` returns to them"
+                ));
+            }
+        }
+        if let Some(timeline) =
+            self.timeline().filter(|own| !catalog.timelines.contains_key(&Branch::of(own)))
+        {
+            self.folder.note(&Note::Timeline(timeline)).await?;
+            catalog.add(Note::Timeline(timeline));
+        }
+        Ok(())
+    }
+
+    /// Logs a warning, and adds it to the events.
+    pub(super) fn warn(&self, text: &str) {
+        tracing::warn!("{text}");
+        drop(self.consensus.tell(text));
+    }
+
+    /// Returns text and age of the event of a failure that has not ended.
+    pub(super) fn failure(&self, uploads: Uploads) -> Option<(String, Duration)> {
+        let cluster = self.consensus.machine().cluster();
+        let (_, event) = uploads.failure(cluster.events.iter(), |(_, event)| &event.text)?;
+        Some((event.text.clone(), Duration::from_millis(self.now().abs_diff(event.at_millis))))
     }
 
     /// Tells the cluster that uploads fail, or that they work, unless its events say so already.
     pub(super) async fn report(&self, uploads: Uploads, failure: Option<&str>) {
-        let cluster = self.consensus.machine().cluster();
-        let known = uploads.failure(cluster.events.iter(), |(_, event)| &event.text);
-        let age = known.map(|(_, event)| u128::from(self.now().saturating_sub(event.at_millis)));
-        match (failure, age) {
-            (Some(why), _) if age.is_none_or(|age| age >= limits::UPLOAD_FAILURE_REMINDER.as_millis()) => {
-                self.note(&uploads.fails(why)).await;
+        let text = match (failure.map(|why| uploads.fails(why)), self.failure(uploads)) {
+            (None, None) => return,
+            (None, Some(_)) => uploads.works().to_owned(),
+            (Some(text), None) => text,
+            (Some(text), Some((known, age))) => {
+                let is_alike = Uploads::are_alike(&text, &known);
+                if age
+                    < if is_alike { limits::UPLOAD_FAILURE_REMINDER } else { limits::UPLOAD_REASON_INTERVAL }
+                {
+                    return;
+                }
+                text
             }
-            (None, Some(_)) => self.note(uploads.works()).await,
-            _ => {}
-        }
-    }
-
-    /// Adds an event.
-    pub(super) async fn note(&self, text: &str) {
-        let own = self.consensus.members().into_iter().find(|member| member.id == self.consensus.id());
-        let name = own.map(|member| member.name).unwrap_or_default();
-        let event = ClusterEvent::new(self.world.random.next_u64(), self.now(), &name, text);
-        let note = Request::anonymous(Command::Cluster(ClusterCommand::Note(event)));
-        if let Err(error) = self.consensus.propose(note).await {
+        };
+        let note = ClusterCommand::Note(self.consensus.content_event(&text));
+        if let Err(error) = self.consensus.propose(Request::anonymous(Command::Cluster(note))).await {
             tracing::debug!(%error, text, "an event about backups was not recorded");
         }
     }

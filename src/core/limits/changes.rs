@@ -20,5 +20,54 @@ pub(crate) const PIECE_LATE: Duration = Duration::from_secs(5);
 pub(crate) const CHAIN_BACKUP_RETRY: Duration = Duration::from_secs(15);
 /// Interval at which the event of a lasting failure is repeated, so that other events do not displace it.
 pub(crate) const UPLOAD_FAILURE_REMINDER: Duration = Duration::from_hours(1);
-/// Difference between the clocks of two clusters, up to which one still counts as the successor of the other.
+/// Difference between the clocks of two clusters, up to which one still counts as the successor of the other. Only the
+/// descents of version 0.2 need it, because they name no revision.
 pub(crate) const CLOCK_SKEW: Duration = Duration::from_mins(1);
+/// Minimum time before a failure becomes a further event because its reason has changed.
+pub(crate) const UPLOAD_REASON_INTERVAL: Duration = Duration::from_secs(10);
+/// Time without an uploaded piece after which waiting changes become an event, although no request has failed yet.
+pub(crate) const PIECE_STALLED: Duration = Duration::from_secs(10);
+/// Lowest speed that uploads support, in bytes per second. [`super::BACKUP_SILENCE`] allows no less.
+pub(crate) const UPLOAD_SLOWEST: usize = 128 << 10;
+/// Time without an answer after which a small request to a folder is sent once more, beside the first one.
+pub(crate) const FOLDER_PATIENCE: Duration = Duration::from_secs(3);
+/// Maximum number of such equal requests that run at the same time.
+pub(crate) const FOLDER_ATTEMPTS: usize = 3;
+/// Number of different small requests to a folder that run at the same time. Each holds up to 2 MiB.
+pub(crate) const FOLDER_REQUESTS: usize = 16;
+/// Interval at which the leader checks what a restore from the folder would give.
+pub(crate) const AUDIT_INTERVAL: Duration = Duration::from_secs(15);
+/// That interval while the folder cannot be read, or is being mended.
+pub(crate) const AUDIT_RETRY: Duration = Duration::from_secs(2);
+/// Number of older parts that one such check lists again. They take turns, so that its cost is bounded.
+pub(crate) const AUDIT_OLD_PARTS: usize = 4;
+/// Maximum pause between two full backups that mend a folder. It doubles up to this while they do not help.
+pub(crate) const MEND_PAUSE_MAX: Duration = Duration::from_hours(1);
+/// Number of a cluster's newest timelines whose records stay although no backup needs them. They show where a copy of
+/// old volumes has forked, and fill half a page of a list.
+pub(crate) const TIMELINES_KEPT: usize = 500;
+/// Maximum time for which a backup waits until a new leader has begun its timeline. A leader without the
+/// settings of backups never does.
+pub(crate) const TIMELINE_PATIENCE: Duration = Duration::from_secs(10);
+/// Maximum time for which a member that stops waits for the upload of the last changes.
+pub(crate) const UPLOAD_AT_STOP: Duration = Duration::from_secs(5);
+/// Interval at which such waits look whether they are over.
+pub(crate) const UPLOAD_POLL: Duration = Duration::from_millis(20);
+/// Maximum difference between a time that `--at` names and the time of the state that it gives.
+pub(crate) const TIME_ACCURACY: Duration = Duration::from_secs(5);
+/// Maximum time between two looks at the store, for which the changes between them still have a known time.
+pub(crate) const LOOK_LATE: Duration = Duration::from_secs(3);
+/// Step of the clock, within a process or between two leaders, that the times of uploads tolerate. With [`LOOK_LATE`]
+/// it makes up [`TIME_ACCURACY`].
+pub(crate) const CLOCK_STEP: Duration = Duration::from_secs(2);
+/// Time for which a follower remembers its looks while uploads work. A failure becomes an event sooner.
+pub(crate) const LOOKS_KEPT: Duration = Duration::from_secs(30);
+/// Memory for the looks that wait for their upload, in bytes: a day and a half of an outage. Later changes have no known
+/// time.
+pub(crate) const LOOKS_BYTES: usize = 32 << 20;
+/// Difference between the clocks of two members above which they warn, as in etcd (`rafthttp/probing_status.go`).
+pub(crate) const CLOCK_DIFFERENCE: Duration = Duration::from_secs(1);
+/// Interval at which members compare their clocks.
+pub(crate) const CLOCK_LOOK_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval at which the warning about a clock is repeated.
+pub(crate) const CLOCK_REMINDER: Duration = Duration::from_mins(5);

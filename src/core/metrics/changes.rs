@@ -12,6 +12,10 @@ pub(crate) struct ChangeMetrics {
     pub(crate) lag: Gauge,
     /// `setstone_backup_gaps_total`: chains that this member could not continue.
     pub(crate) gaps: Counter,
+    /// `setstone_backup_folder_unusable`: 1 on a leader whose newest upload is not what a restore would give.
+    pub(crate) unusable: Gauge,
+    /// `setstone_clock_difference_seconds`: largest difference between the clocks of the leader and a follower.
+    pub(crate) clock_difference: Gauge,
 }
 
 impl ChangeMetrics {
@@ -19,9 +23,17 @@ impl ChangeMetrics {
         Self {
             lag: r.gauge(
                 "setstone_backup_lag_seconds",
-                "Age of the oldest write that is not uploaded, in seconds; 0 on members that do not upload",
+                "Age of the oldest write that a restore would not bring back, in seconds; 0 on members that do not upload",
             ),
             gaps: r.counter("setstone_backup_gaps", "Chains of uploaded changes that ended with a gap"),
+            unusable: r.gauge(
+                "setstone_backup_folder_unusable",
+                "1 on the leader while a restore from the folder of backups would not give its newest upload",
+            ),
+            clock_difference: r.gauge(
+                "setstone_clock_difference_seconds",
+                "Largest difference between this member's clock and that of its leader or followers, in whole seconds",
+            ),
         }
     }
 }

@@ -154,6 +154,10 @@ impl EntryRun<'_> {
             Command::Cluster(ClusterCommand::Alarm(command)) => {
                 Outcome::Alarms(self.state.cluster.alarms.apply(*command, &mut self.touched.alarms)?)
             }
+            Command::Cluster(ClusterCommand::BeginTimeline(timeline)) => {
+                self.state.begin_timeline(*timeline, &mut self.touched);
+                Outcome::Cluster
+            }
             Command::Cluster(command) => self.state.cluster.run(command, self.at.index, &mut self.touched),
         };
         self.state.revision = self.newest();

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::alarm::{AlarmCommand, Alarms, StoredAlarm};
 pub use super::event_log::{ClusterEvent, EventLog};
+use super::timeline::Timeline;
 use crate::core::identity::{Level, NodeId, Ordinal, OrdinalRange};
 use crate::core::limits::PEERS;
 
@@ -50,6 +51,8 @@ pub(crate) enum ClusterCommand {
         /// Peer URLs of the member.
         peer_urls: Vec<String>,
     },
+    /// Begins a timeline of uploads. Its fork is lowered to the revision of the store.
+    BeginTimeline(Timeline),
 }
 
 /// Error for a desired size above the maximum size of a cluster.
@@ -185,6 +188,7 @@ pub struct Touched {
     pub(super) admissions: BTreeSet<Ordinal>,
     pub(super) desired: bool,
     pub(super) level: bool,
+    pub(super) timeline: bool,
     pub(super) events: BTreeSet<u64>,
     pub(super) alarms: BTreeSet<StoredAlarm>,
     pub(super) by_hand: BTreeSet<Ordinal>,

@@ -7,6 +7,7 @@
 //! | `i` area (8) key | the history record `key` of another area than 0 (`area.rs`) |
 //! | `r` … | data of `raft`: applied index, membership |
 //! | `sa` ordinal (2) | the newest admission of an ordinal |
+//! | `sb` | the newest timeline of uploads |
 //! | `sc` | the compacted revision |
 //! | `sd` | the desired range of ordinals |
 //! | `sv` | the level of the cluster, once it is above the first |
@@ -53,6 +54,8 @@ pub(super) const PROGRESS: &[u8] = b"sp";
 pub(super) const DESIRED: &[u8] = b"sd";
 /// Key of the cluster's level.
 pub(super) const LEVEL: &[u8] = b"sv";
+/// Key of the newest timeline.
+pub(super) const TIMELINE: &[u8] = b"sb";
 /// Prefix of the key of an admission.
 pub(super) const ADMISSION: &[u8] = b"sa";
 /// Prefix of the key of an event.

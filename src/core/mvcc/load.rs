@@ -123,7 +123,7 @@ impl State {
         first.load(history)?;
         let Small { area, restored, cluster, restoring, .. } = &mut first;
         let (area, restored, restoring) = (*area, *restored, restoring.take());
-        let cluster = std::mem::take(cluster);
+        let (cluster, timeline) = (std::mem::take(cluster), first.content.timeline);
         let Loaded { mut state, unleased, .. } = if area == Area::FIRST {
             first.load_history(history, area, copy)?
         } else {
@@ -139,6 +139,7 @@ impl State {
             state.staged = Some(Box::new(Staged { restoring, content, last, unleased }));
         }
         (state.cluster, state.restored, state.has_leftovers) = (cluster, restored, true);
+        state.timeline = timeline;
         Ok(state)
     }
 
@@ -195,6 +196,7 @@ impl Small {
             Item::Event(number, event) => cluster.events.load(number, event),
             Item::Area(area, restored) => (self.area, self.restored) = (area, restored),
             Item::Restoring(restoring) => self.restoring = Some(restoring),
+            Item::Timeline(timeline) => content.timeline = Some(timeline),
             Item::Following(source) => content.following = Some(source),
         }
         Ok(())

@@ -33,6 +33,7 @@
 //! | `command` | commands in the log |
 //! | `cost`, `check` | how much a command grows the store, and its validation before it is proposed |
 //! | `state` | [`State`] and its parts |
+//! | `timeline` | the name under which the leader uploads to the folder of backups |
 //! | `small`, `stored` | encoding of everything but the history, and the whole state as it is stored |
 //! | `load` | rebuilding the state from the engine, with a check of every record |
 //! | `index_copy` | the key index as items, with which loading is short |
@@ -110,6 +111,7 @@ mod survey;
 mod tally;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod timeline;
 mod treatment;
 mod txn;
 mod verify;

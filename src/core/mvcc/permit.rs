@@ -55,6 +55,7 @@ impl State {
                 | ClusterCommand::Add(_)
                 | ClusterCommand::Dismiss(_)
                 | ClusterCommand::Expect { .. }
+                | ClusterCommand::BeginTimeline(_)
                 | ClusterCommand::RaiseRevision(_),
             )
             | Command::Auth(AuthCommand::Authenticate { .. }) => Ok(()),

@@ -11,8 +11,9 @@ use super::lease::{Granted, Lease};
 use super::restore::{RestoreHead, RestoreMode, Source};
 use super::sealed::{self, Damage, Kind};
 use super::state::{Progress, Restoring};
+use super::timeline::Timeline;
 use super::{Revision, auth, layout};
-use crate::core::identity::{Level, NodeId, Ordinal, OrdinalRange};
+use crate::core::identity::{ClusterId, Level, NodeId, Ordinal, OrdinalRange};
 
 /// Encodes the compacted revision. Like the functions below, it returns the key and the value of the item.
 pub(super) fn compacted(revision: i64) -> (Bytes, Bytes) {
@@ -51,6 +52,11 @@ pub(super) fn desired(range: OrdinalRange) -> (Bytes, Bytes) {
 
 pub(super) fn level(level: Level) -> (Bytes, Bytes) {
     item(layout::LEVEL, &[u64::from(level.0)])
+}
+
+pub(super) fn timeline(timeline: Timeline) -> (Bytes, Bytes) {
+    let Timeline { cluster, id, parent, term, start, fork, users } = timeline;
+    item(layout::TIMELINE, &[cluster.0, id, parent, term, start as u64, fork as u64, users])
 }
 
 pub(super) fn event(number: u64, event: &ClusterEvent) -> (Bytes, Bytes) {
@@ -124,6 +130,7 @@ pub(super) enum Item {
     Area(Area, u64),
     Restoring(Restoring),
     Following(Source),
+    Timeline(Timeline),
 }
 
 pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Item, Damage> {
@@ -156,6 +163,9 @@ pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Item, Damage> {
     if key == layout::FOLLOWING {
         let [cluster, auth_revision] = numbers(body)?;
         return Ok(Item::Following(Source { cluster, auth_revision }));
+    }
+    if key == layout::TIMELINE {
+        return Ok(Item::Timeline(read_timeline(body)?));
     }
     if key == layout::RESTORE {
         return Ok(Item::Restoring(read_restoring(body)?));
@@ -191,6 +201,19 @@ fn read_lease(body: &[u8]) -> Result<Lease, Damage> {
     let granted = Granted { index, position: u32::try_from(position).map_err(|_| Damage::Number)? };
     let seconds = |number: u64| i64::try_from(number).map_err(|_| Damage::Number);
     Ok(Lease::new(granted, seconds(ttl)?, seconds(remaining)?))
+}
+
+fn read_timeline(body: &[u8]) -> Result<Timeline, Damage> {
+    let [cluster, id, parent, term, start, fork, users] = numbers(body)?;
+    Ok(Timeline {
+        cluster: ClusterId(cluster),
+        id,
+        parent,
+        term,
+        start: start as i64,
+        fork: fork as i64,
+        users,
+    })
 }
 
 fn read_restoring(body: &[u8]) -> Result<Restoring, Damage> {

@@ -15,6 +15,7 @@ use super::restore::{RestoreHead, RestoreMode, Source};
 use super::revision::Revision;
 use super::sums::CompactionHashes;
 use super::tally::Tally;
+use super::timeline::Timeline;
 
 /// Compacted revision of a store that was never compacted. The value is etcd's; `HashKV` returns it.
 pub(super) const NEVER: i64 = -1;
@@ -50,6 +51,8 @@ pub struct State {
     pub(super) area: Area,
     /// Number of the restore that brought the content; 0 if none did.
     pub(super) restored: u64,
+    /// The newest timeline. Like the cluster state, it outlasts a restore.
+    pub(super) timeline: Option<Timeline>,
     /// The content of a restore that has not ended.
     pub(super) staged: Option<Box<Staged>>,
     /// The content that a restore has replaced, until the caller takes it.
@@ -155,6 +158,7 @@ impl State {
             dropped: None,
             area: Area::FIRST,
             restored: 0,
+            timeline: None,
             staged: None,
             former: None,
             has_leftovers: false,

@@ -80,6 +80,7 @@ impl State {
         let mut items = Vec::with_capacity(3 + self.cluster.marks.len());
         items.extend(self.cluster.desired.map(small::desired));
         items.extend(Some(self.cluster.level).filter(|level| *level > Level::FIRST).map(small::level));
+        items.extend(self.timeline.map(small::timeline));
         items.extend(self.cluster.alarms.iter().map(small::alarm));
         items.extend(
             self.cluster.admissions.iter().map(|(ordinal, newest)| small::admission(*ordinal, newest)),
@@ -123,6 +124,7 @@ impl State {
             }
         }
         changes.puts.extend(self.cluster.desired.filter(|_| touched.desired).map(small::desired));
+        changes.puts.extend(self.timeline.filter(|_| touched.timeline).map(small::timeline));
         changes.puts.extend(touched.level.then(|| small::level(self.cluster.level)));
     }
 

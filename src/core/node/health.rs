@@ -51,6 +51,8 @@ struct Inner {
     read_index: Option<u64>,
     leaderless_since: Option<Instant>,
     flushes: Flushes,
+    /// What the folder of backups has that this member lacks, while there is no leader.
+    folder_note: Option<String>,
 }
 
 /// Detects a disk that does not complete a write.
@@ -90,6 +92,7 @@ impl Health {
             read_index: None,
             leaderless_since: Some(Instant::now()),
             flushes: Flushes::default(),
+            folder_note: None,
         };
         let serving = watch::Sender::new(false);
         Self {
@@ -115,6 +118,14 @@ impl Health {
     /// Sets the switch by which a member lets its clients go.
     pub(super) fn bind_dismissal(&self, dismissal: Dismissal) {
         self.dismissal.get_or_init(|| dismissal);
+    }
+
+    pub(super) fn leaderless_for(&self) -> Duration {
+        self.inner.lock().leaderless_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    pub(super) fn set_folder_note(&self, note: Option<String>) {
+        self.inner.lock().folder_note = note;
     }
 
     /// Makes the member unready from now on.
@@ -293,6 +304,8 @@ impl Health {
         let ((decided, hint), events) = (self.decision(&start), self.gate.events());
         let texts = events.iter().map(|event| &*event.text);
         let last_stop = self.disk.last_stop();
+        let folder_note =
+            Some(self.inner.lock()).and_then(|inner| inner.leaderless_since.and(inner.folder_note.clone()));
         MemberStatus {
             name: self.name.clone(),
             version: env!("CARGO_PKG_VERSION").into(),
@@ -308,7 +321,11 @@ impl Health {
             times: self.gate.consensus().map(timing),
             alarms: self.gate.alarms().into_iter().map(|alarm| self.describe(alarm)).collect(),
             members: self.gate.members().into_iter().map(member).collect(),
-            backup_failures: Uploads::failures(&texts).into_iter().map(Into::into).collect(),
+            backup_failures: Uploads::failures(&texts)
+                .into_iter()
+                .map(Into::into)
+                .chain(folder_note)
+                .collect(),
             level_held_back: position
                 .leader
                 .and_then(|_| level_held_back(texts, position.term))

@@ -55,6 +55,7 @@ mod service;
 #[cfg(test)]
 mod slow_disk_tests;
 mod stop;
+mod survivor;
 mod threads;
 mod tls;
 mod traces;
@@ -128,6 +129,8 @@ struct Instance {
     /// Set when the ports begin to serve.
     api: OnceLock<Api>,
     operator: Arc<Operator>,
+    /// Set when consensus starts, if the member makes backups.
+    uploads: Arc<OnceLock<crate::core::duties::Uploading>>,
     env: Env,
 }
 
@@ -221,6 +224,7 @@ impl Instance {
             tuning: config.tuning.clone(),
             tasks: env.tasks.clone(),
             keeping: config.keeping,
+            uploads: Arc::default(),
             compact_near_quota: config.compact_near_quota,
             token_ttl: config.auth.token_ttl,
             root: auth::RootPassword::read(&config, &env).await?,
@@ -255,6 +259,7 @@ impl Instance {
             calls: TaskTracker::new(),
             api: OnceLock::new(),
             operator: operator.clone(),
+            uploads: runner.uploads.clone(),
             env: env.clone(),
         };
         secure.keep(&env, &node.tasks, &node.closing);
@@ -283,6 +288,7 @@ impl Instance {
             node.disk.set_seed(seed.clone());
             node.tasks.spawn(seed.run(node.closing.clone()));
         }
+        node.compare_with_backups();
         node.tasks.spawn(simulated::stoppable(starter.run(node.closing.clone())));
         node.tasks.spawn(simulated::stoppable(runner.run(node.closing.clone())));
         node.tasks.spawn(remove_retired(

@@ -1,7 +1,7 @@
 //! Carries out the decisions of the starter: starts consensus, marks the disk as lost, or ends the process.
 
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -50,6 +50,7 @@ pub(super) struct Runner {
     pub(super) tasks: Arc<dyn Tasks>,
     pub(super) tuning: Tuning,
     pub(super) keeping: Keeping,
+    pub(super) uploads: Arc<OnceLock<duties::Uploading>>,
     pub(super) compact_near_quota: bool,
     pub(super) token_ttl: Duration,
     /// Password of the user `root`, if a new cluster begins with one.
@@ -171,7 +172,12 @@ impl Runner {
             keeping: self.keeping,
             supersedes: crate::core::membership::Local::disk(&*self.disk).supersedes,
         };
-        duties::start(&consensus, &self.tuning, self.compact_near_quota, self.disk.volume(), surroundings);
+        let volume = self.disk.volume();
+        if let Some(uploads) =
+            duties::start(&consensus, &self.tuning, self.compact_near_quota, volume, surroundings)
+        {
+            self.uploads.get_or_init(|| uploads);
+        }
         consensus.spawn(disk::keep_level(self.disk.clone(), consensus.clone()));
         self.service.set(consensus.clone());
         self.gate.open(consensus.clone());

@@ -67,7 +67,7 @@ impl Seed {
         Arc::new(Self {
             progress: Mutex::new(Progress::Waits(format!("{place} is being fetched"))),
             place,
-            settings,
+            settings: Seeding { wanted: settings.wanted.fixed(env.clock.unix_millis()), ..settings },
             // The backup of a member without a disk is on the disk of this machine.
             places: if simulated::is_running() {
                 Places::new(env.files.clone(), env.tasks.clone())
@@ -128,7 +128,8 @@ impl Seed {
 
     async fn fetch(&self) -> Result<(), String> {
         let Seeding { wanted, may_be_empty, jumps } = self.settings;
-        let saved = match folder::fetch(&self.places, &self.place, wanted, &self.spool).await {
+        let now = self.env.clock.unix_millis();
+        let saved = match folder::fetch(&self.places, &self.place, wanted, now, &self.spool).await {
             // A time or a cluster says that there were backups.
             Err(FetchError::Empty(_)) if may_be_empty && wanted == folder::Wanted::default() => {
                 *self.progress.lock() = Progress::Ready(None);
@@ -153,7 +154,13 @@ impl Seed {
 
 /// Opens the content of a backup. Blocks.
 fn open(saved: &Saved, place: &Place, jumps: Option<bool>) -> Result<Opened, String> {
-    let (revision, content, mode) = if jumps.unwrap_or(saved.origin.is_some()) {
+    let follows =
+        saved.origin.map(|origin| origin.follows).filter(|source| *source != 0 && jumps != Some(true));
+    let (revision, content, mode) = if let Some(source) = follows {
+        // Otherwise both stores would take writes.
+        let content = saved.for_following().map_err(|error| error.to_string())?;
+        (content.head().revision, content, RestoreMode::Follow(source))
+    } else if jumps.unwrap_or(saved.origin.is_some()) {
         let (survey, content) = saved.for_rewrite().map_err(|error| error.to_string())?;
         (survey.head.revision, content, RestoreMode::Rewrite)
     } else {
@@ -161,6 +168,11 @@ fn open(saved: &Saved, place: &Place, jumps: Option<bool>) -> Result<Opened, Str
         (content.head().revision, content, RestoreMode::Exact)
     };
     let time = saved.origin.map(|origin| format!(", as of {}", folder::names::time(origin.millis)));
-    let text = format!("the cluster started from {place} at revision {revision}{}", time.unwrap_or_default());
-    Ok(Opened { content, mode, parent: saved.origin.map(|origin| origin.cluster), text })
+    let following = follows.map(|source| format!("; it goes on following the cluster {}", ClusterId(source)));
+    let text = format!(
+        "the cluster started from {place} at revision {revision}{}{}",
+        time.unwrap_or_default(),
+        following.unwrap_or_default()
+    );
+    Ok(Opened { content, mode, parent: saved.cluster().map_err(|error| error.to_string())?, text })
 }

@@ -1,5 +1,5 @@
 //! The steps of a stop (docs/design/stop.md): become unready, drain, decide, hand over leadership, finish the
-//! requests in flight, retire if the pod does not come back, stop consensus, close the log and the state.
+//! requests in flight, upload the last changes, retire if the pod does not come back, stop consensus, close the log and the state.
 //! Each step has its own time limit, and all end within the grace period.
 //!
 //! The member retires only when no request is in flight. A removed member would never receive the results of
@@ -33,6 +33,7 @@ impl Instance {
         self.hub.close();
         self.finish_requests(deadline, hurry).await;
         self.end_forwarding(deadline, hurry).await;
+        self.finish_uploads(deadline, hurry).await;
         let left = leaves
             && tokio::select! {
                 left = self.leave(deadline) => left,
@@ -121,6 +122,17 @@ impl Instance {
         tokio::select! {
             _ = tokio::time::timeout_at(until, closed) => {}
             () = hurry.cancelled() => {}
+        }
+    }
+
+    /// Waits for the upload of the writes that this member has acknowledged.
+    async fn finish_uploads(&self, deadline: Instant, hurry: &CancellationToken) {
+        let Some(uploads) = self.uploads.get() else { return };
+        let left = deadline.saturating_duration_since(Instant::now()).saturating_sub(limits::STOP_CLOSING);
+        let finished =
+            tokio::time::timeout(left.clamp(limits::STOP_STEP, limits::UPLOAD_AT_STOP), uploads.finish());
+        if !matches!(hurry.run_until_cancelled(finished).await, Some(Ok(()))) {
+            tracing::warn!("the last changes may not be uploaded; the next leader uploads them");
         }
     }
 

@@ -19,7 +19,7 @@ pub(crate) use self::restore::{head_from_content, item_from_content, repeat_from
 use self::restore::{restore_from_log, restore_to_log};
 pub(crate) use self::stamp::Stamp;
 use super::types::{self, EntryPayload, Membership, PeerNode, RequestBatch, StoredMembership};
-use crate::core::identity::{Level, NodeId, OrdinalRange};
+use crate::core::identity::{ClusterId, Level, NodeId, OrdinalRange};
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::cluster::{Adding, ClusterCommand, ClusterEvent, Mark};
 use crate::core::mvcc::command::{
@@ -27,6 +27,7 @@ use crate::core::mvcc::command::{
     SortTarget, Txn, TxnOp,
 };
 use crate::core::mvcc::lease::{Granted, LeaseCommand};
+use crate::core::mvcc::timeline::Timeline;
 use crate::core::proto::log;
 use crate::core::proto::nested::{Deep, Nested};
 
@@ -274,6 +275,10 @@ fn cluster_to_log(command: &ClusterCommand) -> log::ClusterCommand {
         ClusterCommand::Expect { ordinal, peer_urls } => {
             Log::Expect(log::ExpectMember { ordinal: u32::from(*ordinal), peer_urls: peer_urls.clone() })
         }
+        ClusterCommand::BeginTimeline(timeline) => {
+            let Timeline { cluster, id, parent, term, start, fork, users } = *timeline;
+            Log::BeginTimeline(log::Timeline { cluster: cluster.0, id, parent, term, start, fork, users })
+        }
     };
     log::ClusterCommand { command: Some(command) }
 }
@@ -310,6 +315,10 @@ fn cluster_from_log(command: log::ClusterCommand) -> Result<ClusterCommand, Code
         Log::Dismiss(ordinal) => ClusterCommand::Dismiss(small_number("an ordinal", ordinal)?),
         Log::Expect(log::ExpectMember { ordinal, peer_urls }) => {
             ClusterCommand::Expect { ordinal: small_number("an ordinal", ordinal)?, peer_urls }
+        }
+        Log::BeginTimeline(log::Timeline { cluster, id, parent, term, start, fork, users }) => {
+            let cluster = ClusterId(cluster);
+            ClusterCommand::BeginTimeline(Timeline { cluster, id, parent, term, start, fork, users })
         }
     })
 }

@@ -27,13 +27,15 @@ impl Consensus {
         let turn = self.inner.cancel.run_until_cancelled(turn).await.ok_or(Error::Stopped)?;
         let (turn, writing) = turn.map_err(|_| Error::TooManyRequests)??;
         let pin = self.inner.machine.pin_for_backup()?;
-        let revision = pin.revision;
+        let (revision, taken) = (pin.revision, Instant::now());
         let (snapshots, cluster) = (self.inner.snapshots.clone(), self.inner.mine.cluster);
         let files = snapshots.files().clone();
         // The job goes on if the client gives up, so it holds the lock.
         let (file, _) = self.blocking(move || (backup_file::write(&files, cluster, &pin), writing)).await?;
         let file = file.map_err(|error| backup_error(&error))?;
-        Ok(Backup::of_file(file, snapshots.tasks().clone(), revision, turn))
+        let mut backup = Backup::of_file(file, snapshots.tasks().clone(), revision, turn);
+        backup.taken = taken;
+        Ok(backup)
     }
 
     /// Returns a checksum of everything that clients have stored in the local state, and its revision.
@@ -58,6 +60,11 @@ impl Consensus {
     /// Hashes the local state at a revision, in the form that members compare; 0 means the newest.
     pub(crate) async fn hash_for_members(&self, revision: i64) -> Result<StoreHash, Error> {
         self.inner.machine.hash(revision, HashForm::Members).await
+    }
+
+    /// Returns the time of day of another member, in milliseconds since the Unix epoch; `None` if it does not tell.
+    pub(crate) async fn time_of(&self, member: NodeId) -> Option<u64> {
+        self.inner.peers.time_of(member).await
     }
 
     /// Asks another member for the hash of its store, as [`Self::hash_for_members`].

@@ -36,8 +36,8 @@ use crate::core::metrics::PeerTraffic;
 use crate::core::mvcc::command::Rejection;
 use crate::core::proto::peer::raft_server::{Raft, RaftServer};
 use crate::core::proto::peer::{
-    AppendRequest, AppendResponse, Blank, Envelope, ForwardRequest, ForwardResponse, ForwardedReply,
-    HashRequest, HashResponse, InstallSnapshotResponse, ReachRequest, ReadIndexRequest, ReadIndexResponse,
+    AppendRequest, AppendResponse, Envelope, ForwardRequest, ForwardResponse, ForwardedReply, HashRequest,
+    HashResponse, InstallSnapshotResponse, ReachRequest, ReachResponse, ReadIndexRequest, ReadIndexResponse,
     SnapshotChunk, SnapshotOffsetRequest, SnapshotOffsetResponse, StoreHash, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse, hash_response,
 };
@@ -308,11 +308,12 @@ impl Raft for Service {
         Ok(Response::new(Box::pin(entered.answers(replies))))
     }
 
-    async fn reach(&self, request: Request<ReachRequest>) -> Result<Response<Blank>, Status> {
+    async fn reach(&self, request: Request<ReachRequest>) -> Result<Response<ReachResponse>, Status> {
         let (speaker, message) = split_request(request);
         // A damaged member of an older version asks this before it stops.
-        self.admit(&speaker, message.envelope.as_ref())?.check_staying()?;
-        Ok(Response::new(Blank {}))
+        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
+        consensus.check_staying()?;
+        Ok(Response::new(ReachResponse { unix_millis: consensus.inner.clock.unix_millis() }))
     }
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {

@@ -24,5 +24,6 @@ mod status;
 mod writer;
 
 pub use reader::Reader;
+pub(crate) use reader::cluster;
 pub use status::{Status, status};
 pub use writer::{Origin, Writer};

@@ -74,6 +74,14 @@ pub(super) fn open_database(files: &dyn Files, path: &Path) -> Result<(Database,
     Ok((Database::open(file, length)?, lock))
 }
 
+/// Returns the id of the cluster that wrote a file; 0 if etcd did. It does not verify the file.
+pub(crate) fn cluster(files: &dyn Files, path: &Path) -> Result<u64> {
+    let file = files.open(path, Open::Read)?;
+    let length = file.length()?;
+    let database = Database::open(file, length - length % SECTOR)?;
+    Ok(Settings::read(&database)?.meta.get(keys::CLUSTER).and_then(keys::number).unwrap_or_default())
+}
+
 /// Starts reading a bucket that every etcd has. Without it the file would look empty, or open to everybody.
 fn required(database: &Database, bucket: &[u8]) -> Result<Cursor> {
     let missing =

@@ -1,13 +1,34 @@
 //! What a folder holds, by the names in it. Pure.
+//!
+//! A month has millions of pieces. So a catalog knows those of some parts only, and a decision asks for the others.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::names::{Chain, Descent, Part, PieceName, time};
+use super::names::{Descent, Part, PieceName};
+use super::notes::{Branch, Heir, Label, Note, Point};
 use crate::core::backups::place::Found;
 use crate::core::backups::place::name::Name;
 use crate::core::identity::ClusterId;
-use crate::core::limits;
+use crate::core::mvcc::timeline::Timeline;
+
+/// Why a decision has no result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Undecided {
+    /// It needs the pieces of these parts.
+    Unlisted(Vec<Part>),
+    /// The folder does not have what is wanted. The text is a sentence about the folder.
+    Refused(String),
+}
+
+impl Undecided {
+    /// Makes a refusal a value, so that the decision can go on.
+    pub(super) fn caught<T>(result: Result<T, Self>) -> Result<Result<T, String>, Self> {
+        match result {
+            Err(Self::Refused(why)) => Ok(Err(why)),
+            other => other.map(Ok),
+        }
+    }
+}
 
 /// The names in a folder.
 #[derive(Clone, Debug, Default)]
@@ -17,9 +38,13 @@ pub(crate) struct Catalog {
     pub(crate) descents: Vec<Descent>,
     /// Sorted.
     pub(crate) parts: Vec<Part>,
-    /// The pieces of each chain, as runs without a missing piece. Empty until the parts were listed.
-    pub(super) runs: BTreeMap<Chain, Vec<Vec<PieceName>>>,
-    /// All files except descents.
+    /// The pieces of some parts, by number. Decisions expect those of [`Catalog::ends`].
+    pub(crate) listed: BTreeMap<Part, Vec<PieceName>>,
+    pub(crate) timelines: BTreeMap<Branch, Timeline>,
+    pub(super) labels: BTreeMap<Name, Label>,
+    pub(super) heirs: Vec<Heir>,
+    pub(super) abandoned: Vec<Point>,
+    /// All files except descents and notes.
     pub(crate) files: Vec<Found>,
 }
 
@@ -30,35 +55,59 @@ impl Catalog {
         files.retain(|file| Descent::parse(&file.name).is_none());
         let mut parts: Vec<Part> = folders.iter().filter_map(|name| Part::parse(name)).collect();
         parts.sort_unstable();
-        Self { backups, descents, parts, runs: BTreeMap::new(), files }
+        Self { backups, descents, parts, files, ..Self::default() }
     }
 
-    pub(super) fn set_pieces(&mut self, mut pieces: Vec<PieceName>) {
-        pieces.sort_unstable();
-        let chains = pieces.chunk_by(|a, b| a.part.chain == b.part.chain);
-        self.runs = chains.filter_map(|all| Some((all.first()?.part.chain, runs(all.to_vec())))).collect();
-    }
-
-    /// Returns cluster, time and revision of every upload.
-    fn uploads(&self) -> impl Iterator<Item = (ClusterId, u64, i64)> {
-        let backups = self.backups.iter().map(|name| (name.cluster, name.millis(), name.revision));
-        let pieces = self.runs.values().flatten().flatten();
-        backups.chain(pieces.map(|piece| (piece.part.chain.cluster, piece.millis, piece.to)))
-    }
-
-    /// Returns the highest revision of any upload; 0 if there is none.
-    pub(super) fn highest(&self) -> i64 {
-        self.uploads().map(|(_, _, revision)| revision).max().unwrap_or(0)
-    }
-
-    /// Returns time and revision of the newest upload of each cluster.
-    pub(super) fn clusters(&self) -> BTreeMap<ClusterId, (u64, i64)> {
-        let mut clusters = BTreeMap::new();
-        for (cluster, millis, revision) in self.uploads() {
-            let newest = clusters.entry(cluster).or_insert((millis, revision));
-            *newest = (millis, revision).max(*newest);
+    pub(crate) fn add(&mut self, note: Note) {
+        match note {
+            Note::Timeline(timeline) => self.timelines.extend([(Branch::of(&timeline), timeline)]),
+            Note::Label(name, label) => self.labels.extend([(name, label)]),
+            Note::Heir(heir) => self.heirs.push(heir),
+            Note::Abandoned(point) => self.abandoned.push(point),
         }
-        clusters
+    }
+
+    /// Returns the parts after which a leader has stopped or paused. They show how far each history goes.
+    pub(crate) fn ends(&self) -> impl Iterator<Item = Part> {
+        self.parts.chunk_by(|before, next| next.continues(before)).filter_map(<[_]>::last).copied()
+    }
+
+    /// Asks for those of these parts that were not listed yet.
+    pub(super) fn require(&self, parts: impl Iterator<Item = Part>) -> Result<(), Undecided> {
+        let missing: Vec<Part> = parts.filter(|part| !self.listed.contains_key(part)).collect();
+        if missing.is_empty() { Ok(()) } else { Err(Undecided::Unlisted(missing)) }
+    }
+
+    pub(super) fn pieces(&self, part: Part) -> Result<&[PieceName], Undecided> {
+        self.listed.get(&part).map(Vec::as_slice).ok_or_else(|| Undecided::Unlisted(vec![part]))
+    }
+
+    pub(super) fn branch_of(&self, backup: &Name) -> Branch {
+        Branch {
+            cluster: backup.cluster,
+            timeline: self.labels.get(backup).map_or(0, |label| label.timeline),
+        }
+    }
+
+    /// Returns branch, revision and time of the last piece of each end.
+    pub(super) fn last_pieces(&self) -> impl Iterator<Item = (Point, u64)> {
+        self.ends().map(|part| match self.listed.get(&part).and_then(|pieces| pieces.last()) {
+            Some(last) => (part.branch().at(last.to), last.millis),
+            None => (part.branch().at(part.revision), 0),
+        })
+    }
+
+    /// Returns branch, revision and time of the backups, and of the last piece of each end.
+    pub(super) fn uploads(&self) -> impl Iterator<Item = (Point, u64)> {
+        let backups = self.backups.iter().map(|name| (self.branch_of(name).at(name.revision), name.millis()));
+        backups.chain(self.last_pieces())
+    }
+
+    /// Returns the highest revision that a cluster has uploaded, or any cluster; 0 if there is none.
+    pub(crate) fn highest(&self, of: Option<ClusterId>) -> i64 {
+        let own =
+            self.uploads().filter(|(point, _)| of.is_none_or(|cluster| cluster == point.branch.cluster));
+        own.map(|(point, _)| point.revision).max().unwrap_or(0)
     }
 
     /// Returns whether a cluster has left anything in the folder.
@@ -68,57 +117,13 @@ impl Catalog {
             || self.descents.iter().any(|descent| descent.cluster == cluster)
     }
 
-    /// Returns the clusters with uploads, each before the one that descends from it.
-    ///
-    /// # Errors
-    /// A list of the clusters, if there is no such order.
-    pub(super) fn lineage(&self) -> Result<Vec<ClusterId>, String> {
-        let clusters = self.clusters();
-        let mut order: Vec<_> = clusters.keys().map(|id| (self.ancestors(*id, &clusters), *id)).collect();
-        order.sort_by_key(|(ancestors, id)| (ancestors.len(), clusters.get(id).copied()));
-        if order.is_sorted_by(|(_, earlier), (ancestors, _)| ancestors.contains(earlier)) {
-            return Ok(order.into_iter().map(|(_, id)| id).collect());
-        }
-        let show = |(id, (millis, revision))| format!("{id} (until {}, revision {revision})", time(millis));
-        Err(clusters.into_iter().map(show).collect::<Vec<_>>().join(", "))
+    /// Returns whether the folder says that one cluster has taken the place of another.
+    pub(crate) fn descends(&self, cluster: ClusterId, parent: ClusterId) -> bool {
+        self.descents.iter().any(|known| (known.cluster, known.parent) == (cluster, parent))
     }
 
-    fn ancestors(&self, of: ClusterId, clusters: &BTreeMap<ClusterId, (u64, i64)>) -> BTreeSet<ClusterId> {
-        // A parent that went on afterwards was copied, not replaced.
-        let has_ended = |descent: &&Descent| {
-            let latest = descent.millis.saturating_add(limits::CLOCK_SKEW.as_millis() as u64);
-            clusters.get(&descent.parent).is_none_or(|(millis, _)| *millis <= latest)
-        };
-        let (mut found, mut open) = (BTreeSet::new(), vec![of]);
-        while let Some(cluster) = open.pop() {
-            let own = self.descents.iter().filter(|descent| descent.cluster == cluster).filter(has_ended);
-            open.extend(own.map(|descent| descent.parent).filter(|parent| found.insert(*parent)));
-        }
-        found
+    /// Returns whether the folder has a timeline that continues this one.
+    pub(crate) fn is_continued(&self, branch: Branch) -> bool {
+        self.timelines.values().any(|next| (next.cluster, next.parent) == (branch.cluster, branch.timeline))
     }
-}
-
-/// Orders the pieces of a chain. Like a log of Raft, it is read backwards from the end of the newest term. That leaves
-/// out what a deposed leader has uploaded late.
-fn runs(mut pieces: Vec<PieceName>) -> Vec<Vec<PieceName>> {
-    let Some(mut next) = pieces.iter().copied().max_by_key(|piece| (piece.part.term, piece.number, piece.to))
-    else {
-        return Vec::new();
-    };
-    pieces.retain(|piece| piece.number < next.number);
-    pieces.sort_unstable_by_key(|piece| Reverse((piece.number, piece.part.term, piece.to)));
-    let (mut runs, mut run) = (Vec::new(), vec![next]);
-    for rivals in pieces.chunk_by(|a, b| a.number == b.number) {
-        let linked = rivals.iter().find(|piece| piece.number + 1 == next.number && piece.to == next.from);
-        let Some(piece) = linked.or_else(|| rivals.iter().find(|piece| piece.to <= next.from)) else {
-            continue;
-        };
-        if linked.is_none() {
-            runs.push(std::mem::take(&mut run));
-        }
-        run.push(*piece);
-        next = *piece;
-    }
-    runs.push(run);
-    runs.into_iter().rev().map(|run| run.into_iter().rev().collect()).collect()
 }

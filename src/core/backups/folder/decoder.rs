@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::names::PieceName;
 use crate::core::backups::wire::{self, Field};
 use crate::core::limits;
-use crate::core::proto::changes::{Piece, Rest, Users};
+use crate::core::proto::changes::{Moment, Piece, Rest, Users};
 use crate::core::proto::content::{Change, Item};
 
 /// First bytes of a piece. The digit is the version of the format.
@@ -71,6 +71,9 @@ pub(crate) struct Decoder {
     /// Mark of the revision before them.
     pub(super) mark: Option<u32>,
     pub(super) small: Small,
+    /// The time whose moment is looked for, and the last moment up to it.
+    until: u64,
+    pub(super) moment: Option<Moment>,
     /// The fields that are no lists.
     head: Piece,
     /// Revisions of the first and of the last change.
@@ -90,6 +93,11 @@ impl Decoder {
     /// Creates a decoder that keeps the changes after the revision `from` up to `to`.
     pub(super) fn keeping(from: i64, to: i64) -> Self {
         Self { kept: (from, to), ..Self::default() }
+    }
+
+    /// Creates a decoder that looks for the last moment up to a time.
+    pub(super) fn until(millis: u64) -> Self {
+        Self { until: millis, ..Self::default() }
     }
 
     /// Decodes the next bytes. Returns false if the piece is damaged, so that the rest need not be read.
@@ -189,6 +197,7 @@ impl Decoder {
     fn of_piece(&mut self, field: &Bytes) -> Result<(), String> {
         self.head.merge(field.clone()).map_err(|error| error.to_string())?;
         self.small.named.extend(self.head.named.pop().map(|lease| (lease.id, lease.ttl)));
+        self.moment = self.head.moments.pop().filter(|moment| moment.millis <= self.until).or(self.moment);
         let Some(change) = self.head.changes.pop() else { return Ok(()) };
         let revision = change.revision;
         let (first, last) = self.revisions.unwrap_or((revision, revision));

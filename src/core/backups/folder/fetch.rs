@@ -1,23 +1,22 @@
-//! Reads a folder: its names, and the uploads that lead to a state.
+//! Downloads the uploads that lead to a state.
 
 use std::ops::Range;
 
-use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 
+use super::at::Wanted;
 use super::catalog::Catalog;
-use super::choice::{Choice, Wanted, choose, last_reachable};
+use super::choice::{Choice, choose};
 use super::decoder::Decoder;
-use super::names::{Descent, Part, PieceName, time};
+use super::line::last_reachable;
+use super::lineage::Lineage;
+use super::names::{PieceName, time};
 use super::replay::{Later, Sum};
+use super::requests::{Folder, hedged, refused};
 use super::saved::{Origin, Saved};
 use crate::core::backups::place::name::Name;
 use crate::core::backups::place::{Place, PlaceError, Places, Remedy, Scratch, Spool};
-use crate::core::identity::ClusterId;
 use crate::core::limits;
-
-/// Number of small requests to a folder that run at the same time.
-const REQUESTS: usize = 8;
 
 /// Why there is no saved state.
 #[derive(Debug, thiserror::Error)]
@@ -29,51 +28,7 @@ pub(crate) enum FetchError {
     Place(#[from] PlaceError),
 }
 
-fn refused(place: &Place, reason: impl Into<String>) -> PlaceError {
-    PlaceError { place: place.to_string(), reason: reason.into(), remedy: Remedy::Change }
-}
-
-/// A folder of backups.
-#[derive(Clone, Debug)]
-pub(crate) struct Folder {
-    pub(crate) places: Places,
-    pub(crate) place: Place,
-}
-
 impl Folder {
-    /// Returns the place of an upload or a part.
-    pub(crate) fn at(&self, name: &impl ToString) -> Place {
-        self.place.join(&name.to_string())
-    }
-
-    /// Returns the names in the folder, without those of pieces.
-    pub(crate) async fn glance(&self) -> Result<Catalog, PlaceError> {
-        let listing = self.places.contents(&self.place).await?;
-        Ok(Catalog::new(listing.files, &listing.folders))
-    }
-
-    /// Returns all names in the folder.
-    pub(crate) async fn catalog(&self) -> Result<Catalog, PlaceError> {
-        let mut catalog = self.glance().await?;
-        let lists = futures::stream::iter(catalog.parts.clone()).map(|part| self.pieces(part));
-        catalog.set_pieces(lists.buffer_unordered(REQUESTS).try_concat().await?);
-        Ok(catalog)
-    }
-
-    /// Returns the pieces of a part, by number.
-    pub(crate) async fn pieces(&self, part: Part) -> Result<Vec<PieceName>, PlaceError> {
-        // Retention may have removed it meanwhile, which this call allows.
-        let files = self.places.list_after(&self.at(&part), "").await?;
-        Ok(files.iter().filter_map(|file| PieceName::parse(part, &file.name)).collect())
-    }
-
-    /// Reads a piece, and keeps none of its changes.
-    pub(crate) async fn read(&self, piece: PieceName) -> Result<Decoder, PlaceError> {
-        let (mut content, mut read) = (self.places.read(&self.at(&piece)).await?, Decoder::default());
-        while content.try_next().await?.is_some_and(|bytes| read.feed(&bytes)) {}
-        Ok(read)
-    }
-
     /// Reads a piece, and copies the changes that `read` keeps to `scratch`. Returns where they are.
     async fn copy(
         &self,
@@ -81,7 +36,8 @@ impl Folder {
         mut read: Decoder,
         scratch: &Scratch,
     ) -> Result<(Decoder, Vec<Range<u64>>), PlaceError> {
-        let (mut content, mut portions) = (self.places.read(&self.at(&piece)).await?, Vec::new());
+        let (place, mut portions) = (self.at(&piece), Vec::new());
+        let mut content = hedged(limits::FOLDER_PATIENCE, || self.places.read(&place)).await?;
         let mut has_more = true;
         while has_more {
             has_more = content.try_next().await?.is_some_and(|bytes| read.feed(&bytes));
@@ -92,58 +48,66 @@ impl Folder {
         Ok((read, portions))
     }
 
-    /// Records that a cluster descends from those of `parents` that have used the folder, unless it says so already.
-    pub(crate) async fn note_descent(
-        &self,
-        catalog: &Catalog,
-        cluster: ClusterId,
-        parents: &[ClusterId],
-        millis: u64,
-    ) -> Result<(), PlaceError> {
-        for parent in parents.iter().copied().filter(|parent| *parent != cluster && catalog.knows(*parent)) {
-            if !catalog.descents.iter().any(|known| (known.cluster, known.parent) == (cluster, parent)) {
-                self.places.put(&self.at(&Descent { cluster, millis, parent }), Bytes::new()).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn fetch(&self, wanted: Wanted, spool: &Spool) -> Result<Saved, FetchError> {
-        let catalog = self.catalog().await?;
+    async fn fetch(&self, wanted: Wanted, now: u64, spool: &Spool) -> Result<Saved, FetchError> {
+        let mut catalog = self.catalog().await?;
         // Hidden files belong to other programs, and unfinished ones are no backups.
         let is_backup = |name: &str| !name.starts_with('.') && name.strip_suffix(".part").is_none();
         let others =
             catalog.files.iter().filter(|file| is_backup(&file.name) && Name::parse(&file.name).is_none());
-        let other = others.max_by_key(|file| file.modified_millis);
-        if catalog.clusters().is_empty() {
+        let other = others.max_by_key(|file| file.modified_millis).cloned();
+        if catalog.backups.is_empty() && catalog.listed.values().all(Vec::is_empty) {
             let other = other.ok_or_else(|| FetchError::Empty(self.place.clone()))?;
             return Ok(fetch_file(&self.places, &self.at(&other.name), wanted, spool).await?);
         }
-        let choice = choose(&catalog, wanted).map_err(|reason| refused(&self.place, reason))?;
-        let mut warnings = Vec::new();
-        if let Some(other) = other.filter(|file| wanted.at.is_none() && file.modified_millis > choice.millis)
-        {
+        let mut choice =
+            self.decide(&mut catalog, |catalog| choose(&Lineage::new(catalog), wanted, now)).await?;
+        let millis = self.extend(&mut choice, wanted.at.and_then(|at| at.millis(now))).await?;
+        let mut warnings = Vec::from_iter(warning(&catalog, &choice).filter(|_| wanted == Wanted::default()));
+        let latest = millis.max(choice.stretch.backup.millis());
+        if let Some(other) = other.filter(|file| wanted.at.is_none() && file.modified_millis > latest) {
             warnings.push(format!("{:?} is newer, but no automatic backup; name it to use it", other.name));
         }
-        let highest = catalog.highest();
-        if wanted == Wanted::default() && highest > choice.revision {
-            let revision = choice.revision;
-            warnings
-                .push(format!("the newest upload has revision {revision}, but an older one has {highest}"));
-        }
-        let file = self.places.fetch(&self.at(&choice.backup), spool).await?;
-        let later = if choice.pieces.is_empty() { None } else { Some(self.later(&choice, spool).await?) };
-        let origin = Some(Origin { cluster: choice.heir, millis: choice.millis, highest });
+        let highest = catalog.highest(None);
+        drop(catalog);
+        let file = self.places.fetch(&self.at(&choice.stretch.backup), spool).await?;
+        let later =
+            if choice.stretch.pieces.is_empty() { None } else { Some(self.later(&choice, spool).await?) };
+        let follows = if later.as_ref().is_some_and(|later| later.sum.is_open) {
+            0
+        } else {
+            choice.stretch.label.follows
+        };
+        let origin = Some(Origin { cluster: choice.tip.branch.cluster, millis, highest, follows });
         Ok(Saved { file, later, origin, warnings })
+    }
+
+    /// Adds the changes of the next piece that were made up to a time. Returns the time of the chosen state.
+    async fn extend(&self, choice: &mut Choice, until: Option<u64>) -> Result<u64, PlaceError> {
+        let millis = choice.stretch.millis();
+        let Some((next, until)) = choice.next.filter(|next| next.to > next.from).zip(until) else {
+            return Ok(millis);
+        };
+        let read = self.read_until(next, until).await?;
+        let damaged =
+            |why| refused(&self.at(&next), format!("it {why}. {}", choice.stretch.last_reachable()));
+        read.verify(&next).map_err(damaged)?;
+        let Some(moment) = read.moment.filter(|moment| (next.from + 1..=next.to).contains(&moment.revision))
+        else {
+            return Ok(millis);
+        };
+        choice.stretch.pieces.push(next);
+        choice.revision = moment.revision;
+        Ok(moment.millis)
     }
 
     /// Verifies the pieces, and copies their changes to the spool.
     async fn later(&self, choice: &Choice, spool: &Spool) -> Result<Later, PlaceError> {
-        let (first, scratch) = (choice.backup, &self.places.scratch(spool).await?);
+        let (first, scratch) = (choice.stretch.backup, &self.places.scratch(spool).await?);
         let copy = |name| async move {
             (name, self.copy(name, Decoder::keeping(first.revision, choice.revision), scratch).await)
         };
-        let mut reads = futures::stream::iter(choice.pieces.clone()).map(copy).buffered(REQUESTS);
+        let mut reads =
+            futures::stream::iter(choice.stretch.pieces.clone()).map(copy).buffered(limits::FOLDER_REQUESTS);
         let (mut sum, mut portions) = (Sum::new(first.revision, choice.revision), Vec::new());
         let mut before = None::<PieceName>;
         while let Some((name, copied)) = reads.next().await {
@@ -161,15 +125,31 @@ impl Folder {
     }
 }
 
-/// Fetches a backup, or the wanted state of a folder.
+/// Returns a warning if the newest state is not the one with the highest revision, or the latest backup not the newest.
+fn warning(catalog: &Catalog, choice: &Choice) -> Option<String> {
+    let (backup, revision) = (choice.stretch.backup, choice.revision);
+    let highest = catalog.highest(Some(backup.cluster));
+    if highest > revision {
+        return Some(format!("the newest upload has revision {revision}, but another one has {highest}"));
+    }
+    let is_later = |name: &&Name| {
+        name.cluster == backup.cluster && name.seconds > backup.seconds && name.revision < backup.revision
+    };
+    // Only a label tells a wrong clock from a rollback.
+    let later = catalog.backups.iter().filter(is_later).find(|name| !catalog.labels.contains_key(name))?;
+    Some(format!("{later} has a later time, but a lower revision; name it to use it"))
+}
+
+/// Fetches a backup, or the wanted state of a folder. `now` is the time of day.
 pub(crate) async fn fetch(
     places: &Places,
     place: &Place,
     wanted: Wanted,
+    now: u64,
     spool: &Spool,
 ) -> Result<Saved, FetchError> {
     if places.is_folder(place).await? {
-        return Folder { places: places.clone(), place: place.clone() }.fetch(wanted, spool).await;
+        return Folder { places: places.clone(), place: place.clone() }.fetch(wanted, now, spool).await;
     }
     Ok(fetch_file(places, place, wanted, spool).await?)
 }
@@ -191,10 +171,13 @@ async fn fetch_file(
     let (folder, name) = text.rsplit_once('/').unwrap_or((".", &text));
     // A packed copy is the same backup.
     let Some(name) = Name::parse(name.strip_suffix(".gz").unwrap_or(name)) else { return Ok(saved) };
-    let mut highest = name.revision;
+    let (mut highest, mut follows) = (name.revision, 0);
     if let Some(folder) = format!("{folder}/").parse().ok().filter(Place::may_be_folder) {
         match (Folder { places: places.clone(), place: folder }).catalog().await {
-            Ok(catalog) => highest = highest.max(catalog.highest()),
+            Ok(catalog) => {
+                highest = highest.max(catalog.highest(None));
+                follows = catalog.labels.get(&name).map_or(0, |label| label.follows);
+            }
             // Credentials may allow only this object.
             Err(error) if error.remedy == Remedy::Change => {
                 saved.warnings.push(format!("the revisions of newer backups are not known: {error}"));
@@ -202,6 +185,6 @@ async fn fetch_file(
             Err(error) => return Err(error),
         }
     }
-    saved.origin = Some(Origin { cluster: name.cluster, millis: name.millis(), highest });
+    saved.origin = Some(Origin { cluster: name.cluster, millis: name.millis(), highest, follows });
     Ok(saved)
 }

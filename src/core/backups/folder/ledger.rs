@@ -1,6 +1,6 @@
 //! Finds the changes of leases and users, which the history does not have. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::core::backups::snapshot::SmallItems;
 use crate::core::mvcc::lease::Granted;
@@ -8,12 +8,9 @@ use crate::core::mvcc::{SavedState, State};
 use crate::core::proto::changes::{Rest, Users};
 use crate::core::proto::content::Lease;
 
-/// Time to live in seconds of a lease that has ended already. The deletion of its keys follows in the chain.
-const ENDED_TTL: i64 = 1;
-
 /// Leases and users at the last look.
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
+pub(super) struct Ledger {
     /// Times to live by id.
     leases: BTreeMap<i64, i64>,
     newest: Granted,
@@ -22,8 +19,8 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Returns what has changed since the last call. The first call returns everything.
-    pub(crate) fn look(&mut self, state: &State) -> Rest {
+    /// Returns what has changed since the last call, and the leases that have ended. The first call returns everything.
+    pub(super) fn look(&mut self, state: &State) -> (Rest, Vec<Lease>) {
         let (leases, auth) = (state.leases(), state.auth());
         let is_whole = self.users.is_none();
         let granted: Vec<Lease> = if is_whole {
@@ -38,7 +35,9 @@ impl Ledger {
             // Both are ordered by id, and the ledger has every lease of the state.
             let mut existing = leases.iter().map(|(id, _)| id).peekable();
             ended.extend(
-                self.leases.extract_if(.., |id, _| existing.next_if_eq(id).is_none()).map(|(id, _)| id),
+                self.leases
+                    .extract_if(.., |id, _| existing.next_if_eq(id).is_none())
+                    .map(|(id, ttl)| Lease { id, ttl }),
             );
         }
         let now = (auth.revision(), auth.is_enabled());
@@ -47,14 +46,15 @@ impl Ledger {
             revision: auth.revision(),
             items: SmallItems::new(SavedState { auth: auth.clone(), ..SavedState::default() }).collect(),
         });
-        Rest { is_whole, granted, ended, users }
+        (Rest { is_whole, granted, ended: ended.iter().map(|lease| lease.id).collect(), users }, ended)
     }
 
-    /// Returns the leases that changes up to the last look name. Adds those that have ended to `rest`.
-    pub(crate) fn named(&self, ids: &BTreeSet<i64>, rest: &mut Rest) -> Vec<Lease> {
-        rest.ended.extend(ids.iter().filter(|id| !self.leases.contains_key(id)));
-        ids.iter()
-            .map(|id| Lease { id: *id, ttl: self.leases.get(id).copied().unwrap_or(ENDED_TTL) })
-            .collect()
+    /// Makes the next look return everything.
+    pub(super) fn repeat(&mut self) {
+        self.users = None;
+    }
+
+    pub(super) fn ttl(&self, id: i64) -> Option<i64> {
+        self.leases.get(&id).copied()
     }
 }

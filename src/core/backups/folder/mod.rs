@@ -1,40 +1,59 @@
 //! The folder of automatic backups: full backups, the changes between them, and the way to any state that they hold.
-//! `docs/design/changes.md` has the design.
+//! `docs/design/changes.md` has the design. Only `requests` and `fetch` act; the others decide.
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `names` | names of chains, their parts and pieces, and descents |
-//! | `piece` | the format of a piece |
-//! | `decoder` | reads a piece as its bytes arrive |
-//! | `ledger` | the changes of leases and users that go into a piece |
-//! | `catalog` | what a folder holds, and which cluster descends from which |
-//! | `choice` | the uploads that lead to a time or a revision |
-//! | `replay` | a full backup and pieces as one content |
-//! | `saved` | a state on this machine, and the forms in which it is read |
-//! | `fetch` | the requests to a folder |
+//! | `names`, `notes` | names of chains, parts, pieces and descents; the empty files that tell the lineage |
+//! | `piece`, `decoder` | the format of a piece, and its reading as its bytes arrive |
+//! | `catalog` | what a folder holds |
+//! | `lineage` | which history continues which, and which one a restore takes |
+//! | `line` | the backups and pieces of one history |
+//! | `times` | the times that select a state |
+//! | `at`, `choice` | what a user asks for, and the uploads that lead to it |
+//! | `audit`, `retention` | whether a restore gives a cluster's newest upload; what may be removed |
+//! | `ledger`, `backlog`, `tip` | what goes into the next pieces, and their names |
+//! | `replay`, `saved` | a full backup and pieces as one content; a state on this machine |
+//! | `requests`, `fetch` | the requests to a folder; the download of a state |
 //! | `trouble` | failed uploads as events |
 
 // Only the command line lists and exports.
 #![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
 
+mod at;
+mod audit;
+mod backlog;
 mod catalog;
 mod choice;
 mod decoder;
 mod fetch;
 mod ledger;
+mod line;
+mod lineage;
 pub(crate) mod names;
+pub(crate) mod notes;
 pub(crate) mod piece;
 mod replay;
+mod requests;
+pub(crate) mod retention;
 mod saved;
 #[cfg(test)]
 mod tests;
+mod times;
+mod tip;
 mod trouble;
 
+pub(crate) use at::{At, Only, Wanted};
+pub(crate) use audit::{Expected, Verdict, audit};
+pub(crate) use backlog::{Backlog, Batch};
 pub(crate) use catalog::Catalog;
-pub(crate) use choice::{At, Reach, Wanted, parse_cluster, reachable};
-pub(crate) use fetch::{FetchError, Folder, fetch};
-pub(crate) use ledger::Ledger;
+pub(crate) use choice::reachable;
+pub(crate) use fetch::{FetchError, fetch};
+pub(crate) use line::Line;
+pub(crate) use lineage::Lineage;
+pub(crate) use requests::Folder;
 pub(crate) use saved::Saved;
 #[cfg(feature = "simulation")]
 pub(crate) use saved::existing;
+pub(crate) use times::Reach;
+pub(crate) use tip::Tip;
 pub(crate) use trouble::Uploads;

@@ -4,28 +4,31 @@ use std::fmt;
 
 use chrono::{DateTime, NaiveDateTime, SecondsFormat, Utc};
 
+use super::notes::Branch;
 use crate::core::backups::place::name::Name;
 use crate::core::identity::ClusterId;
+use crate::core::limits;
+use crate::core::mvcc::timeline::GENERATION;
 
 /// Time in UTC, to the millisecond.
 const TIME: &str = "%Y%m%dT%H%M%S%.3fZ";
 
-/// The changes of one cluster without a gap, from a revision on. The order within a cluster is that of time.
+/// The changes of one cluster without a gap, from a revision on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Chain {
     pub(crate) cluster: ClusterId,
-    /// Time of its start. All times are in milliseconds since the Unix epoch.
+    /// Time of its start, and above that of the chain before it. All times are in milliseconds since the Unix epoch.
     pub(crate) millis: u64,
     /// Revision of the store at its start.
     pub(crate) revision: i64,
 }
 
 /// A subfolder with consecutive pieces of one leader, for example
-/// `setstone-5f2a9c0d11e04b7a-20260131T060000.250Z-r4711-t3-n1000-r9200.changes`.
+/// `setstone-5f2a9c0d11e04b7a-20260131T060000.250Z-r4711-t3482910576-n1000-r9200.changes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Part {
     pub(crate) chain: Chain,
-    /// Term of the leader.
+    /// Timeline of the leader; before level 4, its term.
     pub(crate) term: u64,
     /// Number of its first piece.
     pub(crate) number: u64,
@@ -61,11 +64,6 @@ impl Chain {
     pub(crate) fn precedes(&self, backup: &Name) -> bool {
         backup.cluster == self.cluster && self.millis <= backup.millis() && self.revision <= backup.revision
     }
-
-    /// Returns the chain that continues a full backup.
-    pub(crate) fn of(backup: &Name, chains: impl IntoIterator<Item = Self>) -> Option<Self> {
-        chains.into_iter().filter(|chain| chain.precedes(backup)).max()
-    }
 }
 
 impl fmt::Display for Part {
@@ -77,12 +75,22 @@ impl fmt::Display for Part {
 }
 
 impl Part {
+    pub(crate) fn branch(&self) -> Branch {
+        Branch { cluster: self.chain.cluster, timeline: if self.term < GENERATION { 0 } else { self.term } }
+    }
+
+    /// Returns whether the same leader began this part only because `before` was full.
+    pub(super) fn continues(&self, before: &Self) -> bool {
+        (self.chain, self.term) == (before.chain, before.term)
+            && self.number.checked_sub(before.number) == Some(limits::PART_PIECES)
+    }
+
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut words = text.strip_prefix("setstone-")?.strip_suffix(".changes")?.split('-');
         let (cluster, millis) = (cluster(words.next()?)?, millis(words.next()?)?);
-        let chain = Chain { cluster, millis, revision: after('r', words.next()?)? };
-        let (term, number) = (after('t', words.next()?)?, after('n', words.next()?)?);
-        let part = Self { chain, term, number, revision: after('r', words.next()?)? };
+        let chain = Chain { cluster, millis, revision: after("r", words.next()?)? };
+        let (term, number) = (after("t", words.next()?)?, after("n", words.next()?)?);
+        let part = Self { chain, term, number, revision: after("r", words.next()?)? };
         (part.to_string() == text).then_some(part)
     }
 }
@@ -96,11 +104,16 @@ impl fmt::Display for PieceName {
 }
 
 impl PieceName {
+    /// Returns whether no piece is missing between `before` and this one.
+    pub(super) fn continues(&self, before: &Self) -> bool {
+        (before.part.chain, before.number + 1, before.to) == (self.part.chain, self.number, self.from)
+    }
+
     /// Parses a name in a subfolder.
     pub(crate) fn parse(part: Part, text: &str) -> Option<Self> {
         let mut words = text.strip_suffix(".piece")?.split('-');
         let (number, millis) = (words.next()?.parse().ok()?, millis(words.next()?)?);
-        let (from, to) = (after('r', words.next()?)?, after('r', words.next()?)?);
+        let (from, to) = (after("r", words.next()?)?, after("r", words.next()?)?);
         let name = Self { part, number, millis, from, to };
         (name.to_string() == format!("{part}/{text}") && from <= to && number < u64::MAX).then_some(name)
     }
@@ -139,6 +152,6 @@ pub(super) fn cluster(word: &str) -> Option<ClusterId> {
     u64::from_str_radix(word, 16).ok().map(ClusterId)
 }
 
-fn after<T: std::str::FromStr>(letter: char, word: &str) -> Option<T> {
+pub(super) fn after<T: std::str::FromStr>(letter: &str, word: &str) -> Option<T> {
     word.strip_prefix(letter)?.parse().ok()
 }

@@ -6,7 +6,7 @@ use prost::Message as _;
 use super::decoder::{Decoder, MAGIC, add_to_mark};
 use super::names::PieceName;
 use crate::core::mvcc::{Event, EventKind};
-pub(crate) use crate::core::proto::changes::{Piece, Rest};
+pub(crate) use crate::core::proto::changes::Piece;
 use crate::core::proto::content::Change;
 
 /// A piece that is being written. Its changes are kept only as bytes.

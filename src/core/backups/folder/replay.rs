@@ -35,18 +35,31 @@ pub(super) struct Sum {
     /// Leases that exist, with the time to live to use if no other is known.
     named: BTreeMap<i64, i64>,
     users: Option<EncodedUsers>,
+    /// Whether the store followed no other one at the last piece.
+    pub(super) is_open: bool,
 }
 
 impl Sum {
     pub(super) fn new(from: i64, to: i64) -> Self {
         let (leases, named) = (BTreeMap::new(), BTreeMap::new());
-        Self { from, to, joint: None, after: None, is_whole: false, leases, named, users: None }
+        Self {
+            from,
+            to,
+            joint: None,
+            after: None,
+            is_whole: false,
+            leases,
+            named,
+            users: None,
+            is_open: false,
+        }
     }
 
     /// Adds the next piece, of which the decoder has kept the revisions of this sum. The error continues a sentence about
     /// it.
     pub(super) fn add(&mut self, name: &PieceName, read: Decoder) -> Result<(), String> {
-        let Piece { before, after, .. } = read.verify(name)?;
+        let Piece { before, after, follows, .. } = read.verify(name)?;
+        self.is_open = follows == 0;
         if differ(std::mem::replace(&mut self.after, after), before) {
             return Err("is foreign: it continues another history than the piece before it".into());
         }

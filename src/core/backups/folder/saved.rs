@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::replay::{Later, read_exactly};
 use crate::core::backups::place::{Fetched, Spool};
-use crate::core::backups::{self, BackupError, Content, Survey, etcd};
+use crate::core::backups::{self, BackupError, Content, Format, Survey, etcd};
 use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::proto::content::{Head, Item};
@@ -20,6 +20,8 @@ pub(crate) struct Origin {
     pub(crate) millis: u64,
     /// Highest revision in the folder. Clients may have seen it.
     pub(crate) highest: i64,
+    /// Id of the cluster that the store followed; 0 if it followed none.
+    pub(crate) follows: u64,
 }
 
 /// A state that can be read as often as needed.
@@ -46,6 +48,24 @@ impl Saved {
     /// Returns the file, if it has the whole state.
     pub(crate) fn file(&self) -> Option<&Fetched> {
         self.later.is_none().then_some(&self.file)
+    }
+
+    /// Returns the cluster that is replaced by one which takes this state; `None` if the file names none. Blocks.
+    pub(crate) fn cluster(&self) -> Result<Option<ClusterId>, BackupError> {
+        let cluster = match self.origin {
+            Some(origin) => origin.cluster,
+            None if backups::recognize(&self.file, self.path())? == Format::Etcd => {
+                ClusterId(etcd::cluster(&self.file, self.path())?)
+            }
+            None => return Ok(None),
+        };
+        Ok((cluster.0 != 0).then_some(cluster))
+    }
+
+    /// Returns [`Saved::exact`] for a store that goes on following another one. Its users count as outdated. Blocks.
+    pub(crate) fn for_following(&self) -> Result<Box<dyn Content>, BackupError> {
+        let content = self.exact()?;
+        Ok(Box::new(Headed(Head { auth_revision: 0, ..*content.head() }, content)))
     }
 
     fn open(&self) -> Result<Box<dyn Content>, BackupError> {

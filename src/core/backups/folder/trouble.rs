@@ -1,10 +1,14 @@
 //! Failures of automatic backups as events of the cluster, which `setstone status` finds by their texts. Pure.
 
-/// What members upload.
+/// What can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Uploads {
     Backups,
     Changes,
+    /// A restore from the folder.
+    Restore,
+    /// The setting of the age of backups.
+    Retention,
 }
 
 impl Uploads {
@@ -12,6 +16,8 @@ impl Uploads {
         match self {
             Self::Backups => "automatic backups fail: ",
             Self::Changes => "uploads of changes fail: ",
+            Self::Restore => "a restore from the folder of backups would not give the newest state: ",
+            Self::Retention => "backups are kept as if --backup-keep-for were not set: ",
         }
     }
 
@@ -20,6 +26,8 @@ impl Uploads {
         match self {
             Self::Backups => "automatic backups work again",
             Self::Changes => "uploads of changes work again",
+            Self::Restore => "a restore from the folder of backups gives the newest state again",
+            Self::Retention => "backups are kept as the settings say again",
         }
     }
 
@@ -28,10 +36,36 @@ impl Uploads {
         format!("{}{why}", self.failing())
     }
 
+    /// Returns the reason for an event about changes. It tells the next leader which writes wait.
+    pub(crate) fn after(revision: i64, why: &str) -> String {
+        format!("after revision {revision}: {why}")
+    }
+
+    /// Returns the revision that [`Uploads::after`] has put into the text of an event.
+    pub(crate) fn revision_in(text: &str) -> Option<i64> {
+        text.strip_prefix(Self::Changes.failing())?
+            .strip_prefix("after revision ")?
+            .split_once(':')?
+            .0
+            .parse()
+            .ok()
+    }
+
+    /// Returns whether two texts of events begin with the same words. Their numbers and details may differ.
+    pub(crate) fn are_alike(one: &str, other: &str) -> bool {
+        let words = |text: &str| {
+            text.split_whitespace()
+                .take(20)
+                .filter(|word| !word.contains(char::is_numeric))
+                .collect::<String>()
+        };
+        words(one) == words(other)
+    }
+
     /// Returns those texts of events that are failures which have not ended. The oldest event comes first.
     pub(crate) fn failures<'a>(texts: &(impl Iterator<Item = &'a str> + Clone)) -> Vec<&'a str> {
         let of = |uploads: Self| uploads.failure(texts.clone(), |text| text);
-        [Self::Backups, Self::Changes].into_iter().filter_map(of).collect()
+        [Self::Backups, Self::Changes, Self::Restore, Self::Retention].into_iter().filter_map(of).collect()
     }
 
     /// Returns the event of a failure that has not ended. The oldest event comes first.

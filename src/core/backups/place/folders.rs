@@ -49,6 +49,13 @@ impl Places {
         }
     }
 
+    /// Fails if a directory is missing. A write must not create it: it may be a mount that went away.
+    pub(crate) async fn check_exists(&self, folder: &Place) -> Result<(), PlaceError> {
+        let Kind::Path(path) = &folder.0 else { return Ok(()) };
+        let (files, path) = (self.files.clone(), path.clone());
+        self.blocking(folder, move || local::is_directory(&*files, &path).map(drop)).await
+    }
+
     /// Removes the files of a folder from the last name to the first, so that a failure leaves the first ones. Then it
     /// removes the directory, unless that has subfolders. A missing directory is no error.
     ///

@@ -222,7 +222,7 @@ impl State {
         let Some(staged) = self.staged.take() else { return Err(Refusal::RestoreUnknown) };
         let mut content = staged.content;
         content.cluster = std::mem::take(&mut self.cluster);
-        (content.restored, content.has_leftovers) = (id, true);
+        (content.restored, content.has_leftovers, content.timeline) = (id, true, self.timeline);
         let former = std::mem::replace(self, content);
         self.former = Some(Box::new(former));
         restored.replaced = true;

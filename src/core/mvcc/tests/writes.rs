@@ -305,6 +305,25 @@ fn events_are_kept_up_to_their_number_and_written_as_they_change() {
 }
 
 #[test]
+fn only_the_first_timeline_that_continues_the_present_one_begins() {
+    use crate::core::identity::ClusterId;
+    use crate::core::mvcc::timeline::Timeline;
+    let mut store = Store::default();
+    let mut begin = |cluster, id, parent| {
+        let next =
+            Timeline { cluster: ClusterId(cluster), id, parent, fork: i64::MAX, ..Timeline::default() };
+        store.apply([Command::Cluster(ClusterCommand::BeginTimeline(next))]);
+        store.reload();
+        store.state.timeline().map(|present| (present.id, present.fork))
+    };
+    assert_eq!(begin(7, 20, 10), None);
+    assert_eq!(begin(7, 10, 0), Some((10, 1)));
+    assert_eq!(begin(7, 11, 0), Some((10, 1)), "a deposed leader comes late");
+    assert_eq!(begin(7, 20, 10), Some((20, 1)));
+    assert_eq!(begin(8, 12, 0), Some((12, 1)), "a recovered cluster begins anew");
+}
+
+#[test]
 fn members_by_hand_are_kept() {
     let mut store = Store::default();
     let add = |url: &str, learner| {

@@ -10,6 +10,7 @@ use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::Command;
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::restore::RestoreCommand;
+use crate::core::mvcc::timeline::TIMELINE_LEVEL;
 
 /// Returns the lowest level whose members can apply `command`.
 pub(crate) fn of(command: &Command) -> Level {
@@ -46,6 +47,7 @@ fn of_cluster(command: &ClusterCommand) -> Level {
             Cause::Held | Cause::Disk => Level::FIRST,
             Cause::Quarantine => QUARANTINE_LEVEL,
         },
+        ClusterCommand::BeginTimeline(_) => TIMELINE_LEVEL,
         ClusterCommand::Marks(_)
         | ClusterCommand::Admit { .. }
         | ClusterCommand::Resize(_)

@@ -16,6 +16,7 @@ use crate::core::metrics::Metrics;
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 use crate::core::mvcc::cluster::Cluster;
 use crate::core::mvcc::command::{Command, Refusal};
+use crate::core::mvcc::timeline::Timeline;
 use crate::core::mvcc::{State, Survey};
 use crate::core::raft::machine::quota_alarm;
 use crate::core::storage;
@@ -36,6 +37,7 @@ pub(crate) struct Figures {
     /// See [`State::history_bytes`].
     pub(crate) history_bytes: u64,
     pub(crate) level: Level,
+    pub(crate) timeline: Option<Timeline>,
     /// See [`State::physically_compacted`].
     physically_compacted: i64,
     is_restoring: bool,
@@ -64,6 +66,8 @@ pub(super) struct Summary {
     figures: Mutex<Figures>,
     cluster: Mutex<Arc<Cluster>>,
     quarantined: watch::Sender<BTreeSet<NodeId>>,
+    /// Whether that set has members. Every read and write asks, and takes no lock for it.
+    has_quarantined: AtomicBool,
     quarantine_sink: OnceLock<AssertUnwindSafe<QuarantineSink>>,
     /// What may refuse a command: the kinds of raised alarms, and the following of another store, as bits. Every
     /// write checks them, and must not wait for apply.
@@ -104,6 +108,7 @@ impl Summary {
             if let Some(AssertUnwindSafe(QuarantineSink(sink))) = self.quarantine_sink.get() {
                 sink(&now);
             }
+            self.has_quarantined.store(!now.is_empty(), Ordering::Release);
             self.quarantined.send_replace(now);
         }
         self.update(state);
@@ -119,6 +124,7 @@ impl Summary {
             lease_keys: state.leases().key_count(),
             history_bytes: state.history_bytes(),
             level: state.cluster().level,
+            timeline: state.timeline(),
             physically_compacted: state.physically_compacted(),
             is_restoring: state.restoring().is_some(),
         };
@@ -160,7 +166,8 @@ impl Machine {
 
     /// Whether a member is in quarantine, because its store differs from that of the majority.
     pub(crate) fn quarantines(&self, member: NodeId) -> bool {
-        self.summary.quarantined.borrow().contains(&member)
+        self.summary.has_quarantined.load(Ordering::Acquire)
+            && self.summary.quarantined.borrow().contains(&member)
     }
 
     /// Calls `sink` with the members in quarantine: now, and while a change is applied. Call it once, before consensus runs.

@@ -156,6 +156,14 @@ impl PeerChannels {
         is_answer(&measured(member, delays, call).await)
     }
 
+    /// Returns the time of day of a member; `None` if it does not tell.
+    pub(in crate::core::raft) async fn time_of(&self, member: NodeId) -> Option<u64> {
+        let (mut client, envelope) = self.connect(member, Lane::Heartbeat).ok()?;
+        let call = client.reach(peer::ReachRequest { envelope: Some(envelope) });
+        let answer = tokio::time::timeout(limits::REQUEST_TIMEOUT, call).await.ok()?.ok()?;
+        Some(answer.into_inner().unix_millis).filter(|millis| *millis > 0)
+    }
+
     /// Whether a large packet reaches a member on the connection of writes, in the time that a write has.
     pub(in crate::core::raft) async fn reach_with_large(&self, member: NodeId) -> bool {
         // HPACK keeps the size of this letter, and every version ignores the header.

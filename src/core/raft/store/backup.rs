@@ -37,6 +37,8 @@ pub struct Backup {
     length: u64,
     /// Revision of the store in the snapshot.
     revision: i64,
+    /// When the store had that revision.
+    pub(crate) taken: tokio::time::Instant,
     /// Number of bytes in the pieces until now, with padding.
     sent: u64,
     /// Bytes that were read, but are not in a piece yet.
@@ -68,6 +70,7 @@ impl Backup {
             source,
             length,
             revision,
+            taken: tokio::time::Instant::now(),
             sent: 0,
             read: BytesMut::new(),
             offset: 0,

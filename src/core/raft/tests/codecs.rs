@@ -233,6 +233,14 @@ fn a_request() -> impl Strategy<Value = Request> {
                 Command::Cluster(ClusterCommand::Add(Adding { peer_urls, learner, most_learners }))
             }
         ),
+        (any::<[u64; 5]>(), any::<[i64; 2]>()).prop_map(
+            |([cluster, id, parent, term, users], [start, fork])| {
+                let cluster = crate::core::identity::ClusterId(cluster);
+                let timeline =
+                    crate::core::mvcc::timeline::Timeline { cluster, id, parent, term, start, fork, users };
+                Command::Cluster(ClusterCommand::BeginTimeline(timeline))
+            }
+        ),
         any::<u16>().prop_map(|ordinal| Command::Cluster(ClusterCommand::Dismiss(ordinal))),
         (any::<u16>(), vec(".{0,20}", 0..3)).prop_map(|(ordinal, peer_urls)| {
             Command::Cluster(ClusterCommand::Expect { ordinal, peer_urls })

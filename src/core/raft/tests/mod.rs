@@ -5,6 +5,7 @@
 
 mod appends;
 mod bad_links;
+mod clocks;
 mod cluster;
 mod codecs;
 mod corruption_tests;

@@ -1,7 +1,7 @@
 //! Consensus, storage, and what keeps a store in shape.
 
 use crate::config::MemberConfig;
-use crate::config::{Backups, duration, parse_cluster};
+use crate::config::{Backups, duration};
 use crate::core::settings::draft::Draft;
 use crate::core::settings::setting::Setting;
 use crate::core::settings::values::{boolean, bytes, choice, interval, number, put, quota, retention, some};
@@ -75,16 +75,16 @@ pub(super) const MAINTENANCE: &[Setting] = &[
     Setting::new("backup-changes", "", |d, text| needs(d, "backup-changes", "backup-to", boolean(text), |config| &mut config.keeping.changes))
         .help("With --backup-to: also upload the changes between two backups, every second. A total loss then costs seconds, and every moment can be restored"),
     Setting::new("backup-keep-for", "TIME", keep_for)
-        .help("With --backup-to: keep what is needed to restore any moment of this time, such as 7d. Older backups are removed, unless --backup-keep is set and keeps them"),
+        .help("With --backup-to: keep what is needed to restore any moment of this time, such as 7d. Older backups are removed, unless --backup-keep is set and keeps them. A time below --backup-every counts as a mistake, and is ignored"),
     Setting::new("backup-keep", "N", |d, text| of_backups(d, "backup-keep", number(text), |backups| &mut backups.keep))
-        .help("With --backup-to: number of backups to keep. Older ones of this cluster are removed")
+        .help("With --backup-to: number of backups to keep; extra ones, as after a restore, do not count. Older ones of this cluster are removed")
         .by_default("14"),
     Setting::new("seed", "WHERE", |d, text| some(&mut d.config.seed, text.parse()))
         .help("Backup that a new cluster starts from, or a folder with backups: a path, https://…, s3://…, gs://… or az://…, the same on all members. On an existing cluster, it has no effect"),
     Setting::new("seed-at", "TIME|REVISION", |d, text| needs(d, "seed-at", "seed", text.parse().map(Some), |config| &mut config.seeding.wanted.at))
-        .help("With a folder as --seed: start from this revision, or from the last upload before this time, such as 2026-01-31T06:00:00Z. Without it, from the newest upload"),
-    Setting::new("seed-cluster", "ID", |d, text| needs(d, "seed-cluster", "seed", parse_cluster(text).map(Some), |config| &mut config.seeding.wanted.cluster))
-        .help("With a folder as --seed: use only the backups of this cluster"),
+        .help("With a folder as --seed: start from this revision, or from the state at this time, such as 2026-01-31T06:00:00Z. Without it, from the newest upload"),
+    Setting::new("seed-cluster", "ID", |d, text| needs(d, "seed-cluster", "seed", text.parse().map(Some), |config| &mut config.seeding.wanted.only))
+        .help("With a folder as --seed: use only the backups of this cluster, or of this history of it"),
     Setting::new("seed-may-be-empty", "", |d, text| needs(d, "seed-may-be-empty", "seed", boolean(text), |config| &mut config.seeding.may_be_empty))
         .help("With a folder as --seed: start empty if the folder holds no backup. So the first installation and one after a total loss have the same settings"),
     Setting::new("seed-revision", "auto|keep|jump", |d, text| put(&mut d.config.seeding.jumps, choice(text, "a choice", &[("auto", None), ("keep", Some(false)), ("jump", Some(true))])))
@@ -112,10 +112,14 @@ fn needs<T: Default + PartialEq>(
 /// Stores the age of backups, which replaces the default of their number.
 fn keep_for(draft: &mut Draft, text: &str) -> Result<(), String> {
     needs(draft, "backup-keep-for", "backup-to", interval(text), |config| &mut config.keeping.keep_for)?;
-    if let (Some(backups), Some(_)) =
-        (&mut draft.config.tuning.maintenance.backups, draft.config.keeping.keep_for)
-    {
-        backups.keep = 1;
+    let MemberConfig { tuning, keeping, .. } = &mut draft.config;
+    match (&mut tuning.maintenance.backups, keeping.keep_for) {
+        (Some(backups), Some(age)) if age < backups.every => {
+            (keeping.keep_for, keeping.too_short) = (None, Some((age, backups.every)));
+            draft.warnings.extend(keeping.mistake().map(|why| format!("backup-keep-for is ignored: {why}")));
+        }
+        (Some(backups), Some(_)) => backups.keep = 1,
+        _ => {}
     }
     Ok(())
 }

@@ -1,0 +1,133 @@
+{{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */}}
+{{- $backup := .Values.backup | default dict }}
+{{- $check := $backup.check | default dict }}
+{{- if $check.schedule }}
+{{- $name := include "setstone.fullname" . }}
+{{- $rbac := .Values.auth.rbac | default dict }}
+{{- $hasTls := .Values.auth.client.secureTransport }}
+{{- $podContext := include "setstone.securityContext" (dict "context" . "value" .Values.podSecurityContext) | fromJson }}
+# Reads all that a restore needs. A failed job means that the backups are unusable, differ or are too old.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  # The name of a CronJob may have 52 characters.
+  {{- $metadata := include "setstone.metadata" (dict "context" .) | fromYaml }}
+  {{- set $metadata "name" (printf "%s-check" ($name | trunc 46 | trimSuffix "-")) | toYaml | nindent 2 }}
+spec:
+  schedule: {{ $check.schedule | quote }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 1
+      # A job that hangs must not keep the next ones from running.
+      activeDeadlineSeconds: 21600
+      template:
+        metadata:
+          # Not those of the members: their services and their budget select by them.
+          labels:
+            app.kubernetes.io/name: {{ include "setstone.name" . }}-check
+            app.kubernetes.io/instance: {{ .Release.Name }}
+            {{ $name }}-client: "true"
+            {{- with merge dict .Values.podLabels .Values.commonLabels }}
+            {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
+            {{- end }}
+          {{- with merge dict .Values.podAnnotations .Values.commonAnnotations }}
+          annotations:
+            {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
+          {{- end }}
+        spec:
+          restartPolicy: Never
+          # It may carry the right to read the bucket.
+          serviceAccountName: {{ include "setstone.serviceAccountName" . }}
+          enableServiceLinks: false
+          {{- with concat (.Values.global.imagePullSecrets | default list) .Values.image.pullSecrets }}
+          imagePullSecrets:
+            {{- range . }}
+            - name: {{ ternary . (get (ternary dict . (kindIs "string" .)) "name") (kindIs "string" .) }}
+            {{- end }}
+          {{- end }}
+          {{- range $field := list "nodeSelector" "tolerations" }}
+          {{- with index $.Values $field }}
+          {{ $field }}:
+            {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
+          {{- end }}
+          {{- end }}
+          {{- with $podContext }}
+          securityContext:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+          containers:
+            - name: check
+              image: {{ include "setstone.image" . }}
+              imagePullPolicy: {{ .Values.image.pullPolicy }}
+              args:
+                - --endpoints={{ ternary "https" "http" $hasTls }}://{{ $name }}.{{ .Release.Namespace }}.svc:{{ .Values.service.ports.client }}
+                {{- if include "setstone.hasUsers" . }}
+                - --user=root
+                {{- end }}
+                - snapshot
+                - status
+                - $(SETSTONE_BACKUP_TO)
+                {{- /* The cluster has compacted the revision of a full backup long before the next one. */}}
+                {{- if $backup.changes }}
+                - --compare
+                {{- end }}
+                {{- with $check.maxAge }}
+                - --max-age={{ . }}
+                {{- end }}
+              envFrom:
+                - configMapRef:
+                    name: {{ $name }}
+                {{- with .Values.extraEnvVarsCM }}
+                - configMapRef:
+                    name: {{ . }}
+                {{- end }}
+                {{- with .Values.extraEnvVarsSecret }}
+                - secretRef:
+                    name: {{ . }}
+                {{- end }}
+              {{- if or (include "setstone.hasUsers" .) .Values.extraEnvVars }}
+              env:
+                {{- if include "setstone.hasUsers" . }}
+                - name: SETSTONE_PASSWORD
+                  valueFrom:
+                    secretKeyRef:
+                      name: {{ $rbac.existingSecret | default (printf "%s-root" $name) }}
+                      key: {{ $rbac.existingSecretPasswordKey }}
+                {{- end }}
+                {{- with .Values.extraEnvVars }}
+                {{- include "setstone.render" (dict "value" . "context" $) | nindent 16 }}
+                {{- end }}
+              {{- end }}
+              {{- with .Values.resources }}
+              resources:
+                {{- toYaml . | nindent 16 }}
+              {{- end }}
+              {{- with include "setstone.securityContext" (dict "context" . "value" .Values.containerSecurityContext) | fromJson }}
+              securityContext:
+                {{- toYaml . | nindent 16 }}
+              {{- end }}
+              volumeMounts:
+                - name: tmp
+                  mountPath: /tmp
+                {{- if $hasTls }}
+                - name: client-tls
+                  mountPath: /tls/client
+                  readOnly: true
+                {{- end }}
+                {{- with .Values.extraVolumeMounts }}
+                {{- include "setstone.render" (dict "value" . "context" $) | nindent 16 }}
+                {{- end }}
+          volumes:
+            - name: tmp
+              emptyDir: {}
+            {{- if $hasTls }}
+            - name: client-tls
+              secret:
+                secretName: {{ include "setstone.tlsSecret" (dict "context" . "port" "client") }}
+                defaultMode: {{ ternary "288 # r--r-----" "292 # r--r--r--" (hasKey $podContext "fsGroup") }}
+            {{- end }}
+            {{- with .Values.extraVolumes }}
+            {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
+            {{- end }}
+{{- end }}

@@ -1,0 +1,63 @@
+//! Whether a restore from a folder gives the newest upload of a cluster. Pure.
+
+use super::at::Wanted;
+use super::catalog::{Catalog, Undecided};
+use super::choice::choose;
+use super::line::Line;
+use super::lineage::Lineage;
+use super::names::PieceName;
+use super::notes::Branch;
+
+/// What a cluster knows to have uploaded.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Expected {
+    pub(crate) revision: i64,
+    pub(crate) piece: Option<PieceName>,
+}
+
+/// What a restore would do. The texts are sentences about the folder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// It gives the newest upload, which has this revision.
+    Sound {
+        revision: i64,
+        /// Revision of the full backup that it reads.
+        backup: i64,
+        /// Whether it reads a copy of this cluster, which has the same keys.
+        is_copy: bool,
+    },
+    /// The cluster's own uploads are incomplete. A new full backup mends that.
+    Broken(String),
+    /// It refuses to choose, or gives another history. That needs an operator.
+    Foreign(String),
+}
+
+/// Asks the code that restores about the history of `own`.
+pub(crate) fn audit(catalog: &Catalog, own: Branch, expected: Expected) -> Result<Verdict, Undecided> {
+    let lineage = Lineage::new(catalog);
+    let line = Line::whole(&lineage, own)?;
+    let stretch = match Undecided::caught(line.newest())? {
+        Ok(Some(stretch)) => stretch,
+        Ok(None) => return Ok(Verdict::Broken("it has no full backup of this cluster".into())),
+        Err(why) => return Ok(Verdict::Broken(why)),
+    };
+    let (revision, backup) = (stretch.revision(), stretch.backup.revision);
+    let is_left_out = |piece: PieceName| piece.to >= backup && !stretch.pieces.contains(&piece);
+    if revision < expected.revision || expected.piece.is_some_and(is_left_out) {
+        return Ok(Verdict::Broken(format!("its newest uploads are missing. {}", stretch.last_reachable())));
+    }
+    let choice = match Undecided::caught(choose(&lineage, Wanted::default(), 0))? {
+        Ok(choice) => choice,
+        Err(why) => return Ok(Verdict::Foreign(why)),
+    };
+    let (tip, has_own_keys) =
+        (choice.tip.branch, lineage.past(own.at(i64::MAX)).contains(lineage.last_change(choice.tip)));
+    if tip.cluster == own.cluster && has_own_keys && choice.revision >= revision {
+        return Ok(Verdict::Sound { revision, backup, is_copy: !line.timelines.contains_key(&tip.timeline) });
+    }
+    Ok(Verdict::Foreign(format!(
+        "it would give the history of another cluster, or of other volumes of this one: {tip}, at revision {}. If that \
+         is not meant, give that cluster a folder of its own, and its history up with `setstone snapshot abandon`",
+        choice.revision
+    )))
+}

@@ -1,0 +1,135 @@
+//! The empty files in the subfolder `lineage`. Their names tell which uploads belong to one history.
+
+use std::fmt;
+
+use super::names::{after, cluster};
+use crate::core::backups::place::name::Name;
+use crate::core::identity::ClusterId;
+use crate::core::mvcc::timeline::{GENERATION, Timeline};
+
+/// Name of the subfolder. Version 0.2 ignores it.
+pub(super) const FOLDER: &str = "lineage";
+
+/// A timeline by its name, for example `5f2a9c0d11e04b7a-t3482910576`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Branch {
+    pub(crate) cluster: ClusterId,
+    /// 0 for all that the cluster has uploaded before its first timeline.
+    pub(crate) timeline: u64,
+}
+
+/// The history of a branch up to a revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Point {
+    pub(crate) branch: Branch,
+    pub(crate) revision: i64,
+}
+
+/// What the name of a full backup does not tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Label {
+    pub(crate) timeline: u64,
+    /// Index of a log entry that the backup includes. It orders the backups of one revision.
+    pub(crate) index: u64,
+    /// Id of the cluster that the store follows; 0 if it follows none.
+    pub(crate) follows: u64,
+}
+
+/// A cluster that has taken the place of another one's history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Heir {
+    pub(crate) cluster: ClusterId,
+    /// Revision up to which it has changed nothing.
+    pub(crate) start: i64,
+    /// The end of that history at the time.
+    pub(crate) of: Point,
+}
+
+/// A file in the subfolder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Note {
+    Timeline(Timeline),
+    Label(Name, Label),
+    Heir(Heir),
+    /// An operator has given up the history whose last change this is.
+    Abandoned(Point),
+}
+
+impl Branch {
+    pub(crate) fn of(timeline: &Timeline) -> Self {
+        Self { cluster: timeline.cluster, timeline: timeline.id }
+    }
+
+    pub(crate) fn at(self, revision: i64) -> Point {
+        Point { branch: self, revision }
+    }
+}
+
+impl fmt::Display for Branch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-t{}", self.cluster, self.timeline)
+    }
+}
+
+/// The subfolder and the name in it.
+impl fmt::Display for Note {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Timeline(timeline @ Timeline { parent, term, start, fork, users, .. }) => {
+                let own = Branch::of(&timeline);
+                write!(f, "{FOLDER}/{own}-term{term}-r{start}-u{users}-from-t{parent}-r{fork}.timeline")
+            }
+            Self::Label(name, Label { timeline, index, follows }) => {
+                write!(f, "{FOLDER}/{name}.t{timeline}-i{index}-{}.label", ClusterId(follows))
+            }
+            Self::Heir(Heir { cluster, start, of }) => {
+                write!(f, "{FOLDER}/{cluster}-r{start}-of-{}-r{}.heir", of.branch, of.revision)
+            }
+            Self::Abandoned(Point { branch, revision }) => {
+                write!(f, "{FOLDER}/{branch}-r{revision}.abandoned")
+            }
+        }
+    }
+}
+
+impl Note {
+    /// Parses a name in the subfolder.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (rest, kind) = text.rsplit_once('.')?;
+        let (backup, rest) = rest.rsplit_once('.').unwrap_or(("", rest));
+        let point = |id, timeline, revision| {
+            Some(Branch { cluster: cluster(id)?, timeline: after("t", timeline)? }.at(after("r", revision)?))
+        };
+        let note = match (kind, &rest.split('-').collect::<Vec<_>>()[..]) {
+            ("timeline", &[id, timeline, term, start, users, "from", parent, fork]) => {
+                let (own, parent) = (point(id, timeline, start)?, point(id, parent, fork)?);
+                // So no timeline descends from itself.
+                (parent.branch.timeline / GENERATION < own.branch.timeline / GENERATION).then_some(())?;
+                Self::Timeline(Timeline {
+                    cluster: own.branch.cluster,
+                    id: own.branch.timeline,
+                    parent: parent.branch.timeline,
+                    term: after("term", term)?,
+                    start: own.revision,
+                    fork: parent.revision,
+                    users: after("u", users)?,
+                })
+            }
+            ("label", &[timeline, index, follows]) => {
+                let timeline = after("t", timeline).filter(|id| *id >= GENERATION)?;
+                Self::Label(
+                    Name::parse(backup)?,
+                    Label { timeline, index: after("i", index)?, follows: cluster(follows)?.0 },
+                )
+            }
+            ("heir", &[id, start, "of", parent, timeline, revision]) => Self::Heir(Heir {
+                cluster: cluster(id)?,
+                start: after("r", start)?,
+                of: point(parent, timeline, revision)?,
+            }),
+            ("abandoned", &[id, timeline, revision]) => Self::Abandoned(point(id, timeline, revision)?),
+            _ => return None,
+        };
+        (note.to_string() == format!("{FOLDER}/{text}")).then_some(note)
+    }
+}

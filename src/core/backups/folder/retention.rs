@@ -1,0 +1,120 @@
+//! Which uploads a cluster removes from its folder. Pure.
+
+use std::time::Duration;
+
+use super::audit::{Expected, Verdict, audit};
+use super::catalog::{Catalog, Undecided};
+use super::line::Line;
+use super::lineage::Lineage;
+use super::names::Part;
+use super::notes::{Branch, Note};
+use crate::core::backups::place::name::Name;
+use crate::core::limits;
+
+/// Which backups stay: those that either rule keeps.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Retention {
+    /// Number of the newest ones. Backups that are closer together than `every` count as one.
+    pub(crate) count: usize,
+    /// Time in which every moment must stay reachable.
+    pub(crate) age: Option<Duration>,
+    pub(crate) every: Duration,
+}
+
+impl Retention {
+    /// Returns how many of the newest backups stay. `seconds` has their times, the newest backup first.
+    pub(super) fn kept(&self, seconds: &[u64]) -> usize {
+        let (mut counted, mut last) = (0, None::<u64>);
+        let by_count = seconds.iter().position(|time| {
+            // Members make their backups a little early or late.
+            if last.is_none_or(|last| last.abs_diff(*time) >= self.every.as_secs() / 10 * 9) {
+                (counted, last) = (counted + 1, Some(*time));
+            }
+            counted >= self.count
+        });
+        // A backup is no younger than the next one, and the largest step may be one of the clock.
+        let (mut later, mut sum, mut largest) = (seconds.first().copied().unwrap_or(0), 0, 0);
+        let by_age = seconds.iter().position(|time| {
+            let step = later.saturating_sub(*time);
+            (later, sum, largest) = (later - step, sum + step, largest.max(step));
+            self.age.is_none_or(|age| sum - largest >= age.as_secs())
+        });
+        by_count.zip(by_age).map_or(seconds.len(), |(count, age)| count.max(age) + 1)
+    }
+}
+
+/// Returns the backups to remove, once `made` is verified; `None` if nothing may be removed, because a restore would
+/// not give this history. Only those before `made` go, so there is a good one even if two members remove backups at once.
+pub(crate) fn old_backups(
+    catalog: &Catalog,
+    own: Branch,
+    made: &Name,
+    retention: Retention,
+) -> Result<Option<Vec<Name>>, Undecided> {
+    if !matches!(
+        audit(catalog, own, Expected { revision: made.revision, piece: None })?,
+        Verdict::Sound { .. }
+    ) {
+        return Ok(None);
+    }
+    let line = Line::whole(&Lineage::new(catalog), own)?;
+    let mut names: Vec<Name> =
+        line.bases.iter().rev().map(|base| base.name).skip_while(|name| name != made).collect();
+    let kept = retention.kept(&names.iter().map(|name| name.seconds).collect::<Vec<_>>());
+    Ok(Some(names.drain(kept..).rev().collect()))
+}
+
+/// Returns the parts of this history that continue none of its backups, oldest first.
+pub(crate) fn old_parts(catalog: &Catalog, own: Branch) -> Result<Vec<Part>, Undecided> {
+    let line = Line::whole(&Lineage::new(catalog), own)?;
+    // A chain that is newer than the backups is about to get its own.
+    let Some(newest) = line.bases.last().and_then(|base| base.chain) else { return Ok(Vec::new()) };
+    let mut old = Vec::new();
+    for (index, steps) in line.chains.iter().enumerate().take(newest + 1) {
+        let oldest = line.bases.iter().find(|base| base.chain == Some(index));
+        let needed =
+            oldest.and_then(|base| line.steps_after(base).first()).map_or(u64::MAX, |step| step.part.number);
+        let chain = steps.first().map(|step| step.part.chain);
+        let parts = catalog.parts.iter().filter(|part| Some(part.chain) == chain && part.number < needed);
+        // What a timeline has after a fork belongs to another history.
+        old.extend(parts.filter(|part| {
+            line.timelines.get(&part.branch().timeline).is_some_and(|last| end_of(catalog, part) <= *last)
+        }));
+    }
+    Ok(old)
+}
+
+/// Returns the last revision in a part.
+fn end_of(catalog: &Catalog, part: &Part) -> i64 {
+    let next = catalog
+        .parts
+        .get(catalog.parts.partition_point(|other| other <= part))
+        .filter(|next| next.continues(part));
+    let listed = || Some(catalog.listed.get(part)?.last()?.to);
+    next.map(|next| next.revision).or_else(listed).unwrap_or(part.revision)
+}
+
+/// Returns the notes of this history that no upload needs any more.
+pub(crate) fn old_notes(catalog: &Catalog, own: Branch) -> Result<Vec<Note>, Undecided> {
+    let line = Line::whole(&Lineage::new(catalog), own)?;
+    let Some(newest) = line.bases.last().map(|base| base.label) else { return Ok(Vec::new()) };
+    // A later label belongs to a backup that is being written.
+    let labels = catalog.labels.iter().filter(|(name, label)| {
+        name.cluster == own.cluster
+            && line.timelines.contains_key(&label.timeline)
+            && (label.timeline, label.index) < (newest.timeline, newest.index)
+            && !catalog.backups.contains(name)
+    });
+    let used = catalog.uploads().map(|(point, _)| point.branch);
+    let used = used
+        .filter(|branch| branch.cluster == own.cluster && line.timelines.contains_key(&branch.timeline))
+        .min();
+    let timelines =
+        line.timelines.keys().rev().skip(limits::TIMELINES_KEPT).map(|id| Branch { timeline: *id, ..own });
+    let timelines =
+        timelines.filter(|branch| Some(*branch) < used).filter_map(|branch| catalog.timelines.get(&branch));
+    Ok(labels
+        .map(|(name, label)| Note::Label(*name, *label))
+        .chain(timelines.copied().map(Note::Timeline))
+        .collect())
+}

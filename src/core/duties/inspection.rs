@@ -1,0 +1,147 @@
+//! The leader asks the code that restores what it would give, and mends what a full backup can mend.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::tenure::{Restore, Tenure};
+use crate::core::backups::folder::names::{Chain, Part, PieceName};
+use crate::core::backups::folder::notes::Branch;
+use crate::core::backups::folder::{Verdict, audit};
+use crate::core::backups::place::PlaceError;
+use crate::core::limits;
+use crate::core::mvcc::State;
+
+/// The lists of parts that the next inspection takes as they are.
+#[derive(Default)]
+struct Remembered {
+    listed: BTreeMap<Part, Vec<PieceName>>,
+    /// Position of the part that is listed again next.
+    turn: usize,
+}
+
+impl Remembered {
+    /// Returns the lists, without those that may have grown and those whose turn it is.
+    fn take(&mut self, growing: Option<Part>) -> BTreeMap<Part, Vec<PieceName>> {
+        let mut listed = std::mem::take(&mut self.listed);
+        let is_own =
+            |part: &&Part| growing.is_some_and(|own| (own.chain, own.term) == (part.chain, part.term));
+        let own = listed.keys().rev().filter(is_own).take(1);
+        let old = listed.keys().cycle().skip(self.turn % listed.len().max(1)).take(limits::AUDIT_OLD_PARTS);
+        let outdated: Vec<Part> = own.chain(old).copied().collect();
+        self.turn = self.turn.wrapping_add(limits::AUDIT_OLD_PARTS);
+        listed.retain(|part, _| !outdated.contains(part));
+        listed
+    }
+}
+
+impl Tenure<'_> {
+    /// Inspects the folder, until a new timeline must begin.
+    pub(super) async fn inspect(&self, own: Branch) {
+        let (mut remembered, mut doubts) = (Remembered::default(), 0);
+        let (mut next_mend, mut pause) = (Instant::now(), limits::AUDIT_INTERVAL);
+        loop {
+            while !self.is_settled() {
+                sleep(limits::UPLOAD_POLL * 10).await;
+            }
+            let mut next = Instant::now() + limits::AUDIT_INTERVAL;
+            let verdict = match self.ask_in_time(own, &mut remembered).await {
+                Ok(Some(verdict)) => Ok(verdict),
+                Ok(None) => return,
+                Err(error) => Err(error),
+            };
+            doubts = if matches!(verdict, Ok(Verdict::Sound { .. })) { 0 } else { doubts + 1 };
+            let is_first_backup_due =
+                !self.member.world.keeping.changes && self.began.elapsed() < limits::AUDIT_INTERVAL;
+            match verdict {
+                Ok(Verdict::Sound { .. }) => {
+                    (self.standing.lock().restore, pause) = (Restore::Works, limits::AUDIT_INTERVAL)
+                }
+                // Uploads and removals go on during a list, and one request may fail.
+                _ if doubts == 1 || !self.is_settled() => {
+                    (remembered, next) = (Remembered::default(), Instant::now())
+                }
+                Ok(Verdict::Broken(_)) if is_first_backup_due => next = Instant::now() + limits::AUDIT_RETRY,
+                Ok(Verdict::Broken(why)) => {
+                    self.standing.lock().fail(format!("{}: {why}", self.member.folder.place));
+                    if Instant::now() >= next_mend {
+                        (next_mend, pause) =
+                            (Instant::now() + pause, (2 * pause).min(limits::MEND_PAUSE_MAX));
+                        self.mend(own);
+                        (next, doubts) = (Instant::now() + limits::AUDIT_RETRY, 0);
+                    }
+                }
+                Ok(Verdict::Foreign(why)) => self.standing.lock().fail(why),
+                Err(error) => {
+                    self.standing.lock().fail(error.to_string());
+                    next = Instant::now() + limits::AUDIT_RETRY;
+                }
+            }
+            sleep_until(next).await;
+        }
+    }
+
+    /// Returns whether a restore should work: this member leads, and its chain has a first piece and a backup.
+    fn is_settled(&self) -> bool {
+        let standing = self.standing.lock();
+        let has_chain =
+            !self.member.world.keeping.changes || standing.expected.piece.is_some() && !standing.must_mend;
+        has_chain && self.member.progress.unbased.get().is_none() && self.member.leads(self.term)
+    }
+
+    fn mend(&self, own: Branch) {
+        if self.member.world.keeping.changes {
+            self.standing.lock().must_mend = true;
+            self.member.progress.looked.notify_one();
+        } else {
+            let revision = self.member.consensus.machine().figures().revision;
+            self.member
+                .progress
+                .unbased
+                .set(Chain { cluster: own.cluster, millis: 0, revision }, Instant::now());
+        }
+    }
+
+    async fn ask_in_time(
+        &self,
+        own: Branch,
+        remembered: &mut Remembered,
+    ) -> Result<Option<Verdict>, PlaceError> {
+        let mut answer = pin!(self.ask(own, remembered));
+        if let Ok(answer) = timeout(limits::AUDIT_INTERVAL, &mut answer).await {
+            return answer;
+        }
+        self.standing.lock().fail(format!("{} does not answer", self.member.folder.place));
+        answer.await
+    }
+
+    /// Returns what a restore would do; `None` if a new timeline must begin first.
+    async fn ask(&self, own: Branch, remembered: &mut Remembered) -> Result<Option<Verdict>, PlaceError> {
+        let (member, expected) = (self.member, self.standing.lock().expected);
+        let mut catalog =
+            member.folder.catalog_with(remembered.take(expected.piece.map(|piece| piece.part))).await?;
+        member.introduce(&mut catalog).await?;
+        // A copy has continued this timeline. A new one tells the changes of this cluster from those of the copy.
+        if own.timeline != 0 && catalog.is_continued(own) {
+            return Ok(None);
+        }
+        let verdict = member.folder.decide(&mut catalog, |catalog| audit(catalog, own, expected)).await?;
+        if let Verdict::Sound { revision, backup, is_copy } = verdict {
+            // Of two histories with the same keys, the one with newer users is chosen.
+            let users = || member.consensus.machine().with_state(State::users_version);
+            if is_copy && member.timeline().is_some_and(|timeline| timeline.users < users()) {
+                return Ok(None);
+            }
+            if !member.world.keeping.changes {
+                self.standing.lock().expected.revision = revision;
+            }
+            let ends: Vec<Part> = catalog.ends().collect();
+            catalog.listed.retain(|part, pieces| {
+                ends.binary_search(part).is_ok() || pieces.last().is_some_and(|last| last.to >= backup)
+            });
+        }
+        remembered.listed = catalog.listed;
+        Ok(Some(verdict))
+    }
+}

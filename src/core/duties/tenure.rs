@@ -1,0 +1,311 @@
+//! What a leader does in the folder of backups (docs/design/changes.md): it begins a timeline, uploads the changes
+//! (`changes`), asks what a restore would give (`inspection`), and reports the result.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::uploads::Uploading;
+use crate::core::backups::folder::notes::Branch;
+use crate::core::backups::folder::{Expected, Tip, Uploads};
+use crate::core::backups::place::PlaceError;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::State;
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::{Command, Request};
+use crate::core::mvcc::timeline::Timeline;
+use crate::core::raft::machine::View;
+use crate::core::raft::store::Store as _;
+
+/// Why uploads do not go on.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Failure {
+    #[error(transparent)]
+    Place(#[from] PlaceError),
+    #[error(transparent)]
+    Store(#[from] Error),
+}
+
+/// The chain of changes that a new leader finds.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Found {
+    None,
+    /// The store continues it.
+    Open(Tip),
+    /// Its last piece is damaged, or ahead of the store.
+    Closed(Tip),
+    /// The store has another change at its last revision.
+    Forked(Tip),
+}
+
+/// What a leader knows about its uploads.
+#[derive(Debug, Default)]
+pub(super) struct Standing {
+    /// Revision at which the chain ends; `None` until the folder was read.
+    pub(super) uploaded: Option<i64>,
+    pub(super) expected: Expected,
+    /// When the last piece was uploaded, how long that took, and its size in bytes.
+    pub(super) last_piece: Option<(Instant, Duration, usize)>,
+    /// The error of the step that is being repeated.
+    pub(super) failure: Option<String>,
+    pub(super) restore: Restore,
+    /// Whether the chain must end, because the folder has lost some of it.
+    pub(super) must_mend: bool,
+}
+
+/// Whether a restore would give the newest upload.
+#[derive(Clone, Debug, Default)]
+pub(super) enum Restore {
+    #[default]
+    NotAsked,
+    Works,
+    /// Since when that is known, and why.
+    Fails(Instant, String),
+}
+
+/// Does a leader's part whenever this member leads, until consensus ends.
+pub(super) async fn run(member: Uploading) {
+    let consensus = &member.consensus;
+    loop {
+        let (leader, term) = consensus.leader_and_term();
+        if member.leads(term) {
+            let (began, start) = (Instant::now(), OnceLock::new());
+            Tenure {
+                member: &member,
+                term,
+                began,
+                start,
+                standing: Mutex::default(),
+                hold: Mutex::default(),
+            }
+            .run()
+            .await;
+            *member.progress.own.lock() = None;
+            member.progress.unbased.end_if(|_| true);
+            consensus.metrics().changes.lag.set(0);
+            consensus.metrics().changes.unusable.set(0);
+            continue;
+        }
+        tokio::select! {
+            // A quarantine may end.
+            () = sleep(limits::PIECE_INTERVAL), if leader == Some(consensus.id()) => {}
+            is_running = consensus.wait_for_leader_change(leader) => if !is_running { return },
+        }
+    }
+}
+
+/// The work of one leader in one timeline.
+pub(super) struct Tenure<'a> {
+    pub(super) member: &'a Uploading,
+    pub(super) term: u64,
+    pub(super) began: Instant,
+    /// Revision of the store when this member began to lead.
+    start: OnceLock<i64>,
+    pub(super) standing: Mutex<Standing>,
+    /// Keeps compaction from removing the changes that come next.
+    pub(super) hold: Mutex<Option<View>>,
+}
+
+impl Tenure<'_> {
+    /// Runs until another timeline has begun, or must begin.
+    async fn run(&self) {
+        let work = async {
+            let (own, found) = self.retry(|| self.take_over()).await;
+            *self.member.progress.own.lock() = Some((own, self.term));
+            tokio::select! {
+                () = self.upload(own, found), if self.member.world.keeping.changes => {}
+                () = self.inspect(own) => {}
+            }
+        };
+        // Each is large, and this member's other tasks would pay for it.
+        tokio::select! {
+            () = Box::pin(work) => {}
+            () = self.measure() => {}
+            () = Box::pin(self.report()) => {}
+        }
+    }
+
+    /// Repeats a step until it succeeds.
+    pub(super) async fn retry<T, F: Future<Output = Result<T, Failure>>>(&self, step: impl Fn() -> F) -> T {
+        loop {
+            let result = step().await;
+            self.standing.lock().failure = result.as_ref().err().map(ToString::to_string);
+            match result {
+                Ok(done) => return done,
+                Err(_) => sleep(limits::PIECE_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Finds the end of this history in the folder, and begins a timeline.
+    async fn take_over(&self) -> Result<(Branch, Found), Failure> {
+        let (member, machine) = (self.member, self.member.consensus.machine());
+        member.consensus.barrier().await?;
+        let start = *self.start.get_or_init(|| machine.figures().revision);
+        if member.world.keeping.changes {
+            member.look().await;
+            self.hold(0, self.began).await;
+        }
+        let (parent, mut catalog) = (member.branch(), member.folder.catalog().await?);
+        // With the parent's record in the folder, no link between two timelines is ever missing.
+        member.introduce(&mut catalog).await?;
+        let found = if member.world.keeping.changes {
+            self.find_chain(&mut catalog, parent).await?
+        } else {
+            Found::None
+        };
+        if !member.has_timelines() {
+            return Ok((parent, found));
+        }
+        let fork = if let Found::Forked(tip) = found { tip.revision - 1 } else { i64::MAX };
+        let id = Timeline::id_after(parent.timeline, member.world.random.next_u64());
+        let (cluster, term, users) = (parent.cluster, self.term, machine.with_state(State::users_version));
+        let next =
+            Timeline { cluster, id, parent: parent.timeline, term, start: start.min(fork), fork, users };
+        member
+            .consensus
+            .propose(Request::anonymous(Command::Cluster(ClusterCommand::BeginTimeline(next))))
+            .await?;
+        if member.branch() != Branch::of(&next) {
+            return Err(Error::NotServing("another leader has begun a timeline meanwhile".into()).into());
+        }
+        member.introduce(&mut catalog).await?;
+        Ok((Branch::of(&next), found))
+    }
+
+    fn is_over(&self) -> bool {
+        let (leader, term) = self.member.consensus.leader_and_term();
+        if self.member.progress.own.lock().is_none() {
+            return !self.member.leads(self.term);
+        }
+        !self.member.uploads() || leader == Some(self.member.consensus.id()) && term != self.term
+    }
+
+    /// Keeps the metrics current, until the tenure is over.
+    async fn measure(&self) {
+        let consensus = &self.member.consensus;
+        while !self.is_over() {
+            let (leader, metrics) = (consensus.leader(), &consensus.metrics().changes);
+            let (leads, unusable) = (self.member.leads(self.term), self.unusable_for());
+            metrics.unusable.set(i64::from(leads && unusable.is_some()));
+            let has_lag = leads && self.member.world.keeping.changes;
+            metrics.lag.set(if has_lag { self.lag(unusable).as_secs() as i64 } else { 0 });
+            tokio::select! {
+                () = sleep(limits::PIECE_INTERVAL) => {}
+                true = consensus.wait_for_leader_change(leader) => {}
+            }
+        }
+    }
+
+    /// Returns for how long a restore has not been giving the newest upload.
+    fn unusable_for(&self) -> Option<Duration> {
+        // The event may be that of an earlier leader.
+        let told = self.member.failure(Uploads::Restore).map(|(_, age)| age);
+        match &self.standing.lock().restore {
+            Restore::NotAsked => told,
+            Restore::Works => None,
+            Restore::Fails(since, _) => told.max(Some(since.elapsed())),
+        }
+    }
+
+    /// Returns the age of the oldest change that waits for its upload.
+    pub(super) fn waiting_for(&self) -> Duration {
+        let age_after = |revision| self.member.progress.backlog.lock().age_after(revision, Instant::now());
+        if self.standing.lock().uploaded.is_some() {
+            return age_after(i64::MIN).map_or(Duration::ZERO, |(age, _)| age);
+        }
+        let Some((text, told)) = self.member.failure(Uploads::Changes) else { return self.began.elapsed() };
+        // The monotonic clock tells, unless this process has started since.
+        match Uploads::revision_in(&text).and_then(age_after) {
+            Some((age, true)) => age,
+            seen => seen.map_or(Duration::ZERO, |(age, _)| age).max(told + limits::PIECE_LATE),
+        }
+    }
+
+    /// Returns the age of the oldest write that a restore would not bring back. It is no less than
+    /// [`limits::PIECE_LATE`] unless a restore is known to work.
+    fn lag(&self, unusable: Option<Duration>) -> Duration {
+        let unbased = self.member.progress.unbased.get().map(|(_, since)| since.elapsed());
+        let is_unknown = matches!(self.standing.lock().restore, Restore::NotAsked)
+            && self.began.elapsed() >= limits::PIECE_LATE;
+        let least = if is_unknown || unbased.is_some() { limits::PIECE_LATE } else { Duration::ZERO };
+        let unusable = unusable.map(|time| time + limits::PIECE_LATE);
+        self.waiting_for().max(least).max(unbased.max(unusable).unwrap_or_default())
+    }
+
+    /// Keeps the events current. It has a future of its own, because an event waits for a majority.
+    async fn report(&self) {
+        let (member, mut was_stuck) = (self.member, false);
+        loop {
+            if member.leads(self.term) {
+                let (waiting, stuck) = (self.waiting_for(), self.why_stuck());
+                if let Some(failure) = stuck.as_ref().filter(|_| !was_stuck) {
+                    tracing::warn!(failure, "changes are not uploaded; trying again");
+                    member.consensus.metrics().backup_failures.inc();
+                }
+                let has_caught_up = !member.world.keeping.changes || waiting < limits::PIECE_LATE;
+                was_stuck = stuck.is_some() || was_stuck && !has_caught_up;
+                if stuck.is_some() || has_caught_up {
+                    member.report(Uploads::Changes, stuck.as_deref()).await;
+                }
+                self.report_restore(stuck.is_some()).await;
+                member.report(Uploads::Retention, member.world.keeping.mistake().as_deref()).await;
+            }
+            sleep(limits::PIECE_INTERVAL).await;
+        }
+    }
+
+    /// Returns why changes are not uploaded, if they have waited for long.
+    fn why_stuck(&self) -> Option<String> {
+        let waiting = Some(self.waiting_for())
+            .filter(|time| self.member.world.keeping.changes && *time >= limits::PIECE_LATE)?;
+        let told = self.member.failure(Uploads::Changes).and_then(|(text, _)| Uploads::revision_in(&text));
+        let standing = self.standing.lock();
+        let silence = standing.last_piece.map_or(self.began, |(at, ..)| at).elapsed().min(waiting);
+        let why = standing
+            .failure
+            .as_deref()
+            .or((silence >= limits::PIECE_STALLED).then_some("the folder does not answer"))?;
+        Some(
+            standing
+                .uploaded
+                .or(told)
+                .map_or_else(|| why.to_owned(), |revision| Uploads::after(revision, why)),
+        )
+    }
+
+    async fn report_restore(&self, is_stuck: bool) {
+        let has_begun = self.member.progress.own.lock().is_some();
+        let restore = {
+            let mut standing = self.standing.lock();
+            let is_late = !has_begun && self.began.elapsed() >= limits::PIECE_LATE;
+            if let Some(why) = standing.failure.clone().filter(|_| is_late) {
+                standing.fail(why);
+            }
+            standing.restore.clone()
+        };
+        match restore {
+            Restore::Works => self.member.report(Uploads::Restore, None).await,
+            // One event tells of an outage.
+            Restore::Fails(_, why) if !is_stuck => self.member.report(Uploads::Restore, Some(&why)).await,
+            Restore::Fails(..) | Restore::NotAsked => {}
+        }
+    }
+}
+
+impl Standing {
+    /// Notes that a restore would not give the newest upload.
+    pub(super) fn fail(&mut self, why: String) {
+        let since = match &self.restore {
+            Restore::Fails(since, known) if Uploads::are_alike(known, &why) => *since,
+            restore => {
+                tracing::warn!("{}", Uploads::Restore.fails(&why));
+                if let Restore::Fails(since, _) = restore { *since } else { Instant::now() }
+            }
+        };
+        self.restore = Restore::Fails(since, why);
+    }
+}
