@@ -39,6 +39,7 @@ pub(super) fn watch(remote: Remote, watch: Watch) -> Watcher {
         progress_requests,
         open: None,
         attempt: 0,
+        timeouts: 0,
         attempts: Some(attempts),
         fragments: Vec::new(),
         has_ended: false,
@@ -57,6 +58,8 @@ struct RemoteWatch {
     open: Option<OpenStream>,
     /// Attempts since the last message of a member.
     attempt: u32,
+    /// Those of them that have timed out.
+    timeouts: u32,
     /// Receives the errors of the attempts to begin; `None` once the watch has begun.
     attempts: Option<watch::Sender<Option<Error>>>,
     /// Events of a revision that is not complete yet.
@@ -102,7 +105,10 @@ impl Source for RemoteWatch {
 impl RemoteWatch {
     /// Returns the next message. Opens a stream if there is none.
     async fn receive(&mut self) -> Result<pb::WatchResponse, Error> {
-        let limit = limits::CALLER_ATTEMPT_MIN.max(self.remote.timeout() / 4);
+        // The time doubles, because on a slow link every attempt to log in might be cut off.
+        let limit = limits::CALLER_ATTEMPT_MIN
+            .max(self.remote.timeout() / 4)
+            .saturating_mul(1 << self.timeouts.min(2));
         if self.open.is_none() {
             let (endpoint, connection) =
                 self.remote.choose().ok_or_else(|| Error::Invalid("no endpoints".into()))?;
@@ -149,7 +155,7 @@ impl RemoteWatch {
     /// Converts a message to an item for the caller, if it results in one.
     fn item(&mut self, response: pb::WatchResponse) -> Result<Option<Watched>, Error> {
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
-        self.attempt = 0;
+        (self.attempt, self.timeouts) = (0, 0);
         if response.compact_revision > 0 {
             return Ok(Some(Watched::Compacted(response.compact_revision)));
         }
@@ -195,6 +201,7 @@ impl RemoteWatch {
             attempts.send_replace(Some(error.clone()));
         }
         self.attempt += 1;
+        self.timeouts += u32::from(matches!(error, Error::TimedOut));
         let pause = self.remote.pause(self.attempt);
         tracing::debug!(%error, attempt = self.attempt, next = self.next, ?pause, "watch interrupted; resuming");
         tokio::time::sleep(pause).await;

@@ -75,7 +75,7 @@ pub(in crate::cli) async fn differences(
                     if saved
                         != hash(&kv.value, kv.lease, [kv.create_revision, kv.mod_revision, kv.version]) =>
                 {
-                    changed.add(&kv.key)
+                    changed.add(&kv.key);
                 }
                 Some(_) => {}
             }

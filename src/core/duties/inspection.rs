@@ -56,11 +56,11 @@ impl Tenure<'_> {
                 !self.member.world.keeping.changes && self.began.elapsed() < limits::AUDIT_INTERVAL;
             match verdict {
                 Ok(Verdict::Sound { .. }) => {
-                    (self.standing.lock().restore, pause) = (Restore::Works, limits::AUDIT_INTERVAL)
+                    (self.standing.lock().restore, pause) = (Restore::Works, limits::AUDIT_INTERVAL);
                 }
                 // Uploads and removals go on during a list, and one request may fail.
                 _ if doubts == 1 || !self.is_settled() => {
-                    (remembered, next) = (Remembered::default(), Instant::now())
+                    (remembered, next) = (Remembered::default(), Instant::now());
                 }
                 Ok(Verdict::Broken(_)) if is_first_backup_due => next = Instant::now() + limits::AUDIT_RETRY,
                 Ok(Verdict::Broken(why)) => {

@@ -160,8 +160,11 @@ impl Uploading {
     /// majority until it has taken over.
     pub(crate) async fn finish(&self) {
         let Progress { backlog, unbased, .. } = &*self.progress;
+        if !self.world.keeping.changes {
+            return;
+        }
         let mut last = None;
-        while self.world.keeping.changes {
+        loop {
             if !self.awaits_leader() {
                 if !self.uploads() {
                     return;
@@ -192,14 +195,18 @@ impl Uploading {
             }
             // A seed or a recovery that raises the revision also compacts at it.
             let (figures, theirs) = (machine.figures(), catalog.highest(Some(parent)));
-            let descent = Descent { cluster, millis: self.now(), parent };
-            self.folder.note_descent(catalog, descent, figures.compacted.max(0)).await?;
             let jump = i64::from(limits::RECOVERY_REVISIONS);
             let taken = if figures.compacted - theirs > jump / 2 {
                 figures.compacted - jump
             } else {
                 figures.revision
             };
+            // This cluster has uploaded before, so the other one has written since, or beside it.
+            if theirs > taken && self.timeline().is_some() {
+                continue;
+            }
+            let descent = Descent { cluster, millis: self.now(), parent };
+            self.folder.note_descent(catalog, descent, figures.compacted.max(0)).await?;
             if theirs > taken {
                 self.warn(&format!(
                     "the folder of backups has newer writes than this cluster took over: revision {theirs} instead of \

@@ -27,13 +27,13 @@
 //! | `lease` | granted leases, and the keys attached to them |
 //! | `auth` | users, roles, permissions and their checks |
 //! | `event_log` | log of the members' decisions, for people |
+//! | `timeline` | the name under which the leader uploads to the folder of backups |
 //! | `cluster` | replicated cluster state that is not a key |
 //! | `by_hand`, `admission` | changes of it: members added or removed by hand, everything else |
 //! | `restore` | commands that replace the content by that of a backup, or repeat another store |
 //! | `command` | commands in the log |
 //! | `cost`, `check` | how much a command grows the store, and its validation before it is proposed |
 //! | `state` | [`State`] and its parts |
-//! | `timeline` | the name under which the leader uploads to the folder of backups |
 //! | `small`, `stored` | encoding of everything but the history, and the whole state as it is stored |
 //! | `load` | rebuilding the state from the engine, with a check of every record |
 //! | `index_copy` | the key index as items, with which loading is short |

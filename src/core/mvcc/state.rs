@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::area::Area;
 use super::auth::Auth;
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Touched};
 use super::index::Index;
 use super::lease::Leases;
 use super::refusal::Refusal;
@@ -191,6 +191,26 @@ impl State {
     /// automatic backup has the id of that backup's cluster here.
     pub(crate) fn restored(&self) -> u64 {
         self.restored
+    }
+
+    /// Returns the newest timeline. After a recovery, it is that of the replaced cluster.
+    pub(crate) fn timeline(&self) -> Option<Timeline> {
+        self.timeline
+    }
+
+    /// Returns a number that rises with each change of users, roles or authentication.
+    pub(crate) fn users_version(&self) -> u64 {
+        // Enabling keeps the auth revision.
+        self.auth.revision().saturating_mul(2) | u64::from(self.auth.is_enabled())
+    }
+
+    /// Begins a timeline, unless another one has continued its parent first.
+    pub(super) fn begin_timeline(&mut self, next: Timeline, touched: &mut Touched) {
+        let present = self.timeline.filter(|present| present.cluster == next.cluster);
+        if present.map_or(0, |present| present.id) == next.parent {
+            self.timeline = Some(Timeline { fork: next.fork.min(self.revision), ..next });
+            touched.timeline = true;
+        }
     }
 
     /// Returns the store that this one follows.

@@ -2,8 +2,6 @@
 //!
 //! It is replicated, so a copy of the volumes takes it along, and the folder of backups learns where the copy began.
 
-use super::State;
-use super::cluster::Touched;
 use crate::core::identity::{ClusterId, Level};
 
 /// The first level with timelines.
@@ -25,7 +23,7 @@ pub(crate) struct Timeline {
     pub(crate) start: i64,
     /// Highest revision of the parent that belongs to its history.
     pub(crate) fork: i64,
-    /// [`State::users_version`] at its start.
+    /// [`super::State::users_version`] at its start.
     pub(crate) users: u64,
 }
 
@@ -33,27 +31,5 @@ impl Timeline {
     /// Returns an id for a timeline that continues `parent`.
     pub(crate) fn id_after(parent: u64, random: u64) -> u64 {
         (parent / GENERATION + 1).saturating_mul(GENERATION).saturating_add(random % GENERATION)
-    }
-}
-
-impl State {
-    /// Returns the newest timeline. After a recovery, it is that of the replaced cluster.
-    pub(crate) fn timeline(&self) -> Option<Timeline> {
-        self.timeline
-    }
-
-    /// Returns a number that rises with each change of users, roles or authentication.
-    pub(crate) fn users_version(&self) -> u64 {
-        // Enabling keeps the auth revision.
-        self.auth.revision().saturating_mul(2) | u64::from(self.auth.is_enabled())
-    }
-
-    /// Begins a timeline, unless another one has continued its parent first.
-    pub(super) fn begin_timeline(&mut self, next: Timeline, touched: &mut Touched) {
-        let present = self.timeline.filter(|present| present.cluster == next.cluster);
-        if present.map_or(0, |present| present.id) == next.parent {
-            self.timeline = Some(Timeline { fork: next.fork.min(self.revision), ..next });
-            touched.timeline = true;
-        }
     }
 }

@@ -10,7 +10,7 @@ use super::disk::LocalDisk;
 use crate::core::backups::folder::Folder;
 use crate::core::backups::place::Places;
 use crate::core::limits;
-use crate::core::membership::Local as _;
+use crate::core::membership::{Disk, Local as _};
 
 impl Instance {
     /// Starts the comparisons, if the member makes backups.
@@ -34,7 +34,7 @@ impl Instance {
 }
 
 async fn compare(folder: &Folder, disk: &Arc<LocalDisk>) -> Option<String> {
-    let cluster = Some(disk.disk()).filter(|disk| disk.has_identity())?.cluster;
+    let cluster = Some(disk.disk()).filter(Disk::has_identity)?.cluster;
     let theirs = match folder.catalog().await {
         Ok(catalog) => catalog.highest(Some(cluster)),
         Err(error) => {

@@ -189,7 +189,7 @@ impl<'a> Lineage<'a> {
         for _ in 0..self.heirs.len() {
             match self.heirs_in(change.branch.cluster).collect::<Vec<_>>()[..] {
                 [heir] if change.branch.timeline == 0 && change.revision <= heir.start => {
-                    change = self.own_change(heir.of)
+                    change = self.own_change(heir.of);
                 }
                 _ => break,
             }

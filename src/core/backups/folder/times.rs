@@ -103,8 +103,11 @@ impl Span<'_> {
         for base in [earlier.or_else(|| bases().next()), bases().next_back()].into_iter().flatten() {
             let mut stretch = self.line.stretch(base, piece.to)?;
             stretch.pieces.retain(|kept| kept.number <= piece.number);
-            if stretch.pieces.last() == Some(&piece) {
-                return Ok(Some((stretch, next)));
+            match stretch.pieces.last() {
+                Some(last) if *last == piece => return Ok(Some((stretch, next))),
+                // Large changes of one moment are several pieces, of which a later one is missing.
+                Some(last) if last.millis == millis => return Ok(Some((stretch, None))),
+                _ => {}
             }
         }
         Ok(None)

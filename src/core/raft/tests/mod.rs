@@ -5,7 +5,7 @@
 
 mod appends;
 mod bad_links;
-mod clocks;
+mod clocks_tests;
 mod cluster;
 mod codecs;
 mod corruption_tests;

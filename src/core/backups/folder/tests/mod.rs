@@ -58,7 +58,7 @@ fn decide<T>(
     loop {
         match Undecided::caught(decision(catalog)) {
             Err(Undecided::Unlisted(parts)) => {
-                catalog.listed.extend(parts.into_iter().map(|part| (part, list(part))))
+                catalog.listed.extend(parts.into_iter().map(|part| (part, list(part))));
             }
             decided => return decided.unwrap(),
         }

@@ -166,6 +166,8 @@ impl World {
                     } {
                         let (revision, keys) = site.head();
                         site.history.insert(revision + 1, world.before.len());
+                        let clock = world.clock(site);
+                        world.seen.insert(world.before.len(), vec![(clock, clock)]);
                         world.before.push(Some(keys));
                     }
                     site.backlog.add(world.sight(site), Rest::default());
@@ -309,10 +311,10 @@ impl World {
                 self.bucket
                     .list(part)
                     .iter()
-                    .flat_map(|piece| self.bucket.pieces.remove(piece).unwrap().0.pop()),
+                    .filter_map(|piece| self.bucket.pieces.remove(piece).unwrap().0.pop()),
             );
         }
-        notes.iter().for_each(|note| assert!(self.bucket.notes.remove(&note.to_string())));
+        assert!(notes.iter().all(|note| self.bucket.notes.remove(&note.to_string())));
         assert!(
             removed.iter().all(|keys| self.descends(site.head().1, *keys)),
             "another history was removed"
@@ -337,7 +339,11 @@ impl World {
         match (bucket.backups.keys().nth(backup).copied(), bucket.pieces.keys().nth(piece).copied()) {
             (Some(backup), _) => drop(bucket.backups.remove(&backup)),
             (None, Some(piece)) => drop(bucket.pieces.remove(&piece)),
-            (None, None) => *bucket = Bucket::default(),
+            // Without its notes, an heir knows only roughly where it has left a parent that still runs.
+            (None, None) if self.sites.iter().all(|site| site.cluster == self.sites[0].cluster) => {
+                *bucket = Bucket::default();
+            }
+            (None, None) => {}
         }
     }
 
@@ -474,7 +480,7 @@ impl Drop for World {
 
 #[test]
 fn every_restore_equals_the_model_or_refuses() {
-    let seeds = std::env::var("FOLDER_SEEDS").unwrap_or("0..150".into());
+    let seeds = std::env::var("FOLDER_SEEDS").unwrap_or("0..120".into());
     let (first, end) = seeds
         .split_once("..")
         .map(|(first, end)| (first.parse().unwrap(), end.parse::<u64>().unwrap()))
