@@ -251,3 +251,69 @@ fn a_cluster_that_followed_another_one_returns_as_its_follower() {
     folder.reaches(write(&target, "put a 3"));
     write(&Member::start(&["--memory", "--seed", &folder.path]), "put a 4");
 }
+
+/// Writes the parts of a month after a backup of revision 1. Only the last six hours have pieces, of ten writes each.
+fn write_month(folder: &Folder, backup: &str) -> i64 {
+    use prost::encoding::{message, string};
+    const MONTH: i64 = 2_600_000;
+    const HOURS: i64 = 21_600;
+    let time =
+        |second: i64, form| chrono::DateTime::from_timestamp(1_767_000_000 + second, 0).unwrap().format(form);
+    let (exact, revision) =
+        (|second| time(second, "%Y%m%dT%H%M%S.000Z"), |second: i64| 1 + 10 * (second - MONTH).max(0));
+    let cluster = "setstone-000000000000000a";
+    std::fs::copy(
+        backup,
+        format!("{}/{cluster}-{}-r1-m0.snapshot", folder.path, time(MONTH, "%Y%m%dT%H%M%SZ")),
+    )
+    .unwrap();
+    for first in (0..MONTH + HOURS).step_by(1_000) {
+        // The revisions of the month are below that of the backup.
+        let from = if first < MONTH { 0 } else { revision(first) };
+        let part = format!("{cluster}-{}-r0-t1-n{first}-r{from}.changes", exact(0));
+        std::fs::create_dir(format!("{}/{part}", folder.path)).unwrap();
+        for second in (first..(first + 1_000).min(MONTH + HOURS)).filter(|second| *second >= MONTH) {
+            let (from, to) = (revision(second), revision(second + 1));
+            let (name, mut piece) = (
+                format!("{part}/{second:012}-{}-r{from}-r{to}.piece", exact(second)),
+                b"setstone changes 1\n".to_vec(),
+            );
+            string::encode(1, &name, &mut piece);
+            for revision in from + 1..=to {
+                let (key, value) = (format!("key-{}", revision % 1_000).into(), vec![7; 256].into());
+                let change = setstone::proto::content::Change {
+                    revision,
+                    create_revision: revision,
+                    version: 1,
+                    key,
+                    value,
+                    ..Default::default()
+                };
+                message::encode(5, &change, &mut piece);
+            }
+            piece.extend(crc32c::crc32c(&piece).to_le_bytes());
+            std::fs::write(format!("{}/{name}", folder.path), piece).unwrap();
+        }
+    }
+    revision(MONTH + HOURS)
+}
+
+#[test]
+#[ignore = "needs a minute, and a release build in SETSTONE_BIN for its figures"]
+fn a_large_folder_seeds_in_little_memory() {
+    let (folder, empty) = (Folder::new(), Member::start(&["--memory"]));
+    empty.must(&format!("snapshot save {}", folder.beside("empty.db")));
+    let revision = write_month(&folder, &folder.beside("empty.db"));
+    let (data, started) = (folder.beside("data"), Instant::now());
+    let seeded = Member::start(&["--data-dir", &data, "--seed", &folder.path, "--seed-revision", "keep"]);
+    let (took, peak) =
+        (started.elapsed(), |member: &Member| harness::usage::peak(member.process.id()).unwrap() >> 20);
+    let seeding = peak(&seeded);
+    assert_eq!(write(&seeded, "put a b"), revision + 1);
+    seeded.stop();
+    let serving = peak(&Member::start(&["--data-dir", &data]));
+    println!(
+        "six hours of pieces in a month of parts: {took:.1?}, {seeding} MiB; serving takes {serving} MiB"
+    );
+    assert!(seeding < serving + 64);
+}
