@@ -128,11 +128,13 @@ mod remote_pages_tests;
 mod tests;
 mod users;
 
+pub(crate) use backup::of_place;
 pub use embedded::Embedded;
 pub(crate) use executor::Executor;
 pub(crate) use link::Link;
 pub(crate) use local::{Local, NodeServices};
 pub use setstone_client::client::*;
+pub(crate) use setstone_client::internal::SingleTasks;
 pub(crate) use setstone_client::internal::starting::Starting;
 use setstone_client::internal::{pages, watch, wire};
 #[cfg(feature = "cli")]

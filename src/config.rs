@@ -243,7 +243,8 @@ pub enum Cluster {
     StatefulSet {
         /// Name, ordinal and addresses of this pod.
         pod: PodFacts,
-        /// Number of pods at the first install. It may be raised later, but never lowered.
+        /// Number of pods at the first install. It may be raised later, but never lowered. With 0, it is the number
+        /// that the StatefulSet requests.
         expected: u16,
     },
     /// A fixed list of peers, for machines without DNS.
@@ -348,9 +349,6 @@ impl Cluster {
 
     fn validate(&self) -> Result<(), String> {
         match self {
-            Self::StatefulSet { expected: 0, .. } => {
-                Err("the expected number of pods is 0; use at least 1".into())
-            }
             Self::Fixed { ordinal, peers } if usize::from(*ordinal) >= peers.len() => Err(format!(
                 "ordinal {ordinal} is not in the list of {} peers, which counts from 0",
                 peers.len()

@@ -52,7 +52,7 @@ pub use self::config::Config;
 pub use self::core::api::{Clause, Report};
 pub use self::core::error::{Error, ErrorKind};
 pub use self::core::metrics::Metrics;
-pub use self::core::node::{Addresses, AdminService, Builder, Node};
+pub use self::core::node::{Addresses, AdminService, Builder, DataDir, Node};
 #[cfg(feature = "playground")]
 #[doc(hidden)]
 pub use self::lab::playground;

@@ -39,6 +39,8 @@ mod large;
 mod loads;
 #[path = "cli/locks.rs"]
 mod locks;
+#[path = "cli/mistakes.rs"]
+mod mistakes;
 #[path = "cli/open_files.rs"]
 mod open_files;
 #[path = "cli/restore_keys.rs"]

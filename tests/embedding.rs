@@ -8,6 +8,8 @@ mod admin;
 mod daily;
 #[path = "embedding/life.rs"]
 mod life;
+#[path = "embedding/rescue.rs"]
+mod rescue;
 #[path = "embedding/saved.rs"]
 mod saved;
 #[path = "embedding/stores.rs"]

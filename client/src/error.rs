@@ -95,15 +95,9 @@ impl Error {
     }
 
     /// Returns whether the caller can repeat the request without the risk of executing it twice, and with a
-    /// chance of success.
+    /// chance of success. These are the errors of the kind [`ErrorKind::Unavailable`].
     pub fn is_retryable(&self) -> bool {
-        match self {
-            Self::NoLeader | Self::NotServing(_) | Self::TooManyRequests | Self::TimedOut | Self::Stopped => {
-                true
-            }
-            Self::Remote { code, outcome_unknown, .. } => !outcome_unknown && (*code == 14 || *code == 8),
-            _ => false,
-        }
+        self.kind() == ErrorKind::Unavailable
     }
 
     /// Returns whether the request may have taken effect although it failed.

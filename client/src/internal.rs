@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 pub use crate::client::key_queues::{KeyQueues, Layer};
+pub use crate::client::single_tasks::SingleTasks;
 pub use crate::client::snapshot::{SnapshotPieces, embedded_snapshot};
 use crate::client::{Answer, Connection, Credentials, Remote};
 use crate::error::Error;

@@ -8,6 +8,13 @@
 //! POST /backup                        saves a backup on the pod's volume
 //! GET  /admin/                        the page of pods; also /admin/readyz and /admin/metrics
 //! ```
+//!
+//! After the loss of most volumes, an operator runs the same program in a pod:
+//!
+//! ```text
+//! service recover CLUSTER [GONE…]     continues with this pod alone; the page of pods shows the cluster's ID
+//! service backup PLACE                saves the volume of a stopped member
+//! ```
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,8 +22,8 @@ use std::time::Duration;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post, put};
-use setstone::client::{Change, Embedded, Fence, Kv};
-use setstone::{Error, ErrorKind, Node};
+use setstone::client::{Change, ClusterId, Embedded, Fence, Kv};
+use setstone::{DataDir, Error, ErrorKind, Node};
 use tokio::signal::unix::{SignalKind, signal};
 
 type Answer = (StatusCode, String);
@@ -28,6 +35,15 @@ type Audits = Vec<(i64, u64)>;
 #[allow(clippy::disallowed_methods)] // These rules are for the library, not for its users.
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     tracing_subscriber::fmt().with_ansi(false).init();
+    if let [command, argument, gone @ ..] = &std::env::args().skip(1).collect::<Vec<_>>()[..] {
+        let directory = DataDir::new(std::env::var("SETSTONE_DATA_DIR")?);
+        match command.as_str() {
+            "recover" => directory.recover(ClusterId(u64::from_str_radix(argument, 16)?), gone)?,
+            "backup" => println!("saved revision {}", directory.backup(argument).await?),
+            _ => return Err("the commands are `recover CLUSTER [GONE…]` and `backup PLACE`".into()),
+        }
+        return Ok(());
+    }
     let mut stop = signal(SignalKind::terminate())?;
     let node = Node::builder().start().await?;
     let store = node.client();
@@ -48,7 +64,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     tokio::spawn(axum::serve(listener, routes).into_future());
     tokio::select! {
         _ = stop.recv() => node.shutdown().await,
-        Err(error) = store.singleton("audit", Duration::from_secs(5), audit) => return Err(error.into()),
+        Err(error) = store.singleton_until_ok("audit", Duration::from_secs(5), audit) => return Err(error.into()),
         error = node.failed() => return Err(error.into()),
     }
     Ok(())
@@ -77,7 +93,7 @@ async fn merge(State(store): Store, Path((name, other)): Path<(String, String)>)
     answer(merged.await)
 }
 
-/// Counts the changes of the counters. It runs on one pod at a time.
+/// Counts the changes of the counters. It runs on one pod at a time, and again after an error.
 async fn audit(fence: Fence) -> Result<(), Error> {
     let mut changes = fence.store().typed::<i64>().mirror("counter/");
     let count = |audits: Option<Audits>| {
@@ -88,9 +104,7 @@ async fn audit(fence: Fence) -> Result<(), Error> {
     };
     while let Some(change) = changes.next().await {
         let Ok(Change::Put { .. } | Change::Delete { .. }) = change else { continue };
-        if let Err(error) = fence.store().typed().update("audits", count).await {
-            tracing::warn!(%error, "the audit may have missed a change");
-        }
+        fence.store().typed().update("audits", count).await?;
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
-# Values with the names of Bitnami's chart for etcd have the same meaning. A value that cannot take effect, for
-# example because its feature is off, fails the installation.
+# Values with the names of Bitnami's chart for etcd have the same meaning. A value that cannot take effect fails the
+# installation. But a feature that you switch off, with false or "" instead of null, ignores its other values.
+# Labels, annotations, names of Secrets, folders and whole objects may contain templates.
 
 global:
   # Registry for the image, instead of image.registry.
@@ -16,14 +17,19 @@ global:
 
 nameOverride: ""
 fullnameOverride: ""
+# Namespace of all objects, instead of that of the release.
+namespaceOverride: ""
 clusterDomain: cluster.local
-# Labels and annotations for all objects. They may contain templates.
+# Labels and annotations for all objects.
 commonLabels: {}
 commonAnnotations: {}
+# Further objects, each as a map or as text.
+extraDeploy: []
 
 image:
   registry: docker.io
   repository: setstone
+  # Empty for the version of the chart.
   tag: dev
   # For example sha256:…. It wins over the tag.
   digest: ""
@@ -33,8 +39,8 @@ image:
 # Number of pods. The membership follows it in both directions. 0 pauses a cluster that keeps its volumes.
 # The chart refuses 0 with `whenScaled: Delete`. Without persistence, 0 loses all data.
 replicaCount: 3
-# Number of pods that found the cluster together. An upgrade keeps that of the installation. Set it to the first
-# replicaCount if a tool renders the chart without access to the cluster, as Argo CD does. Never lower it.
+# Number of pods that found the cluster together. Never lower it. You need it only if the chart is rendered without access
+# to the cluster, as by Argo CD, and the pods cannot read their StatefulSet or run version 0.2.
 initialReplicaCount: null
 
 # With OrderedReady each pod waits for the one before, with Parallel all start at once. Kept by upgrades.
@@ -45,7 +51,9 @@ terminationGracePeriodSeconds: 30
 # Settings of `setstone serve`. extraEnvVars takes every other one by its variable.
 logLevel: ""
 autoCompactionMode: ""
-autoCompactionRetention: ""
+autoCompactionRetention: null
+# Largest size of the store, such as 2Gi, which is the default. persistence.size must be three times that, and 256Mi.
+quota: null
 # Recommended: compacts the oldest history as the store nears its quota, and ends the quota's NOSPACE alarm when there is
 # room again. Watchers that are far behind must then read again.
 compactNearQuota: false
@@ -55,7 +63,7 @@ extraEnvVars: []
 
 # Backup that a new cluster starts from, or a folder of backups: s3://, gs://, az://, https:// or a path. With the folder
 # of backup.to and seedMayBeEmpty, the same values serve for the first installation and for one after a total loss.
-seed: ""
+seed: null
 # Whether a folder without backups founds an empty cluster. Otherwise the pods wait for a backup.
 seedMayBeEmpty: false
 # Time (2026-01-31T09:30:00Z) or revision in that folder to start from, instead of the newest, and the id of the cluster or history
@@ -69,7 +77,7 @@ seedRevision: ""
 # Backups that the members make by themselves. Put the credentials of the object store into extraEnvVarsSecret.
 backup:
   # Folder: s3://, gs:// or az://, or the path of a volume in extraVolumes that all pods share.
-  to: ""
+  to: null
   # Interval between full backups.
   every: ""
   # Whether the members also upload the changes between them, so that a total loss costs seconds.
@@ -79,8 +87,8 @@ backup:
   keepFor: ""
   # A CronJob that reads all that a restore needs. With `changes`, it also compares that with the cluster.
   check:
-    # When it runs, such as "17 * * * *". Empty for never.
-    schedule: ""
+    # When it runs, such as "17 * * * *".
+    schedule: null
     # It fails if the newest state in the folder is older than this, such as 1m, or 13h without `changes`.
     maxAge: ""
 
@@ -100,7 +108,7 @@ auth:
     rootPassword: ""
   # TLS for clients.
   client:
-    secureTransport: false
+    secureTransport: null
     # Secret with the certificate. Default: RELEASE-client-tls, which cert-manager can create.
     existingSecret: ""
     # Whether clients must also show a certificate. With authentication on, its common name is the user.
@@ -111,7 +119,7 @@ auth:
   # TLS between the pods, which always show certificates to each other. To change it, scale to 0 first, which
   # keeps the data only with persistence and `whenScaled: Retain`.
   peer:
-    secureTransport: false
+    secureTransport: null
     existingSecret: ""
     certFilename: tls.crt
     certKeyFilename: tls.key
@@ -119,12 +127,16 @@ auth:
 
 # Lets cert-manager create and renew the certificates.
 certManager:
-  enabled: false
-  # Issuers, as kind and name. Without one, the chart creates a certificate authority for that port.
+  enabled: null
+  # Issuers, as kind and name. Without one, the chart creates a CA for that port.
   clientIssuerRef: {}
   peerIssuerRef: {}
   duration: 2160h
+  # With a duration of 720h or less, the default is a third of it.
   renewBefore: 720h
+  # Further names and addresses in the certificate of the client port, such as those of a load balancer.
+  extraDnsNames: []
+  extraIpAddresses: []
 
 resources:
   requests:
@@ -138,6 +150,11 @@ nodeSelector: {}
 tolerations: []
 # "hard" never places two pods on one node, "soft" avoids it. Set this or affinity.
 podAntiAffinityPreset: ""
+# "hard" places the pods on nodes whose label `key` has one of `values`, "soft" prefers those. Set this or affinity.
+nodeAffinityPreset:
+  type: null
+  key: ""
+  values: []
 affinity: {}
 # null spreads the pods over nodes and zones where possible, [] does not.
 topologySpreadConstraints: null
@@ -155,6 +172,15 @@ containerSecurityContext:
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+# Each takes enabled, initialDelaySeconds, periodSeconds, timeoutSeconds, failureThreshold and successThreshold. The
+# startup probe is off: a member answers the liveness probe while it loads its data.
+readinessProbe: {}
+livenessProbe: {}
+startupProbe: {}
+# A whole probe, instead of the one above.
+customReadinessProbe: {}
+customLivenessProbe: {}
+customStartupProbe: {}
 extraVolumes: []
 extraVolumeMounts: []
 initContainers: []
@@ -180,12 +206,21 @@ persistentVolumeClaimRetentionPolicy:
   whenDeleted: Retain
 
 service:
-  type: ClusterIP
+  # ClusterIP, which is the default, NodePort or LoadBalancer.
+  type: null
   ports:
     client: 2379
   nodePorts:
     client: null
+  # These are the fields of a Service.
+  clusterIP: ""
+  externalIPs: []
+  externalTrafficPolicy: ""
+  loadBalancerClass: ""
+  loadBalancerIP: ""
   loadBalancerSourceRanges: []
+  sessionAffinity: ""
+  sessionAffinityConfig: {}
   annotations: {}
   headless:
     annotations: {}
@@ -211,8 +246,10 @@ networkPolicy:
   extraIngress: []
 
 metrics:
+  # false leaves out all of the objects below. The pods always serve their metrics.
+  enabled: true
   serviceMonitor:
-    enabled: false
+    enabled: null
     namespace: ""
     interval: ""
     scrapeTimeout: ""
@@ -221,16 +258,19 @@ metrics:
     additionalLabels: {}
     relabelings: []
     metricRelabelings: []
+  # Instead of the ServiceMonitor, with the same values.
+  podMonitor:
+    enabled: null
   # Alerts of files/alerts.yaml.
   prometheusRule:
-    enabled: false
+    enabled: null
     namespace: ""
     additionalLabels: {}
     # Further rules.
     rules: []
   # A ConfigMap with files/dashboard.json, which Grafana's sidecar finds by its label.
   dashboards:
-    enabled: false
+    enabled: null
     namespace: ""
     labels:
       grafana_dashboard: "1"

@@ -33,6 +33,17 @@ tests:
       - {expr: ALERTS, eval_time: 2h, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
 
+  - name: all pods of one cluster are gone, and one pod of another
+    interval: 1m
+    input_series:
+      - {series: 'setstone_build_info{job="s", instance="0", version="1"}', values: 1x5 stale}
+      - {series: 'setstone_build_info{job="t", instance="0", version="1"}', values: 1x5 stale}
+      - {series: 'setstone_build_info{job="t", instance="1", version="1"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples: [{labels: '{alertname="SetstoneDown", job="s"}', value: 1}]
+
   - name: no member knows a leader
     interval: 1m
     input_series:

@@ -91,6 +91,14 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
     );
     let held_back =
         status.level_held_back.iter().map(|reason| format!("held back: {}", super::text::name(reason)));
+    let pod_at = |ordinal: &str| {
+        let is_there = |id: &str| id.split_once('#').is_some_and(|(own, _)| own == ordinal);
+        status
+            .members
+            .iter()
+            .find(|member| is_there(&member.id) && !member.name.is_empty())
+            .map(|member| member.name.clone())
+    };
     let sections: [(&str, Vec<String>); 13] = [
         ("start", [&start.decided].into_iter().chain(&start.hint).cloned().collect()),
         ("request", status.request.iter().cloned().collect()),
@@ -107,7 +115,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         ("no answer", status.unreached.clone()),
         ("alarm", status.alarms.clone()),
         ("backups", status.backup_failures.clone()),
-        ("members", status.scale.clone()),
+        ("members", status.scale.iter().map(|line| super::named::with_names(line, pod_at)).collect()),
     ];
     for (title, lines) in sections {
         for (place, line) in lines.iter().filter(|line| !line.is_empty()).enumerate() {

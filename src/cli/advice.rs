@@ -3,7 +3,23 @@
 use crate::core::error::Error;
 
 /// Texts of members and of the operating system, and what to do. The first match counts.
-const ADVICE: [(&str, &str); 22] = [
+const ADVICE: [(&str, &str); 29] = [
+    ("alert: CertificateRequired", "the member demands a client certificate; add --cert and --key"),
+    (
+        "alert: UnsupportedCertificate",
+        "--cert is not for clients; issue one with the extended key usage clientAuth",
+    ),
+    (
+        "alert: BadCertificate",
+        "the member demands a certificate of its CA, for the usage clientAuth; check --cert",
+    ),
+    (
+        "alert: UnknownCA",
+        "the member does not trust the CA of --cert, or --cert lacks an intermediate certificate",
+    ),
+    ("alert: CertificateExpired", "renew --cert"),
+    ("no client port", "--endpoints needs the client port, 2379 by default; the admin port is for --admin"),
+    ("does not use TLS", "--endpoints needs the client port, 2379 by default; the admin port has no TLS"),
     ("user name is empty", "authentication is enabled; add --user NAME"),
     ("authentication failed", "check --user and its password"),
     ("authentication is not enabled", "remove --user, or run `setstone auth enable`"),
@@ -24,7 +40,7 @@ const ADVICE: [(&str, &str); 22] = [
     ("not leader", "add the leader to --endpoints; `setstone status` shows it"),
     ("no leader", "`setstone status` shows why"),
     ("refused", "check --endpoints, and whether the member runs"),
-    ("UnknownIssuer", "name the authority of the member's certificate with --cacert"),
+    ("UnknownIssuer", "name the CA of the member's certificate with --cacert"),
     ("NotValidForName", "use a name of the member's certificate in --endpoints"),
     ("certificate", "check --cacert, --cert and --key"),
     ("lookup address", "check the names in --endpoints"),

@@ -12,12 +12,12 @@ use super::Global;
 use super::etcdctl::{datascale, perf};
 use super::exit::{Exit, Failure};
 use super::output;
-use crate::core::env::files::Lock;
-use crate::core::env::random::SystemRandom;
-use crate::core::env::real_files::{self, RealFiles};
+use crate::cli::progress::Working;
+use crate::core::env::Files;
+use crate::core::env::real_files::RealFiles;
 use crate::core::env::tasks::Threads;
-use crate::core::env::{Files, Random as _};
 use crate::core::identity::{DiskIdentity, DiskState, IdentityFile};
+use crate::core::node::data_dir::{self, scratch};
 use crate::core::raft::machine::{Machine, content_check};
 use crate::core::storage::check::{self, Report};
 use crate::core::storage::engine::{EngineError, offline, state};
@@ -67,13 +67,14 @@ pub(super) fn run(arguments: &Arguments, global: &Global, out: &mut dyn Write) -
     if !files.exists(root).map_err(fail)? {
         return Err(fail(io::ErrorKind::NotFound.into()));
     }
-    let _lock = lock_stopped(root)?;
+    let _lock = data_dir::lock(root).map_err(Failure::of_directory)?;
     let identity = IdentityFile::new(Arc::clone(&files), root).load();
     if matches!(identity, Ok(None)) && files.list(root).map_err(fail)?.iter().all(|name| name == "lock") {
         return print_blank(root, global.json, out);
     }
-    let report =
-        check::check(&*files, root, Some(content_check), &mut |path| scan_state(&files, path, scratch()));
+    let report = Working::during("verifying the data directory", || {
+        check::check(&*files, root, Some(content_check), &mut |path| scan_state(&files, path, scratch()))
+    });
     let findings = Findings { identity: identity.map_err(|error| error.to_string()), report };
     if global.json {
         output::print_json(out, &findings.json())?;
@@ -90,29 +91,6 @@ fn print_blank(root: &Path, as_json: bool, out: &mut dyn Write) -> Result<Exit, 
         writeln!(out, "{} is blank: no member has ever used it", root.display())?;
     }
     Ok(Exit::Ok)
-}
-
-/// Keeps members out of the data directory `root` until the result is dropped. Fails if one uses it.
-pub(super) fn lock_stopped(root: &Path) -> Result<Option<Box<dyn Lock>>, Failure> {
-    let path = root.join("lock");
-    real_files::lock_for_reading(&path).map_err(|error| match error.kind() {
-        io::ErrorKind::WouldBlock => Failure::new(
-            Exit::Locked,
-            format!("{} is in use by another process; stop it first", root.display()),
-        ),
-        _ => Failure::new(Exit::Failed, format!("{}: {error}", path.display())),
-    })
-}
-
-/// Creates a private directory for [`offline::open_state`], which removes it. A pod with a read-only root file system
-/// has `/dev/shm`.
-pub(super) fn scratch() -> io::Result<PathBuf> {
-    use std::os::unix::fs::DirBuilderExt as _;
-    let create = |parent: &Path| {
-        let path = parent.join(format!("setstone-{:016x}", SystemRandom.next_u64()));
-        std::fs::DirBuilder::new().mode(0o700).create(&path).map(|()| path)
-    };
-    create(&std::env::temp_dir()).or_else(|error| create(Path::new("/dev/shm")).map_err(|_| error))
 }
 
 /// Scans the directory of the engine. Returns a description of the state, or of the damage.

@@ -17,6 +17,7 @@ fn global() -> Global {
         timeout,
         user: None,
         password: None,
+        password_file: None,
         tls: crate::cli::tls::TlsOptions::default(),
         etcdctl: crate::cli::etcdctl::options::GlobalOptions::default(),
     }

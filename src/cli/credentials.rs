@@ -2,6 +2,7 @@
 //! input.
 
 use std::io::{IsTerminal, Write};
+use std::path::Path;
 
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
@@ -35,6 +36,13 @@ pub(super) fn credentials(
         None => prompt_password("Password: ")?,
     };
     Ok(Some(Credentials::new(name, password)))
+}
+
+/// Reads a password as a member reads that of root: a byte order mark and line ends after it do not count.
+pub(super) fn read_password(path: &Path) -> Result<String, Failure> {
+    let text = super::settings::read_file(path)
+        .map_err(|error| Failure::usage(format!("--password-file: {}: {error}", path.display())))?;
+    Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// Reads a password for a user. On a terminal, asks for it twice.

@@ -26,10 +26,10 @@ fn row(cells: &[&str]) -> String {
 /// Describes where a setting differs from those that are the same everywhere.
 fn elsewhere(setting: &Setting) -> String {
     let in_etcd = match setting.in_etcd {
-        InEtcd::Instead(instead) => format!("not in `setstone etcd`: {instead}"),
-        InEtcd::Flag { name, .. } if name != setting.name => format!("`--{name}` in `setstone etcd`"),
+        InEtcd::Instead(_) => "not in `etcd`".to_owned(),
+        InEtcd::Flag { name, .. } if name != setting.name => format!("`--{name}` in `etcd`"),
         InEtcd::Flag { default: "", .. } => String::new(),
-        InEtcd::Flag { default, .. } => format!("default `{default}` in `setstone etcd`"),
+        InEtcd::Flag { default, .. } => format!("default `{default}` in `etcd`"),
     };
     let parts = [in_etcd.as_str(), if setting.is_of_process { "not in the library" } else { "" }];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
@@ -130,7 +130,7 @@ fn documented_command(line: &str) -> Option<Vec<String>> {
         return None;
     }
     let value = |word: &str| match word {
-        "ID" => "7".to_owned(),
+        "ID" | "\"$lease\"" => "7".to_owned(),
         "\"$TIME\"" => "2026-01-31T06:00:00Z".to_owned(),
         "N" | "\"$REVISION\"" => "3".to_owned(),
         word => word.trim_matches('\\').to_owned(),

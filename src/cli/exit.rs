@@ -39,7 +39,7 @@ Exit codes:
   2   invalid arguments
   3   get: no such key
   4   a write was sent, but no response came; it may or may not have happened
-  10  serve: invalid configuration
+  10  serve: invalid configuration, or a certificate, key or password file that cannot be used
   11  serve, check: another process uses the data directory
   12  serve, check, snapshot: data of another cluster or pod, damaged data, or an unknown format";
 
@@ -74,6 +74,16 @@ impl Failure {
     /// Creates a failure for arguments that are invalid in a way that the parser cannot detect.
     pub fn usage(text: impl Into<String>) -> Self {
         Self::new(Exit::Usage, text)
+    }
+
+    /// Creates the failure of work on a data directory.
+    pub(super) fn of_directory(error: Error) -> Self {
+        match error {
+            Error::Locked(text) => Self::new(Exit::Locked, text),
+            Error::Disk(text) => Self::new(Exit::Disk, text),
+            Error::Storage(text) => Self::new(Exit::Failed, text),
+            error => error.into(),
+        }
     }
 
     /// Creates the failure of a backup that cannot be read.

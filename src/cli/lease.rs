@@ -33,10 +33,10 @@ pub(super) struct Arguments {
 
 #[derive(Clone, Debug, Subcommand)]
 enum Command {
-    /// Grant a lease that expires after TTL seconds unless it is renewed
+    /// Grant a lease that expires after TTL unless it is renewed
     Grant {
-        /// Time to live in seconds. The cluster raises a value below its minimum
-        #[arg(allow_negative_numbers = true)]
+        /// Time to live: seconds, or a time such as 1m. The cluster raises a value below its minimum
+        #[arg(allow_negative_numbers = true, value_parser = seconds)]
         ttl: i64,
         /// Id of the lease (default: chosen by the cluster)
         #[arg(long, value_name = "ID", value_parser = parse, default_value = "0", hide_default_value = true)]
@@ -114,6 +114,14 @@ pub(super) async fn run(
         }
     }
     Ok(Exit::Ok)
+}
+
+/// Parses a time to live, and rounds it up to seconds.
+fn seconds(text: &str) -> Result<i64, String> {
+    text.parse().or_else(|_| {
+        let time = crate::config::duration::parse(text)?;
+        i64::try_from(time.as_millis().div_ceil(1_000)).map_err(|_| "too long".into())
+    })
 }
 
 fn name(id: i64) -> String {

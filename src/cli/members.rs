@@ -8,6 +8,7 @@ use futures::stream::FuturesUnordered;
 use serde_json::json;
 
 use super::exit::{Exit, Failure};
+use super::named::Named;
 use super::output::{self, header_json};
 use super::{Global, text};
 use crate::client::{Answer, Client, Consistency, Endpoint, MemberInfo, Options, Remote};
@@ -19,8 +20,8 @@ use crate::core::identity::NodeId;
 Examples:
   setstone members
   setstone members resize 3
-  setstone members remove 1000000000001
-  setstone members lead 2000000000001
+  setstone members remove setstone-1
+  setstone members lead setstone-2
   setstone members --json | jq -r '.members[].client_urls[]'")]
 pub(super) struct Arguments {
     #[command(subcommand)]
@@ -29,6 +30,8 @@ pub(super) struct Arguments {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
+    /// List the members. This is the default
+    List,
     /// Set the desired number of pods. Members beyond that number leave when their pods stop
     #[command(after_help = "\
 Run this command before you stop the pods beyond N. It applies to clusters whose members run with
@@ -42,26 +45,19 @@ Examples:
     },
     /// Remove a member. A pod within the desired range joins again, as a new member
     Remove {
-        /// Id of the member, as `setstone members` shows it
-        #[arg(value_parser = member_id)]
-        id: NodeId,
+        #[command(flatten)]
+        member: Named,
     },
     /// Promote a learner to a voting member
     Promote {
-        /// Id of the member, as `setstone members` shows it
-        #[arg(value_parser = member_id)]
-        id: NodeId,
+        #[command(flatten)]
+        member: Named,
     },
     /// Transfer leadership to a voting member
     Lead {
-        /// Id of the member, as `setstone members` shows it
-        #[arg(value_parser = member_id)]
-        id: NodeId,
+        #[command(flatten)]
+        member: Named,
     },
-}
-
-fn member_id(text: &str) -> Result<NodeId, String> {
-    output::parse_id(text).map(NodeId)
 }
 
 pub(super) async fn run(
@@ -71,8 +67,13 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let client = global.client()?;
     match arguments.command.clone() {
-        None => print(&client.members().await?, global.json, out)?,
+        None | Some(Action::List) => print(&client.members().await?, global.json, out)?,
         Some(Action::Resize { size }) => {
+            if ignores_resize(&client, global).await {
+                let text = "the members do not take their number from this command. In Kubernetes, run `kubectl scale`; \
+                            elsewhere, start them with --size-from setting";
+                return Err(Failure::new(Exit::Failed, text));
+            }
             let answer = client.resize(size).await?;
             if global.json {
                 output::print_json(out, &json!({ "header": header_json(&answer.header), "size": size }))?;
@@ -80,19 +81,36 @@ pub(super) async fn run(
                 writeln!(out, "desired number of pods: {size}")?;
             }
         }
-        Some(Action::Remove { id }) => print(&client.remove_member(id).await?, global.json, out)?,
-        Some(Action::Promote { id }) => print(&client.promote_member(id).await?, global.json, out)?,
-        Some(Action::Lead { id }) => {
+        Some(Action::Remove { member }) => {
+            print(&client.remove_member(member.find(&client).await?.0).await?, global.json, out)?;
+        }
+        Some(Action::Promote { member }) => {
+            print(&client.promote_member(member.find(&client).await?.0).await?, global.json, out)?;
+        }
+        Some(Action::Lead { member }) => {
+            let (id, name) = member.find(&client).await?;
             let answer = client.move_leader(id).await?;
             if global.json {
                 let leader = output::id(id.0);
                 output::print_json(out, &json!({ "header": header_json(&answer.header), "leader": leader }))?;
             } else {
-                writeln!(out, "{} is the leader", output::id(id.0))?;
+                writeln!(out, "{name} is the leader")?;
             }
         }
     }
     Ok(Exit::Ok)
+}
+
+/// Returns whether the first member that answers says that a size would have no effect. Older versions do not say.
+async fn ignores_resize(client: &Remote, global: &Global) -> bool {
+    let ask = |member| setstone_client::internal::metrics(member, global.timeout);
+    let mut answers: FuturesUnordered<_> = client.connections().iter().map(ask).collect();
+    while let Some(answer) = answers.next().await {
+        if let Ok(metrics) = answer {
+            return metrics.lines().any(|line| line == "setstone_follows_resize 0");
+        }
+    }
+    false
 }
 
 pub(super) fn print(
@@ -117,11 +135,11 @@ pub(super) fn print(
         let document = json!({ "header": header_json(&answer.header), "members": members });
         return output::print_json(out, &document);
     }
-    let mut table = output::table(&["ID", "MEMBER", "ROLE", "PEERS", "CLIENTS"]);
+    let mut table = output::table(&["MEMBER", "ID", "ROLE", "PEERS", "CLIENTS"]);
     for member in &answer.value {
         table.add_row([
+            name(member).unwrap_or_else(|| output::id(member.id.0)),
             output::id(member.id.0),
-            name(member).unwrap_or_else(|| "-".into()),
             if member.is_learner { "learner" } else { "voter" }.to_owned(),
             member.peer_urls.join(","),
             member.client_urls.join(","),

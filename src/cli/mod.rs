@@ -16,8 +16,8 @@
 //! | `check`, `recover` | data directories: verify one offline, recover from lost disks |
 //! | `bench` | load generator |
 //! | `completion`, `man` | completion scripts for shells, manual pages |
-//! | `keys`, `credentials`, `tls`, `saved` | shared arguments: keys, user and password, TLS, a state in a folder of backups |
-//! | `exit`, `advice`, `output`, `screen`, `text` | shared formats: exit codes, errors, tables and JSON, live views, bytes |
+//! | `keys`, `named`, `credentials`, `tls`, `saved` | shared arguments: keys, members, user and password, TLS, a state in a folder of backups |
+//! | `exit`, `advice`, `output`, `progress`, `screen`, `text` | shared formats: exit codes, errors, tables and JSON, waits, live views, bytes |
 
 // The command line is an edge of the program: it reads files and clocks directly.
 #![allow(clippy::disallowed_methods)]
@@ -49,7 +49,9 @@ mod log_level;
 mod man;
 mod members;
 mod migrate;
+mod named;
 mod output;
+mod progress;
 mod put;
 mod recover;
 mod restore;
@@ -169,6 +171,15 @@ struct Global {
         help_heading = "Client options"
     )]
     password: Option<String>,
+    /// File with the password of --user, instead of --password
+    #[arg(
+        long,
+        global = true,
+        value_name = "FILE",
+        env = "SETSTONE_PASSWORD_FILE",
+        help_heading = "Client options"
+    )]
+    password_file: Option<std::path::PathBuf>,
     #[command(flatten)]
     tls: tls::TlsOptions,
     #[command(flatten)]
@@ -197,7 +208,9 @@ impl Global {
     }
 
     fn credentials(&self) -> Result<Option<Credentials>, Failure> {
-        let (user, password) = (self.user.as_deref(), self.password.as_deref());
+        let file = self.password_file.as_deref().filter(|_| self.user.is_some() && self.password.is_none());
+        let in_file = file.map(credentials::read_password).transpose()?;
+        let (user, password) = (self.user.as_deref(), self.password.as_deref().or(in_file.as_deref()));
         match self.etcdctl.auth_jwt_token.as_deref().filter(|token| !token.is_empty()) {
             Some(_) if user.is_some() || password.is_some() => {
                 Err(Failure::usage("--auth-jwt-token replaces --user and --password; use only one of them"))

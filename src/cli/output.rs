@@ -60,7 +60,7 @@ pub fn print_table(out: &mut dyn Write, table: &Table) -> io::Result<()> {
 }
 
 /// Returns the width of the terminal; `None` for a pipe or a file.
-fn terminal_width() -> Option<usize> {
+pub(super) fn terminal_width() -> Option<usize> {
     // Unit tests print into buffers, whatever terminal runs them.
     (!cfg!(test) && io::stdout().is_terminal()).then(|| screen::size().1.into())
 }

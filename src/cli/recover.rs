@@ -5,11 +5,8 @@
 //! and then carries it out. `setstone status` shows what it did. The commands do not wait for that, because a recovery
 //! restarts the container in which they run. See `docs/design/scale.md`.
 
-use std::collections::BTreeSet;
 use std::io::Write;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use clap::Args;
 use serde_json::json;
@@ -17,10 +14,8 @@ use serde_json::json;
 use super::Global;
 use super::exit::{Exit, Failure};
 use super::output;
-use crate::core::env::Files;
-use crate::core::env::real_files::RealFiles;
-use crate::core::identity::{ClusterId, DiskIdentity, IdentityFile, REQUEST_FILE, Recovery, Request};
-use crate::core::storage::replace_file;
+use crate::core::identity::{ClusterId, Request};
+use crate::core::node::data_dir;
 
 /// Continue with this pod alone, after a majority of the cluster's disks is gone for good
 #[derive(Args, Clone, Debug)]
@@ -46,7 +41,7 @@ pub(super) struct RecoverArguments {
     /// Id of the cluster that has lost its majority, as `setstone status` shows it
     #[arg(long, value_name = "ID", value_parser = cluster_id)]
     cluster: ClusterId,
-    /// Pod that does not respond, or cannot read its log, and whose data is given up. May be repeated
+    /// Pod that does not respond, or cannot read its log, and whose data is given up, by its name, id or address. May be repeated
     #[arg(long, value_name = "POD")]
     gone: Vec<String>,
     /// Write the request. Without this option, the command only shows what it would request
@@ -88,23 +83,10 @@ pub(super) fn recover(
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     let root = &arguments.directory.path;
-    let Some(identity) = identity(root)? else {
-        return Err(disk_failure(root, "it has no identity, so there is no data to recover"));
-    };
-    if identity.cluster != arguments.cluster {
-        return Err(disk_failure(
-            root,
-            &format!("it belongs to cluster {}, not {}", identity.cluster, arguments.cluster),
-        ));
-    }
-    let gone: BTreeSet<String> = arguments.gone.into_iter().collect();
-    let what = format!("{} of cluster {} continues alone", identity.node_id, identity.cluster);
-    let request = Request::Recover(Recovery {
-        cluster: identity.cluster,
-        node: identity.node_id,
-        gone,
-        everyone: false,
-    });
+    let recovery = data_dir::recovery(root, arguments.cluster, arguments.gone.into_iter().collect())
+        .map_err(Failure::of_directory)?;
+    let what = format!("{} of cluster {} continues alone", recovery.node, recovery.cluster);
+    let request = Request::Recover(recovery);
     submit(root, &request, arguments.yes, &what, global, out)
 }
 
@@ -114,31 +96,11 @@ pub(super) fn bootstrap(
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     let root = &arguments.directory.path;
-    if let Some(identity) = identity(root)? {
-        return Err(disk_failure(root, &format!("it already belongs to cluster {}", identity.cluster)));
+    if let Some(identity) = data_dir::identity(root).map_err(Failure::of_directory)? {
+        let text = format!("{}: it already belongs to cluster {}", root.display(), identity.cluster);
+        return Err(Failure::new(Exit::Disk, text));
     }
     submit(root, &Request::Bootstrap {}, arguments.yes, "this pod founds a cluster alone", global, out)
-}
-
-fn identity(root: &Path) -> Result<Option<DiskIdentity>, Failure> {
-    let files: Arc<dyn Files> = Arc::new(RealFiles);
-    IdentityFile::new(files, root).load().map_err(|error| Failure::new(Exit::Disk, error.to_string()))
-}
-
-fn disk_failure(root: &Path, reason: &str) -> Failure {
-    Failure::new(Exit::Disk, format!("{}: {reason}", root.display()))
-}
-
-/// Gives a request that root has written to the user of the member, who could not read it otherwise.
-fn hand_over(request: &Path, root: &Path) -> std::io::Result<()> {
-    if !rustix::process::geteuid().is_root() {
-        return Ok(());
-    }
-    // The member has created the lock. The directory itself may be a mount point that belongs to root.
-    match std::fs::metadata(root.join("lock")).or_else(|_| std::fs::metadata(root))?.uid() {
-        owner if owner == std::fs::symlink_metadata(request)?.uid() => Ok(()),
-        owner => std::os::unix::fs::lchown(request, Some(owner), None),
-    }
 }
 
 fn submit(
@@ -150,10 +112,7 @@ fn submit(
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     if confirmed {
-        let path = root.join(REQUEST_FILE);
-        replace_file(&RealFiles, &path, &request.encode())
-            .and_then(|()| hand_over(&path, root))
-            .map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", path.display())))?;
+        data_dir::submit(root, request).map_err(Failure::of_directory)?;
     }
     if global.json {
         output::print_json(out, &json!({ "asked": confirmed, "what": what }))?;
@@ -172,8 +131,11 @@ fn submit(
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use std::sync::Arc;
+
     use super::*;
-    use crate::core::identity::{DiskState, NodeId};
+    use crate::core::env::real_files::RealFiles;
+    use crate::core::identity::{DiskIdentity, DiskState, IdentityFile, NodeId, REQUEST_FILE, Recovery};
 
     const X: ClusterId = ClusterId(0xabc);
 

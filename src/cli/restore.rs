@@ -14,6 +14,7 @@ use super::exit::{Exit, Failure};
 use super::restore_keys::{self, Wish};
 use super::saved::Moment;
 use super::{Global, output};
+use crate::cli::progress::Working;
 use crate::client::content::{Head, Item};
 use crate::client::{Answer, Client, Connection};
 use crate::core::backups::folder::names::{Descent, time};
@@ -84,9 +85,12 @@ pub(super) async fn run(
     let unreadable = |error| Failure::backup(saved.path(), &error);
     // Both read everything first, so that a damaged backup changes nothing.
     if let Some(wish) = &wish {
-        return restore_keys::from_backup(saved.existing().map_err(unreadable)?.1, wish, global, out).await;
+        let (_, content) =
+            Working::during("verifying the backup", || saved.existing()).map_err(unreadable)?;
+        return restore_keys::from_backup(content, wish, global, out).await;
     }
-    let (survey, content) = saved.for_rewrite().map_err(unreadable)?;
+    let (survey, content) =
+        Working::during("verifying the backup", || saved.for_rewrite()).map_err(unreadable)?;
     let store = global.client()?;
     let connection = leader(store.connections()).await?;
     if !survey.head.auth_enabled && store.auth_status().await?.value.enabled {

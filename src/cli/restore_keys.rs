@@ -24,6 +24,7 @@ use super::exit::{Exit, Failure};
 use super::text::Encoding;
 use super::write_out::Format;
 use super::{Global, output};
+use crate::cli::progress::Working;
 use crate::client::content::{Item, item};
 use crate::client::{Client as _, Consistency, Range, Refusal, Remote, prefix_end};
 use crate::core::backups;
@@ -115,8 +116,11 @@ async fn restore(
     if wish.overwrite && !wish.dry_run && !wish.yes && !confirm(wish, revision, global)? {
         return Err(Failure::new(Exit::Failed, "nothing was changed"));
     }
-    let mut report = Report::new(wish, revision, global.format() == Format::Json, out);
+    let working = Working::on(if wish.dry_run { "comparing the keys" } else { "restoring the keys" });
+    let mut out = working.above(out);
+    let mut report = Report::new(wish, revision, global.format() == Format::Json, &mut out);
     let result = Writer::new(client, wish, &mut report).restore(portions).await;
+    working.end();
     report.finish(result)
 }
 

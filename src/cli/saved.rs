@@ -3,6 +3,7 @@
 use clap::Args;
 
 use super::exit::{Exit, Failure};
+use crate::cli::progress::Working;
 use crate::core::backups::folder::names::time;
 use crate::core::backups::folder::{self, At, Only, Saved, Wanted};
 use crate::core::backups::place::{Place, Places, Spool};
@@ -26,7 +27,9 @@ impl Moment {
         if let Some(millis) = self.at.and_then(|at| at.millis(now)) {
             eprintln!("Looking for the state at {}", time(millis));
         }
+        let working = Working::on("fetching the backup");
         let saved = folder::fetch(&Places::real(), place, wanted, now, &Spool::temporary()).await;
+        working.end();
         let saved = saved.map_err(|error| Failure::new(Exit::Failed, error.to_string()))?;
         let path = saved.path().display().to_string();
         if path != place.to_string() {

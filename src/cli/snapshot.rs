@@ -16,6 +16,7 @@ use super::exit::{Exit, Failure};
 use super::output::{self, header_json};
 use super::restore;
 use super::saved::Moment;
+use crate::cli::progress::Working;
 use crate::client::{Client, Connection, Snapshot};
 use crate::core::backups::folder::{self, Only, Saved};
 use crate::core::backups::place::{Fetched, Place, PlaceError, Places, Spool, Upload};
@@ -145,6 +146,7 @@ fn messages_beside<'a>(
 
 /// Returns a state as one file, with its revision.
 fn exported(saved: &Saved) -> Result<(i64, Fetched), Failure> {
+    let _working = Working::on("joining backup and changes");
     let (head, file) =
         saved.export(&Spool::temporary()).map_err(|error| Failure::backup(saved.path(), &error))?;
     Ok((head.revision, file))
@@ -163,8 +165,10 @@ async fn export(saved: &Saved, place: &Place, global: &Global, out: &mut dyn Wri
         }
         Ok::<_, Failure>(())
     };
+    let working = Working::on("writing the backup");
     let copied = copy.await;
     upload.conclude(copied).await?;
+    working.end();
     if global.json {
         let time = saved.origin.map(|origin| folder::names::time(origin.millis));
         let document =
@@ -184,7 +188,10 @@ async fn save(place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exi
         return Err(Failure::usage(text));
     };
     let started = Instant::now();
-    let answer = Connection::new(endpoint.clone(), &global.options()?).snapshot().await.map_err(refused)?;
+    let member = Connection::new(endpoint.clone(), &global.options()?);
+    let working = Working::on("waiting for the member");
+    let answer = member.snapshot().await.map_err(refused)?;
+    working.end();
     let mut snapshot = answer.value;
     let version = snapshot.version().to_owned();
     let mut upload = Places::real().create(place, snapshot.remaining()).await?;

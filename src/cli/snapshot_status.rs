@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::Global;
 use super::exit::{Exit, Failure};
 use super::output;
+use crate::cli::progress::Working;
 use crate::core::backups::place::Fetched;
 use crate::core::backups::{BackupError, Format, etcd, recognize};
 use crate::core::mvcc::{History, HistoryError, State};
@@ -35,10 +36,12 @@ struct Summary {
 pub(super) fn run(saved: &Fetched, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
     let path = saved.path();
     let fail = |error: BackupError| Failure::backup(path, &error);
+    let working = Working::on("verifying the backup");
     let summary = match recognize(saved, path).map_err(fail)? {
         Format::Etcd => of_etcd(etcd::status(saved, path).map_err(fail)?),
         Format::Snapshot => of_snapshot(saved)?,
     };
+    working.end();
     print(&summary, global, out)?;
     Ok(Exit::Ok)
 }

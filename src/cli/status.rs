@@ -157,17 +157,22 @@ pub(super) fn document(rows: &[Row], report: Option<&Report>) -> Value {
 }
 
 pub(super) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<(), Failure> {
+    // Scripts take the endpoint from the first column.
+    let order =
+        |endpoint, name| if output::terminal_width().is_some() { (name, endpoint) } else { (endpoint, name) };
+    let (first, second) = order("ENDPOINT".to_owned(), "MEMBER".to_owned());
     let mut table =
-        output::table(&["ENDPOINT", "MEMBER", "VERSION", "LEVEL", "ROLE", "TERM", "REVISION", "DB SIZE"]);
+        output::table(&[&first, &second, "VERSION", "LEVEL", "ROLE", "TERM", "REVISION", "DB SIZE"]);
     let mut errors = output::table(&["MEMBER", "ERROR"]);
     for Row { endpoint, status, version } in rows {
         let name = names.of(status.as_ref().ok().map(|answer| answer.header.member), endpoint);
+        let (first, second) = order(endpoint.clone(), name.clone());
         match status {
             Ok(answer) => {
                 let status = &answer.value;
                 table.add_row([
-                    endpoint.clone(),
-                    name.clone(),
+                    first,
+                    second,
                     version.as_ref().map_or(&status.version, |version| &version.version).clone(),
                     version.as_ref().map_or_else(|| "-".into(), level),
                     role(answer).to_owned(),
@@ -178,7 +183,7 @@ pub(super) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
                 errors.add_rows(status.errors.iter().map(|error| [name.as_str(), error.as_str()]));
             }
             Err(error) => {
-                table.add_row([endpoint.as_str(), name.as_str(), "-", "-", "-", "-", "-", "-"]);
+                table.add_row([first.as_str(), second.as_str(), "-", "-", "-", "-", "-", "-"]);
                 errors.add_row([name, advice::explain(error)]);
             }
         }

@@ -11,7 +11,7 @@ use crate::client::{ClientTls, Connector, KeyPair};
 /// TLS options of a client.
 #[derive(Args, Clone, Debug, Default)]
 pub(super) struct TlsOptions {
-    /// Certificate authorities for the members' certificates, in PEM (default: the system's). With this
+    /// CAs of the members' certificates, in PEM or DER (default: the system's). With this
     /// option, endpoints without a scheme use TLS
     #[arg(
         long,
@@ -21,10 +21,10 @@ pub(super) struct TlsOptions {
         help_heading = "Client options"
     )]
     pub cacert: Option<PathBuf>,
-    /// Client certificate, in PEM. Requires --key
+    /// Client certificate, in PEM or DER. Requires --key
     #[arg(long, global = true, value_name = "FILE", env = "SETSTONE_CERT", help_heading = "Client options")]
     pub cert: Option<PathBuf>,
-    /// Private key of --cert, in PEM
+    /// Private key of --cert, in PEM or DER
     // The id `key` is taken: it is the key that a command reads or writes.
     #[arg(
         id = "tls_key",

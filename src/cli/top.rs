@@ -18,7 +18,7 @@ use super::screen::{self, Keyboard, Screen};
 use super::signals::Signals;
 use super::write_out::Format;
 use super::{Global, advice, output, text};
-use crate::client::{Client, Connection, Endpoint, Options, Remote};
+use crate::client::{Client, Connection, Consistency, Endpoint, Options, Remote};
 use crate::config::duration;
 
 #[path = "top/sample.rs"]
@@ -185,7 +185,12 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
 async fn members(remote: &Remote, options: &Options) -> Vec<Member> {
     let new = |name: String, connection| Member { label: text::name(&name), name, connection, last: None };
     if let [only] = remote.connections() {
-        let known = remote.members().await.map(|answer| answer.value).unwrap_or_default();
+        // The member's own list needs no quorum.
+        let known = remote
+            .members_with(Consistency::Serializable)
+            .await
+            .map(|answer| answer.value)
+            .unwrap_or_default();
         let members: Vec<Member> = known
             .into_iter()
             .filter_map(|member| Some(new(member.name, connect(member.client_urls.first()?, options)?)))

@@ -82,7 +82,7 @@ async fn restore(local: &Local, place: &Place) -> Result<i64, Error> {
     Ok(reply.revision)
 }
 
-fn of_place(error: &PlaceError) -> Error {
+pub(crate) fn of_place(error: &PlaceError) -> Error {
     match error.remedy {
         Remedy::Change => Error::Invalid(error.to_string()),
         Remedy::Wait => Error::Storage(error.to_string()),

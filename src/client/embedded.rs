@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use setstone_client::internal::{KeyQueues, Layer};
+use setstone_client::internal::{KeyQueues, Layer, SingleTasks};
 use tokio::sync::watch;
 
 use super::executor::Executor;
@@ -41,6 +41,7 @@ pub struct Embedded {
     link: watch::Receiver<Link>,
     executor: Executor,
     queues: KeyQueues,
+    tasks: SingleTasks,
 }
 
 impl std::fmt::Debug for Embedded {
@@ -59,8 +60,8 @@ pub(super) enum Effect {
 
 impl Embedded {
     /// Creates the client of a node.
-    pub(crate) fn linked(link: watch::Receiver<Link>, executor: Executor) -> Self {
-        Self { link, executor, queues: KeyQueues::default() }
+    pub(crate) fn linked(link: watch::Receiver<Link>, executor: Executor, tasks: SingleTasks) -> Self {
+        Self { link, executor, queues: KeyQueues::default(), tasks }
     }
 
     /// Makes a call at the instance that runs.
@@ -143,6 +144,6 @@ impl Client for Embedded {
     }
 
     fn layer(&self) -> Layer<'_> {
-        Layer::Store(&self.queues)
+        Layer::Member(&self.queues, &self.tasks)
     }
 }

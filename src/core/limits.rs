@@ -357,6 +357,8 @@ pub const LEVEL_DELAY: Duration = Duration::from_mins(10);
 /// Time for a stopping leader to transfer leadership: several attempts of one election timeout each. On slow ground the
 /// election may end later, and does not need the old leader.
 pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval of the checkpoints of leases, where they are on without a setting. It is etcd's.
+pub(crate) const LEASE_CHECKPOINT: Duration = Duration::from_mins(5);
 
 /// Part of the grace period that remains when the client port closes. It is for requests in flight, consensus
 /// and the disk.

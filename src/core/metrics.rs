@@ -74,6 +74,8 @@ pub struct Metrics {
     peers: Peers,
     pub(crate) certificates: certificates::Certificates,
     pub(crate) changes: changes::ChangeMetrics,
+    /// `setstone_follows_resize`: whether `setstone members resize` sets the desired size.
+    pub(crate) follows_resize: Gauge,
     pub(crate) damage: damage::DamageMetrics,
     pub(crate) isolation: isolation::IsolationMetrics,
     /// `setstone_refused_connections_total{port,reason}`: connections closed before they sent a request.
@@ -399,6 +401,10 @@ impl Metrics {
             snapshots_made: r.counter("setstone_snapshots_made", "Snapshots created"),
             damage: damage::DamageMetrics::new(&mut r),
             changes: changes::ChangeMetrics::new(&mut r),
+            follows_resize: r.gauge(
+                "setstone_follows_resize",
+                "Whether `setstone members resize` sets the desired number of pods",
+            ),
             isolation: isolation::IsolationMetrics::new(&mut r),
             snapshots_sent: r.counter("setstone_snapshots_sent", "Snapshots sent to peers"),
             snapshots_received: r.counter("setstone_snapshots_received", "Snapshots received from peers"),

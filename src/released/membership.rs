@@ -32,3 +32,10 @@ impl SizeSource {
         self.look_within(recorded, limits::OWNER_TIMEOUT).await
     }
 }
+
+impl SizeKeeper {
+    /// Reads the source until `cancel`.
+    pub async fn run(self, cancel: tokio_util::sync::CancellationToken) {
+        self.keep_until(1, cancel).await;
+    }
+}

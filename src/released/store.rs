@@ -277,6 +277,10 @@ impl Embedded {
     /// Creates a client of `store`. `hub` receives the store's changes.
     pub fn new(store: SharedStore, hub: Hub) -> Self {
         let link = Link::new(Local::new(adapt(store), hub), false);
-        Self::linked(tokio::sync::watch::channel(link).1, Executor::default())
+        Self::linked(
+            tokio::sync::watch::channel(link).1,
+            Executor::default(),
+            crate::client::SingleTasks::default(),
+        )
     }
 }

@@ -113,3 +113,23 @@ fn top_calls_a_member_by_its_name_among_several_endpoints() {
     let sample = output(&["top", "--interval", "3s", "--endpoints", &endpoints]);
     assert!(stdout(&sample).contains("setstone-0"), "{}", stdout(&sample));
 }
+
+#[test]
+fn work_on_a_backup_shows_on_a_terminal() {
+    let folder = tempfile::tempdir().unwrap();
+    let [data, file] = ["data", "b.db"].map(|name| folder.path().join(name).display().to_string());
+    let member = Member::start(&["--data-dir", &data]);
+    member.must("put k v");
+    member.must(&format!("snapshot save {file}"));
+    let shows = |arguments: &[&str], work: &str| {
+        let mut session = Session::start(arguments);
+        session.until(work);
+        session.finish();
+    };
+    let restore = ["snapshot", "restore", &file, "--endpoints", &member.endpoint];
+    shows(&["snapshot", "status", &file], "verifying the backup");
+    shows(&[&restore[..], &["--dry-run"]].concat(), "comparing with the cluster");
+    shows(&[&restore[..], &["--prefix", "k"]].concat(), "restoring the keys");
+    member.stop();
+    shows(&["snapshot", "save", "--data-dir", &data, &file], "reading the data directory");
+}

@@ -69,7 +69,7 @@ fn without_release(value: &mut Value) {
 #[test]
 #[ignore = "needs helm"]
 fn the_chart_holds_what_the_base_holds() {
-    let rendered = render("setstone", "");
+    let rendered = render("setstone", "initialReplicaCount: 3");
     let mut rendered = rendered.unwrap();
     rendered.values_mut().for_each(without_release);
     let [kustomization] = &documents(&root().join("k8s/base/kustomization.yaml"))[..] else { panic!() };
@@ -86,7 +86,32 @@ fn the_chart_holds_what_the_base_holds() {
 
 /// Sets of values, each with a part of its result.
 const VALUES: &[(&str, &str)] = &[
-    ("replicaCount: 0", r#""SETSTONE_EXPECTED":"1""#),
+    ("replicaCount: 0", r#""replicas":0"#),
+    ("image: {tag: ''}", concat!("setstone:", env!("CARGO_PKG_VERSION"))),
+    ("{logLevel: fatal, listenAddress: '::'}", r#""SETSTONE_LISTEN_CLIENT":"[::]:2379""#),
+    ("logLevel: fatal", r#""SETSTONE_LOG":"error""#),
+    (
+        "commonLabels: {app.kubernetes.io/component: c, app.kubernetes.io/version: '7'}",
+        r#"component":"peers""#,
+    ),
+    (
+        "auth: {rbac: {existingSecret: '{{ .Release.Name }}-p', existingSecretPasswordKey: ''}}",
+        r#""secretName":"a-p""#,
+    ),
+    ("backup: {to: 's3://b/{{ .Release.Name }}', check: {schedule: '@daily'}}", r#""s3://b/a""#),
+    ("{auth: {client: {secureTransport: true}}, certManager: {enabled: true, duration: 168h}}", "168h"),
+    (
+        "{nodeAffinityPreset: {type: soft, key: k, values: [v]}, podAntiAffinityPreset: hard, startupProbe: {enabled: true}}",
+        r#""preference""#,
+    ),
+    (
+        "service: {type: LoadBalancer, loadBalancerIP: 10.0.0.1, loadBalancerClass: c, externalTrafficPolicy: Local, sessionAffinity: ClientIP}",
+        r#""loadBalancerClass":"c""#,
+    ),
+    (
+        "extraDeploy: ['{apiVersion: v1, kind: ConfigMap, metadata: {name: {{ .Release.Name }}-more}}']",
+        "a-more",
+    ),
     ("{replicaCount: 5, initialReplicaCount: 3}", r#""SETSTONE_EXPECTED":"3""#),
     (
         "{global: {imageRegistry: r.example, imagePullSecrets: [a]}, image: {digest: 'sha256:1', pullSecrets: [b]}}",
@@ -155,11 +180,8 @@ const VALUES: &[(&str, &str)] = &[
     ),
     ("{auth: {rbac: {create: true, rootPassword: '007'}}}", r#"{"etcd-root-password":"007"}"#),
     // As after `helm upgrade --reuse-values` from a chart without these.
-    ("{auth: {rbac: null}, backup: null, seed: null}", r#""SETSTONE_EXPECTED":"3""#),
-    (
-        "{seedMayBeEmpty: null, seedAt: null, seedCluster: null, seedRevision: null}",
-        r#""SETSTONE_EXPECTED":"3""#,
-    ),
+    ("{auth: {rbac: null}, backup: null, seed: null}", r#""replicas":3"#),
+    ("{seedMayBeEmpty: null, seedAt: null, seedCluster: null, seedRevision: null}", r#""replicas":3"#),
     // YAML has a type for a time without quotes.
     ("seed: /s\nseedAt: 2026-01-31T09:30:00Z", r#""SETSTONE_SEED_AT":"2026-01-31T09:30:00Z""#),
     (
@@ -214,7 +236,7 @@ fn the_programs_settings_are_spelt_as_it_reads_them() {
     let words = words_of_help();
     let values = "{seed: /s, seedMayBeEmpty: true, seedAt: 7, seedCluster: a, seedRevision: jump,
         backup: {to: /b, every: 1h, changes: true, keep: 2, keepFor: 7d}, logLevel: info, autoCompactionMode: periodic, autoCompactionRetention: 5h,
-        compactNearQuota: true, auth: {rbac: {create: true, rootPassword: p}, client: {secureTransport: true, enableAuthentication: true}, peer: {secureTransport: true}}}";
+        compactNearQuota: true, quota: 1Gi, auth: {rbac: {create: true, rootPassword: p}, client: {secureTransport: true, enableAuthentication: true}, peer: {secureTransport: true}}}";
     let rendered = render("a", values);
     let config = &rendered.unwrap()[&("ConfigMap".to_owned(), "a-setstone".to_owned())]["data"];
     for variable in config.as_object().unwrap().keys() {
@@ -284,13 +306,40 @@ fn wrong_values_are_refused_by_name() {
         ("backup: {keepFor: long}", "keepFor"),
         ("seedAt: 0", "seedAt"),
         ("seedRevision: higher", "seedRevision"),
+        ("logLevel: verbose", "logLevel"),
+        ("listenAddress: localhost", "listenAddress"),
+        ("livenessProbe: {successThreshold: 2}", "successThreshold"),
     ] {
         let rendered = render("a", values);
         let error = rendered.map(|_| values).unwrap_err();
         assert!(error.contains(named) && error.contains("schema"), "{values}: {error}");
     }
-    let without_password = render("a", "auth: {rbac: {create: true}}");
-    assert!(without_password.unwrap_err().contains("auth.rbac.existingSecret"));
+    for (values, named) in [
+        ("auth: {rbac: {create: true}}", "auth.rbac.existingSecret"),
+        ("backup: {to: /b, every: 59s}", "backup.every must be at least 1m"),
+        ("podLabels: {app.kubernetes.io/name: etcd}", "podLabels cannot change"),
+        ("nodeAffinityPreset: {type: hard}", "nodeAffinityPreset.key"),
+        ("{autoCompactionMode: revision, autoCompactionRetention: 5h}", "autoCompactionRetention must"),
+        ("quota: 2.6Gi", "persistence.size of 8244Mi"),
+        ("certManager: {enabled: false, duration: 9h, renewBefore: 540m}", "renewBefore must be shorter"),
+    ] {
+        let error = render("a", values).map(|_| values).unwrap_err();
+        assert!(error.contains(named), "{values}: {error}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn without_a_cluster_to_look_at_scaling_changes_only_the_number_of_pods() {
+    for rbac in [true, false] {
+        let [one, five] = [1, 5].map(|count| {
+            let mut objects =
+                render("a", &format!("{{replicaCount: {count}, rbac: {{create: {rbac}}}}}")).unwrap();
+            objects.get_mut(&("StatefulSet".into(), "a-setstone".into())).unwrap()["spec"]["replicas"].take();
+            objects
+        });
+        assert_eq!(one, five);
+    }
 }
 
 #[test]

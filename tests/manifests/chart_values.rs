@@ -16,6 +16,8 @@ const ISSUED: &str =
     "{auth: {client: {secureTransport: true}, peer: {secureTransport: true}}, certManager: {enabled: true}}";
 const BALANCER: &str = "service: {type: LoadBalancer}";
 const MONITOR: &str = "metrics: {serviceMonitor: {enabled: true}}";
+const POD_MONITOR: &str = "metrics: {podMonitor: {enabled: true}}";
+const NODES: &str = "nodeAffinityPreset: {type: hard, key: a, values: [b]}";
 const RULE: &str = "metrics: {prometheusRule: {enabled: true}}";
 const DASHBOARDS: &str = "metrics: {dashboards: {enabled: true}}";
 
@@ -30,6 +32,40 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("global.compatibility.openshift.adaptSecurityContext", "", "force", "!65532"),
     ("nameOverride", "", "kv", r#""serviceName":"a-kv-peers""#),
     ("fullnameOverride", "", "kv", r#""serviceName":"kv-peers""#),
+    ("namespaceOverride", "", "other", r#"!"namespace":"default""#),
+    ("extraDeploy", "", "[{kind: ConfigMap, apiVersion: v1, metadata: {name: '{{ .Release.Name }}-x'}}]", r#""name":"a-x""#),
+    ("quota", "", "1.5Gi", r#""SETSTONE_QUOTA_BACKEND_BYTES":"1610612736""#),
+    ("nodeAffinityPreset.type", "nodeAffinityPreset: {type: '', key: k, values: [v]}", "hard", "nodeSelectorTerms"),
+    ("nodeAffinityPreset.key", NODES, "k", r#""key":"k""#),
+    ("nodeAffinityPreset.values", NODES, "[v]", r#""values":["v"]"#),
+    ("readinessProbe.enabled", "", "false", "!/readyz"),
+    ("readinessProbe.initialDelaySeconds", "", "7", r#""initialDelaySeconds":7"#),
+    ("readinessProbe.periodSeconds", "", "7", r#""periodSeconds":7"#),
+    ("readinessProbe.timeoutSeconds", "", "7", r#""timeoutSeconds":7"#),
+    ("readinessProbe.failureThreshold", "", "7", r#""failureThreshold":7"#),
+    ("readinessProbe.successThreshold", "", "7", r#""successThreshold":7"#),
+    ("livenessProbe", "", "{enabled: false}", "!/livez"),
+    ("startupProbe", "", "{enabled: true, periodSeconds: 7}", r#""periodSeconds":7"#),
+    ("customReadinessProbe", "", "{exec: {}}", r#""readinessProbe":{"exec":{}}"#),
+    ("customLivenessProbe", "", "{exec: {}}", r#""livenessProbe":{"exec":{}}"#),
+    ("customStartupProbe", "", "{exec: {}}", r#""startupProbe":{"exec":{}}"#),
+    ("certManager.extraDnsNames", ISSUED, "[kv.example]", r#""kv.example""#),
+    ("certManager.extraIpAddresses", ISSUED, "[10.0.0.1]", r#"["127.0.0.1","10.0.0.1"]"#),
+    ("service.clusterIP", "", "10.0.0.1", r#""clusterIP":"10.0.0.1""#),
+    ("service.externalIPs", "", "[10.0.0.1]", r#""externalIPs":["10.0.0.1"]"#),
+    ("service.externalTrafficPolicy", BALANCER, "Local", r#""externalTrafficPolicy":"Local""#),
+    ("service.loadBalancerClass", BALANCER, "c", r#""loadBalancerClass":"c""#),
+    ("service.loadBalancerIP", BALANCER, "10.0.0.1", r#""loadBalancerIP":"10.0.0.1""#),
+    ("service.sessionAffinity", "", "ClientIP", r#""sessionAffinity":"ClientIP""#),
+    ("service.sessionAffinityConfig", "", "{clientIP: {}}", r#""sessionAffinityConfig":{"clientIP":{}}"#),
+    ("metrics.podMonitor.enabled", "", "true", r#""podMetricsEndpoints":[{"path":"/metrics","port":"admin""#),
+    ("metrics.podMonitor.namespace", POD_MONITOR, "other", r#""namespace":"other""#),
+    ("metrics.podMonitor.interval", POD_MONITOR, "7s", r#""interval":"7s""#),
+    ("metrics.podMonitor.scrapeTimeout", POD_MONITOR, "7s", r#""scrapeTimeout":"7s""#),
+    ("metrics.podMonitor.job", POD_MONITOR, "j", r#""replacement":"j""#),
+    ("metrics.podMonitor.additionalLabels", POD_MONITOR, "{k: v}", r#""k":"v""#),
+    ("metrics.podMonitor.relabelings", POD_MONITOR, "[{action: drop}]", r#"{"action":"drop"}"#),
+    ("metrics.podMonitor.metricRelabelings", POD_MONITOR, "[{action: drop}]", "metricRelabelings"),
     ("clusterDomain", "", "example.org", "a-setstone.default.svc.example.org:2379"),
     ("commonLabels", "", "{k: v}", r#""k":"v""#),
     ("commonAnnotations", "", "{k: v}", r#""annotations":{"k":"v"}"#),
@@ -150,32 +186,36 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("metrics.dashboards.annotations", DASHBOARDS, "{k: v}", r#""annotations":{"k":"v"}"#),
 ];
 
-/// Values that switch a feature off or replace other values, and the beginnings of the paths that then fail.
+/// Values that replace other values, and the beginnings of the paths that then fail.
 const EXCLUSIONS: &[(&str, &[&str])] = &[
-    ("auth: {rbac: {create: false}}", &["auth.rbac.existing", "auth.rbac.rootPassword"]),
     ("auth: {rbac: {existingSecret: s}}", &["auth.rbac.rootPassword"]),
     ("auth: {client: {secureTransport: true, caFilename: ''}}", &["auth.client.enableAuthentication"]),
     (ISSUED, &["auth.client.c", "auth.peer.c"]),
-    ("seed: ''", &["seedMayBeEmpty", "seedAt", "seedCluster", "seedRevision"]),
-    ("backup: {to: ''}", &["backup.every", "backup.changes", "backup.keep", "backup.check"]),
-    ("affinity: {nodeAffinity: {}}", &["podAntiAffinityPreset"]),
-    ("podSecurityContext: {enabled: false}", &["podSecurityContext"]),
-    ("containerSecurityContext: {enabled: false}", &["containerSecurityContext"]),
-    (
-        "persistence: {enabled: false}",
-        &[
-            "persistence.storageClass",
-            "persistence.a",
-            "persistence.labels",
-            "persistence.selector",
-            "persistentV",
-        ],
-    ),
-    ("service: {type: NodePort}", &["service.loadBalancerSourceRanges"]),
-    ("serviceAccount: {create: false}", &["serviceAccount.annotations"]),
-    ("pdb: {create: false}", &["pdb.m"]),
+    ("affinity: {nodeAffinity: {}}", &["podAntiAffinityPreset", "nodeAffinityPreset.type"]),
     ("pdb: {minAvailable: 2}", &["pdb.maxUnavailable"]),
-    ("networkPolicy: {enabled: false}", &["networkPolicy.allowExternal", "networkPolicy.extraIngress"]),
+];
+
+/// Path of a switch, its value for off, and the values of its feature.
+const SWITCHES: &[(&str, &str, &str)] = &[
+    ("auth.rbac.create", "false", "auth: {rbac: {rootPassword: p, existingSecretPasswordKey: k}}"),
+    (
+        "auth.client.secureTransport",
+        "false",
+        "auth: {client: {existingSecret: s, enableAuthentication: true}}",
+    ),
+    ("auth.peer.secureTransport", "false", "certManager: {enabled: true, peerIssuerRef: {name: corp}}"),
+    ("certManager.enabled", "false", "certManager: {duration: 999h, extraDnsNames: [kv]}"),
+    ("backup.to", "''", "backup: {check: {schedule: '@daily'}}"),
+    ("nodeAffinityPreset.type", "''", NODES),
+    ("podSecurityContext.enabled", "false", "podSecurityContext: {fsGroup: 7}"),
+    ("containerSecurityContext.enabled", "false", "containerSecurityContext: {runAsUser: 7}"),
+    ("persistence.enabled", "false", "persistence: {storageClass: fast, labels: {k: v}}"),
+    ("service.type", "ClusterIP", "service: {nodePorts: {client: 30079}, loadBalancerIP: 10.0.0.1}"),
+    ("serviceAccount.create", "false", "serviceAccount: {annotations: {k: v}}"),
+    ("pdb.create", "false", "pdb: {minAvailable: 2}"),
+    ("networkPolicy.enabled", "false", "networkPolicy: {allowExternal: false}"),
+    ("metrics.serviceMonitor.enabled", "false", "metrics: {serviceMonitor: {job: j}}"),
+    ("metrics.enabled", "false", "metrics: {podMonitor: {enabled: true}, dashboards: {enabled: true}}"),
 ];
 
 fn yaml(text: &str) -> Value {
@@ -259,9 +299,14 @@ fn every_value_of_the_schema_has_a_test() {
     paths(&schema, &schema, "", &mut found, &mut open);
     found.append(&mut open);
     let tested = EFFECTS.iter().map(|(path, ..)| *path);
-    // `values_for_a_parent_chart_fail_without_one` has these.
-    let tested =
-        tested.chain(["enabled", "global", "global.compatibility", "global.compatibility.openshift"]);
+    // `SWITCHES` has the first, and `values_for_a_parent_chart_fail_without_one` the others.
+    let tested = tested.chain([
+        "metrics.enabled",
+        "enabled",
+        "global",
+        "global.compatibility",
+        "global.compatibility.openshift",
+    ]);
     assert_eq!(found, tested.map(str::to_owned).collect());
 }
 
@@ -301,6 +346,16 @@ fn a_value_that_another_one_excludes_fails_by_name() {
                 assert!(error.contains(&format!("\n{path} has no effect")), "{path}: {error}");
             }
         }
+    }
+}
+
+#[test]
+#[ignore = "needs helm; `.ci/run` runs it"]
+fn a_feature_that_is_switched_off_ignores_its_values() {
+    let chart = root().join("k8s/chart");
+    for (switch, off, values) in SWITCHES {
+        let alone = render(&chart, &with("", switch, off)).unwrap();
+        assert_eq!(render(&chart, &with(values, switch, off)), Ok(alone), "{switch}");
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::batch::v1::CronJob;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -146,6 +147,7 @@ pub fn through_its_type(document: &Value) -> Result<Value, String> {
         "Certificate" => again::<CertManager<CertificateSpec>>(document),
         "Issuer" => again::<CertManager<IssuerSpec>>(document),
         "ConfigMap" => again::<ConfigMap>(document),
+        "CronJob" => again::<CronJob>(document),
         "Secret" => again::<Secret>(document),
         "NetworkPolicy" => again::<NetworkPolicy>(document),
         "PrometheusRule" => again::<Operator<RuleSpec>>(document),

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 
-use super::queue::HeldKey;
+use super::queue::{Claim, HeldKey};
 use super::{Client, Consistency, EventKind, KeyValue, Watch, Watched, Watcher};
 use crate::error::Error;
 use crate::mvcc::command::Compare;
@@ -84,7 +84,7 @@ impl Leadership {
         give_up: impl Future<Output = ()>,
     ) -> Result<Option<Self>, Error> {
         let value = Bytes::copy_from_slice(value.as_ref());
-        let held = HeldKey::acquire(Arc::new(client), name.as_ref(), value, ttl, true, give_up);
+        let held = HeldKey::acquire(Arc::new(client), name.as_ref(), value, ttl, Claim::InTurn, give_up);
         Ok(held.await?.map(Self))
     }
 
@@ -105,6 +105,7 @@ impl Leadership {
     }
 
     /// Returns the condition that this client still leads, for a transaction that must not run otherwise.
+    /// Call it for each transaction: a condition from before the loss holds again after a restore of that time.
     pub fn is_held(&self) -> Compare {
         self.0.is_held()
     }

@@ -40,6 +40,11 @@ pub(super) fn from_status(status: &Status, kind: Kind, endpoint: &str) -> Error 
     if has_cause::<TimeoutExpired>(status) {
         return timed_out(kind);
     }
+    // tonic's text for a body that is no gRPC. A member's admin port answers so.
+    if status.message().ends_with("while receiving response with status: 404 Not Found") {
+        let text = format!("{endpoint}: the server answers with HTTP's 404, so this is no client port");
+        return Error::Remote { code: Code::Unimplemented as i32, text, outcome_unknown: false };
+    }
     let sent =
         !has_cause::<ConnectError>(status) && !was_unprocessed(status) && !was_certificate_refused(status);
     let code = if sent { status.code() } else { Code::Unavailable };

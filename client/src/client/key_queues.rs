@@ -15,6 +15,8 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Client;
+use super::guard::Duties;
+use super::single_tasks::SingleTasks;
 use crate::env::Random as _;
 use crate::env::random::SystemRandom;
 use crate::limits::CALLER_TIMEOUT;
@@ -71,8 +73,10 @@ impl KeyQueues {
 pub enum Layer<'a> {
     /// A client of a whole store, with its queues.
     Store(&'a KeyQueues),
+    /// The client of the member in this process, with its queues and its single tasks.
+    Member(&'a KeyQueues, &'a SingleTasks),
     /// The keys of another client that have this prefix.
-    Keyspace(&'a Arc<dyn Client>, &'a [u8]),
+    Keyspace(&'a Arc<dyn Client>, &'a [u8], &'a Duties),
     /// A client that a program has implemented.
     Other,
 }
@@ -81,8 +85,8 @@ fn queue_of<C: Client + ?Sized>(store: &C, key: &[u8]) -> Arc<Queue> {
     /// The queues of the clients that programs implement, told apart by their addresses.
     static OF_OTHERS: LazyLock<KeyQueues> = LazyLock::new(KeyQueues::default);
     match store.layer() {
-        Layer::Store(queues) => queues.queue(key),
-        Layer::Keyspace(inner, prefix) => queue_of(&**inner, &[prefix, key].concat()),
+        Layer::Store(queues) | Layer::Member(queues, _) => queues.queue(key),
+        Layer::Keyspace(inner, prefix, _) => queue_of(&**inner, &[prefix, key].concat()),
         Layer::Other => OF_OTHERS.queue(&[&std::ptr::from_ref(store).addr().to_le_bytes(), key].concat()),
     }
 }

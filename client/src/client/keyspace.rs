@@ -2,10 +2,12 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
 use futures::StreamExt as _;
 
+use super::guard::{Duties, Guard};
 use super::key_queues::Layer;
 use super::prefix::Prefix;
 use super::txn::when;
@@ -15,7 +17,7 @@ use super::{
 };
 use crate::error::Error;
 use crate::mvcc::command::{
-    Compact, Compare, DeleteRange, Deleted, Outcome, Put, Range, RangeResult, Txn, TxnOp, TxnResult,
+    Compact, DeleteRange, Deleted, Outcome, Put, Range, RangeResult, Txn, TxnOp, TxnResult,
 };
 
 /// The keys of a store that start with a prefix, without the prefix. [`Kv::keyspace`](super::Kv::keyspace) returns one.
@@ -50,10 +52,9 @@ use crate::mvcc::command::{
 #[doc(alias = "namespace")]
 #[derive(Clone)]
 pub struct Keyspace {
-    store: Arc<dyn Client>,
+    pub(super) store: Arc<dyn Client>,
     prefix: Prefix,
-    /// The condition of every write, on the keys of `store`.
-    guard: Option<Compare>,
+    duties: Duties,
 }
 
 impl fmt::Debug for Keyspace {
@@ -65,7 +66,11 @@ impl fmt::Debug for Keyspace {
 impl Keyspace {
     /// Returns the keys of `store` that start with `prefix`.
     pub fn new(store: impl Client + 'static, prefix: impl AsRef<[u8]>) -> Self {
-        Self { store: Arc::new(store), prefix: Prefix(Bytes::copy_from_slice(prefix.as_ref())), guard: None }
+        Self::of(Arc::new(store), prefix.as_ref())
+    }
+
+    fn of(store: Arc<dyn Client>, prefix: &[u8]) -> Self {
+        Self { store, prefix: Prefix(Bytes::copy_from_slice(prefix)), duties: Duties::default() }
     }
 
     /// Returns the prefix.
@@ -73,34 +78,67 @@ impl Keyspace {
         &self.prefix.0
     }
 
-    /// Returns the store below all keyspaces, and the prefix that this one has there.
+    /// Returns the whole store, behind the same fences, and the prefix that this keyspace has there.
     pub(super) fn flatten(&self) -> (Self, Vec<u8>) {
-        let (mut store, mut prefix) = (&self.store, self.prefix.0.to_vec());
-        while let Layer::Keyspace(inner, outer) = store.layer() {
+        let (mut store, mut prefix, mut duties) = (&self.store, self.prefix().to_vec(), vec![&self.duties]);
+        while let Layer::Keyspace(inner, outer, more) = store.layer() {
             (store, prefix) = (inner, [outer, &prefix].concat());
+            duties.push(more);
         }
-        (Self { store: store.clone(), prefix: Prefix(Bytes::new()), guard: None }, prefix)
+        let wrap = |whole, duties: &Duties| Self { duties: duties.clone(), ..Self::new(whole, "") };
+        (duties.into_iter().fold(Self::of(store.clone(), b""), wrap), prefix)
     }
 
-    /// Returns the same keys, of which every write fails with [`Error::Fenced`] unless `guard` holds in the store.
-    pub(super) fn guarded(self, guard: Compare) -> Self {
-        Self { guard: Some(guard), ..self }
+    /// Returns the same whole store, of which every write fails with [`Error::Fenced`] unless `guard` holds.
+    pub(super) fn guarded(self, guard: Guard) -> Self {
+        Self { duties: Duties { guard: Some(guard), reached: None }, ..Self::new(self, "") }
+    }
+
+    /// Returns the same keys, and raises `reached` to the revision of each answer about them.
+    pub(super) fn noting(mut self, reached: Arc<AtomicI64>) -> Self {
+        self.duties.reached = Some(reached);
+        self
+    }
+
+    fn noted<T>(&self, answer: Answer<T>) -> Answer<T> {
+        if let Some(reached) = &self.duties.reached {
+            reached.fetch_max(answer.header.revision, Ordering::Relaxed);
+        }
+        answer
     }
 
     /// Runs an operation on keys of the store, if `guard` holds.
-    async fn write_if(&self, guard: &Compare, operation: TxnOp) -> Result<Answer<Option<Outcome>>, Error> {
-        let answer = self.store.txn(when(guard.clone()).then(operation).build()).await?;
+    async fn write_if(&self, guard: &Guard, operation: TxnOp) -> Result<Answer<Option<Outcome>>, Error> {
+        let answer = self.store.txn(when(guard.condition()?).then(operation).build()).await?;
         if !answer.value.succeeded {
             return Err(Error::Fenced);
         }
         Ok(answer.map(|result| result.outcomes.into_iter().next()))
+    }
+
+    /// Checks the fence, before a call that can have no condition.
+    async fn check_fence(&self) -> Result<(), Error> {
+        let Some(guard) = &self.duties.guard else { return Ok(()) };
+        if !self.store.txn(when(guard.condition()?).build()).await?.value.succeeded {
+            return Err(Error::Fenced);
+        }
+        // The answer may have been long on its way.
+        guard.condition().map(drop)
+    }
+}
+
+/// Returns the client below all keyspaces and fences.
+pub(super) fn bare(client: &Arc<dyn Client>) -> &Arc<dyn Client> {
+    match client.layer() {
+        Layer::Keyspace(inner, ..) => bare(inner),
+        _ => client,
     }
 }
 
 /// Runs a write on keys of the store, within its guard if it has one.
 macro_rules! guarded {
     ($keyspace:ident.$method:ident($request:expr), $outcome:ident) => {
-        match &$keyspace.guard {
+        match &$keyspace.duties.guard {
             None => $keyspace.store.$method($request).await?,
             Some(guard) => match $keyspace.write_if(guard, $request.into()).await? {
                 Answer { header, value: Some(Outcome::$outcome(value)) } => Answer { header, value },
@@ -112,24 +150,24 @@ macro_rules! guarded {
 
 impl Client for Keyspace {
     fn layer(&self) -> Layer<'_> {
-        Layer::Keyspace(&self.store, &self.prefix.0)
+        Layer::Keyspace(&self.store, &self.prefix.0, &self.duties)
     }
     fn get(&self, range: Range, consistency: Consistency) -> Call<'_, RangeResult> {
         Box::pin(async move {
             let answer = self.store.get(self.prefix.read(&range)?, consistency).await?;
-            Ok(answer.map(|found| self.prefix.found(found)))
+            Ok(self.noted(answer).map(|found| self.prefix.found(found)))
         })
     }
     fn put(&self, put: Put) -> Call<'_, Option<KeyValue>> {
         Box::pin(async move {
             let answer = guarded!(self.put(self.prefix.put(put)?), Put);
-            Ok(answer.map(|previous| previous.map(|pair| self.prefix.pair(pair))))
+            Ok(self.noted(answer).map(|previous| previous.map(|pair| self.prefix.pair(pair))))
         })
     }
     fn delete(&self, delete: DeleteRange) -> Call<'_, Deleted> {
         Box::pin(async move {
             let answer = guarded!(self.delete(self.prefix.delete(&delete)?), DeleteRange);
-            Ok(answer.map(|deleted| self.prefix.deleted(deleted)))
+            Ok(self.noted(answer).map(|deleted| self.prefix.deleted(deleted)))
         })
     }
     fn txn(&self, txn: Txn) -> Call<'_, TxnResult> {
@@ -137,7 +175,7 @@ impl Client for Keyspace {
             let txn = self.prefix.txn(txn)?;
             let answer =
                 if txn.is_read_only() { self.store.txn(txn).await? } else { guarded!(self.txn(txn), Txn) };
-            Ok(answer.map(|result| self.prefix.txn_result(result)))
+            Ok(self.noted(answer).map(|result| self.prefix.txn_result(result)))
         })
     }
     fn pages(&self, range: Range) -> Pages {
@@ -168,13 +206,22 @@ impl Client for Keyspace {
     }
 
     fn compact(&self, compact: Compact) -> Call<'_, ()> {
-        self.store.compact(compact)
+        Box::pin(async move {
+            self.check_fence().await?;
+            self.store.compact(compact).await
+        })
     }
     fn grant(&self, id: i64, ttl: i64) -> Call<'_, LeaseGranted> {
-        self.store.grant(id, ttl)
+        match self.duties.guard.as_ref().map(Guard::condition) {
+            Some(Err(error)) => Box::pin(std::future::ready(Err(error))),
+            _ => self.store.grant(id, ttl),
+        }
     }
     fn revoke(&self, id: i64) -> Call<'_, ()> {
-        self.store.revoke(id)
+        Box::pin(async move {
+            self.check_fence().await?;
+            Ok(self.noted(self.store.revoke(id).await?))
+        })
     }
     fn keep_alive(&self, id: i64) -> Call<'_, i64> {
         self.store.keep_alive(id)

@@ -1,14 +1,16 @@
 //! Short forms of the common calls: the daily needs of a program, without options.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryFutureExt as _;
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::changes::Mirror;
 use super::key_queues::KeyTurn;
+use super::mirror::Mirror;
 use super::txn::{bytes, exists, missing, modified, value, when};
 use super::{
     Changes, Client, Consistency, Fence, KeyValue, Keyspace, Members, Short, Tx, Typed, Watch, Watcher,
@@ -28,11 +30,12 @@ use crate::mvcc::command::{DeleteRange, Outcome, Put, Range, TxnOp};
 /// | one key | [`put`](Kv::put), [`get`](Kv::get), [`delete`](Kv::delete) |
 /// | all keys with a prefix | [`get_prefix`](Kv::get_prefix), [`delete_prefix`](Kv::delete_prefix) |
 /// | a write that depends on the old value | [`update`](Kv::update), [`create`](Kv::create), [`compare_and_swap`](Kv::compare_and_swap) |
-/// | several keys that change together | [`transact`](Kv::transact) |
+/// | several keys that change together | [`transact`](Kv::transact); with an error of your own, [`try_transact`](Kv::try_transact) |
+/// | the revision of any write | [`with_revision`](Kv::with_revision) |
 /// | a counter | [`increment`](Kv::increment) |
 /// | changes as they happen | [`watch`](Kv::watch), [`watch_prefix`](Kv::watch_prefix); after the present values, [`mirror`](Kv::mirror) |
 /// | reads from memory | [`Typed::view`] |
-/// | a task that runs on one instance at a time | [`singleton`](Kv::singleton) |
+/// | a task that runs on one instance at a time | [`singleton_until_ok`](Kv::singleton_until_ok), [`singleton`](Kv::singleton) |
 /// | a key that expires | [`put_with_ttl`](Kv::put_with_ttl) |
 /// | a key that ends with the program | [`put_with_lease`](Kv::put_with_lease) with a [`KeptLease`](super::KeptLease) |
 /// | values of a Rust type | [`typed`](Kv::typed) |
@@ -76,7 +79,7 @@ pub trait Kv: Client {
     /// Writes a key that the cluster deletes after `ttl`, unless it is written again. Returns the revision of the write.
     ///
     /// Each call grants a lease. `ttl` is rounded up to seconds; the cluster may raise it, and starts it again when its
-    /// leader changes.
+    /// leader changes, unless it has the setting `lease-checkpoint`, as an embedded member does.
     fn put_with_ttl(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>, ttl: Duration) -> Short<'_, i64> {
         let put = Put { key: bytes(key), value: bytes(value), ..Put::default() };
         Box::pin(async move {
@@ -173,7 +176,7 @@ pub trait Kv: Client {
 
     /// Runs `body` as a transaction over any keys, and returns its result. Its writes take effect together, if no key that
     /// it has read has changed. Otherwise it runs again, so it must have no effect of its own. If it returns an error,
-    /// nothing is written.
+    /// nothing is written. `Ok(Err(mine))` is no error, and commits: use [`Kv::try_transact`] for that.
     ///
     /// ```no_run
     /// # use setstone_client as setstone;
@@ -203,33 +206,78 @@ pub trait Kv: Client {
         Box::pin(transact::run(self, body))
     }
 
-    /// Runs `task` on one instance of a program at a time. It waits for its turn among all calls with this `name`, and
-    /// returns the result of the task.
-    ///
-    /// If the program hangs or is cut off for `ttl`, another instance takes its place. The task is then cancelled, or ends
-    /// with [`Error::Fenced`], and is called again at the next turn. Its [`Fence`] keeps late writes from taking effect.
-    /// Dropping the future cancels the task and gives up the place.
-    ///
-    /// The keys are below `.setstone/tasks/` in the whole store, also for a keyspace, whose prefix becomes part of the name.
+    /// Runs a transaction like [`Kv::transact`], with an error type of the caller. After an error nothing is written.
     ///
     /// ```no_run
-    /// use std::time::Duration;
     /// # use setstone_client as setstone;
     /// use setstone::client::{Keyspace, Kv};
     ///
-    /// async fn tick(store: &Keyspace) -> Result<(), setstone::Error> {
-    ///     let ticking = store.singleton("clock", Duration::from_secs(10), |fence| async move {
-    ///         loop {
-    ///             fence.store().increment("ticks", 1).await?;
-    ///             tokio::time::sleep(Duration::from_secs(1)).await;
-    ///         }
+    /// async fn sell(stock: &Keyspace) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    ///     let sold = stock.try_transact(|tx| async move {
+    ///         tx.put("sold", "yes");
+    ///         let nails: u64 = tx.get_json("nails").await?.unwrap_or(0);
+    ///         let Some(left) = nails.checked_sub(1) else { return Err("sold out".into()) };
+    ///         Ok(tx.put_json("nails", &left)?)
     ///     });
-    ///     ticking.await
+    ///     sold.await
     /// }
     /// ```
     ///
     /// # Errors
-    /// That of the task, or a refusal of the store, such as a missing permission. It waits while the store is unavailable.
+    /// Those of [`Kv::transact`].
+    fn try_transact<'a, T, E, F>(
+        &'a self,
+        body: impl FnMut(Tx<'a>) -> F + Send + 'a,
+    ) -> BoxFuture<'a, Result<T, E>>
+    where
+        T: Send + 'a,
+        E: From<Error> + Send + 'a,
+        F: Future<Output = Result<T, E>> + Send + 'a,
+    {
+        Box::pin(transact::run(self, body))
+    }
+
+    /// Runs `calls` on this store, and returns their result with the revision that they have reached: that of their last
+    /// write, or of a later read. A view shows their writes after [`View::wait_for`](super::View::wait_for) with it.
+    ///
+    /// ```no_run
+    /// # use setstone_client as setstone;
+    /// use setstone::client::{Keyspace, Kv, View};
+    ///
+    /// async fn visit(store: &Keyspace, view: &View<i64>) -> Result<i64, setstone::Error> {
+    ///     let (visits, revision) = store.with_revision(async |store| store.increment("visits", 1).await).await?;
+    ///     view.wait_for(revision).await?;
+    ///     Ok(visits)
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// That of `calls`.
+    fn with_revision<'a, T, E, F>(
+        &self,
+        calls: impl FnOnce(Keyspace) -> F,
+    ) -> BoxFuture<'a, Result<(T, i64), E>>
+    where
+        Self: Clone + 'static,
+        F: Future<Output = Result<T, E>> + Send + 'a,
+    {
+        let reached = Arc::new(AtomicI64::new(0));
+        let calling = calls(self.keyspace("").noting(reached.clone()));
+        Box::pin(calling.map_ok(move |value| (value, reached.load(Ordering::Relaxed))))
+    }
+
+    /// Runs `task` on one instance of a program at a time. It waits for its turn among all calls with this `name`, and
+    /// returns the result of the task. A task that must outlive its errors needs [`Kv::singleton_until_ok`].
+    ///
+    /// If the program hangs or is cut off for `ttl`, another instance takes its place. The task is then cancelled, or ends
+    /// with [`Error::Fenced`], and is called again at the next turn. The same happens at a restore. Its [`Fence`] keeps
+    /// late writes from taking effect. Dropping the future cancels the task and gives up the place.
+    ///
+    /// The keys are below `.setstone/tasks/` in the whole store, also for a keyspace, whose prefix becomes part of the name.
+    ///
+    /// # Errors
+    /// That of the task, or a refusal that does not pass, such as a missing permission. [`Error::Stopped`] when the
+    /// embedded node shuts down. It waits while the store is unavailable, full, or refuses writes for another reason.
     fn singleton<'a, T, F>(
         &self,
         name: impl AsRef<[u8]>,
@@ -242,7 +290,45 @@ pub trait Kv: Client {
         F: Future<Output = Result<T, Error>> + Send + 'a,
     {
         let (store, name) = (self.keyspace(""), bytes(name));
-        Box::pin(async move { singleton::run(store, &name, ttl, task).await })
+        Box::pin(async move { singleton::run(&store, &name, ttl, task).await })
+    }
+
+    /// Runs `task` like [`Kv::singleton`], until it returns `Ok`. After an error, which is logged, it gives up its place,
+    /// and asks for the next turn after a pause of 0.1 to 10 seconds.
+    ///
+    /// ```no_run
+    /// use std::time::Duration;
+    /// # use setstone_client as setstone;
+    /// use setstone::client::{Fence, Keyspace, Kv};
+    ///
+    /// async fn tick(fence: Fence) -> Result<(), setstone::Error> {
+    ///     loop {
+    ///         fence.store().increment("ticks", 1).await?;
+    ///         tokio::time::sleep(Duration::from_secs(1)).await;
+    ///     }
+    /// }
+    ///
+    /// # async fn example(store: &Keyspace) -> Result<(), setstone::Error> {
+    /// store.singleton_until_ok("clock", Duration::from_secs(10), tick).await
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Those of [`Kv::singleton`], except that of the task.
+    fn singleton_until_ok<'a, T, E, F>(
+        &self,
+        name: impl AsRef<[u8]>,
+        ttl: Duration,
+        task: impl FnMut(Fence) -> F + Send + 'a,
+    ) -> Short<'a, T>
+    where
+        Self: Clone + 'static,
+        T: Send + 'a,
+        E: std::fmt::Display + 'a,
+        F: Future<Output = Result<T, E>> + Send + 'a,
+    {
+        let (store, name) = (self.keyspace(""), bytes(name));
+        Box::pin(async move { singleton::run_until_ok(&store, &name, ttl, task).await })
     }
 
     /// Reads a key. Returns `None` if it does not exist.

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -13,6 +15,8 @@ use crate::error::Error;
 
 /// Pause after a failed renewal. By then the client has tried every endpoint.
 const RETRY: Duration = Duration::from_millis(100);
+/// A renewal without an answer is followed by another one after this part of the time to live.
+const ATTEMPTS_PER_TTL: u32 = 10;
 
 /// A lease that is renewed in the background until it is dropped, revoked or lost.
 ///
@@ -120,13 +124,12 @@ impl KeptLease {
     ///
     /// From then on another client may own whatever depends on the lease.
     pub async fn lost(&self) {
-        self.when_lost().await;
+        self.end().wait().await;
     }
 
-    /// Returns a future like [`KeptLease::lost`] that does not borrow the lease. It also completes when the
-    /// lease is dropped or revoked.
-    pub(super) fn when_lost(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.end.clone().wait()
+    /// Returns the end of the lease, which also comes when it is dropped or revoked.
+    pub(super) fn end(&self) -> End {
+        self.end.clone()
     }
 
     /// Revokes the lease, and deletes the keys attached to it.
@@ -147,16 +150,16 @@ impl Drop for KeptLease {
 
 /// The time at which a lease is lost unless it is renewed before. The sender is dropped when the renewal ends.
 #[derive(Clone)]
-struct End(watch::Receiver<Instant>);
+pub(super) struct End(watch::Receiver<Instant>);
 
 impl End {
-    fn has_come(&self) -> bool {
+    pub(super) fn has_come(&self) -> bool {
         // The clock is read under the lock, as in `renew`. So no renewal revives a lease that was seen to be lost.
         let end = self.0.borrow();
         Instant::now() >= *end || self.0.has_changed().is_err()
     }
 
-    async fn wait(mut self) {
+    pub(super) async fn wait(mut self) {
         while !self.has_come() {
             let end = *self.0.borrow_and_update();
             let _ = tokio::time::timeout_at(end, self.0.changed()).await;
@@ -182,22 +185,10 @@ async fn renew(
     end: watch::Sender<Instant>,
 ) {
     loop {
-        let over = asked + ttl;
         tokio::time::sleep_until(asked + ttl / 3).await;
-        while Instant::now() < over {
-            let asks = Instant::now();
-            match tokio::time::timeout_at(over, client.keep_alive(id)).await {
-                Ok(Ok(answer)) if answer.value > 0 => {
-                    (asked, ttl) = (asks, seconds(answer.value));
-                    break;
-                }
-                Ok(Ok(_)) | Err(_) => return,
-                Ok(Err(error)) => {
-                    tracing::debug!(%error, lease = id, "lease renewal failed; retrying");
-                    tokio::time::sleep_until(over.min(asks + RETRY)).await;
-                }
-            }
-        }
+        let renewing = renew_once(client, id, ttl / ATTEMPTS_PER_TTL);
+        let Ok(Some(renewed)) = tokio::time::timeout_at(asked + ttl, renewing).await else { return };
+        (asked, ttl) = renewed;
         let extend = |end: &mut Instant| {
             let is_in_time = Instant::now() < *end;
             if is_in_time {
@@ -207,6 +198,31 @@ async fn renew(
         };
         if !end.send_if_modified(extend) {
             return;
+        }
+    }
+}
+
+/// Asks for a renewal until one is answered. Returns when that one was sent, and the new time to live, or `None` if the
+/// lease is gone.
+///
+/// The attempts overlap: a frozen member never answers, and on a slow link the first answer is the earliest.
+async fn renew_once(client: &dyn Client, id: i64, patience: Duration) -> Option<(Instant, Duration)> {
+    let (mut attempts, mut next) = (FuturesUnordered::new(), Instant::now());
+    loop {
+        tokio::select! {
+            biased;
+            Some((asked, answer)) = attempts.next() => match answer {
+                Ok(ttl) => return (ttl > 0).then(|| (asked, seconds(ttl))),
+                Err(error) => {
+                    tracing::debug!(%error, lease = id, "lease renewal failed; retrying");
+                    next = next.min(asked + RETRY);
+                }
+            },
+            () = tokio::time::sleep_until(next) => {
+                let asked = Instant::now();
+                attempts.push(async move { (asked, client.keep_alive(id).await.map(|answer| answer.value)) });
+                next = asked + patience.max(RETRY);
+            }
         }
     }
 }

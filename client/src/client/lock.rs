@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Client;
-use super::queue::HeldKey;
+use super::queue::{Claim, HeldKey};
 use crate::error::Error;
 use crate::mvcc::command::Compare;
 
@@ -80,7 +80,8 @@ impl Lock {
         ttl: Duration,
         give_up: impl Future<Output = ()>,
     ) -> Result<Option<Self>, Error> {
-        let held = HeldKey::acquire(Arc::new(client), name.as_ref(), Bytes::new(), ttl, true, give_up);
+        let held =
+            HeldKey::acquire(Arc::new(client), name.as_ref(), Bytes::new(), ttl, Claim::InTurn, give_up);
         Ok(held.await?.map(Self))
     }
 
@@ -94,7 +95,7 @@ impl Lock {
         ttl: Duration,
     ) -> Result<Option<Self>, Error> {
         let never = std::future::pending();
-        let held = HeldKey::acquire(Arc::new(client), name.as_ref(), Bytes::new(), ttl, false, never);
+        let held = HeldKey::acquire(Arc::new(client), name.as_ref(), Bytes::new(), ttl, Claim::AtOnce, never);
         Ok(held.await?.map(Self))
     }
 
@@ -115,6 +116,7 @@ impl Lock {
     }
 
     /// Returns the condition that the lock is still held, for a transaction that must not run otherwise.
+    /// Call it for each transaction: a condition from before the loss holds again after a restore of that time.
     pub fn is_held(&self) -> Compare {
         self.0.is_held()
     }

@@ -46,6 +46,8 @@
 // * `members`: changes of the members
 // * `snapshot`: downloads a snapshot of a store
 // * `starting`: watches that have not begun yet, and the calls that wait for them
+// * `lease`: a lease that is renewed in the background; `guard`: the fence that rests on one
+// * `single_tasks`: those of a member, which end with it
 // * `key_queues`: the turns of tasks that change the same key
 // * `connection`: attempts of calls at one endpoint
 // * `remote`: attempts at several endpoints
@@ -57,12 +59,12 @@
 // * `txn`: builds transactions
 // * `prefix`, `keyspace`: the keys with a prefix, as a store of their own
 // * `typed`: values of Rust types; `exact_json`: those that JSON cannot hold
-// * `lease`: a lease that is renewed in the background
 // * `queue`: a place in a queue of keys
 // * `lock`, `election`: a lock or leadership is the first place
-// * `singleton`: a task that runs while it has a lock
+// * `singleton`: a task that runs while it has the first place
 // * `transact`: transactions as closures
-// * `changes`: streams of changes, also after the present values; `view`: a copy of values that follows them
+// * `mirror`: reads a prefix, and then follows it
+// * `changes`: streams of changes, also of a mirror; `view`: a copy of values that follows a mirror
 // * `kv`: short forms of the common calls; `short`: those of keyspaces and typed stores
 
 mod auth;
@@ -75,6 +77,7 @@ mod endpoint;
 mod exact_json;
 mod failure;
 mod follow;
+mod guard;
 mod info;
 pub(crate) mod key_queues;
 mod keyspace;
@@ -82,6 +85,7 @@ mod kv;
 mod lease;
 mod lock;
 mod members;
+mod mirror;
 pub(crate) mod pages;
 mod prefix;
 mod queue;
@@ -91,6 +95,7 @@ mod remote_watch;
 mod restore;
 mod retry;
 mod short;
+pub(crate) mod single_tasks;
 mod singleton;
 pub(crate) mod snapshot;
 pub(crate) mod starting;

@@ -12,21 +12,32 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-use super::{Client, KeptLease, Watch, Watched, Watcher};
+use super::guard::Tenure;
+use super::{Client, KeptLease, Watch, Watched, Watcher, keyspace};
 use crate::error::Error;
-use crate::mvcc::EventKind;
-use crate::mvcc::command::{Compare, Refusal, TxnResult};
+use crate::mvcc::command::{Compare, Outcome, Refusal, TxnResult};
 use crate::mvcc::queue::{self, Joined, Place, Standing};
 
 /// Pause after a failed call. By then the client has tried every endpoint.
 const RETRY: Duration = Duration::from_millis(100);
+
+/// How a client takes and holds its place.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Claim {
+    /// Only if it is the first at once.
+    AtOnce,
+    /// After those before it.
+    InTurn,
+    /// The same, but the place is lost when its key is written again, as by a restore.
+    InTurnUnchanged,
+}
 
 /// The first place in a queue. Dropping it releases the place in the background.
 pub(super) struct HeldKey {
     client: Arc<dyn Client>,
     place: Place,
     created: i64,
-    lost: watch::Receiver<bool>,
+    tenure: Tenure,
     /// Task that detects the loss of the key or the lease.
     monitor: AbortHandle,
     /// `None` once the place is released.
@@ -37,6 +48,7 @@ pub(super) struct HeldKey {
 struct QueuedKey {
     client: Arc<dyn Client>,
     place: Place,
+    claim: Claim,
     lease: Option<KeptLease>,
 }
 
@@ -69,21 +81,21 @@ fn result_mismatch(result: &TxnResult) -> Error {
 
 impl HeldKey {
     /// Joins the queue of `name` with a new lease, and waits until the place is the first. Leaves the queue
-    /// and returns `None` if `give_up` completes before that, or if `may_wait` is false and the place is not
-    /// the first at once.
+    /// and returns `None` if `give_up` completes before that, or if `claim` does not allow a wait.
     pub(super) async fn acquire(
         client: Arc<dyn Client>,
         name: &[u8],
         value: Bytes,
         ttl: Duration,
-        may_wait: bool,
+        claim: Claim,
         give_up: impl Future<Output = ()>,
     ) -> Result<Option<Self>, Error> {
-        let lease = KeptLease::grant_shared(client.clone(), ttl).await?;
+        // A task that has lost its fence can still give up this place.
+        let lease = KeptLease::grant_shared(keyspace::bare(&client).clone(), ttl).await?;
         let place = Place::new(name, lease.id());
-        let mut waiting = QueuedKey { client, place, lease: Some(lease) };
+        let mut waiting = QueuedKey { client, place, claim, lease: Some(lease) };
         let taken = tokio::select! {
-            taken = waiting.take(value, may_wait) => taken?,
+            taken = waiting.take(value) => taken?,
             () = give_up => None,
         };
         let Some(created) = taken else {
@@ -101,17 +113,18 @@ impl HeldKey {
 
     fn hold(waiting: &QueuedKey, lease: KeptLease, created: i64) -> Self {
         let (client, place) = (waiting.client.clone(), waiting.place.clone());
-        let (lost_sender, lost) = watch::channel(false);
+        let (lost_sender, is_gone) = watch::channel(false);
         let (monitor_client, monitored) = (client.clone(), place.clone());
-        let lease_lost = lease.when_lost();
+        let (lease_lost, claim) = (lease.end().wait(), waiting.claim);
         let monitor = tokio::spawn(async move {
             tokio::select! {
                 () = lease_lost => {}
-                () = wait_until_deleted(&*monitor_client, &monitored, created) => {}
+                () = wait_until_gone(&*monitor_client, &monitored, created, claim) => {}
             }
             lost_sender.send_replace(true);
         });
-        Self { client, place, created, lost, monitor: monitor.abort_handle(), lease: Some(lease) }
+        let tenure = Tenure { lease: lease.end(), is_gone };
+        Self { client, place, created, tenure, monitor: monitor.abort_handle(), lease: Some(lease) }
     }
 
     pub(super) fn key(&self) -> &Bytes {
@@ -127,20 +140,20 @@ impl HeldKey {
     }
 
     pub(super) fn is_held(&self) -> Compare {
-        queue::is_created_at(self.key(), self.created)
+        // A restore can bring the key back. No key was created at a negative revision.
+        queue::is_created_at(self.key(), if self.is_lost() { -1 } else { self.created })
+    }
+
+    pub(super) fn tenure(&self) -> Tenure {
+        self.tenure.clone()
     }
 
     pub(super) fn is_lost(&self) -> bool {
-        *self.lost.borrow() || self.lease.as_ref().is_none_or(KeptLease::is_lost)
+        self.tenure.is_over()
     }
 
     pub(super) async fn lost(&self) {
-        let (Some(lease), mut lost) = (&self.lease, self.lost.clone()) else { return };
-        tokio::select! {
-            () = lease.lost() => {}
-            // An error means that the task has ended with its runtime.
-            _ = lost.wait_for(|lost| *lost) => {}
-        }
+        self.tenure().over().await;
     }
 
     /// Replaces the value of the key, if the place is still held. Returns the revision.
@@ -171,14 +184,14 @@ impl QueuedKey {
         self.lease.as_ref().is_none_or(KeptLease::is_lost)
     }
 
-    /// Joins the queue and, if `may_wait` is true, waits until the place is the first. Returns the create
+    /// Joins the queue and, if the claim allows it, waits until the place is the first. Returns the create
     /// revision of the key, or `None` if the place is not the first.
-    async fn take(&self, value: Bytes, may_wait: bool) -> Result<Option<i64>, Error> {
+    async fn take(&self, value: Bytes) -> Result<Option<i64>, Error> {
         let Joined { created, is_first, .. } = self.join(value).await?;
         if is_first {
             return Ok(Some(created));
         }
-        if !may_wait {
+        if self.claim == Claim::AtOnce {
             return Ok(None);
         }
         self.wait(created).await?;
@@ -209,7 +222,7 @@ impl QueuedKey {
                     continue;
                 }
             };
-            let standing = self.place.standing(created, &answer.value);
+            let standing = standing(&self.place, created, self.claim, &answer.value);
             match standing.ok_or_else(|| result_mismatch(&answer.value))? {
                 Standing::Gone => return Err(lease_lost()),
                 Standing::First => return Ok(()),
@@ -223,10 +236,10 @@ impl QueuedKey {
     /// Waits until the previous key or the own key is deleted, or until the watcher can no longer tell.
     async fn wait_for_deletion(&self, before: Bytes, from: i64) -> Result<(), Error> {
         let (mut before, mut own) = (
-            watch_deletion(&*self.client, &before, from),
-            watch_deletion(&*self.client, self.place.key(), from),
+            watch_end(&*self.client, &before, from, self.claim),
+            watch_end(&*self.client, self.place.key(), from, self.claim),
         );
-        let lost = self.lease.as_ref().map(KeptLease::when_lost);
+        let lost = self.lease.as_ref().map(|lease| lease.end().wait());
         let lost = async {
             match lost {
                 Some(lost) => lost.await,
@@ -235,8 +248,8 @@ impl QueuedKey {
         };
         tokio::select! {
             () = lost => Err(lease_lost()),
-            () = next_deletion(&mut before) => Ok(()),
-            () = next_deletion(&mut own) => Ok(()),
+            () = next_end(&mut before) => Ok(()),
+            () = next_end(&mut own) => Ok(()),
         }
     }
 
@@ -252,34 +265,34 @@ impl QueuedKey {
     }
 }
 
-/// Watches for the deletion of a key.
-fn watch_deletion(client: &dyn Client, key: &Bytes, start_revision: i64) -> Watcher {
-    client.watch(Watch { key: key.clone(), start_revision, no_put: true, ..Watch::default() })
-}
-
-/// Waits for the next deletion of the watched key, or until the watcher ends.
-async fn next_deletion(watcher: &mut Watcher) {
-    while let Some(Ok(item)) = watcher.next().await {
-        match item {
-            Watched::Began(_) | Watched::Progress(_) => {}
-            Watched::Compacted(_) => return,
-            Watched::Events(events) => {
-                if events.iter().any(|event| event.kind == EventKind::Delete) {
-                    return;
-                }
-            }
-        }
+/// Interprets the result of [`Place::look`].
+fn standing(place: &Place, created: i64, claim: Claim, result: &TxnResult) -> Option<Standing> {
+    let Outcome::Range(own) = result.outcomes.first()? else { return None };
+    if claim == Claim::InTurnUnchanged && own.kvs.iter().any(|own| own.mod_revision != created) {
+        return Some(Standing::Gone);
     }
+    place.standing(created, result)
 }
 
-/// Waits until the key with the create revision `created` no longer exists.
-async fn wait_until_deleted(client: &dyn Client, place: &Place, created: i64) {
+/// Watches for the changes of a key that end a claim.
+fn watch_end(client: &dyn Client, key: &Bytes, start_revision: i64, claim: Claim) -> Watcher {
+    let no_put = claim != Claim::InTurnUnchanged;
+    client.watch(Watch { key: key.clone(), start_revision, no_put, ..Watch::default() })
+}
+
+/// Waits for the next event, or until the watcher ends.
+async fn next_end(watcher: &mut Watcher) {
+    while let Some(Ok(Watched::Began(_) | Watched::Progress(_))) = watcher.next().await {}
+}
+
+/// Waits until the place with the create revision `created` is gone.
+async fn wait_until_gone(client: &dyn Client, place: &Place, created: i64, claim: Claim) {
     loop {
         if let Ok(answer) = client.txn(place.look(created)).await {
-            if place.standing(created, &answer.value) == Some(Standing::Gone) {
+            if standing(place, created, claim, &answer.value) == Some(Standing::Gone) {
                 return;
             }
-            next_deletion(&mut watch_deletion(client, place.key(), answer.header.revision + 1)).await;
+            next_end(&mut watch_end(client, place.key(), answer.header.revision + 1, claim)).await;
         } else {
             tokio::time::sleep(RETRY).await;
         }

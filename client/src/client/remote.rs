@@ -18,6 +18,7 @@ use crate::env::Random;
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;
+use crate::transport::tls::says_certificate_is_refused;
 
 /// Client of a cluster, given by a list of endpoints.
 ///
@@ -184,7 +185,10 @@ impl Remote {
             attempt += 1;
             let pause = retry::pause(attempt, self.0.connections.len(), self.0.random.next_u64());
             tracing::debug!(%error, attempt, ?pause, "request failed; retrying");
-            last = error;
+            // Other attempts at such a member may only see that the connection is closed.
+            if !says_certificate_is_refused(&last.to_string()) {
+                last = error;
+            }
             tokio::time::sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
         }
     }

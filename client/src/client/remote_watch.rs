@@ -5,6 +5,8 @@
 //! twice. It ends when the revision that it needs is compacted, or after an error that a retry would not
 //! change.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -31,7 +33,7 @@ pub(super) fn watch(remote: Remote, watch: Watch) -> Watcher {
     if watch.start_revision == 0 && Handle::try_current().is_ok() {
         remote.starting().add(last_error.clone());
     }
-    let limit = remote.timeout();
+    let (limit, has_resumed) = (remote.timeout(), Arc::<AtomicBool>::default());
     let remote_watch = RemoteWatch {
         next: watch.start_revision,
         remote,
@@ -43,9 +45,12 @@ pub(super) fn watch(remote: Remote, watch: Watch) -> Watcher {
         attempts: Some(attempts),
         fragments: Vec::new(),
         has_ended: false,
+        has_resumed: has_resumed.clone(),
     };
     let why = move || last_error.borrow().clone().unwrap_or(Error::TimedOut);
-    Watcher::new(begin(remote_watch, limit, why), ask)
+    let mut watcher = Watcher::new(begin(remote_watch, limit, why), ask);
+    watcher.has_resumed = has_resumed;
+    watcher
 }
 
 /// State of a watch on a cluster. It can move from one endpoint to another.
@@ -65,6 +70,7 @@ struct RemoteWatch {
     /// Events of a revision that is not complete yet.
     fragments: Vec<WatchEvent>,
     has_ended: bool,
+    has_resumed: Arc<AtomicBool>,
 }
 
 /// Stream to one endpoint.
@@ -176,6 +182,7 @@ impl RemoteWatch {
             if self.next == 0 {
                 self.next = revision + 1;
             }
+            self.has_resumed.store(self.attempts.is_none(), Ordering::Relaxed);
             return Ok(self.attempts.take().map(|_| Watched::Began(revision)));
         }
         if response.events.is_empty() {

@@ -14,7 +14,7 @@ use crate::limits::{CALLER_RETRY_MAX, CALLER_RETRY_MIN};
 /// Returns whether the same request can be repeated safely and with a chance of success.
 pub(super) fn is_safe(error: &Error, kind: Kind) -> bool {
     match error {
-        Error::Remote { outcome_unknown: true, .. } => false,
+        Error::Remote { outcome_unknown: true, .. } | Error::Storage(_) => false,
         Error::Remote { code, text, .. } => match Code::from_i32(*code) {
             Code::Unavailable => true,
             Code::ResourceExhausted => says_not_proposed(text),

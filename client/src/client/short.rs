@@ -7,8 +7,8 @@ use futures::FutureExt as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::changes::Mirror;
 use super::kv::{self, Kv};
+use super::mirror::Mirror;
 use super::txn::bytes;
 use super::typed::{Format, encode};
 use super::{Changes, Client, KeyValue, Keyspace, Short, Typed, View, Watcher};

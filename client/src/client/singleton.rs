@@ -1,15 +1,28 @@
 //! A task that runs on one instance of a program at a time.
 
-use std::future::poll_fn;
-use std::task::Poll;
+use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Keyspace, Lock, Refusal};
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::guard::Guard;
+use super::key_queues::Layer;
+use super::queue::{Claim, HeldKey};
+use super::single_tasks::SingleTasks;
+use super::{Keyspace, Refusal, keyspace};
 use crate::error::{Error, ErrorKind};
 use crate::limits::CALLER_RETRY_MAX;
 
 /// Prefix of the keys of all tasks, in the whole store.
 const PREFIX: &[u8] = b".setstone/tasks/";
+/// Time that a task has to notice a shutdown, before its place is handed on anyway.
+const NOTICE: Duration = Duration::from_millis(500);
+/// Shortest and longest pause before a task that has failed runs again.
+const RERUN: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
 
 /// What proves that a run of a single task is the current one. [`Kv::singleton`](super::Kv::singleton) passes it to
 /// the task.
@@ -23,21 +36,32 @@ pub struct Fence {
 }
 
 impl Fence {
-    /// Returns the fencing token, which is higher than that of every earlier run.
+    /// Returns the fencing token, which is higher than that of every earlier run. It is a revision of the store, so it
+    /// goes back if a new cluster is seeded from an old backup and keeps its revisions.
     pub fn token(&self) -> i64 {
         self.token
     }
 
     /// Returns the store for the writes of this run. Once the run has lost its place, each write of a key fails with
-    /// [`Error::Fenced`] and has no effect.
+    /// [`Error::Fenced`] and has no effect, also through the keyspaces, locks and single tasks made of this store.
+    ///
+    /// etcd's API has no condition for a revocation or a compaction. The fence is checked just before these calls.
     pub fn store(&self) -> &Keyspace {
         &self.store
     }
 }
 
+/// Returns the tasks of the member of `store`. Those of a remote client never end.
+fn tasks_of(store: &Keyspace) -> SingleTasks {
+    match keyspace::bare(&store.store).layer() {
+        Layer::Member(_, tasks) => tasks.clone(),
+        _ => SingleTasks::default(),
+    }
+}
+
 /// Runs `task` whenever this client holds the place, until it ends by itself.
 pub(super) async fn run<T, F>(
-    store: Keyspace,
+    store: &Keyspace,
     name: &[u8],
     ttl: Duration,
     mut task: impl FnMut(Fence) -> F,
@@ -45,44 +69,111 @@ pub(super) async fn run<T, F>(
 where
     F: Future<Output = Result<T, Error>>,
 {
-    let (whole, prefix) = store.flatten();
+    let (tasks, (whole, prefix)) = (tasks_of(store), store.flatten());
     let name = lock_name(&[&prefix[..], name].concat());
-    loop {
-        let lock = match Lock::acquire(whole.clone(), &name, ttl).await {
-            Ok(lock) => lock,
+    let mut reported = None;
+    while !tasks.ending.is_cancelled() {
+        let ended = tasks.ending.child_token();
+        let ((report, taken), (running, stopped)) = (oneshot::channel(), oneshot::channel());
+        let place =
+            tasks.places.spawn(hold(whole.clone(), name.clone(), ttl, ended.clone(), report, stopped));
+        let run = (ended.drop_guard(), running);
+        let guard = match taken.await.map_err(|_| Error::Stopped)? {
+            Ok(guard) => guard,
             Err(error) if may_pass(&error) => {
-                tracing::debug!(%error, "cannot wait for the place of a task; retrying");
+                if reported.replace(error.kind()) != Some(error.kind()) {
+                    tracing::info!(%error, "a single task waits until the store takes writes");
+                }
                 // Some errors come at once, and nothing tells when the store is back.
-                tokio::time::sleep(CALLER_RETRY_MAX).await;
+                tasks.pause(CALLER_RETRY_MAX).await?;
                 continue;
             }
             Err(error) => return Err(error),
         };
-        let fence = Fence {
-            token: lock.token(),
-            store: Keyspace::new(whole.clone().guarded(lock.is_held()), &prefix),
-        };
-        // After the runtime was blocked, the task may be woken before the timer of the lease.
-        let is_lost = poll_fn(|_| if lock.is_lost() { Poll::Ready(()) } else { Poll::Pending });
-        let ended = tokio::select! {
+        let fence =
+            Fence { token: guard.token, store: Keyspace::new(whole.clone().guarded(guard.clone()), &prefix) };
+        let result = tokio::select! {
             biased;
-            () = is_lost => Err(Error::Fenced),
-            () = lock.lost() => Err(Error::Fenced),
-            ended = task(fence) => ended,
+            () = guard.lost() => Err(Error::Fenced),
+            result = task(fence) => result,
         };
-        if !matches!(ended, Err(Error::Fenced)) {
-            // If this fails, the place is free when its lease expires.
-            let _ = lock.unlock().await;
-            return ended;
+        drop(run);
+        if !matches!(result, Err(Error::Fenced)) {
+            // An error means that the runtime ends.
+            let _ = place.await;
+            return result;
         }
-        tracing::info!(token = lock.token(), "a single task has lost its place, and waits for it again");
+        tracing::info!(token = guard.token, "a single task has lost its place");
+    }
+    Err(Error::Stopped)
+}
+
+/// Runs `task` like [`run`], and again after each of its errors.
+pub(super) async fn run_until_ok<T, E: fmt::Display, F>(
+    store: &Keyspace,
+    name: &[u8],
+    ttl: Duration,
+    mut task: impl FnMut(Fence) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, E>>,
+{
+    let ((shortest, longest), tasks) = (RERUN, tasks_of(store));
+    let mut pause = shortest;
+    loop {
+        let began = Instant::now();
+        let attempt = |fence| {
+            let running = task(fence);
+            async { Ok(running.await.map_err(|error| error.to_string())) }
+        };
+        let error = match run(store, name, ttl, attempt).await? {
+            Ok(value) => return Ok(value),
+            Err(error) => error,
+        };
+        if began.elapsed() > longest {
+            pause = shortest;
+        }
+        tracing::warn!(task = %name.escape_ascii(), error, ?pause, "a single task has failed, and runs again");
+        tasks.pause(pause).await?;
+        pause = longest.min(2 * pause);
     }
 }
 
+/// Takes a place, and holds it until `ended`. This is a task of its own, so that the place is given up although nobody
+/// polls the call.
+async fn hold(
+    whole: Keyspace,
+    name: Vec<u8>,
+    ttl: Duration,
+    ended: CancellationToken,
+    report: oneshot::Sender<Result<Guard, Error>>,
+    stopped: oneshot::Receiver<()>,
+) {
+    let claim = Claim::InTurnUnchanged;
+    // A report fails if the call was dropped, which also cancels `ended`.
+    let held =
+        match HeldKey::acquire(Arc::new(whole), &name, Bytes::new(), ttl, claim, ended.cancelled()).await {
+            Ok(Some(held)) => held,
+            Ok(None) => return,
+            Err(error) => return drop(report.send(Err(error))),
+        };
+    let guard =
+        Guard { key: held.key().clone(), token: held.token(), tenure: held.tenure(), ended: ended.clone() };
+    drop(report.send(Ok(guard)));
+    ended.cancelled().await;
+    let _ = tokio::time::timeout(NOTICE, stopped).await;
+    // If this fails, the place is free when its lease expires.
+    let _ = held.release().await;
+}
+
+/// Returns whether the store can get over an error without a change of this program.
 fn may_pass(error: &Error) -> bool {
+    use Refusal::{Corrupt, Following, LeaseNotFound, NoSpace};
     matches!(
         error.kind(),
-        ErrorKind::Unavailable | ErrorKind::OutcomeUnknown | ErrorKind::Refused(Refusal::LeaseNotFound)
+        ErrorKind::Unavailable
+            | ErrorKind::OutcomeUnknown
+            | ErrorKind::Refused(LeaseNotFound | NoSpace | Corrupt | Following)
     )
 }
 

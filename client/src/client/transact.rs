@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,6 +31,8 @@ struct Attempt<'a> {
     /// Revision of the first read. Locked during that read, so that concurrent ones use its revision.
     revision: tokio::sync::Mutex<i64>,
     keys: Mutex<Keys>,
+    /// Whether a read has failed because the revision was compacted.
+    is_overtaken: AtomicBool,
 }
 
 #[derive(Default)]
@@ -59,12 +62,15 @@ impl Tx<'_> {
         }
         let reading = (self.0.read)(Range { revision: *first, ..range.clone() });
         let answer = if *first == 0 {
-            reading.await.inspect(|answer| *first = answer.header.revision)?
+            reading.await.inspect(|answer| *first = answer.header.revision)
         } else {
             drop(first);
-            reading.await?
+            reading.await
         };
-        let pair = answer.value.kvs.into_iter().next();
+        if answer.as_ref().is_err_and(|error| error.kind() == ErrorKind::Refused(Refusal::Compacted)) {
+            self.0.is_overtaken.store(true, Ordering::Relaxed);
+        }
+        let pair = answer?.value.kvs.into_iter().next();
         let (revision, value) = pair.map_or((0, None), |pair| (pair.mod_revision, Some(pair.value)));
         self.0.keys.lock().read.insert(range.key, (revision, value.clone()));
         Ok(value)
@@ -127,10 +133,11 @@ impl Keys {
 }
 
 /// Runs `body` until its writes succeed.
-pub(super) async fn run<'a, C, T, F>(store: &'a C, mut body: impl FnMut(Tx<'a>) -> F) -> Result<T, Error>
+pub(super) async fn run<'a, C, T, E, F>(store: &'a C, mut body: impl FnMut(Tx<'a>) -> F) -> Result<T, E>
 where
     C: Client + ?Sized,
-    F: Future<Output = Result<T, Error>>,
+    E: From<Error>,
+    F: Future<Output = Result<T, E>>,
 {
     // After a conflict, the tasks that compete for its key take turns.
     let mut turn: Option<(Bytes, KeyTurn)> = None;
@@ -138,9 +145,14 @@ where
     while wasted < CALLER_TIMEOUT {
         let began = Instant::now();
         let read = Box::new(move |range| store.get(range, Consistency::Linearizable));
-        let tx = Tx(Arc::new(Attempt { read, revision: 0.into(), keys: Mutex::default() }));
+        let tx = Tx(Arc::new(Attempt {
+            read,
+            revision: 0.into(),
+            keys: Mutex::default(),
+            is_overtaken: false.into(),
+        }));
         let value = match body(tx.clone()).await {
-            Err(error) if error.kind() == ErrorKind::Refused(Refusal::Compacted) => {
+            Err(_) if tx.0.is_overtaken.load(Ordering::Relaxed) => {
                 wasted += began.elapsed();
                 continue;
             }
@@ -167,5 +179,5 @@ where
             turn = Some((key.clone(), KeyTurn::take(store, key).await));
         }
     }
-    Err(Error::TimedOut)
+    Err(Error::TimedOut.into())
 }

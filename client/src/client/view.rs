@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::changes::{Decode, Mirror, Step};
+use super::changes::Decode;
+use super::mirror::{Mirror, Step};
 use super::{EventKind, KeyValue};
 use crate::error::Error;
 use crate::limits::CALLER_TIMEOUT;
@@ -110,6 +112,11 @@ impl<T> Shared<T> {
                     .map(|event| (key(&event.kv), (event.kind == EventKind::Put).then(|| entry(&event.kv)))),
             ),
             Step::Progress => {}
+            Step::Outdated => {
+                let reason = "the store does not continue what the view has; it reads all values again";
+                self.state.write().error = Some(Error::NotServing(reason.into()));
+                return;
+            }
         }
         let mut state = self.state.write();
         if let Some(all) = &mut all {
@@ -140,7 +147,7 @@ impl<T> View<T> {
     /// Returns all keys in order, with their values, and the revision at which the store had them.
     ///
     /// # Errors
-    /// Those of [`View::get`].
+    /// Those of [`View::get`], if any value cannot be converted. [`View::results`] has the others then.
     #[allow(clippy::type_complexity)]
     pub fn entries(&self) -> Result<(Vec<(Bytes, Arc<T>)>, i64), Error> {
         let state = self.shared.state.read();
@@ -148,13 +155,40 @@ impl<T> View<T> {
         Ok((entries.collect::<Result<_, Error>>()?, state.revision))
     }
 
+    /// Returns all keys in order, each with its value or the reason why that cannot be converted, and the revision at which
+    /// the store had them. During a rolling update, a value of a newer version hides no other.
+    ///
+    /// # Errors
+    /// [`Error::NotServing`] before the view is [`ready`](View::ready).
+    #[allow(clippy::type_complexity)]
+    pub fn results(&self) -> Result<(Vec<(Bytes, Result<Arc<T>, Error>)>, i64), Error> {
+        self.range::<&[u8]>(..)
+    }
+
+    /// Returns the keys of a range like [`View::results`], as in `view.range("jobs/2".."jobs/5")`.
+    ///
+    /// # Errors
+    /// Those of [`View::results`].
+    #[allow(clippy::type_complexity)]
+    pub fn range<K: AsRef<[u8]>>(
+        &self,
+        keys: impl RangeBounds<K>,
+    ) -> Result<(Vec<(Bytes, Result<Arc<T>, Error>)>, i64), Error> {
+        let (start, end) = (keys.start_bound().map(K::as_ref), keys.end_bound().map(K::as_ref));
+        let state = self.shared.state.read();
+        // A map panics if a range ends before it starts.
+        let from_start = state.values()?.range::<[u8], _>((start, Bound::Unbounded));
+        let within = from_start.take_while(|(key, _)| RangeBounds::<[u8]>::contains(&(start, end), &key[..]));
+        Ok((within.map(|(key, entry)| (key.clone(), value(entry))).collect(), state.revision))
+    }
+
     /// Returns the revision of the store that the view shows, or 0 before it has read the values.
     pub fn revision(&self) -> i64 {
         self.shared.state.read().revision
     }
 
-    /// Returns why the view does not follow the store at present, or `None` if it does. It notices a store that does
-    /// not answer within 15 seconds, and tries again by itself.
+    /// Returns why the view does not follow the store at present, or `None` if it does. Within 15 seconds it notices
+    /// a store that does not answer or has no quorum, and a watch that lags. It tries again by itself.
     pub fn error(&self) -> Option<Error> {
         let ended = self.task.is_finished().then_some(Error::Stopped);
         ended.or_else(|| self.shared.state.read().error.clone())

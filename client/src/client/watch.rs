@@ -2,6 +2,8 @@
 
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -98,12 +100,14 @@ pub enum Watched {
 pub struct Watcher {
     items: BoxStream<'static, Result<Watched, Error>>,
     ask: mpsc::Sender<()>,
+    /// Set whenever the watch continues on a new stream, behind which there may be another store.
+    pub(super) has_resumed: Arc<AtomicBool>,
 }
 
 impl Watcher {
     #[doc(hidden)]
     pub fn new(items: BoxStream<'static, Result<Watched, Error>>, ask: mpsc::Sender<()>) -> Self {
-        Self { items, ask }
+        Self { items, ask, has_resumed: Arc::default() }
     }
 
     /// Returns the next item, or `None` after the last one, which is [`Watched::Compacted`] or an error.
@@ -113,7 +117,7 @@ impl Watcher {
 
     /// Converts every item.
     pub(super) fn map_items(self, convert: impl Fn(Watched) -> Watched + Send + 'static) -> Self {
-        Self { items: self.items.map(move |item| item.map(&convert)).boxed(), ask: self.ask }
+        Self { items: self.items.map(move |item| item.map(&convert)).boxed(), ..self }
     }
 
     /// Requests a progress report. [`Watched::Progress`] follows, unless the watcher still reads old events

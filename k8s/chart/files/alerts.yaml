@@ -4,6 +4,17 @@
 groups:
   - name: setstone
     rules:
+      - alert: SetstoneDown
+        # Pods that are gone have no series, not even `up`.
+        expr: |
+          max by (namespace, job) (max_over_time(setstone_build_info[1d]))
+            unless max by (namespace, job) (setstone_build_info)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: No pod of {{ $labels.job }} answers.
+          description: "`kubectl describe pods` says why. The alert ends a day after the last answer; silence it if the cluster was paused or removed."
       - alert: SetstoneNoLeader
         expr: |
           max by (namespace, job) (

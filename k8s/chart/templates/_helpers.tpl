@@ -17,11 +17,15 @@ uses the result as a label, which may have 63.
 {{- end -}}
 {{- end -}}
 
+{{- define "setstone.namespace" -}}
+{{- .Values.namespaceOverride | default .Release.Namespace -}}
+{{- end -}}
+
 {{- define "setstone.serviceAccountName" -}}
 {{- if .Values.serviceAccount.create -}}
-{{- .Values.serviceAccount.name | default (include "setstone.fullname" .) -}}
+{{- tpl (.Values.serviceAccount.name | default "") . | default (include "setstone.fullname" .) -}}
 {{- else -}}
-{{- .Values.serviceAccount.name | default "default" -}}
+{{- tpl (.Values.serviceAccount.name | default "") . | default "default" -}}
 {{- end -}}
 {{- end -}}
 
@@ -58,18 +62,17 @@ that name others.
 
 {{/* Labels that select the pods of this release. They must never change: a StatefulSet keeps its selector. */}}
 {{- define "setstone.selector" -}}
-app.kubernetes.io/name: {{ include "setstone.name" . }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/name: {{ include "setstone.name" . | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
-{{- define "setstone.labels" -}}
-{{ include "setstone.selector" . }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
-{{- with .Values.commonLabels }}
-{{ include "setstone.render" (dict "value" . "context" $) }}
-{{- end }}
+{{/* Merges the maps in `all`, which may contain templates. The first one wins. Arguments: context, all. */}}
+{{- define "setstone.merged" -}}
+{{- $merged := dict -}}
+{{- range reverse .all }}{{ range $name, $value := . }}
+{{- $_ := set $merged (tpl $name $.context) (tpl $value $.context) }}
+{{- end }}{{ end -}}
+{{- with $merged }}{{ toYaml . }}{{ end -}}
 {{- end -}}
 
 {{/*
@@ -78,38 +81,46 @@ namespace, labels, annotations.
 */}}
 {{- define "setstone.metadata" -}}
 name: {{ include "setstone.fullname" .context }}{{ .suffix }}
-namespace: {{ .namespace | default .context.Release.Namespace }}
+namespace: {{ .namespace | default (include "setstone.namespace" .context) | quote }}
 labels:
-  {{- include "setstone.labels" .context | nindent 2 }}
-  {{- with .labels }}
-  {{- include "setstone.render" (dict "value" . "context" $.context) | nindent 2 }}
-  {{- end }}
-{{- with merge dict (.annotations | default dict) .context.Values.commonAnnotations }}
+  {{- $chart := .context.Chart }}
+  {{- $own := dict "app.kubernetes.io/managed-by" .context.Release.Service "app.kubernetes.io/version" $chart.AppVersion
+    "helm.sh/chart" (printf "%s-%s" $chart.Name $chart.Version | replace "+" "_") }}
+  {{- $all := list (include "setstone.selector" .context | fromYaml) .labels .context.Values.commonLabels $own }}
+  {{- include "setstone.merged" (dict "context" .context "all" $all) | nindent 2 }}
+{{- with include "setstone.merged" (dict "context" .context "all" (list .annotations .context.Values.commonAnnotations)) }}
 annotations:
-  {{- include "setstone.render" (dict "value" . "context" $.context) | nindent 2 }}
+  {{- . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
 {{- define "setstone.image" -}}
 {{- $registry := .Values.global.imageRegistry | default .Values.image.registry -}}
 {{- $separator := ternary "@" ":" (ne .Values.image.digest "") -}}
-{{- $version := .Values.image.digest | default .Values.image.tag -}}
+{{- $version := .Values.image.digest | default .Values.image.tag | default .Chart.AppVersion -}}
 {{- with $registry }}{{ . }}/{{ end }}{{ .Values.image.repository }}{{ $separator }}{{ $version -}}
 {{- end -}}
 
 {{/*
 Number of pods that found the cluster together. It may never be lowered, so an upgrade keeps the number of the
-installation.
+installation. Without access to the cluster it is empty, and the pods read their StatefulSet (docs/design/start.md).
 */}}
 {{- define "setstone.expected" -}}
-{{- $config := lookup "v1" "ConfigMap" .Release.Namespace (include "setstone.fullname" .) -}}
-{{- $kept := dig "data" "SETSTONE_EXPECTED" "" ($config | default dict) -}}
-{{- .Values.initialReplicaCount | default $kept | default (max 1 (int .Values.replicaCount)) -}}
+{{- $namespace := include "setstone.namespace" . -}}
+{{- $config := lookup "v1" "ConfigMap" $namespace (include "setstone.fullname" .) -}}
+{{- if .Values.initialReplicaCount -}}
+{{- .Values.initialReplicaCount -}}
+{{- else if $config -}}
+{{- dig "data" "SETSTONE_EXPECTED" "" $config -}}
+{{- /* Kubernetes puts this one into every namespace. */ -}}
+{{- else if lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt" -}}
+{{- max 1 (int .Values.replicaCount) -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The StatefulSet of this release in the cluster, as JSON. Empty before the installation. */}}
 {{- define "setstone.installed" -}}
-{{- lookup "apps/v1" "StatefulSet" .Release.Namespace (include "setstone.fullname" .) | default dict | toJson -}}
+{{- lookup "apps/v1" "StatefulSet" (include "setstone.namespace" .) (include "setstone.fullname" .) | default dict | toJson -}}
 {{- end -}}
 
 {{/*
@@ -143,7 +154,7 @@ spec:
     {{- toYaml .Values.persistence.accessModes | nindent 4 }}
   resources:
     requests:
-      storage: {{ .Values.persistence.size }}
+      storage: {{ .Values.persistence.size | quote }}
   {{- with .Values.global.storageClass | default .Values.persistence.storageClass | default .Values.global.defaultStorageClass }}
   storageClassName: {{ ternary "" . (eq . "-") | quote }}
   {{- end }}
@@ -156,10 +167,53 @@ spec:
 {{/* Secret with the certificate of `client` or `peer`. Arguments: context, port. */}}
 {{- define "setstone.tlsSecret" -}}
 {{- $auth := index .context.Values.auth .port -}}
-{{- $auth.existingSecret | default (printf "%s-%s-tls" (include "setstone.fullname" .context) .port) -}}
+{{- tpl ($auth.existingSecret | default "") .context | default (printf "%s-%s-tls" (include "setstone.fullname" .context) .port) -}}
 {{- end -}}
 
 {{/* Not empty if Kubernetes deletes the volume of a pod that is scaled away. */}}
 {{- define "setstone.deletesVolumes" -}}
 {{- if and .Values.persistence.enabled (eq (dig "persistentVolumeClaimRetentionPolicy" "whenScaled" "" .Values.AsMap) "Delete") }}true{{ end }}
+{{- end -}}
+
+{{/* Name of the Secret with the password of root, and its key there. */}}
+{{- define "setstone.rootSecret" -}}
+{{- tpl (.Values.auth.rbac.existingSecret | default "") . | default (printf "%s-root" (include "setstone.fullname" .)) -}}
+{{- end -}}
+{{- define "setstone.rootKey" -}}
+{{- .Values.auth.rbac.existingSecretPasswordKey | default "etcd-root-password" | quote -}}
+{{- end -}}
+
+{{/* Milliseconds of a time such as 1h30m. */}}
+{{- define "setstone.millis" -}}
+{{- $sum := 0.0 -}}
+{{- range regexFindAll "[0-9.]+(ms|s|m|h|d)" . -1 -}}
+{{- $unit := get (dict "ms" 1 "s" 1000 "m" 60000 "h" 3600000 "d" 86400000) (regexFind "[a-z]+" .) -}}
+{{- $sum = addf $sum (mulf (regexFind "[0-9.]+" .) $unit) -}}
+{{- end -}}
+{{- int64 $sum -}}
+{{- end -}}
+
+{{/* Bytes of a number, or of a quantity such as 8Gi. */}}
+{{- define "setstone.bytes" -}}
+{{- $text := include "setstone.scalar" . -}}
+{{- $unit := regexFind "[KMGTPE]i?" $text -}}
+{{- $bytes := float64 (regexFind "[0-9.]+" $text) -}}
+{{- range until (int (get (dict "K" 1 "M" 2 "G" 3 "T" 4 "P" 5 "E" 6) (trimSuffix "i" $unit))) -}}
+{{- $bytes = mulf $bytes (ternary 1024 1000 (hasSuffix "i" $unit)) -}}
+{{- end -}}
+{{- int64 $bytes -}}
+{{- end -}}
+
+{{/* Sources of the variables of a container. */}}
+{{- define "setstone.envFrom" -}}
+- configMapRef:
+    name: {{ include "setstone.fullname" . }}
+{{- with .Values.extraEnvVarsCM }}
+- configMapRef:
+    name: {{ tpl . $ | quote }}
+{{- end }}
+{{- with .Values.extraEnvVarsSecret }}
+- secretRef:
+    name: {{ tpl . $ | quote }}
+{{- end }}
 {{- end -}}

@@ -1,10 +1,9 @@
 {{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */}}
 {{- $backup := .Values.backup | default dict }}
 {{- $check := $backup.check | default dict }}
-{{- if $check.schedule }}
+{{- if and $check.schedule (ne (toJson $backup.to) `""`) }}
 {{- $name := include "setstone.fullname" . }}
-{{- $rbac := .Values.auth.rbac | default dict }}
-{{- $hasTls := .Values.auth.client.secureTransport }}
+{{- $hasTls := .Values.auth.client.secureTransport | default false }}
 {{- $podContext := include "setstone.securityContext" (dict "context" . "value" .Values.podSecurityContext) | fromJson }}
 # Reads all that a restore needs. A failed job means that the backups are unusable, differ or are too old.
 apiVersion: batch/v1
@@ -25,15 +24,12 @@ spec:
         metadata:
           # Not those of the members: their services and their budget select by them.
           labels:
-            app.kubernetes.io/name: {{ include "setstone.name" . }}-check
-            app.kubernetes.io/instance: {{ .Release.Name }}
-            {{ $name }}-client: "true"
-            {{- with merge dict .Values.podLabels .Values.commonLabels }}
-            {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
-            {{- end }}
-          {{- with merge dict .Values.podAnnotations .Values.commonAnnotations }}
+            {{- $own := dict "app.kubernetes.io/name" (printf "%s-check" (include "setstone.name" .))
+              "app.kubernetes.io/instance" .Release.Name (printf "%s-client" $name) "true" }}
+            {{- include "setstone.merged" (dict "context" . "all" (list $own .Values.podLabels .Values.commonLabels)) | nindent 12 }}
+          {{- with include "setstone.merged" (dict "context" . "all" (list .Values.podAnnotations .Values.commonAnnotations)) }}
           annotations:
-            {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
+            {{- . | nindent 12 }}
           {{- end }}
         spec:
           restartPolicy: Never
@@ -43,7 +39,7 @@ spec:
           {{- with concat (.Values.global.imagePullSecrets | default list) .Values.image.pullSecrets }}
           imagePullSecrets:
             {{- range . }}
-            - name: {{ ternary . (get (ternary dict . (kindIs "string" .)) "name") (kindIs "string" .) }}
+            - name: {{ tpl (ternary . (get (ternary dict . (kindIs "string" .)) "name") (kindIs "string" .)) $ | quote }}
             {{- end }}
           {{- end }}
           {{- range $field := list "nodeSelector" "tolerations" }}
@@ -61,7 +57,7 @@ spec:
               image: {{ include "setstone.image" . }}
               imagePullPolicy: {{ .Values.image.pullPolicy }}
               args:
-                - --endpoints={{ ternary "https" "http" $hasTls }}://{{ $name }}.{{ .Release.Namespace }}.svc:{{ .Values.service.ports.client }}
+                - --endpoints={{ ternary "https" "http" $hasTls }}://{{ $name }}.{{ include "setstone.namespace" . }}.svc:{{ .Values.service.ports.client }}
                 {{- if include "setstone.hasUsers" . }}
                 - --user=root
                 {{- end }}
@@ -76,24 +72,15 @@ spec:
                 - --max-age={{ . }}
                 {{- end }}
               envFrom:
-                - configMapRef:
-                    name: {{ $name }}
-                {{- with .Values.extraEnvVarsCM }}
-                - configMapRef:
-                    name: {{ . }}
-                {{- end }}
-                {{- with .Values.extraEnvVarsSecret }}
-                - secretRef:
-                    name: {{ . }}
-                {{- end }}
+                {{- include "setstone.envFrom" . | nindent 16 }}
               {{- if or (include "setstone.hasUsers" .) .Values.extraEnvVars }}
               env:
                 {{- if include "setstone.hasUsers" . }}
                 - name: SETSTONE_PASSWORD
                   valueFrom:
                     secretKeyRef:
-                      name: {{ $rbac.existingSecret | default (printf "%s-root" $name) }}
-                      key: {{ $rbac.existingSecretPasswordKey }}
+                      name: {{ include "setstone.rootSecret" . | quote }}
+                      key: {{ include "setstone.rootKey" . }}
                 {{- end }}
                 {{- with .Values.extraEnvVars }}
                 {{- include "setstone.render" (dict "value" . "context" $) | nindent 16 }}

@@ -42,7 +42,10 @@ spec:
   commonName: {{ $name }}{{ if eq $port "peer" }}-peer{{ end }}
   secretName: {{ include "setstone.tlsSecret" (dict "context" $ "port" $port) }}
   duration: {{ $.Values.certManager.duration }}
+  {{- /* Without it, cert-manager renews after two thirds. */}}
+  {{- if lt (include "setstone.millis" $.Values.certManager.renewBefore | int64) (include "setstone.millis" $.Values.certManager.duration | int64) }}
   renewBefore: {{ $.Values.certManager.renewBefore }}
+  {{- end }}
   privateKey:
     algorithm: ECDSA
     size: 256
@@ -52,14 +55,20 @@ spec:
     {{- if eq $port "client" }}
     - localhost
     - {{ $name }}
-    - {{ $name }}.{{ $.Release.Namespace }}
-    - {{ $name }}.{{ $.Release.Namespace }}.svc
-    - {{ $name }}.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}
+    - {{ $name }}.{{ include "setstone.namespace" $ }}
+    - {{ $name }}.{{ include "setstone.namespace" $ }}.svc
+    - {{ $name }}.{{ include "setstone.namespace" $ }}.svc.{{ $.Values.clusterDomain }}
+    {{- range $.Values.certManager.extraDnsNames }}
+    - {{ tpl . $ | quote }}
     {{- end }}
-    - "*.{{ $name }}-peers.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}"
+    {{- end }}
+    - "*.{{ $name }}-peers.{{ include "setstone.namespace" $ }}.svc.{{ $.Values.clusterDomain }}"
   {{- if eq $port "client" }}
   ipAddresses:
     - 127.0.0.1
+    {{- range $.Values.certManager.extraIpAddresses }}
+    - {{ . | quote }}
+    {{- end }}
   {{- end }}
   issuerRef:
     {{- toYaml $issuer | nindent 4 }}

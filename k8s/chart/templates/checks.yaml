@@ -12,17 +12,34 @@
 {{- $_ := set $issues $port (and $v.certManager.enabled $auth.secureTransport (not $auth.existingSecret)) }}
 {{- end }}
 
+{{- $backup := $v.backup | default dict }}
+{{- $check := $backup.check | default dict }}
+{{- $metrics := $v.metrics }}
+{{- $node := $v.nodeAffinityPreset | default dict }}
+
+{{- /* Whether somebody has decided about a feature. One that is switched off ignores its values, which another file may set. */}}
+{{- $set := dict }}
+{{- range $name, $switch := dict "users" $rbac.create "client" $client.secureTransport "peer" $peer.secureTransport
+  "certManager" $v.certManager.enabled "retention" $v.autoCompactionRetention "backup" $backup.to "check" $check.schedule
+  "seed" $v.seed "node" $node.type "service" $v.service.type "serviceMonitor" $metrics.serviceMonitor.enabled
+  "podMonitor" ($metrics.podMonitor | default dict).enabled "prometheusRule" $metrics.prometheusRule.enabled
+  "dashboards" $metrics.dashboards.enabled "startupProbe" ($v.startupProbe | default dict).enabled }}
+{{- $_ := set $set $name (not (kindIs "invalid" $switch)) }}
+{{- end }}
+{{- $isTlsOff := and (or $set.client $set.peer) (not $client.secureTransport) (not $peer.secureTransport) }}
+{{- $isIssuingOff := or $isTlsOff (eq (toJson $v.certManager.enabled) "false") }}
+
 {{- /* A rule has a condition, its description, and the values that need it, with their defaults. */}}
 {{- $rules := list
   (list false "a parent chart that names it as the condition of this one" (dict "enabled" true))
-  (list $hasUsers "authentication: auth.rbac.rootPassword or auth.rbac.existingSecret, and auth.rbac.create not false" (dict
-    "auth.rbac.rootPassword" "" "auth.rbac.existingSecret" "" "auth.rbac.existingSecretPasswordKey" "etcd-root-password"))
-  (list (not $rbac.existingSecret) "an empty auth.rbac.existingSecret" (dict "auth.rbac.rootPassword" ""))
-  (list $client.secureTransport "auth.client.secureTransport" (dict
+  (list (or $hasUsers $set.users) "auth.rbac.rootPassword or auth.rbac.existingSecret" (dict
+    "auth.rbac.existingSecretPasswordKey" "etcd-root-password"))
+  (list (not (and $hasUsers $rbac.existingSecret)) "an empty auth.rbac.existingSecret" (dict "auth.rbac.rootPassword" ""))
+  (list $set.client "auth.client.secureTransport" (dict
     "auth.client.existingSecret" "" "auth.client.enableAuthentication" false "auth.client.certFilename" "tls.crt"
     "auth.client.certKeyFilename" "tls.key" "auth.client.caFilename" "ca.crt"))
-  (list $client.caFilename "auth.client.caFilename" (dict "auth.client.enableAuthentication" false))
-  (list $peer.secureTransport "auth.peer.secureTransport" (dict
+  (list (or $client.caFilename (not $client.secureTransport)) "auth.client.caFilename" (dict "auth.client.enableAuthentication" false))
+  (list $set.peer "auth.peer.secureTransport" (dict
     "auth.peer.existingSecret" "" "auth.peer.certFilename" "tls.crt" "auth.peer.certKeyFilename" "tls.key"
     "auth.peer.caFilename" "ca.crt"))
   (list (not $issues.client) "a Secret that cert-manager does not write" (dict
@@ -30,49 +47,40 @@
     "auth.client.caFilename" (ternary "" "ca.crt" (empty $client.caFilename))))
   (list (not $issues.peer) "a Secret that cert-manager does not write" (dict
     "auth.peer.certFilename" "tls.crt" "auth.peer.certKeyFilename" "tls.key" "auth.peer.caFilename" "ca.crt"))
-  (list (or $issues.client $issues.peer) "certManager.enabled and a port with secureTransport and no existingSecret" (dict
+  (list (or $issues.client $issues.peer $isIssuingOff) "certManager.enabled and a port with secureTransport and no existingSecret" (dict
     "certManager.enabled" false "certManager.duration" "2160h" "certManager.renewBefore" "720h"))
-  (list $issues.client "certManager.enabled and auth.client.secureTransport, with no auth.client.existingSecret" (dict
-    "certManager.clientIssuerRef" dict))
-  (list $issues.peer "certManager.enabled and auth.peer.secureTransport, with no auth.peer.existingSecret" (dict
-    "certManager.peerIssuerRef" dict))
-  (list (or $v.autoCompactionRetention $mayHaveVariables (contains "AUTO_COMPACTION_RETENTION" $variables))
+  (list (or $issues.client $isIssuingOff (eq (toJson $client.secureTransport) "false"))
+    "certManager.enabled and auth.client.secureTransport, with no auth.client.existingSecret" (dict
+    "certManager.clientIssuerRef" dict "certManager.extraDnsNames" list "certManager.extraIpAddresses" list))
+  (list (or $issues.peer $isIssuingOff (eq (toJson $peer.secureTransport) "false"))
+    "certManager.enabled and auth.peer.secureTransport, with no auth.peer.existingSecret" (dict "certManager.peerIssuerRef" dict))
+  (list (or $set.retention $mayHaveVariables (contains "AUTO_COMPACTION_RETENTION" $variables))
     "autoCompactionRetention" (dict "autoCompactionMode" ""))
-  (list (or ($v.backup | default dict).to $mayHaveVariables (contains "SETSTONE_BACKUP_TO" $variables))
+  (list (or $set.backup $mayHaveVariables (contains "SETSTONE_BACKUP_TO" $variables))
     "backup.to" (dict "backup.every" "" "backup.changes" false "backup.keep" nil "backup.keepFor" "" "backup.check.schedule" ""))
-  (list (dig "check" "schedule" "" ($v.backup | default dict)) "backup.check.schedule" (dict "backup.check.maxAge" ""))
-  (list (or $v.seed $mayHaveVariables (contains `"SETSTONE_SEED"` $variables))
+  (list $set.check "backup.check.schedule" (dict "backup.check.maxAge" ""))
+  (list (or $set.seed $mayHaveVariables (contains `"SETSTONE_SEED"` $variables))
     "seed" (dict "seedMayBeEmpty" false "seedAt" "" "seedCluster" "" "seedRevision" ""))
-  (list (not $v.affinity) "an empty affinity" (dict "podAntiAffinityPreset" ""))
-  (list (dig "enabled" true ($v.podSecurityContext | default dict)) "podSecurityContext.enabled" (dict
-    "podSecurityContext" (dict "enabled" false "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532
-      "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault"))))
-  (list (dig "enabled" true ($v.containerSecurityContext | default dict)) "containerSecurityContext.enabled" (dict
-    "containerSecurityContext" (dict "enabled" false "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true
-      "capabilities" (dict "drop" (list "ALL")))))
-  (list $v.persistence.enabled "persistence.enabled" (dict
-    "persistence.storageClass" "" "persistence.accessModes" (list "ReadWriteOnce") "persistence.annotations" dict
-    "persistence.labels" dict "persistence.selector" dict
-    "persistentVolumeClaimRetentionPolicy.whenScaled" "Retain" "persistentVolumeClaimRetentionPolicy.whenDeleted" "Retain"))
+  (list (not $v.affinity) "an empty affinity" (dict "podAntiAffinityPreset" "" "nodeAffinityPreset.type" ""))
+  (list $set.node "nodeAffinityPreset.type" (dict "nodeAffinityPreset.key" "" "nodeAffinityPreset.values" list))
+  (list $set.startupProbe "startupProbe.enabled" (dict "startupProbe" dict))
   (list (not $v.persistence.enabled) "persistence.enabled=false" (dict "persistence.medium" ""))
-  (list (ne $v.service.type "ClusterIP") "service.type NodePort or LoadBalancer" (dict "service.nodePorts.client" nil))
-  (list (eq $v.service.type "LoadBalancer") "service.type LoadBalancer" (dict "service.loadBalancerSourceRanges" list))
-  (list $v.serviceAccount.create "serviceAccount.create" (dict "serviceAccount.annotations" dict))
-  (list $v.pdb.create "pdb.create" (dict "pdb.maxUnavailable" 1 "pdb.minAvailable" nil))
-  (list (not (include "setstone.scalar" $v.pdb.minAvailable)) "an empty pdb.minAvailable" (dict
+  (list $set.service "service.type NodePort or LoadBalancer" (dict "service.nodePorts.client" nil "service.externalTrafficPolicy" ""))
+  (list $set.service "service.type LoadBalancer" (dict
+    "service.loadBalancerSourceRanges" list "service.loadBalancerIP" "" "service.loadBalancerClass" ""))
+  (list (or (not $v.pdb.create) (not (include "setstone.scalar" $v.pdb.minAvailable))) "an empty pdb.minAvailable" (dict
     "pdb.maxUnavailable" (ternary "" 1 (eq (toJson $v.pdb.maxUnavailable) `""`))))
-  (list $v.networkPolicy.enabled "networkPolicy.enabled" (dict
-    "networkPolicy.allowExternal" true "networkPolicy.extraIngress" list))
-  (list $v.metrics.serviceMonitor.enabled "metrics.serviceMonitor.enabled" (dict
-    "metrics.serviceMonitor.namespace" "" "metrics.serviceMonitor.interval" "" "metrics.serviceMonitor.scrapeTimeout" ""
-    "metrics.serviceMonitor.job" "" "metrics.serviceMonitor.additionalLabels" dict "metrics.serviceMonitor.relabelings" list
-    "metrics.serviceMonitor.metricRelabelings" list))
-  (list $v.metrics.prometheusRule.enabled "metrics.prometheusRule.enabled" (dict
+  (list $set.prometheusRule "metrics.prometheusRule.enabled" (dict
     "metrics.prometheusRule.namespace" "" "metrics.prometheusRule.additionalLabels" dict "metrics.prometheusRule.rules" list))
-  (list $v.metrics.dashboards.enabled "metrics.dashboards.enabled" (dict
+  (list $set.dashboards "metrics.dashboards.enabled" (dict
     "metrics.dashboards.namespace" "" "metrics.dashboards.labels" (dict "grafana_dashboard" "1")
     "metrics.dashboards.annotations" dict))
 }}
+{{- range $monitor := list "serviceMonitor" "podMonitor" }}
+{{- range $field, $default := dict "namespace" "" "interval" "" "scrapeTimeout" "" "job" "" "additionalLabels" dict "relabelings" list "metricRelabelings" list }}
+{{- $rules = append $rules (list (index $set $monitor) (printf "metrics.%s.enabled" $monitor) (dict (printf "metrics.%s.%s" $monitor $field) $default)) }}
+{{- end }}
+{{- end }}
 
 {{- /* Kubernetes cannot change these in a StatefulSet. An upgrade keeps them, and refuses a request for others. */}}
 {{- $installed := include "setstone.installed" . | fromJson }}
@@ -129,6 +137,38 @@
 {{- end }}
 {{- if and (include "setstone.deletesVolumes" .) (eq (int $v.replicaCount) 0) }}
 {{- $wrong = append $wrong "replicaCount 0 would delete all volumes, because persistentVolumeClaimRetentionPolicy.whenScaled is Delete: set it to Retain to pause the cluster" }}
+{{- end }}
+
+{{- /* Values with which Kubernetes would refuse an object, or a member would exit. */}}
+{{- range $place := list "commonLabels" "podLabels" }}
+{{- range $name, $own := include "setstone.selector" $ | fromYaml }}
+{{- if ne (tpl (dig $name $own (index $v $place | default dict)) $) $own }}
+{{- $wrong = append $wrong (printf "%s cannot change %s, by which the pods are selected" $place $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and $node.type (not (and $node.key $node.values)) }}
+{{- $wrong = append $wrong "nodeAffinityPreset.type needs nodeAffinityPreset.key and nodeAffinityPreset.values" }}
+{{- end }}
+{{- range $path, $time := dict "backup.every" (list $backup.every "1m") "certManager.duration" (list $v.certManager.duration "1h")
+  "certManager.renewBefore" (list $v.certManager.renewBefore "5m") }}
+{{- if and (first $time) (lt (include "setstone.millis" (first $time) | int64) (include "setstone.millis" (last $time) | int64)) }}
+{{- $wrong = append $wrong (printf "%s must be at least %s" $path (last $time)) }}
+{{- end }}
+{{- end }}
+{{- with $v.certManager }}
+{{- if and (ne .renewBefore "720h") (ge (include "setstone.millis" .renewBefore | int64) (include "setstone.millis" .duration | int64)) }}
+{{- $wrong = append $wrong "certManager.renewBefore must be shorter than certManager.duration" }}
+{{- end }}
+{{- end }}
+{{- if and (eq (toString $v.autoCompactionMode) "revision") (not (regexMatch "^[0-9]*$" (include "setstone.scalar" $v.autoCompactionRetention))) }}
+{{- $wrong = append $wrong "autoCompactionRetention must be a number of revisions, because autoCompactionMode is revision" }}
+{{- end }}
+{{- with $v.quota }}
+{{- $needed := add (mul 3 (include "setstone.bytes" . | int64)) 268435456 }}
+{{- if gt $needed (include "setstone.bytes" $v.persistence.size | int64) }}
+{{- $wrong = append $wrong (printf "quota needs a persistence.size of %dMi: three times the quota, and 256Mi" (div (add $needed 1048575) 1048576)) }}
+{{- end }}
 {{- end }}
 {{- with $wrong }}
 {{- fail (printf "\n%s" (join "\n" (uniq .))) }}

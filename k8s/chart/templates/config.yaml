@@ -2,19 +2,24 @@
 {{- $peer := .Values.auth.peer }}
 {{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */}}
 {{- $backup := .Values.backup | default dict }}
+{{- $address := .Values.listenAddress | default "0.0.0.0" | trimAll "[]" }}
+{{- $address = ternary (printf "[%s]" $address) $address (contains ":" $address) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "setstone.metadata" (dict "context" .) | nindent 2 }}
 data:
-  SETSTONE_EXPECTED: {{ include "setstone.expected" . | quote }}
+  {{- with include "setstone.expected" . }}
+  SETSTONE_EXPECTED: {{ . | quote }}
+  {{- end }}
   SETSTONE_SERVICE_NAME: {{ include "setstone.fullname" . }}-peers
   SETSTONE_DATA_DIR: /data/setstone
-  SETSTONE_LISTEN_CLIENT: {{ printf "%s:2379" .Values.listenAddress | quote }}
-  SETSTONE_LISTEN_ADMIN: {{ printf "%s:2381" .Values.listenAddress | quote }}
+  SETSTONE_LISTEN_CLIENT: {{ printf "%s:2379" $address | quote }}
+  SETSTONE_LISTEN_ADMIN: {{ printf "%s:2381" $address | quote }}
   SETSTONE_GRACE_PERIOD: {{ sub (int .Values.terminationGracePeriodSeconds) 5 }}s
   {{- with .Values.logLevel }}
-  SETSTONE_LOG: {{ . | quote }}
+  {{- /* etcd has two levels above error. */}}
+  SETSTONE_LOG: {{ ternary "error" . (has (lower .) (list "panic" "fatal")) | quote }}
   {{- end }}
   {{- with .Values.autoCompactionMode }}
   SETSTONE_AUTO_COMPACTION_MODE: {{ . | quote }}
@@ -22,11 +27,14 @@ data:
   {{- with .Values.autoCompactionRetention }}
   SETSTONE_AUTO_COMPACTION_RETENTION: {{ include "setstone.scalar" . | quote }}
   {{- end }}
+  {{- with .Values.quota }}
+  SETSTONE_QUOTA_BACKEND_BYTES: {{ include "setstone.bytes" . | quote }}
+  {{- end }}
   {{- if .Values.compactNearQuota }}
   SETSTONE_COMPACT_NEAR_QUOTA: "true"
   {{- end }}
   {{- with .Values.seed }}
-  SETSTONE_SEED: {{ . | quote }}
+  SETSTONE_SEED: {{ tpl . $ | quote }}
   {{- end }}
   {{- if .Values.seedMayBeEmpty }}
   SETSTONE_SEED_MAY_BE_EMPTY: "true"
@@ -41,7 +49,7 @@ data:
   SETSTONE_SEED_REVISION: {{ . | quote }}
   {{- end }}
   {{- with $backup.to }}
-  SETSTONE_BACKUP_TO: {{ . | quote }}
+  SETSTONE_BACKUP_TO: {{ tpl . $ | quote }}
   {{- end }}
   {{- with $backup.every }}
   SETSTONE_BACKUP_EVERY: {{ . | quote }}

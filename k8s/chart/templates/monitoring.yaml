@@ -1,19 +1,26 @@
-{{- with .Values.metrics.serviceMonitor }}
+{{- if ne (toJson .Values.metrics.enabled) "false" }}
+{{- range $kind, $monitor := dict "ServiceMonitor" .Values.metrics.serviceMonitor "PodMonitor" .Values.metrics.podMonitor }}
+{{- with $monitor }}
 {{- if .enabled }}
 apiVersion: monitoring.coreos.com/v1
-kind: ServiceMonitor
+kind: {{ $kind }}
 metadata:
   {{- include "setstone.metadata" (dict "context" $ "namespace" .namespace "labels" .additionalLabels) | nindent 2 }}
 spec:
   namespaceSelector:
-    matchNames: [{{ $.Release.Namespace }}]
+    matchNames: [{{ include "setstone.namespace" $ | quote }}]
   selector:
     matchLabels:
       {{- include "setstone.selector" $ | nindent 6 }}
+  {{- if eq $kind "PodMonitor" }}
+  podMetricsEndpoints:
+    - port: admin
+  {{- else }}
       # This Service also leads to pods that are not ready.
       app.kubernetes.io/component: peers
   endpoints:
     - targetPort: admin
+  {{- end }}
       path: /metrics
       {{- with .interval }}
       interval: {{ . }}
@@ -33,6 +40,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
 ---
+{{- end }}
 {{- end }}
 {{- end }}
 {{- with .Values.metrics.prometheusRule }}
@@ -60,5 +68,6 @@ metadata:
 data:
   {{ include "setstone.fullname" $ }}.json: |-
     {{- $.Files.Get "files/dashboard.json" | nindent 4 }}
+{{- end }}
 {{- end }}
 {{- end }}

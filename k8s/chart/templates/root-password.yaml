@@ -1,9 +1,9 @@
 {{- $rbac := .Values.auth.rbac | default dict }}
-{{- if $rbac.rootPassword }}
+{{- if and $rbac.rootPassword (include "setstone.hasUsers" .) }}
 apiVersion: v1
 kind: Secret
 metadata:
   {{- include "setstone.metadata" (dict "context" . "suffix" "-root") | nindent 2 }}
 stringData:
-  {{ $rbac.existingSecretPasswordKey }}: {{ $rbac.rootPassword | quote }}
+  {{ include "setstone.rootKey" . }}: {{ $rbac.rootPassword | quote }}
 {{- end }}

@@ -25,12 +25,18 @@ kind: Service
 metadata:
   {{- include "setstone.metadata" (dict "context" . "annotations" .Values.service.annotations) | nindent 2 }}
 spec:
-  {{- if ne .Values.service.type "ClusterIP" }}
-  type: {{ .Values.service.type }}
+  {{- $type := .Values.service.type | default "ClusterIP" }}
+  {{- $fields := list "clusterIP" "externalIPs" "sessionAffinity" "sessionAffinityConfig" }}
+  {{- if ne $type "ClusterIP" }}
+  {{- $fields = concat $fields (list "type" "externalTrafficPolicy") }}
   {{- end }}
-  {{- with .Values.service.loadBalancerSourceRanges }}
-  loadBalancerSourceRanges:
-    {{- toYaml . | nindent 4 }}
+  {{- if eq $type "LoadBalancer" }}
+  {{- $fields = concat $fields (list "loadBalancerClass" "loadBalancerIP" "loadBalancerSourceRanges") }}
+  {{- end }}
+  {{- range $field := $fields }}
+  {{- with index $.Values.service $field }}
+  {{ $field }}: {{ toJson . }}
+  {{- end }}
   {{- end }}
   selector:
     {{- include "setstone.selector" . | nindent 4 }}
@@ -42,6 +48,6 @@ spec:
       {{- end }}
       port: {{ .Values.service.ports.client }}
       targetPort: client
-      {{- with .Values.service.nodePorts.client }}
+      {{- with and (ne $type "ClusterIP") .Values.service.nodePorts.client }}
       nodePort: {{ . }}
       {{- end }}

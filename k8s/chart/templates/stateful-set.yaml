@@ -1,7 +1,5 @@
 {{- $name := include "setstone.fullname" . }}
 {{- $kept := include "setstone.kept" . | fromJson }}
-{{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */}}
-{{- $rbac := .Values.auth.rbac | default dict }}
 {{- $hasUsers := include "setstone.hasUsers" . }}
 {{- $podContext := include "setstone.securityContext" (dict "context" . "value" .Values.podSecurityContext) | fromJson }}
 {{- /* Files of Secrets belong to root and the fsGroup. Without that group, the member reads them as any user. */}}
@@ -34,16 +32,13 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "setstone.selector" . | nindent 8 }}
-        {{- with merge dict .Values.podLabels .Values.commonLabels }}
-        {{- include "setstone.render" (dict "value" . "context" $) | nindent 8 }}
-        {{- end }}
+        {{- $labels := list (include "setstone.selector" . | fromYaml) .Values.podLabels .Values.commonLabels }}
+        {{- include "setstone.merged" (dict "context" . "all" $labels) | nindent 8 }}
       annotations:
         # Pods read their settings when they start, so other settings restart them.
-        checksum/config: {{ (include (print $.Template.BasePath "/config.yaml") . | fromYaml).data | toJson | sha256sum }}
-        {{- with merge dict .Values.podAnnotations .Values.commonAnnotations }}
-        {{- include "setstone.render" (dict "value" . "context" $) | nindent 8 }}
-        {{- end }}
+        {{- $checksum := (include (print $.Template.BasePath "/config.yaml") . | fromYaml).data | toJson | sha256sum }}
+        {{- $annotations := list (dict "checksum/config" $checksum) .Values.podAnnotations .Values.commonAnnotations }}
+        {{- include "setstone.merged" (dict "context" . "all" $annotations) | nindent 8 }}
     spec:
       serviceAccountName: {{ include "setstone.serviceAccountName" . }}
       # The variables of service links also begin with SETSTONE_, and would be read as settings.
@@ -52,14 +47,14 @@ spec:
       {{- with concat (.Values.global.imagePullSecrets | default list) .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
-        - name: {{ ternary . (get (ternary dict . (kindIs "string" .)) "name") (kindIs "string" .) }}
+        - name: {{ tpl (ternary . (get (ternary dict . (kindIs "string" .)) "name") (kindIs "string" .)) $ | quote }}
         {{- end }}
       {{- end }}
       {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
+      priorityClassName: {{ tpl . $ | quote }}
       {{- end }}
       {{- with .Values.schedulerName }}
-      schedulerName: {{ . }}
+      schedulerName: {{ tpl . $ | quote }}
       {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector:
@@ -69,27 +64,9 @@ spec:
       tolerations:
         {{- include "setstone.render" (dict "value" . "context" $) | nindent 8 }}
       {{- end }}
-      {{- if .Values.affinity }}
+      {{- with include "setstone.affinity" . }}
       affinity:
-        {{- include "setstone.render" (dict "value" .Values.affinity "context" $) | nindent 8 }}
-      {{- else if eq .Values.podAntiAffinityPreset "hard" }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  {{- include "setstone.selector" . | nindent 18 }}
-      {{- else if eq .Values.podAntiAffinityPreset "soft" }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 1
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels:
-                    {{- include "setstone.selector" . | nindent 20 }}
+        {{- . | nindent 8 }}
       {{- end }}
       {{- if kindIs "slice" .Values.topologySpreadConstraints }}
       {{- with .Values.topologySpreadConstraints }}
@@ -117,20 +94,11 @@ spec:
       {{- end }}
       containers:
         - name: setstone
-          image: {{ include "setstone.image" . }}
+          image: {{ include "setstone.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [serve]
           envFrom:
-            - configMapRef:
-                name: {{ $name }}
-            {{- with .Values.extraEnvVarsCM }}
-            - configMapRef:
-                name: {{ . }}
-            {{- end }}
-            {{- with .Values.extraEnvVarsSecret }}
-            - secretRef:
-                name: {{ . }}
-            {{- end }}
+            {{- include "setstone.envFrom" . | nindent 12 }}
           env:
             - name: SETSTONE_POD_NAME
               valueFrom:
@@ -158,20 +126,7 @@ spec:
               containerPort: 2380
             - name: admin
               containerPort: 2381
-          readinessProbe:
-            httpGet:
-              path: /readyz
-              port: admin
-            periodSeconds: 1
-            timeoutSeconds: 2
-            failureThreshold: 2
-          livenessProbe:
-            httpGet:
-              path: /livez
-              port: admin
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
+          {{- include "setstone.probes" . | nindent 10 }}
           {{- with .Values.resources }}
           resources:
             {{- toYaml . | nindent 12 }}
@@ -217,10 +172,10 @@ spec:
         {{- if $hasUsers }}
         - name: root-password
           secret:
-            secretName: {{ $rbac.existingSecret | default (printf "%s-root" $name) }}
+            secretName: {{ include "setstone.rootSecret" . | quote }}
             defaultMode: {{ $secretMode }}
             items:
-              - key: {{ $rbac.existingSecretPasswordKey }}
+              - key: {{ include "setstone.rootKey" . }}
                 path: root-password
         {{- end }}
         {{- range $port, $secret := $tls }}

@@ -16,9 +16,6 @@ use crate::core::settings::GRACE_PERIOD;
 use crate::core::settings::variables::of_variable;
 use crate::core::settings::{self, Draft, Given, InEtcd, Resolved, Setting};
 
-/// Interval at which etcd records the remaining time of leases.
-const LEASE_CHECKPOINT: Duration = Duration::from_mins(5);
-
 /// Returns the configuration without its cluster. A setting comes from etcd's flag, variable or file, else from our variable,
 /// else from etcd's default.
 pub(super) fn draft(
@@ -160,7 +157,7 @@ fn tuning(options: &Options) -> Tuning {
         heartbeat,
         election_min,
         election_max,
-        lease_checkpoint: options.lease_checkpoint.then_some(LEASE_CHECKPOINT),
+        lease_checkpoint: options.lease_checkpoint.then_some(limits::LEASE_CHECKPOINT),
         maintenance: Maintenance {
             corrupt_check_at_start: options.initial_corrupt_check,
             ..Maintenance::default()

@@ -81,11 +81,19 @@ const fn flag(name: &'static str, kind: Kind, default: &'static str, effect: Eff
 pub(super) static FLAGS: LazyLock<Vec<Flag>> =
     LazyLock::new(|| OF_ETCD.iter().copied().chain(settings::all().filter_map(of_setting)).collect());
 
+/// The settings that are Go's durations in etcd. In its file, a plain number for one of them means nanoseconds.
+const TIMES_OF_ETCD: [&str; 4] = [
+    "watch-progress-notify-interval",
+    "warning-unary-request-duration",
+    "warning-apply-duration",
+    "corrupt-check-time",
+];
+
 fn of_setting(setting: &'static Setting) -> Option<Flag> {
     let InEtcd::Flag { name, default } = setting.in_etcd else { return None };
     let kind = match setting.value {
         "" => Bool,
-        "TIME" => Duration,
+        "TIME" if TIMES_OF_ETCD.contains(&setting.name) => Duration,
         _ => Text,
     };
     let default = if default.is_empty() { setting.default } else { default };

@@ -201,18 +201,20 @@ fn version() -> String {
 #[cfg(test)]
 pub(super) fn reference() -> String {
     let mut table = String::from("| Flag | Default | Effect |\n|---|---|---|\n");
+    let (mut ignored, mut refused) = (Vec::new(), Vec::new());
     for flag in flags::OF_ETCD {
-        let (prefix, why) = match flag.effect {
-            Effect::Used(why) => ("used", why),
-            Effect::Ignored(why) => ("accepted without effect", why),
-            Effect::Refused(why) => ("only the default is accepted", why),
-        };
-        let default = if flag.default.is_empty() { String::new() } else { format!("`{}`", flag.default) };
-        let colon = if why.is_empty() { "" } else { ": " };
-        let why = why.replace('|', "\\|");
-        let _ = writeln!(table, "| `--{}` | {default} | {prefix}{colon}{why} |", flag.name);
+        let name = format!("`--{}`", flag.name);
+        match flag.effect {
+            Effect::Ignored(_) => ignored.push(name),
+            Effect::Refused(_) => refused.push(name),
+            Effect::Used(why) => {
+                let default = format!("`{}`", flag.default).replace("``", "");
+                let _ = writeln!(table, "| {name} | {default} | {} |", why.replace('|', "\\|"));
+            }
+        }
     }
-    table
+    let (ignored, refused) = (ignored.join(", "), refused.join(", "));
+    format!("{table}\nAccepted without effect: {ignored}.\n\nAccepted only with their defaults: {refused}.\n")
 }
 
 /// Returns the help text: the table of flags.

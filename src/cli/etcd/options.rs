@@ -103,7 +103,7 @@ impl Options {
         let text = |name| values.text(name).to_owned();
         let data_dir = match values.text("data-dir") {
             "" => format!("{name}.etcd"),
-            path => path.to_owned(),
+            path => crate::core::env::real_files::in_home(path),
         };
         let options = Self {
             data_dir,

@@ -5,6 +5,7 @@ use std::io::Write;
 use clap::{Args, Subcommand};
 
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::named::Named;
 use crate::cli::write_out::Format;
 use crate::cli::write_out::answers::{self, Shown};
 use crate::cli::write_out::document::{Value, field};
@@ -49,21 +50,18 @@ enum Command {
     },
     /// Promote a learner to a voting member
     Promote {
-        /// Id of the member
-        #[arg(value_parser = member_id)]
-        id: NodeId,
+        #[command(flatten)]
+        member: Named,
     },
     /// Remove a member
     Remove {
-        /// Id of the member
-        #[arg(value_parser = member_id)]
-        id: NodeId,
+        #[command(flatten)]
+        member: Named,
     },
     /// Change the peer URLs of a member
     Update {
-        /// Id of the member
-        #[arg(value_parser = member_id)]
-        id: NodeId,
+        #[command(flatten)]
+        member: Named,
         /// URLs at which the other members reach it, separated by commas
         #[arg(long, value_name = "LIST")]
         peer_urls: String,
@@ -76,13 +74,8 @@ enum Command {
 Example:
   setstone move-leader 2000000000001")]
 pub(in crate::cli) struct MoveLeader {
-    /// Id of the member
-    #[arg(value_parser = member_id)]
-    id: NodeId,
-}
-
-fn member_id(text: &str) -> Result<NodeId, String> {
-    output::parse_id(text).map(NodeId)
+    #[command(flatten)]
+    member: Named,
 }
 
 /// Parses etcdctl's names of the two guarantees.
@@ -124,9 +117,16 @@ pub(in crate::cli) async fn run(
             let add = MemberChange::Add { peer_urls: peer_urls.clone(), is_learner: learner };
             added(&client.change_members(add).await?, &name, &peer_urls)?
         }
-        Command::Promote { id } => changed(id, "promoted in", client.promote_member(id).await?),
-        Command::Remove { id } => changed(id, "removed from", client.remove_member(id).await?),
-        Command::Update { id, peer_urls } => {
+        Command::Promote { member } => {
+            let (id, _) = member.find(&client).await?;
+            changed(id, "promoted in", client.promote_member(id).await?)
+        }
+        Command::Remove { member } => {
+            let (id, _) = member.find(&client).await?;
+            changed(id, "removed from", client.remove_member(id).await?)
+        }
+        Command::Update { member, peer_urls } => {
+            let (id, _) = member.find(&client).await?;
             changed(id, "updated in", client.update_member(id, urls(&peer_urls)).await?)
         }
     };
@@ -189,8 +189,9 @@ pub(in crate::cli) async fn move_leader(
 ) -> Result<Exit, Failure> {
     let client = global.client()?;
     let before = client.status().await?.value.leader.unwrap_or_default();
-    let answer = client.move_leader(arguments.id).await?;
-    let text = format!("Leadership transferred from {:x} to {:x}", before.0, arguments.id.0);
+    let (id, _) = arguments.member.find(&client).await?;
+    let answer = client.move_leader(id).await?;
+    let text = format!("Leadership transferred from {:x} to {:x}", before.0, id.0);
     Shown::new(&answer.header, &text, Vec::new()).print(global.format(), out)?;
     Ok(Exit::Ok)
 }

@@ -35,7 +35,7 @@ pub(super) fn cannot(what: &'static str) -> impl Fn(Error) -> Error {
 /// dropped"), `Canceled` and `DeadlineExceeded`, too.
 pub(super) fn may_pass(error: &Error) -> bool {
     let Error::Remote { code, text, .. } = error else {
-        return error.is_retryable() || error.is_outcome_unknown() || matches!(error, Error::Storage(_));
+        return error.is_retryable() || error.is_outcome_unknown();
     };
     match Code::from_i32(*code) {
         Code::Unavailable

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde_json::json;
 
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::progress::Working;
 use crate::cli::text::Encoding;
 use crate::cli::{Global, output};
 use crate::client::content::item::Item as Kind;
@@ -49,6 +50,7 @@ pub(in crate::cli) async fn differences(
     store: &Remote,
     revision: Option<i64>,
 ) -> Result<[Keys; 3], Failure> {
+    let _working = Working::on("comparing with the cluster");
     let (hasher, mut theirs) = (RandomState::new(), BTreeMap::new());
     let hash = |value: &[u8], lease: i64, numbers: [i64; 3]| {
         hasher.hash_one((value, lease, revision.map(|_| numbers)))

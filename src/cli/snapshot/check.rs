@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::exported;
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::progress::Working;
 use crate::cli::restore::preview::differences;
 use crate::cli::saved::Moment;
 use crate::cli::text::Encoding;
@@ -44,6 +45,7 @@ pub(super) async fn status(
     if let Some((store, age)) = store.as_ref().zip(checks.max_age) {
         present = Some(store.get(probe(0), Consistency::Linearizable).await?.header.revision);
         // After an idle day, the last upload is old, and a write of this second is not uploaded yet.
+        let _working = Working::on("waiting for the next upload");
         tokio::time::sleep(age.min(limits::PIECE_LATE)).await;
     }
     let (now, saved) = (SystemClock.unix_millis(), moment.fetch(place).await?);
@@ -72,7 +74,8 @@ fn probe(revision: i64) -> Range {
 
 /// Returns the revision at which the cluster has the same keys.
 async fn compare(saved: &Saved, store: &Remote) -> Result<i64, Failure> {
-    let (survey, content) = saved.existing().map_err(|error| Failure::backup(saved.path(), &error))?;
+    let (survey, content) = Working::during("verifying the backup", || saved.existing())
+        .map_err(|error| Failure::backup(saved.path(), &error))?;
     let revision = survey.head.revision;
     let differs =
         |why: String| Failure::new(Exit::Disk, format!("the backup differs from the cluster: {why}"));

@@ -6,6 +6,7 @@ use chrono::{DateTime, SecondsFormat};
 use serde_json::json;
 
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::progress::Working;
 use crate::cli::{Global, output};
 use crate::core::backups::folder::{self, Folder, Lineage, Only, Reach};
 use crate::core::backups::place::name::Name;
@@ -38,8 +39,10 @@ pub(super) async fn abandon(
 
 pub(super) async fn list(folder: &Place, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
     let (folder, now) = (Folder { places: Places::real(), place: folder.clone() }, SystemClock.unix_millis());
+    let working = Working::on("listing the folder");
     let mut catalog = folder.catalog().await?;
     let (reachable, refusal) = folder.decide(&mut catalog, |catalog| folder::reachable(catalog, now)).await?;
+    working.end();
     print_list(&catalog.files, &reachable, global.json, out)?;
     if let Some(why) = refusal {
         eprintln!("Warning: the newest state of the folder cannot be restored: {why}");

@@ -1,31 +1,19 @@
 //! `setstone snapshot save --data-dir`: a backup from the data directory of a stopped member.
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 use std::time::Instant;
 
 use serde_json::{Map, Value, json};
 
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::progress::Working;
 use crate::cli::text::Encoding;
-use crate::cli::{Global, check, output};
-use crate::core::backups::place::{Place, Places, Upload};
-use crate::core::env::real_files::RealFiles;
-use crate::core::env::tasks::Threads;
-use crate::core::env::{Files as _, run_blocking};
-use crate::core::raft::backup::Backup;
-use crate::core::raft::backup_offline::{Loss, OfflineError, Saved, Stopped};
-
-/// A temporary directory, which is removed when this is dropped.
-struct Scratch(PathBuf);
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        // It is private, and the outcome of the command matters more.
-        let _ = RealFiles.remove_dir_all(&self.0);
-    }
-}
+use crate::cli::{Global, output};
+use crate::core::backups::place::Place;
+use crate::core::error::Error;
+use crate::core::node::data_dir::{self, Reading};
+use crate::core::raft::backup_offline::{Loss, Saved};
 
 pub(super) async fn save(
     root: &Path,
@@ -35,28 +23,17 @@ pub(super) async fn save(
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     let started = Instant::now();
-    let failed = |exit, why: &dyn std::fmt::Display| Failure::new(exit, format!("{}: {why}", root.display()));
-    RealFiles.list(root).map_err(|error| failed(Exit::Failed, &error))?;
-    let _lock = check::lock_stopped(root)?;
-    let no_scratch = |error| Failure::new(Exit::Failed, format!("TMPDIR takes no temporary files: {error}"));
-    let scratch = Scratch(check::scratch().map_err(no_scratch)?);
-    let stopped = Stopped {
-        files: Arc::new(RealFiles),
-        tasks: Arc::new(Threads),
-        root: root.to_owned(),
-        scratch: scratch.0.clone(),
-    };
-    let made = run_blocking(&Threads, move || stopped.save(salvage)).await?;
-    let Saved { mut backup, cluster, loss } = made.map_err(|error| match error {
-        OfflineError::Damaged(why) if salvage => failed(Exit::Disk, &format!("nothing can be saved: {why}")),
-        OfflineError::Damaged(why) => {
-            failed(Exit::Disk, &format!("{why}. Nothing was saved; --salvage saves what is left"))
+    let working = Working::on("reading the data directory");
+    let mut reading = Reading::of(root, salvage).await.map_err(|error| match error {
+        Error::Disk(why) if salvage => Failure::new(Exit::Disk, format!("{why}. Nothing can be saved")),
+        Error::Disk(why) => {
+            Failure::new(Exit::Disk, format!("{why}. Nothing was saved; --salvage saves what is left"))
         }
-        OfflineError::Failed(why) => failed(Exit::Failed, &why),
+        error => Failure::of_directory(error),
     })?;
-    let mut upload = Places::real().create(place, backup.padded()).await?;
-    let copied = copy(&mut backup, &mut upload).await;
-    let bytes = upload.conclude(copied).await?;
+    let Saved { backup, cluster, loss } = &mut reading.saved;
+    let bytes = data_dir::write::<Failure>(backup, place).await?;
+    working.end();
     if global.json {
         let document = json!({
             "file": place.to_string(),
@@ -73,16 +50,6 @@ pub(super) async fn save(
         loss.iter().try_for_each(|loss| print_loss(loss, out))?;
     }
     Ok(Exit::Ok)
-}
-
-/// Writes the backup to its place, and returns its size in bytes.
-async fn copy(backup: &mut Backup, upload: &mut Upload) -> Result<u64, Failure> {
-    let mut bytes = 0;
-    while let Some(piece) = backup.next().await? {
-        upload.write(&piece.blob).await?;
-        bytes += piece.blob.len() as u64;
-    }
-    Ok(bytes)
 }
 
 fn loss_json(loss: &Loss) -> Value {

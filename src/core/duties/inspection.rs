@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::tenure::{Restore, Tenure};
 use crate::core::backups::folder::names::{Chain, Part, PieceName};
 use crate::core::backups::folder::notes::Branch;
-use crate::core::backups::folder::{Verdict, audit};
+use crate::core::backups::folder::{Lineage, Verdict, audit};
 use crate::core::backups::place::PlaceError;
 use crate::core::limits;
 use crate::core::mvcc::State;
@@ -17,6 +17,10 @@ use crate::core::mvcc::State;
 #[derive(Default)]
 struct Remembered {
     listed: BTreeMap<Part, Vec<PieceName>>,
+    /// The last part of each history.
+    open: Vec<Part>,
+    /// Revision of the backup that a restore reads. The parts after it take turns.
+    backup: i64,
     /// Position of the part that is listed again next.
     turn: usize,
 }
@@ -28,8 +32,11 @@ impl Remembered {
         let is_own =
             |part: &&Part| growing.is_some_and(|own| (own.chain, own.term) == (part.chain, part.term));
         let own = listed.keys().rev().filter(is_own).take(1);
-        let old = listed.keys().cycle().skip(self.turn % listed.len().max(1)).take(limits::AUDIT_OLD_PARTS);
-        let outdated: Vec<Part> = own.chain(old).copied().collect();
+        let is_needed = |pieces: &[PieceName]| pieces.last().is_none_or(|last| last.to >= self.backup);
+        let needed: Vec<&Part> =
+            listed.iter().filter(|(_, pieces)| is_needed(pieces)).map(|(part, _)| part).collect();
+        let old = needed.iter().cycle().skip(self.turn % needed.len().max(1)).take(limits::AUDIT_OLD_PARTS);
+        let outdated: Vec<Part> = own.chain(old.copied()).chain(&self.open).copied().collect();
         self.turn = self.turn.wrapping_add(limits::AUDIT_OLD_PARTS);
         listed.retain(|part, _| !outdated.contains(part));
         listed
@@ -52,6 +59,7 @@ impl Tenure<'_> {
                 Err(error) => Err(error),
             };
             doubts = if matches!(verdict, Ok(Verdict::Sound { .. })) { 0 } else { doubts + 1 };
+            let has_twin = matches!(verdict, Ok(Verdict::Sound { has_twin: true, .. } | Verdict::Foreign(_)));
             let is_first_backup_due =
                 !self.member.world.keeping.changes && self.began.elapsed() < limits::AUDIT_INTERVAL;
             match verdict {
@@ -78,7 +86,20 @@ impl Tenure<'_> {
                     next = Instant::now() + limits::AUDIT_RETRY;
                 }
             }
-            sleep_until(next).await;
+            tokio::select! {
+                biased;
+                () = self.users_have_changed(), if has_twin => return,
+                () = sleep_until(next) => {}
+            }
+        }
+    }
+
+    /// Waits until the users are newer than the timeline says. Of two histories with the same keys, a restore takes the
+    /// one with newer users, so a new timeline must tell.
+    async fn users_have_changed(&self) {
+        let users = || self.member.consensus.machine().with_state(State::users_version);
+        while self.member.timeline().is_none_or(|timeline| timeline.users >= users()) {
+            sleep(limits::PIECE_INTERVAL).await;
         }
     }
 
@@ -127,12 +148,9 @@ impl Tenure<'_> {
             return Ok(None);
         }
         let verdict = member.folder.decide(&mut catalog, |catalog| audit(catalog, own, expected)).await?;
-        if let Verdict::Sound { revision, backup, is_copy } = verdict {
-            // Of two histories with the same keys, the one with newer users is chosen.
-            let users = || member.consensus.machine().with_state(State::users_version);
-            if is_copy && member.timeline().is_some_and(|timeline| timeline.users < users()) {
-                return Ok(None);
-            }
+        remembered.open = Lineage::new(&catalog).open_parts();
+        if let Verdict::Sound { revision, backup, .. } = verdict {
+            remembered.backup = backup;
             if !member.world.keeping.changes {
                 self.standing.lock().expected.revision = revision;
             }

@@ -2,6 +2,7 @@
 //! (`changes`), asks what a restore would give (`inspection`), and reports the result.
 
 use std::sync::OnceLock;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -181,7 +182,8 @@ impl Tenure<'_> {
         if self.member.progress.own.lock().is_none() {
             return !self.member.leads(self.term);
         }
-        !self.member.uploads() || leader == Some(self.member.consensus.id()) && term != self.term
+        let leads_again = leader == Some(self.member.consensus.id()) && term != self.term;
+        !self.member.uploads() || leads_again && !self.member.progress.is_stopping.load(Ordering::Relaxed)
     }
 
     /// Keeps the metrics current, until the tenure is over.
@@ -268,7 +270,7 @@ impl Tenure<'_> {
         let why = standing
             .failure
             .as_deref()
-            .or((silence >= limits::PIECE_STALLED).then_some("the folder does not answer"))?;
+            .or((silence >= limits::PIECE_STALLED).then_some("the folder is slow, or does not answer"))?;
         Some(
             standing
                 .uploaded

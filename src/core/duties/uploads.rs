@@ -1,6 +1,7 @@
 //! What full backups and the uploads of changes share.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -72,6 +73,7 @@ pub(super) struct Progress {
     pub(super) unbased: Unbased,
     /// The branch that this process has begun to upload, and the term in which it did.
     pub(super) own: Mutex<Option<(Branch, u64)>>,
+    pub(super) is_stopping: AtomicBool,
 }
 
 /// A member that uploads.
@@ -123,15 +125,25 @@ impl Uploading {
         }
     }
 
-    /// Returns whether there is a leader which has not taken over the uploads yet.
+    /// Returns whether there is, or was, a leader which has not taken over the uploads yet.
     pub(super) fn awaits_leader(&self) -> bool {
         let (leader, term) = self.consensus.leader_and_term();
-        let has_begun = if leader == Some(self.consensus.id()) {
-            self.uploads()
-        } else {
-            !self.has_timelines() || self.timeline().is_some_and(|timeline| timeline.term >= term)
-        };
-        self.consensus.leader_is_alive() && !has_begun
+        if self.uploads() && (leader == Some(self.consensus.id()) || !self.consensus.leader_is_alive()) {
+            return false;
+        }
+        if !self.has_timelines() {
+            return leader == Some(self.consensus.id()) && self.consensus.leader_is_alive();
+        }
+        // Between two leaders, the last one may have acknowledged writes without having begun to upload.
+        let applied = self.consensus.machine().applied().map_or(0, |id| id.leader_id.term);
+        let newest = if self.consensus.leader_is_alive() { term } else { applied };
+        self.timeline().is_none_or(|timeline| timeline.term < newest)
+            || leader == Some(self.consensus.id()) && self.consensus.leader_is_alive()
+    }
+
+    /// Notes that the member stops. It then keeps its timeline if it leads again, because a new one needs a majority.
+    pub(crate) fn begin_stop(&self) {
+        self.progress.is_stopping.store(true, Ordering::Relaxed);
     }
 
     /// Adds the present state to the backlog.

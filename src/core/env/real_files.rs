@@ -112,9 +112,18 @@ pub(crate) fn read_text(path: &Path, limit: u64) -> io::Result<String> {
     String::from_utf8(bytes).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "the file is not UTF-8"))
 }
 
+/// Replaces a leading `~` by the home directory, as a shell does. A path that exists as it is stays: version 0.2 made a
+/// folder of that name, and the data is there.
+pub(crate) fn in_home(path: &str) -> String {
+    let rest = path.strip_prefix('~').filter(|rest| rest.is_empty() || rest.starts_with('/'));
+    match rest.filter(|_| matches!(fs::exists(path), Ok(false))).zip(std::env::home_dir()) {
+        Some((rest, home)) => format!("{}{rest}", home.display()),
+        None => path.to_owned(),
+    }
+}
+
 /// Takes a lock that keeps out [`Files::lock`], and neither creates nor writes the file. Returns `None` if the file does
 /// not exist, and fails with `WouldBlock` if a process holds that lock.
-#[cfg(feature = "cli")]
 pub(crate) fn lock_for_reading(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
     let file = match fs::File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

@@ -17,6 +17,24 @@ pub struct Member {
     pub client_urls: Vec<String>,
 }
 
+/// Returns whether a text names a member: by its pod, by its id as `1#1` or in hexadecimal, or by one of its addresses,
+/// with or without scheme and port.
+pub(crate) fn is_name_of<'a>(
+    text: &str,
+    id: NodeId,
+    name: &str,
+    mut urls: impl Iterator<Item = &'a String>,
+) -> bool {
+    fn address(url: &str) -> &str {
+        url.split_once("://").map_or(url, |(_, rest)| rest).trim_end_matches('/')
+    }
+    let is_address = |url: &String| {
+        address(url) == address(text) || address(url).rsplit_once(':').is_some_and(|(host, _)| host == text)
+    };
+    !text.is_empty()
+        && (text == name || text == id.to_string() || text == format!("{:x}", id.0) || urls.any(is_address))
+}
+
 /// A membership: one set of voters, or two during a joint change. A member in neither set is a learner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {

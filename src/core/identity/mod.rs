@@ -20,6 +20,7 @@ mod request;
 pub use disk::{Boot, DiskIdentity, DiskState, LastStop};
 pub use file::{IDENTITY_FORMAT, IdentityError, IdentityFile};
 pub use lineage::Lineage;
+pub(crate) use members::is_name_of;
 pub use members::{Member, Membership};
 pub use pod::{CLIENT_PORT, PEER_PORT, PodError, PodFacts};
 pub use range::OrdinalRange;

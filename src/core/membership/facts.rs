@@ -41,7 +41,8 @@ pub struct Facts {
     pub ordinal: Ordinal,
     /// Name of this pod, in the form under which peers are asked.
     pub name: String,
-    /// Number of pods at the first install. It may be raised, never lowered.
+    /// Number of pods at the first install. It may be raised, never lowered. 0 if it is not known, and then no
+    /// cluster is founded.
     pub expected: u16,
     /// The desired size.
     pub desired: Desired,

@@ -92,13 +92,23 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
             _ => NodeId::new(asked.ordinal, NodeId::FIRST_INCARNATION),
         }));
     }
+    let is_given_up = |id: NodeId, pod: &str| {
+        let is_only = |text: &String| {
+            let mut meant = membership.members.iter().filter(|member| {
+                let urls = member.client_urls.iter().chain([&member.peer_address]);
+                crate::core::identity::is_name_of(text, member.node_id, &member.name, urls)
+            });
+            meant.next().is_some_and(|member| member.node_id == id) && meant.next().is_none()
+        };
+        is_named_gone(asked, pod, answers) || asked.gone.iter().any(is_only)
+    };
     // An older disk of this pod's ordinal cannot be on another pod.
     for id in voters.into_iter().filter(|id| id.ordinal() != disk.ordinal) {
         match find_disk(disk.cluster, id, answers) {
             Found::Sound(name, last) | Found::Lost(name, last) if last > disk.held.last => {
                 return Err(format!("{name} holds more than this disk: recover there"));
             }
-            Found::Unreadable(name) if !asked.everyone && !is_named_gone(asked, pod_name(name), answers) => {
+            Found::Unreadable(name) if !asked.everyone && !is_given_up(id, pod_name(name)) => {
                 return Err(format!(
                     "{name} cannot read its log and may hold more than this disk, and the request does not name it as gone"
                 ));
@@ -107,7 +117,7 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
                 sound.insert(id);
             }
             Found::Silent(_) if asked.everyone && was_silent_for(answers, id, limits::RESUME_PATIENCE) => {}
-            Found::Silent(pod) if !is_named_gone(asked, &pod, answers) => {
+            Found::Silent(pod) if !is_given_up(id, &pod) => {
                 return Err(format!("{pod} does not answer, and the request does not name it as gone"));
             }
             Found::Lost(..) | Found::Unreadable(_) | Found::Gone | Found::Silent(_) => {}

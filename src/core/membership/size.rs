@@ -34,7 +34,7 @@ pub struct Size {
     /// The `metadata.generation` of the `StatefulSet`: 1 at its creation, higher after each change. `None` if
     /// there is no `StatefulSet` or it cannot be read.
     pub generation: Option<i64>,
-    /// Traces of earlier pods, for a single pod whose disk is empty. `None` if they cannot be read.
+    /// Traces of earlier pods, for a pod whose disk is empty. `None` if they cannot be read.
     pub traces: Option<Traces>,
 }
 
@@ -42,6 +42,13 @@ impl Size {
     /// Returns the pods that the `StatefulSet` requests now; `None` if it cannot be read.
     pub(super) fn requested(&self) -> Option<OrdinalRange> {
         self.generation.and(self.desired.range())
+    }
+
+    /// Returns the number of pods that found a cluster if no setting names it: those that the `StatefulSet` requests.
+    /// Returns 0 unless it is known that no further pod has a volume, which might hold a cluster.
+    pub(super) fn founders(&self) -> u16 {
+        let has_no_others = self.traces.is_some_and(|traces| !traces.other_volumes);
+        self.requested().filter(|_| has_no_others).map_or(0, |range| range.size)
     }
 
     /// Returns whether Kubernetes shows that the volume of a pod that is alone is new, and not the replacement
@@ -113,12 +120,12 @@ pub struct SizeKeeper {
 }
 
 impl SizeKeeper {
-    /// Reads the source until `cancel`.
-    pub async fn run(self, cancel: CancellationToken) {
-        cancel.run_until_cancelled(self.keep()).await;
+    /// Reads the source until `cancel`. `expected` is the number of founders; 0 if no setting names it.
+    pub(crate) async fn keep_until(self, expected: u16, cancel: CancellationToken) {
+        cancel.run_until_cancelled(self.keep(expected)).await;
     }
 
-    async fn keep(&self) {
+    async fn keep(&self, expected: u16) {
         let mut logged = None;
         loop {
             let size = match &self.source {
@@ -129,9 +136,15 @@ impl SizeKeeper {
                     ..Size::default()
                 },
                 SizeSource::Owner(owner) => {
-                    let size = self.source.look_within(None, limits::OWNER_PATIENCE).await.into();
-                    if self.local.disk().is_fresh() {
-                        with_traces(size, owner.as_ref(), &mut logged).await
+                    let look =
+                        async || Size::from(self.source.look_within(None, limits::OWNER_PATIENCE).await);
+                    let size = look().await;
+                    let needs_traces = size.requested().is_some_and(|range| range.size == 1 || expected == 0);
+                    if needs_traces && self.local.disk().is_fresh() {
+                        let traces = traces(owner.as_ref(), &mut logged).await;
+                        // Which volumes are those of other pods depends on the size.
+                        let later = look().await;
+                        Size { traces: traces.filter(|_| later == size), ..later }
                     } else {
                         size
                     }
@@ -169,12 +182,8 @@ impl SizeKeeper {
     }
 }
 
-/// Adds the traces of earlier pods to the size. Only a pod that is alone needs them. `logged` is the last
-/// failure that was logged.
-async fn with_traces(size: Size, owner: &dyn Owner, logged: &mut Option<String>) -> Size {
-    if size.requested().is_none_or(|range| range.size != 1) {
-        return size;
-    }
+/// Reads the traces of earlier pods. `logged` is the last failure that was logged.
+async fn traces(owner: &dyn Owner, logged: &mut Option<String>) -> Option<Traces> {
     // One request for the set, and one for each page of the claims.
     let traces = timeout(2 * limits::OWNER_PATIENCE, owner.traces()).await;
     let traces = traces.unwrap_or_else(|_| Err("no answer in time".into()));
@@ -186,7 +195,7 @@ async fn with_traces(size: Size, owner: &dyn Owner, logged: &mut Option<String>)
         );
     }
     *logged = failure.cloned();
-    Size { traces: traces.ok(), ..size }
+    traces.ok()
 }
 
 #[cfg(test)]
@@ -250,7 +259,7 @@ mod tests {
         let ((size, mut sizes), fake) = (watch::channel(source.at_start()), Fake::blank());
         let keeper = SizeKeeper { source, local: fake.clone(), lead: fake, size, hurry: Arc::default() };
         let cancel = CancellationToken::new();
-        let running = tokio::spawn(keeper.run(cancel.clone()));
+        let running = tokio::spawn(keeper.keep_until(1, cancel.clone()));
         let may_found = sizes.wait_for(|size| size.requested().is_some() && size.shows_new_volume());
         let may_found = timeout(Duration::from_mins(10), may_found).await.is_ok();
         let stopping = Instant::now();
@@ -265,6 +274,17 @@ mod tests {
         assert!(may_ever_found(false, &[3600, 0]).await);
         assert!(!may_ever_found(false, &[3600]).await);
         assert!(!may_ever_found(true, &[0, 0, 3600, 0]).await);
+    }
+
+    #[test]
+    fn the_requested_pods_found_a_cluster_only_if_no_other_has_a_volume() {
+        let three = Size::from(Seen::Wants { start: 0, size: 3, generation: 2 });
+        let with = |other_volumes| Size {
+            traces: Some(Traces { other_volumes, never_ready: false }),
+            ..three.clone()
+        };
+        let setting = Size { generation: None, ..with(false) };
+        assert_eq!([with(false), with(true), setting, three].map(|size| size.founders()), [3, 0, 0, 0]);
     }
 
     #[test]

@@ -233,7 +233,8 @@ fn sole_cluster(clusters: &BTreeMap<ClusterId, LedCluster>) -> Option<(ClusterId
 /// Row 9: returns the founders by ordinal, if every peer that must be asked has answered and all are blank or
 /// prepared.
 fn founders(disk: &Disk, answers: &Answers, facts: &Facts) -> Option<Vec<Founder>> {
-    let sure = !matches!(facts.desired, Desired::Unknown(_))
+    let sure = facts.expected > 0
+        && !matches!(facts.desired, Desired::Unknown(_))
         && matches!(answers.service, Service::NotUsed | Service::Listed)
         && all_are_fresh(disk, answers, facts);
     let own = Founder { ordinal: facts.ordinal, name: facts.name.clone() };

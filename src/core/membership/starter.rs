@@ -441,6 +441,12 @@ impl Starter {
     fn facts(&self, now: Instant, request: Option<&Request>) -> Facts {
         let size = self.config.outlook.size.borrow().clone();
         let (requested, shows_new_volume) = (size.requested(), size.shows_new_volume());
+        let is_allowed = matches!(request, Some(Request::Bootstrap {}));
+        let expected = match self.config.expected {
+            0 if is_allowed => requested.map_or(0, |range| range.size),
+            0 => size.founders().max(self.local.recorded().map_or(0, |range| range.size)),
+            given => given,
+        };
         let Size { mut desired, .. } = size;
         // If the size cannot be read, a disk with data uses the last recorded one.
         if let (Desired::Unknown(_), Some(recorded)) = (&desired, self.local.recorded()) {
@@ -449,11 +455,10 @@ impl Starter {
         Facts {
             ordinal: self.own.ordinal,
             name: self.own.name.clone(),
-            expected: self.config.expected,
+            expected,
             desired,
             requested,
-            may_found_alone: matches!(request, Some(Request::Bootstrap {}))
-                || self.config.may_found_alone && shows_new_volume,
+            may_found_alone: is_allowed || self.config.may_found_alone && shows_new_volume,
             recovery: match request {
                 Some(Request::Recover(recovery)) => Some(recovery.clone()),
                 Some(Request::Bootstrap {}) | None => None,

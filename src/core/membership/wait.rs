@@ -73,6 +73,17 @@ fn wait_for_condition(answers: &Answers, facts: &Facts) -> Action {
         hint: hint.map(Into::into),
         ask_service,
     };
+    if facts.expected == 0 {
+        let why = match (&facts.desired, facts.requested) {
+            (Desired::Unknown(reason), _) => format!("the StatefulSet cannot be read: {reason}"),
+            (_, None) => "this pod does not read its StatefulSet".into(),
+            (_, Some(_)) => "further pods have volume claims, or the claims cannot be listed".into(),
+        };
+        let hint = "scale up to the pods that have volumes; for a new cluster, set SETSTONE_EXPECTED (in the chart: \
+                    initialReplicaCount)";
+        // A cluster may be running behind the service.
+        return wait(format!("the number of founders: {why}"), Some(hint), true);
+    }
     if let Desired::Unknown(reason) = &facts.desired {
         return wait(format!("the desired size, which cannot be read: {reason}"), None, false);
     }

@@ -190,11 +190,15 @@ pub(super) fn traces(set: &StatefulSet, claims: &List<Claim>, pod: &PodFacts) ->
     let templates = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
     let prefixes: Vec<_> =
         templates.map(|template| format!("{}-{}-", template.metadata.name, pod.set_name())).collect();
+    let requested = match desired_size(set) {
+        Seen::Wants { start, size, .. } => u32::from(start)..u32::from(start) + u32::from(size),
+        _ => 0..0,
+    };
     let is_of_another = |claim: &Claim| {
         let ordinals = prefixes.iter().filter_map(|prefix| claim.metadata.name.strip_prefix(prefix.as_str()));
         ordinals
             .filter_map(|ordinal| ordinal.parse::<u32>().ok())
-            .any(|other| other != u32::from(pod.ordinal))
+            .any(|other| other != u32::from(pod.ordinal) && !requested.contains(&other))
     };
     Traces {
         other_volumes: claims.items.iter().flatten().any(is_of_another),

@@ -255,8 +255,9 @@ impl Builder {
     }
 }
 
-/// Applies the builder's defaults for the settings that [`Config`] does not have.
-fn embedded(config: MemberConfig) -> MemberConfig {
+/// Applies the builder's defaults, where they differ from those of `setstone serve`.
+fn embedded(mut config: MemberConfig) -> MemberConfig {
+    config.tuning.lease_checkpoint = Some(limits::LEASE_CHECKPOINT);
     MemberConfig { compact_near_quota: true, ..config }
 }
 

@@ -33,7 +33,8 @@ pub struct Node {
 impl Node {
     pub(super) fn new(life: Arc<Life>, home: Option<Home>) -> Self {
         let executor = Executor::new(home.as_ref().and_then(Home::own_runtime));
-        Self { client: Embedded::linked(life.link.subscribe(), executor.clone()), life, executor, home }
+        let client = Embedded::linked(life.link.subscribe(), executor.clone(), life.single_tasks.clone());
+        Self { life, client, executor, home }
     }
 
     /// Starts a member in the given environment. Does not validate the configuration, because a simulated disk has
@@ -114,15 +115,18 @@ impl Node {
         self.life.instance().gate.consensus().is_some_and(|consensus| consensus.machine().is_lost())
     }
 
-    /// Stops the member in order: it becomes unready, drains, hands over leadership, finishes the requests in
-    /// flight, and closes the log and the state.
+    /// Stops the member in order: it ends its single tasks and frees their places, becomes unready, drains, hands over
+    /// leadership, finishes the requests in flight, and closes the log and the state.
+    ///
+    /// Every call returns only when the member has stopped. Dropping a call does not end the stop.
     ///
     /// A stop does not change the membership, unless the desired size shows that this pod does not come back.
     /// It ends within the configured grace period, or soon after `hurry` is cancelled; a late step then still
     /// gets [`limits::STOP_STEP`](crate::core::limits::STOP_STEP). The next start completes what a stuck disk leaves undone.
+    /// A restart that is under way ends first.
     pub async fn stop(&self, hurry: &CancellationToken) {
         let (life, hurry) = (self.life.clone(), hurry.clone());
-        self.executor.run(async move { life.stop(&hurry).await }).await;
+        self.executor.run(life.stop(hurry)).await;
     }
 
     /// Stops the member like [`Node::stop`], with the full grace period.

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{Addresses, Instance, Lasting};
-use crate::client::{Link, Starting};
+use crate::client::{Link, SingleTasks, Starting};
 use crate::config::{Cluster, MemberConfig};
 use crate::core::env::Env;
 use crate::core::error::Error;
@@ -31,11 +31,14 @@ pub(super) struct Life {
     /// The same for embedded clients, which must not keep an instance alive.
     pub(super) link: watch::Sender<Link>,
     pub(super) lasting: Lasting,
+    pub(super) single_tasks: SingleTasks,
     restarts: bool,
     /// Whether the newest instance has yet to be stopped. Locked during a stop and a restart.
     is_running: Mutex<bool>,
     /// Cancelled when no further instance may start.
     ending: CancellationToken,
+    /// Cancelled when any caller of a stop hurries.
+    hurry: CancellationToken,
     /// Cancelled when the node is dropped. Its last instance closes after that.
     pub(super) dropped: CancellationToken,
     /// The failure that no restart has mended.
@@ -51,9 +54,11 @@ impl Life {
             link: watch::Sender::new(Link::new(first.local(), plan.restarts)),
             current: watch::Sender::new(first.clone()),
             lasting,
+            single_tasks: SingleTasks::default(),
             restarts: plan.restarts,
             is_running: Mutex::new(true),
             ending: CancellationToken::new(),
+            hurry: CancellationToken::new(),
             dropped: CancellationToken::new(),
             failure: watch::Sender::default(),
         });
@@ -80,7 +85,7 @@ impl Life {
             }
             let hurry = CancellationToken::new();
             hurry.cancel();
-            instance.stop(&hurry).await;
+            instance.stop(&hurry, async {}).await;
             drop(instance);
             if began.elapsed() > limits::RESTARTS_FORGOTTEN {
                 in_a_row = 0;
@@ -109,24 +114,40 @@ impl Life {
         self.failure.send_replace(Some(error));
     }
 
-    /// Prevents further restarts.
+    /// Prevents further restarts, and ends the single tasks.
     fn end(&self) {
+        self.single_tasks.end();
         self.ending.cancel();
         self.link.send_if_modified(|link| std::mem::take(&mut link.may_restart));
     }
 
-    /// Stops the member in order.
-    pub(super) async fn stop(&self, hurry: &CancellationToken) {
-        if !self.restarts {
-            return self.instance().stop(hurry).await;
-        }
+    /// Stops the member in order, in a task that outlasts the call, but not the node.
+    pub(super) async fn stop(self: Arc<Self>, hurry: CancellationToken) {
         self.end();
-        let grace_period = self.instance().config.grace_period;
-        // A restart may have to load a large state. Dropping the node closes that instance.
-        if let Ok(mut is_running) = tokio::time::timeout(grace_period, self.is_running.lock()).await
-            && std::mem::take(&mut *is_running)
+        let stopping = tokio::spawn(async move {
+            let pass_on_hurry = async {
+                hurry.cancelled().await;
+                self.hurry.cancel();
+                std::future::pending::<()>().await;
+            };
+            let stop_once = async {
+                let mut is_running = self.is_running.lock().await;
+                if *is_running {
+                    self.instance().stop(&self.hurry, self.single_tasks.ended()).await;
+                    *is_running = false;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = self.dropped.cancelled() => {}
+                () = pass_on_hurry => {}
+                () = stop_once => {}
+            }
+        });
+        if let Err(error) = stopping.await
+            && error.is_panic()
         {
-            self.instance().stop(hurry).await;
+            std::panic::resume_unwind(error.into_panic());
         }
     }
 

@@ -16,7 +16,7 @@
 //! * `life`: the instances of a member, one after the other; `threads`: the threads that run them; `quiet`: their log
 //! * `world`: binds the production implementations of `env`; `api_server` reads the `StatefulSet` and its pods
 //!   from Kubernetes, and `api_objects` interprets what it reads
-//! * `disk`: this node's own disk
+//! * `disk`: this node's own disk; `data_dir`: what an operator does with it from outside
 //! * `auth`: password hashing and tokens, from the configuration
 //! * `dial`: connections to peers, for consensus
 //! * `initial`: the place of this process in an initial cluster
@@ -37,6 +37,7 @@ mod api_objects;
 mod api_server;
 mod auth;
 mod builder;
+pub(crate) mod data_dir;
 mod dial;
 mod disk;
 mod handle;
@@ -64,6 +65,7 @@ mod world;
 
 pub use crate::core::api::SERVER_VERSION as ETCD_VERSION;
 pub use builder::Builder;
+pub use data_dir::DataDir;
 pub use handle::Node;
 pub use service::AdminService;
 pub(crate) use world::real as real_world;
@@ -182,6 +184,7 @@ impl Instance {
         let disk = open_disk(&config, &env, directory, &place, &metrics, &gate).await?;
         let (ready, ready_watch) = watch::channel(false);
         let source = size_source(&config, &env)?;
+        metrics.follows_resize.set(i64::from(matches!(source, SizeSource::Setting)));
         let (size, size_watch) = watch::channel(source.at_start());
         let rules = initial::rules(&config);
         let outlook = Outlook { size: size_watch, max_voters: config.max_voters, rules };
@@ -318,7 +321,7 @@ impl Instance {
         }
         let local = node.disk.clone();
         let keeper = SizeKeeper { source, local: local.clone(), lead: leader.clone(), size, hurry };
-        node.tasks.spawn(simulated::stoppable(keeper.run(node.closing.clone())));
+        node.tasks.spawn(simulated::stoppable(keeper.keep_until(place.expected, node.closing.clone())));
         let metrics = node.metrics.clone();
         let reconciler = Reconciler { lead: leader, local, outlook, retiring, journal, seen, metrics };
         node.tasks.spawn(simulated::stoppable(reconciler.run(node.closing.clone())));

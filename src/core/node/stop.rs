@@ -16,12 +16,16 @@ use crate::core::membership::{self, Local as _, Verdict, verdict};
 use crate::core::raft::Consensus;
 
 impl Instance {
-    /// Stops the member in order, within the grace period or soon after `hurry` is cancelled.
-    pub(super) async fn stop(&self, hurry: &CancellationToken) {
+    /// Stops the member in order, within the grace period or soon after `hurry` is cancelled. `last_writes` needs a
+    /// member that still serves.
+    pub(super) async fn stop(&self, hurry: &CancellationToken, last_writes: impl Future<Output = ()>) {
         let deadline = Instant::now() + self.config.grace_period;
         self.health.drain();
+        self.uploads.get().inspect(|uploads| uploads.begin_stop());
+        let written =
+            tokio::time::timeout(limits::HANDOVER_TIMEOUT.min(self.config.grace_period / 4), last_writes);
         tokio::select! {
-            () = tokio::time::sleep(self.config.drain_delay) => {}
+            _ = futures::future::join(tokio::time::sleep(self.config.drain_delay), written) => {}
             () = hurry.cancelled() => {}
         }
         let leaves = tokio::select! {

@@ -67,7 +67,6 @@ mod writes;
 
 pub(crate) use crate::core::seams::consensus::founding_level;
 pub(crate) use adapters::log_store;
-#[cfg(feature = "cli")]
 pub(crate) use backups::backup_offline;
 pub(crate) use disk::open::{Damaged, Opening, open};
 pub use disk::open::{OpenError, Opened, Recovered};

@@ -121,5 +121,6 @@ fn cluster(given: &Draft, around: &Surroundings<'_>) -> Result<Cluster, String> 
     let pod = PodFacts::from(around.variables, around.resolv_conf).map_err(|error| error.to_string())?;
     let missing =
         "SETSTONE_EXPECTED (or --expected) is not set: a pod needs the number of pods at the first install";
-    Ok(Cluster::StatefulSet { pod, expected: given.expected.ok_or(missing)? })
+    let from_set = (around.variables)("KUBERNETES_SERVICE_HOST").map(|_| 0);
+    Ok(Cluster::StatefulSet { pod, expected: given.expected.or(from_set).ok_or(missing)? })
 }

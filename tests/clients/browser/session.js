@@ -88,6 +88,20 @@ async function answering(page, type, answer, action) {
   await Promise.all([asked, action()]);
 }
 
+// Returns the words of the table that stand on two lines.
+const brokenWords = (page) => page.evaluate(() => {
+  const [texts, broken] = [document.createTreeWalker(document.querySelector('table'), NodeFilter.SHOW_TEXT), []];
+  while (texts.nextNode()) {
+    for (const { 0: word, index } of texts.currentNode.data.matchAll(/\w+/g)) {
+      const range = document.createRange();
+      range.setStart(texts.currentNode, index);
+      range.setEnd(texts.currentNode, index + word.length);
+      if (range.getClientRects().length > 1) broken.push(word);
+    }
+  }
+  return broken;
+});
+
 const scenarios = {
   async pods() {
     const page = await open(adminOf(hosts[0]));
@@ -105,7 +119,16 @@ const scenarios = {
     await page.getByText('No pod knows a leader.').waitFor();
     await page.getByRole('cell', { name: /^No answer/ }).nth(1).waitFor();
     await page.getByText('leader known').first().waitFor();
+    assert.deepStrictEqual(await brokenWords(page), []);
+    const keys = await open(`http://${hosts.find((host) => !killed.includes(host))}/`);
+    await keys.getByText('The keys shown may be old').waitFor();
+    if (process.env.SCREENSHOTS) {
+      await page.screenshot({ path: path.join(process.env.SCREENSHOTS, 'pods-in-an-outage.png') });
+      await keys.screenshot({ path: path.join(process.env.SCREENSHOTS, 'keys-in-an-outage.png') });
+    }
     assert.strictEqual(await control('restart'), 'ok');
+    await keys.locator('#outage').waitFor({ state: 'hidden' });
+    await keys.context().close();
     await page.getByText('3 of 3 pods ready').waitFor();
     await close(page, 'pods-without-a-quorum');
   },

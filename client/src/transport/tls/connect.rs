@@ -9,6 +9,7 @@ use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig, Error, InvalidMessage};
 use tokio_rustls::TlsConnector;
 
+use super::alerts::WithAlerts;
 use super::certificate::{allows, first_certificate};
 use super::keyring::Keyring;
 use super::{Certificate, ClientTls, TlsError};
@@ -147,7 +148,7 @@ async fn handshake(
     })?;
     let certificate = first_certificate(stream.get_ref().1.peer_certificates());
     allows(keyring.allowed(), certificate.as_ref()).map_err(io::Error::other)?;
-    Ok((Box::new(stream), certificate))
+    Ok((Box::new(WithAlerts::new(stream)), certificate))
 }
 
 /// rustls' names for the alerts of a server that rejects the client's certificate, or misses one. HTTP/2

@@ -15,11 +15,7 @@ use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
 /// Returns ring's provider with these additions.
 pub fn provider() -> CryptoProvider {
-    CryptoProvider {
-        signature_verification_algorithms: *ALGORITHMS,
-        key_provider: &Keys,
-        ..rustls::crypto::ring::default_provider()
-    }
+    CryptoProvider { signature_verification_algorithms: *ALGORITHMS, key_provider: &Keys, ..super::of_ring() }
 }
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
@@ -33,7 +29,7 @@ static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     ];
     const SHA384: &[Algorithm] = &[&Ecdsa(Curve::P521, Hash::Sha384)];
     const SHA256: &[Algorithm] = &[&Ecdsa(Curve::P521, Hash::Sha256)];
-    let of_ring = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+    let of_ring = super::of_ring().signature_verification_algorithms;
     let extended = of_ring.mapping.iter().map(|(scheme, algorithms)| {
         let more = match scheme {
             SignatureScheme::ECDSA_NISTP256_SHA256 => SHA256,

@@ -265,11 +265,16 @@ pub fn trust(
 
 /// Converts an error of rustls about the key in `path`, or about the settings.
 pub fn unusable(path: Option<&Path>, error: &rustls::Error) -> TlsError {
+    let reason = if let rustls::Error::General(text) = error { text.clone() } else { error.to_string() };
     match path {
-        Some(path) => wrong(path, &error),
-        None => TlsError::Settings(error.to_string()),
+        Some(path) => wrong(path, &reason),
+        None => TlsError::Settings(reason),
     }
 }
+
+const WRONG_ORDER: &str =
+    "the chain of this key is in the wrong order; put its own certificate first, and the CAs after it";
+const OTHER_KEY: &str = "the key does not belong to the certificate; use the key that it was issued for";
 
 /// Returns the certificate that this side shows, after checking that the key belongs to it. rustls' own check
 /// cannot read every certificate that `trust` accepts.
@@ -280,8 +285,10 @@ pub fn shown_key(
     let first = chain.first().ok_or(rustls::Error::NoCertificatesPresented)?;
     let key = provider.key_provider.load_private_key(key)?;
     let certified = verifiers::public_key(first)?;
-    if key.public_key().is_some_and(|public| public != certified) {
-        return Err(rustls::InconsistentKeys::KeyMismatch.into());
+    if let Some(public) = key.public_key().filter(|public| *public != certified) {
+        let is_later =
+            chain.iter().any(|other| verifiers::public_key(other).is_ok_and(|other| other == public));
+        return Err(rustls::Error::General(if is_later { WRONG_ORDER } else { OTHER_KEY }.into()));
     }
     Ok(rustls::sign::CertifiedKey::new(chain, key))
 }

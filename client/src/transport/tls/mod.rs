@@ -12,9 +12,10 @@
 //! * `trust`, `verifiers`: which certificates are trusted, and the same for rustls
 //! * `any_certificate`, `any_name`: verifiers that accept every certificate, or every name
 //! * `keyring`: rustls configurations, made from files and replaced when these change
-//! * `connect`: handshakes
+//! * `connect`: handshakes; `alerts`: a refusal that comes after one
 //! * `http`: configuration for HTTP clients that make their own connections
 
+mod alerts;
 mod any_certificate;
 mod any_name;
 pub(crate) mod certificate;
@@ -36,6 +37,16 @@ pub use connect::{Connector, is_name_mismatch, says_certificate_is_refused};
 #[cfg(feature = "p521")]
 pub use ecdsa::provider;
 pub use keyring::TlsError;
-#[cfg(not(feature = "p521"))]
-pub use rustls::crypto::ring::default_provider as provider;
 pub use settings::{Allowed, ClientTls, KeyPair};
+
+/// Returns the cryptography of all TLS connections.
+#[cfg(not(feature = "p521"))]
+pub fn provider() -> rustls::crypto::CryptoProvider {
+    of_ring()
+}
+
+// rustls 0.23.49 deprecates this call. Its default, aws-lc, would make every program that uses us build a C library.
+#[allow(deprecated)]
+fn of_ring() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}

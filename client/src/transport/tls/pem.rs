@@ -7,25 +7,57 @@ use x509_cert::der::{Reader as _, SliceReader};
 use super::revocation::List;
 use super::trust::Trusted;
 
-/// Reads the certificates in a file, which must have at least one.
+/// Returns whether a file begins with a sequence of DER. `0` and a control character or a high byte begin no text.
+fn is_der(file: &[u8]) -> bool {
+    matches!(file, [0x30, 0x81..=0x84, ..] | [0x30, _, 0x02, ..])
+}
+
+/// Returns a file without byte order marks, which also stand in the middle of files that were joined.
+fn without_marks(file: &[u8]) -> Vec<u8> {
+    let lines = file.split_inclusive(|byte| *byte == b'\n');
+    lines.flat_map(|line| line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line)).copied().collect()
+}
+
+/// Reads the certificates in a file of PEM or DER, which must have at least one.
 pub(super) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(file).collect();
+    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&without_marks(file)).collect();
     match read {
-        Ok(none) if none.is_empty() => Err("there is no certificate in PEM in this file".into()),
+        Ok(none) if none.is_empty() && is_der(file) => in_der(file).map_err(|error| {
+            format!("its certificates cannot be read: {error}; convert a file of PKCS #7 or #12 to PEM with openssl")
+        }),
+        Ok(none) if none.is_empty() => Err("there is no certificate in PEM or DER in this file".into()),
         read => read.map_err(|error| format!("its certificates cannot be read: {error}")),
     }
 }
 
-/// Reads the first private key in a file.
+fn in_der(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+    let (mut reader, mut all) = (SliceReader::new(file).map_err(|error| error.to_string())?, Vec::new());
+    while !reader.is_finished() {
+        let der = CertificateDer::from(reader.tlv_bytes().map_err(|error| error.to_string())?.to_vec());
+        super::verifiers::public_key(&der).map_err(|error| error.to_string())?;
+        all.push(der);
+    }
+    Ok(all)
+}
+
+/// Reads the first private key in a file of PEM or DER.
 pub(super) fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     // Without rustls' reason, which may quote the file.
-    PrivateKeyDer::from_pem_slice(file).map_err(|_| "there is no private key in PEM in this file".into())
+    let key = PrivateKeyDer::from_pem_slice(&without_marks(file)).ok();
+    key.or_else(|| PrivateKeyDer::try_from(file.to_vec()).ok()).ok_or_else(|| {
+        // In the label of PKCS #8, and in the header of OpenSSL's older form.
+        if file.windows(9).any(|word| word == b"ENCRYPTED") {
+            "the key is encrypted; `openssl pkey -in FILE -out plain.key` removes the password".into()
+        } else {
+            "there is no private key in PEM or DER in this file".into()
+        }
+    })
 }
 
 /// Reads the trusted certificates in a file.
 pub(super) fn authorities(file: &[u8]) -> Result<Vec<Trusted>, String> {
     let read: Result<_, _> = certificates(file)?.into_iter().map(Trusted::new).collect();
-    read.map_err(|error| format!("one of its certificates cannot be used as an authority: {error}"))
+    read.map_err(|error| format!("one of its certificates cannot be used as a CA: {error}"))
 }
 
 /// Reads the revocation lists in a file, which must have at least one.
@@ -79,7 +111,7 @@ mod tests {
         let broken = b"-----BEGIN CERTIFICATE-----\n!!\n-----END CERTIFICATE-----\n";
         assert!(certificates(broken).is_err_and(|said| said.contains("cannot be read")));
         let empty = b"-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n";
-        assert!(authorities(empty).is_err_and(|said| said.contains("as an authority")));
+        assert!(authorities(empty).is_err_and(|said| said.contains("as a CA")));
         assert!(revocation_lists(&[0x30, 0x81, 0x80]).is_err_and(|said| said.contains("cannot be read")));
     }
 }

@@ -1,5 +1,7 @@
 //! Whether a restore from a folder gives the newest upload of a cluster. Pure.
 
+use std::collections::BTreeSet;
+
 use super::at::Wanted;
 use super::catalog::{Catalog, Undecided};
 use super::choice::choose;
@@ -23,8 +25,8 @@ pub(crate) enum Verdict {
         revision: i64,
         /// Revision of the full backup that it reads.
         backup: i64,
-        /// Whether it reads a copy of this cluster, which has the same keys.
-        is_copy: bool,
+        /// Whether the folder also has a copy of this cluster with the same keys.
+        has_twin: bool,
     },
     /// The cluster's own uploads are incomplete. A new full backup mends that.
     Broken(String),
@@ -52,8 +54,14 @@ pub(crate) fn audit(catalog: &Catalog, own: Branch, expected: Expected) -> Resul
     };
     let (tip, has_own_keys) =
         (choice.tip.branch, lineage.past(own.at(i64::MAX)).contains(lineage.last_change(choice.tip)));
-    if tip.cluster == own.cluster && has_own_keys && choice.revision >= revision {
-        return Ok(Verdict::Sound { revision, backup, is_copy: !line.timelines.contains_key(&tip.timeline) });
+    // The users at the beginning of each timeline that is not in this cluster's history.
+    let copied =
+        lineage.ancestry(choice.tip).take_while(|point| !line.timelines.contains_key(&point.branch.timeline));
+    let users: BTreeSet<u64> =
+        copied.filter_map(|point| Some(catalog.timelines.get(&point.branch)?.users)).collect();
+    if tip.cluster == own.cluster && has_own_keys && choice.revision >= revision && users.len() <= 1 {
+        let has_twin = lineage.chosen(None).is_ok_and(|tips| tips.len() > 1);
+        return Ok(Verdict::Sound { revision, backup, has_twin });
     }
     Ok(Verdict::Foreign(format!(
         "it would give the history of another cluster, or of other volumes of this one: {tip}, at revision {}. If that \

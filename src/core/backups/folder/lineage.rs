@@ -8,7 +8,7 @@ use std::iter::successors;
 
 use super::at::Only;
 use super::catalog::Catalog;
-use super::names::time;
+use super::names::{Chain, Part, time};
 use super::notes::{Branch, Heir, Note, Point};
 use crate::core::identity::ClusterId;
 use crate::core::limits;
@@ -62,8 +62,18 @@ fn uploaded(catalog: &Catalog) -> BTreeMap<Branch, Uploaded> {
         own.lowest = Some(own.lowest.map_or(point.revision, |lowest| lowest.min(point.revision)));
         (own.highest, own.has_pieces) = (own.highest.max(Some(point.revision)), own.has_pieces || is_piece);
     };
-    catalog.parts.iter().for_each(|part| add(part.branch().at(part.revision), true));
-    catalog.last_pieces().for_each(|(point, _)| add(point, true));
+    // Before the first timeline, revisions may have gone back. The newest chain is the history then, as in `Line`.
+    let early = catalog.parts.iter().filter(|part| part.branch().timeline == 0);
+    let newest: BTreeMap<ClusterId, Chain> = early.map(|part| (part.chain.cluster, part.chain)).collect();
+    let counts =
+        |part: &Part| part.branch().timeline != 0 || newest.get(&part.chain.cluster) == Some(&part.chain);
+    catalog
+        .parts
+        .iter()
+        .filter(|part| counts(part))
+        .for_each(|part| add(part.branch().at(part.revision), true));
+    let ends = catalog.ends().zip(catalog.last_pieces());
+    ends.filter(|(part, _)| counts(part)).for_each(|(_, (point, _))| add(point, true));
     let mut labelled = BTreeMap::new();
     for (point, _) in catalog.uploads().filter(|(point, _)| point.branch.timeline != 0) {
         let highest = labelled.entry(point.branch.cluster).or_insert(point.revision);
@@ -72,7 +82,8 @@ fn uploaded(catalog: &Catalog) -> BTreeMap<Branch, Uploaded> {
     for name in &catalog.backups {
         // A backup that has lost its label is no fork, as long as a timeline has got as far.
         let is_stray = labelled.get(&name.cluster).is_some_and(|highest| name.revision <= *highest);
-        if catalog.labels.contains_key(name) || !is_stray {
+        let is_replaced = newest.get(&name.cluster).is_some_and(|chain| !chain.precedes(name));
+        if catalog.labels.contains_key(name) || !is_stray && !is_replaced {
             add(catalog.branch_of(name).at(name.revision), false);
         }
     }
@@ -217,11 +228,17 @@ impl<'a> Lineage<'a> {
         open.filter_map(|(branch, node)| Some(branch.at(node.reach?))).filter(is_meant).collect()
     }
 
+    /// Returns the last part of each history, which another cluster may be writing.
+    pub(crate) fn open_parts(&self) -> Vec<Part> {
+        let last = |tip: Point| self.catalog.ends().filter(|part| part.branch() == tip.branch).last();
+        self.tips(None).into_iter().filter_map(last).collect()
+    }
+
     /// Returns whether a history takes no part in the choice: an operator has given it up, or it is that of an heir
     /// which has neither changed anything nor made its first backup.
     fn is_void(&self, tip: Point) -> bool {
         let cluster = tip.branch.cluster;
-        self.catalog.abandoned.contains(&self.own_change(tip))
+        [self.own_change(tip), tip].iter().any(|point| self.catalog.abandoned.contains(point))
             || self.last_change(tip).is_none_or(|change| change.branch.cluster != cluster)
                 && !self.catalog.backups.iter().any(|name| name.cluster == cluster)
     }
@@ -325,7 +342,14 @@ impl<'a> Lineage<'a> {
         }
         let changes = meant.iter().map(|tip| self.own_change(*tip));
         let own = changes.filter(|change| others.iter().all(|other| self.own_change(*other) != *change));
-        let notes: Vec<Note> = own.map(Note::Abandoned).collect();
+        let mut notes: Vec<Note> = own.map(Note::Abandoned).collect();
+        if notes.is_empty() {
+            // A history with the same keys can be taken for its users.
+            let taken = self.chosen(None).ok().and_then(|tips| tips.first().copied());
+            notes.extend(
+                taken.filter(|tip| meant.contains(tip) && self.own_change(*tip) != *tip).map(Note::Abandoned),
+            );
+        }
         if notes.is_empty() {
             Err(format!("{only} has changed nothing in it, and yields already"))
         } else {

@@ -127,6 +127,18 @@ struct DatedBackup<'a> {
     window: Option<(u64, u64)>,
 }
 
+impl DatedBackup<'_> {
+    /// Returns whether the pieces allow that this was the state at a time. Another member's clock has dated the backup.
+    fn agrees_with_pieces(&self, millis: u64) -> Result<bool, Undecided> {
+        let revision = self.base.name.revision;
+        let contradicts = |piece: &PieceName| {
+            piece.to > revision && piece.millis + ACCURACY < millis
+                || piece.from < piece.to && piece.to <= revision && piece.millis > millis + ACCURACY
+        };
+        Ok(!self.line.stretch(self.base, revision)?.pieces.iter().any(contradicts))
+    }
+}
+
 /// Returns the pieces of the first of these parts that has any.
 fn first_filled<'a>(
     line: &Line<'a>,
@@ -198,8 +210,8 @@ impl<'a> Times<'a> {
         }
         // The name is up to a second later than the content.
         match self.backups.iter().rfind(|backup| covers(backup.window, ACCURACY - 1_000)) {
-            Some(backup) => Ok((Stretch::of(backup.base), None)),
-            None => Err(Undecided::Refused(self.nearest(millis)?)),
+            Some(backup) if backup.agrees_with_pieces(millis)? => Ok((Stretch::of(backup.base), None)),
+            _ => Err(Undecided::Refused(self.nearest(millis)?)),
         }
     }
 

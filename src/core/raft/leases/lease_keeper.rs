@@ -53,6 +53,12 @@ pub(in crate::core::raft) fn start(
     consensus.spawn(keeper.lead());
 }
 
+/// Returns the time until the next checkpoint of a leader that has led for `led`. It doubles up to `interval`, so that
+/// half of every term counts for the leases, however short the terms are.
+fn checkpoint_step(led: Duration, interval: Duration) -> Duration {
+    led.max(Duration::from_secs(1)).min(interval)
+}
+
 #[derive(Clone)]
 struct Keeper {
     consensus: Consensus,
@@ -133,7 +139,9 @@ impl Keeper {
 
     /// Ends expired leases, as long as the timers are those of `term`.
     async fn keep(&self, term: u64) {
-        let mut next_checkpoint = self.checkpoint.map(|interval| Instant::now() + interval);
+        let began = Instant::now();
+        let mut next_checkpoint =
+            self.checkpoint.map(|interval| began + checkpoint_step(Duration::ZERO, interval));
         loop {
             if self.consensus.machine().follows() {
                 tokio::time::sleep(RETRY_FOLLOWING).await;
@@ -154,8 +162,9 @@ impl Keeper {
             if let (Some(at), Some(interval)) = (next_checkpoint, self.checkpoint)
                 && at <= now
             {
-                self.write_checkpoint(term, interval).await;
-                next_checkpoint = Some(Instant::now() + interval);
+                let step = checkpoint_step(began.elapsed(), interval);
+                self.write_checkpoint(term, step).await;
+                next_checkpoint = Some(Instant::now() + step);
                 continue;
             }
             let longest = now + LONGEST_SLEEP;

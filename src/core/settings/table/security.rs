@@ -10,11 +10,11 @@ use crate::core::transport::tls::is_supported_suite;
 
 pub(super) const TLS: &[Setting] = &[
     Setting::new("cert-file", "FILE", |d, text| some(&mut d.tls.client.certificate, path(text)))
-        .help("Certificate of the client port, in PEM, followed by its intermediate certificates. Certificate files are reloaded when they change"),
+        .help("Certificate of the client port, in PEM or DER, followed by its intermediate certificates. Certificate files are reloaded when they change"),
     Setting::new("key-file", "FILE", |d, text| some(&mut d.tls.client.key, path(text)))
-        .help("Private key of --cert-file, in PEM"),
+        .help("Private key of --cert-file, in PEM or DER"),
     Setting::new("trusted-ca-file", "FILE", |d, text| some(&mut d.tls.client.trusted_ca, path(text)))
-        .help("Certificate authorities for clients, in PEM. Every client must then present a certificate from one of them"),
+        .help("CAs for clients, in PEM or DER. Every client must then present a certificate from one of them"),
     Setting::new("client-cert-auth", "", |d, text| put(&mut d.tls.client.cert_auth, boolean(text)))
         .help("Once authentication is enabled, take the common name of the client's certificate as the user name"),
     Setting::new("client-cert-allowed-hostname", "LIST", |d, text| put(&mut d.tls.client.hosts, Ok(list(text))))
@@ -24,15 +24,15 @@ pub(super) const TLS: &[Setting] = &[
     Setting::new("auto-tls", "", |d, text| put(&mut d.tls.client.is_self_signed, boolean(text)))
         .help("Without --cert-file: use a self-signed certificate on the client port, a new one at each start. For testing only"),
     Setting::new("peer-cert-file", "FILE", |d, text| some(&mut d.tls.peer.certificate, path(text)))
-        .help("Certificate for connections between members, in PEM, used as server and as client. It must be valid for the name by which the other members know this one"),
+        .help("Certificate for connections between members, in PEM or DER, used as server and as client. It must be valid for the name by which the other members know this one"),
     Setting::new("peer-key-file", "FILE", |d, text| some(&mut d.tls.peer.key, path(text)))
-        .help("Private key of --peer-cert-file, in PEM"),
+        .help("Private key of --peer-cert-file, in PEM or DER"),
     Setting::new("peer-client-cert-file", "FILE", |d, text| some(&mut d.tls.outgoing.0, path(text)))
         .help("Certificate that this member shows when it connects to others, instead of --peer-cert-file"),
     Setting::new("peer-client-key-file", "FILE", |d, text| some(&mut d.tls.outgoing.1, path(text)))
-        .help("Private key of --peer-client-cert-file, in PEM"),
+        .help("Private key of --peer-client-cert-file, in PEM or DER"),
     Setting::new("peer-trusted-ca-file", "FILE", |d, text| some(&mut d.tls.peer.trusted_ca, path(text)))
-        .help("Certificate authorities for members, in PEM. Every member must then present a certificate from one of them"),
+        .help("CAs for members, in PEM or DER. Every member must then present a certificate from one of them"),
     Setting::new("peer-client-cert-auth", "", |d, text| put(&mut d.tls.peer.cert_auth, boolean(text)))
         .help("Require certificates from members. --peer-trusted-ca-file implies it"),
     Setting::new("peer-cert-allowed-cn", "LIST", |d, text| put(&mut d.tls.peer.common_names, Ok(list(text))))

@@ -17,6 +17,24 @@ function showStatus(text) {
   setText(byId("status"), parts.filter(Boolean).join(" · "));
 }
 
+/** Says so while the member cannot tell whether its keys are current. A watch stays silent then. */
+async function keepChecking() {
+  for (;;) {
+    let text = "";
+    try {
+      // This needs no user.
+      const answer = await fetch("health", { cache: "no-store", signal: AbortSignal.timeout(DEADLINE) });
+      const { health, reason } = await answer.json();
+      if (health !== "true") text = `The cluster is not healthy (${visible(reason)}). The keys shown may be old, and changes may fail.`;
+    } catch {
+      text = "The member does not answer. The keys shown may be old.";
+    }
+    setText(byId("outage"), text);
+    byId("outage").hidden = text === "";
+    await new Promise((resolve) => setTimeout(resolve, RETRY));
+  }
+}
+
 /** Runs what the user asked for. A failure becomes a message, or the login. */
 async function attempt(action) {
   try {
@@ -190,3 +208,4 @@ byId("tree").addEventListener("click", (event) => {
   attempt(() => activate(item));
 });
 attempt(start);
+keepChecking();

@@ -63,6 +63,51 @@ fn a_branch_without_changes_yields_and_two_with_changes_are_listed() {
 }
 
 #[test]
+fn a_copy_that_changed_only_its_users_is_reported_and_can_be_given_up() {
+    let (mut catalog, own) = (forked(&[], &[]), Branch { cluster: A, timeline: COPY - 1 });
+    let verdict = |catalog: &Catalog| audit(catalog, own, Expected::default()).unwrap();
+    catalog.add(timeline(own.timeline, FIRST, 20));
+    assert!(matches!(verdict(&catalog), Verdict::Sound { has_twin: true, .. }));
+    let (id, users) = (3 * GENERATION, 9);
+    catalog.add(Note::Timeline(Timeline {
+        cluster: A,
+        id,
+        parent: COPY,
+        start: 20,
+        fork: 20,
+        users,
+        term: 0,
+    }));
+    assert!(matches!(verdict(&catalog), Verdict::Foreign(_)));
+    for note in Lineage::new(&catalog).abandonment(Only { cluster: A, timeline: Some(id) }).unwrap() {
+        catalog.add(note);
+    }
+    assert!(matches!(verdict(&catalog), Verdict::Sound { .. }));
+}
+
+#[test]
+fn the_last_part_of_every_history_is_open() {
+    let catalog = forked(&[30], &[]);
+    assert_eq!(Lineage::new(&catalog).open_parts(), catalog.parts);
+}
+
+#[test]
+fn a_rollback_before_the_first_timeline_is_no_fork() {
+    let (lost, live) = (chain(A, 100, 2), chain(A, 200, 3));
+    let all = [pieces(lost, 1, 0, &[2, 32]), pieces(live, 2, 0, &[3, 4]), pieces(live, FIRST, 1, &[4, 5])];
+    let mut catalog = catalog(&[backup(A, 100, 2), backup(A, 150, 32), backup(A, 200, 3)], &all);
+    catalog.add(timeline(FIRST, 0, 4));
+    assert_eq!(chosen(&catalog, None), Ok((3, 5)));
+}
+
+#[test]
+fn the_time_of_a_backup_selects_nothing_that_the_pieces_contradict() {
+    let catalog =
+        catalog(&[backup(A, 100, 10), backup(A, 141, 20)], &[pieces(chain(A, 100, 10), 0, 0, &[10, 20, 30])]);
+    assert!(chosen(&catalog, second(141)).is_err(), "revision 30 is 40 seconds older");
+}
+
+#[test]
 fn lost_notes_never_give_the_copy() {
     for lost in 1..8 {
         let mut catalog = forked(&[30], &[]);

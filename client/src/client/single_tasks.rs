@@ -1,0 +1,32 @@
+//! The link between a member and the single tasks that run through its client.
+
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::error::Error;
+
+/// The single tasks of one member, which end with it.
+#[derive(Clone, Debug, Default)]
+pub struct SingleTasks {
+    pub(super) ending: CancellationToken,
+    pub(super) places: TaskTracker,
+}
+
+impl SingleTasks {
+    /// Ends all tasks, now and later. They give up their places.
+    pub fn end(&self) {
+        self.ending.cancel();
+        self.places.close();
+    }
+
+    /// Waits until the tasks have ended, and their places are free.
+    pub async fn ended(&self) {
+        self.places.wait().await;
+    }
+
+    pub(super) async fn pause(&self, time: Duration) -> Result<(), Error> {
+        self.ending.run_until_cancelled(tokio::time::sleep(time)).await.ok_or(Error::Stopped)
+    }
+}

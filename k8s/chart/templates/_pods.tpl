@@ -1,0 +1,38 @@
+{{/* The probes of a member. Their defaults are here, because `--reuse-values` from an older chart lacks them. */}}
+{{- define "setstone.probes" -}}
+{{- $probes := dict }}
+{{- range $name, $default := dict
+  "readiness" (dict "enabled" true "periodSeconds" 1 "timeoutSeconds" 2 "failureThreshold" 2)
+  "liveness" (dict "enabled" true "periodSeconds" 10 "timeoutSeconds" 5 "failureThreshold" 6)
+  "startup" (dict "enabled" false "periodSeconds" 10 "timeoutSeconds" 5 "failureThreshold" 60) }}
+{{- $probe := mergeOverwrite $default (index $.Values (printf "%sProbe" $name) | default dict) }}
+{{- with index $.Values (printf "custom%sProbe" (title $name)) }}
+{{- $_ := set $probes (printf "%sProbe" $name) . }}
+{{- else }}
+{{- if $probe.enabled }}
+{{- $get := dict "path" (ternary "/readyz" "/livez" (eq $name "readiness")) "port" "admin" }}
+{{- $_ := set $probes (printf "%sProbe" $name) (set (omit $probe "enabled") "httpGet" $get) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with $probes }}{{ include "setstone.render" (dict "value" . "context" $) }}{{ end }}
+{{- end -}}
+
+{{/* The affinity of a member: the value, or what the presets make. */}}
+{{- define "setstone.affinity" -}}
+{{- $affinity := dict }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "setstone.selector" . | fromYaml)) }}
+{{- if eq .Values.podAntiAffinityPreset "hard" }}
+{{- $_ := set $affinity "podAntiAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term)) }}
+{{- else if eq .Values.podAntiAffinityPreset "soft" }}
+{{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 1 "podAffinityTerm" $term))) }}
+{{- end }}
+{{- $node := .Values.nodeAffinityPreset | default dict }}
+{{- $term = dict "matchExpressions" (list (dict "key" $node.key "operator" "In" "values" $node.values)) }}
+{{- if eq (toString $node.type) "hard" }}
+{{- $_ := set $affinity "nodeAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (dict "nodeSelectorTerms" (list $term))) }}
+{{- else if eq (toString $node.type) "soft" }}
+{{- $_ := set $affinity "nodeAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 1 "preference" $term))) }}
+{{- end }}
+{{- with .Values.affinity | default $affinity }}{{ include "setstone.render" (dict "value" . "context" $) }}{{ end }}
+{{- end -}}

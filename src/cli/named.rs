@@ -1,0 +1,99 @@
+//! The names of a member: that of its pod, `1#1`, its hexadecimal id, and its addresses. Commands take each of them.
+
+use clap::Args;
+
+use super::exit::Failure;
+use super::{output, text};
+use crate::client::{Consistency, MemberInfo, Remote};
+use crate::core::identity::{NodeId, is_name_of};
+
+/// A member, as the user has named it.
+#[derive(Args, Clone, Debug)]
+pub(super) struct Named {
+    /// Name, id or address of the member, such as setstone-1, 1#1, 1000000000001 or 10.0.0.2:2380
+    #[arg(value_name = "MEMBER")]
+    member: String,
+}
+
+impl Named {
+    /// Returns the id of the member, and its name for people.
+    pub(super) async fn find(&self, client: &Remote) -> Result<(NodeId, String), Failure> {
+        choose(&self.member, &client.members_with(Consistency::Serializable).await?.value)
+    }
+}
+
+fn choose(given: &str, members: &[MemberInfo]) -> Result<(NodeId, String), Failure> {
+    let shown = |member: &MemberInfo| {
+        if member.name.is_empty() { output::id(member.id.0) } else { text::name(&member.name) }
+    };
+    let id = output::parse_id(given).ok().map(NodeId);
+    // Scripts name ids, so an id wins over a name that looks like one.
+    if let Some(member) = members.iter().find(|member| Some(member.id) == id) {
+        return Ok((member.id, shown(member)));
+    }
+    let is_meant = |member: &&MemberInfo| {
+        is_name_of(given, member.id, &member.name, member.peer_urls.iter().chain(&member.client_urls))
+    };
+    let all = |members: &[&MemberInfo]| {
+        members
+            .iter()
+            .map(|member| format!("{} ({})", shown(member), member.id))
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
+    match (&members.iter().filter(is_meant).collect::<Vec<_>>()[..], id) {
+        ([member], _) => Ok((member.id, shown(member))),
+        // The list may be old. The leader knows.
+        ([], Some(id)) => Ok((id, given.to_owned())),
+        ([], None) => Err(Failure::usage(format!(
+            "no member is called {given:?}; there are {}",
+            all(&Vec::from_iter(members))
+        ))),
+        (several, _) => {
+            Err(Failure::usage(format!("{given:?} may mean {}; name one by its id", all(several))))
+        }
+    }
+}
+
+/// Puts the name of its pod before each id in a text, as in `setstone-2 (2#47)`, unless it stands there already.
+pub(super) fn with_names(text: &str, name_of: impl Fn(&str) -> Option<String>) -> String {
+    let named = |word: &str| {
+        let (id, rest) =
+            word.split_at(word.find(|c: char| !c.is_ascii_digit() && c != '#').unwrap_or(word.len()));
+        let name =
+            id.split_once('#').filter(|(_, disk)| !disk.is_empty()).and_then(|(ordinal, _)| name_of(ordinal));
+        name.map_or_else(|| word.to_owned(), |name| format!("{} ({id}){rest}", super::text::name(&name)))
+    };
+    text.split(' ').map(named).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_name_of_a_member_finds_it() {
+        let member = |ordinal: u16| MemberInfo {
+            id: NodeId::new(ordinal, 1),
+            name: format!("s-{ordinal}"),
+            peer_urls: vec![format!("http://s-{ordinal}.peers.svc:2380")],
+            client_urls: vec![format!("https://10.0.0.{ordinal}:2379"), "http://lb:2379".into()],
+            is_learner: false,
+        };
+        let find = |given| choose(given, &[member(0), member(1)]).map_err(|failure| failure.text);
+        for given in
+            ["s-1", "1#1", "1000000000001", "s-1.peers.svc", "http://s-1.peers.svc:2380/", "10.0.0.1:2379"]
+        {
+            assert_eq!(find(given), Ok((NodeId::new(1, 1), "s-1".into())), "{given}");
+        }
+        assert!(find("lb:2379").unwrap_err().contains("may mean s-0 (0#1), s-1 (1#1)"));
+        assert!(find("1#2").unwrap_err().contains("no member is called"));
+    }
+
+    #[test]
+    fn an_id_in_a_text_gets_its_name_once() {
+        let name = |ordinal: &str| (ordinal != "9").then(|| format!("s-{ordinal}"));
+        let text = with_names("voters: 0#1, 9#1; s-1 (1#7) is #1, 3 vote", name);
+        assert_eq!(text, "voters: s-0 (0#1), 9#1; s-1 (1#7) is #1, 3 vote");
+    }
+}

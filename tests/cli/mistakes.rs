@@ -1,0 +1,112 @@
+//! What a new user gets wrong: each mistake has a true exit code, its cause, and the next step.
+
+use base64::Engine as _;
+use harness::certificates::{Authority, Wanted, pem};
+use harness::command::{assert_fails, code, run, stdout};
+
+use super::{Member, free_address, output, serve, setstone};
+
+fn der(pem: &str) -> Vec<u8> {
+    let text: String = pem.lines().filter(|line| !line.starts_with('-')).collect();
+    base64::engine::general_purpose::STANDARD.decode(text).unwrap()
+}
+
+#[test]
+fn certificates_are_read_as_people_save_them_and_mistakes_are_named() {
+    let (folder, ca) = (tempfile::tempdir().unwrap(), Authority::new("ca"));
+    let path = |name: &str| folder.path().join(name).display().to_string();
+    let (cert, key) = ca.sign(&Wanted { hosts: &["127.0.0.1"], ..Wanted::default() });
+    for (name, content) in [
+        ("ca", ca.pem.clone().into_bytes()),
+        ("ca.der", der(&ca.pem)),
+        ("cert", format!("\u{feff}{cert}").into()),
+        ("cert.der", der(&cert)),
+        ("reversed", format!("{}{cert}", ca.pem).into()),
+        ("key", key.clone().into()),
+        ("key.der", der(&key)),
+        ("encrypted", pem("ENCRYPTED PRIVATE KEY", &[0x30, 0]).into()),
+    ] {
+        std::fs::write(path(name), content).unwrap();
+    }
+    let [cert, key, ca] = ["cert", "key", "ca"].map(path);
+    let member =
+        Member::start(&["--memory", "--cert-file", &cert, "--key-file", &key, "--trusted-ca-file", &ca]);
+    let put = |cert: &str, key: &str| {
+        member.run(&[
+            "put",
+            "k",
+            "v",
+            "--cacert",
+            &path("ca.der"),
+            "--cert",
+            &path(cert),
+            "--key",
+            &path(key),
+        ])
+    };
+    assert_eq!([code(&put("cert", "key")), code(&put("cert.der", "key.der"))], [0, 0]);
+    assert_fails(&put("reversed", "key"), 2, "wrong order");
+    assert_fails(&put("ca", "key"), 2, "does not belong");
+    assert_fails(&put("cert", "encrypted"), 2, "the key is encrypted");
+    assert_fails(
+        &member.run(&["put", "k", "v", "--cacert", &ca, "--timeout", "3s"]),
+        1,
+        "add --cert and --key",
+    );
+    assert_fails(&output(&["put", "k", "v", "--endpoints", &member.admin]), 1, "needs the client port");
+    let ports = ["--memory", "--listen-client", "127.0.0.1:0", "--listen-admin", "none"];
+    for flags in [&["--cert-file", &cert, "--key-file", &ca][..], &["--root-password-file", "/nowhere"]] {
+        assert_eq!(code(&output(&[&["serve"], &ports[..], flags].concat())), 10, "{flags:?}");
+    }
+}
+
+#[test]
+fn commands_take_the_words_that_people_try() {
+    let folder = tempfile::tempdir().unwrap();
+    let password = folder.path().join("password").display().to_string();
+    std::fs::write(&password, "se:cret\r\n").unwrap();
+    let member = Member::start(&["--memory", "--root-password-file", &password, "--bcrypt-cost", "4"]);
+    let login = format!("--user root --password-file {password}");
+    assert!(member.must(&format!("lease grant 1m {login}")).contains("TTL(60s)"));
+    assert!(member.must(&format!("members list {login}")).contains("\nsetstone-0 "));
+    for name in ["setstone-0", "0#1", "1", &member.endpoint] {
+        assert_eq!(member.must(&format!("members lead {name} {login}")), "setstone-0 is the leader\n");
+    }
+    assert_fails(
+        &member.run(&["members", "resize", "3", "--user", "root:se:cret"]),
+        1,
+        "--size-from setting",
+    );
+    let resizable = Member::start(&["--memory", "--size-from", "setting"]);
+    resizable.must("members resize 1");
+}
+
+#[test]
+fn a_tilde_is_the_home_directory_unless_the_data_is_in_a_folder_of_that_name() {
+    for has_old_data in [false, true] {
+        let (home, here) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        std::fs::write(here.path().join("s.toml"), "data-dir = '~/data'").unwrap();
+        if has_old_data {
+            std::fs::create_dir_all(here.path().join("~/data")).unwrap();
+        }
+        Member::start_as(serve(&["--config", "s.toml"]).current_dir(&here).env("HOME", home.path())).stop();
+        let used = [here.path().join("~/data/lock"), home.path().join("data/lock")].map(|lock| lock.exists());
+        assert_eq!(used, [has_old_data, !has_old_data]);
+    }
+}
+
+#[test]
+fn top_fails_when_the_majority_is_gone() {
+    let (peers, clients) = ([(); 2].map(|()| free_address()).join(","), [(); 2].map(|()| free_address()));
+    let start = |at: usize| {
+        let flags =
+            ["--memory", "--peers", &peers, "--ordinal", &at.to_string(), "--listen-client", &clients[at]];
+        harness::Process::start(setstone(&["serve", "--listen-admin", "none"]).args(flags))
+    };
+    let (_first, second) = (start(0), start(1));
+    let top = || run(&mut setstone(&["top", "--endpoints", &clients[0], "--timeout", "2s"]));
+    super::until_printed("follower", top);
+    drop(second);
+    let done = top();
+    assert!(code(&done) == 1 && stdout(&done).contains("down"), "{done:?}");
+}

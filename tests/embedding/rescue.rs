@@ -1,0 +1,39 @@
+//! A service without the command `setstone` gets over the loss of a majority.
+
+use setstone::client::{ClusterId, Kv};
+use setstone::{DataDir, Error, Node};
+
+use crate::{PATIENCE, cluster, start_all};
+
+#[tokio::test]
+async fn the_last_volume_gives_a_backup_and_continues_alone() {
+    let root = tempfile::tempdir().unwrap();
+    let peers = harness::ports::free_addresses::<3>();
+    let builders = || {
+        let mut builders = cluster::<3>(root.path()).into_iter().zip(0..);
+        [(); 3].map(|()| builders.next().map(|(builder, at)| builder.peers(at, peers)).unwrap())
+    };
+    let nodes = start_all(builders()).await;
+    let revision = nodes[0].client().put("k", "v").await.unwrap();
+    let (directory, file) =
+        (DataDir::new(root.path().join("0")), root.path().join("b.db").display().to_string());
+    assert!(matches!(directory.backup(&file).await, Err(Error::Locked(_))));
+    for node in nodes {
+        node.shutdown().await;
+    }
+
+    assert_eq!(directory.backup(&file).await, Ok(revision));
+    let copy =
+        Node::builder().in_memory().set("seed", &file).set("seed-revision", "jump").start().await.unwrap();
+    assert!(copy.client().get("k").await.unwrap().unwrap().mod_revision > revision);
+
+    let [first, ..] = builders();
+    let (survivor, old) = (first.start().await.unwrap(), directory.cluster().unwrap());
+    let gone = [peers[1].to_string(), peers[2].to_string()];
+    assert!(matches!(directory.recover(ClusterId(old.0 ^ 1), &gone), Err(Error::Disk(_))));
+    directory.recover(old, &gone).unwrap();
+    let store = survivor.client();
+    let found = harness::waiting::within(PATIENCE, "the recovery", async || store.get("k").await.ok()).await;
+    assert_eq!(found.unwrap().value, "v");
+    assert!(store.put("k", "w").await.unwrap() > revision && directory.cluster().unwrap() != old);
+}
