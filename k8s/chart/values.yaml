@@ -40,7 +40,7 @@ image:
 # The chart refuses 0 with `whenScaled: Delete`. Without persistence, 0 loses all data.
 replicaCount: 3
 # Number of pods that found the cluster together. Never lower it. You need it only if the chart is rendered without access
-# to the cluster, as by Argo CD, and the pods cannot read their StatefulSet or run version 0.2.
+# to the cluster, as by Argo CD, and the pods lack the permissions of rbac.create or run version 0.2.
 initialReplicaCount: null
 
 # With OrderedReady each pod waits for the one before, with Parallel all start at once. Kept by upgrades.

@@ -26,8 +26,8 @@ pub(super) struct Arguments {
     /// Print the leaders instead of campaigning
     #[arg(long, short = 'l')]
     pub listen: bool,
-    /// Seconds for which leadership lasts after this process has died
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    /// Time for which leadership lasts after this process has died, in seconds or such as 1m
+    #[arg(long, value_name = "TIME", default_value_t = 60, value_parser = super::lease::positive_seconds)]
     pub ttl: u64,
     /// Name of the election
     pub name: String,

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::exit::{Exit, Failure};
 use super::output::{self, header_json};
 use super::{Global, admin, status};
-use crate::client::{Answer, Client, Consistency, EventInfo, Header};
+use crate::client::{Answer, Client, EventInfo, Header};
 use crate::core::error::Error;
 
 /// Part of the error of a member that has not caught up since its start.
@@ -38,18 +38,8 @@ pub(super) async fn run(
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     let own_admin = (global.endpoints == super::DEFAULT_ENDPOINTS).then(status::own_admin);
-    let client = global.client()?;
-    let mut answer = fetch(&client, own_admin.as_deref(), global.timeout).await?;
+    let mut answer = fetch(&global.client()?, own_admin.as_deref(), global.timeout).await?;
     answer.value = newest(answer.value, arguments.last);
-    if !global.json && answer.header.member.0 != 0 {
-        let members = client.members_with(Consistency::Serializable).await.map(|members| members.value);
-        let members = members.unwrap_or_default();
-        let pod_at = |ordinal: &str| {
-            let there = members.iter().find(|member| member.id.ordinal().to_string() == ordinal)?;
-            Some(there.name.clone()).filter(|name| !name.is_empty())
-        };
-        answer.value.iter_mut().for_each(|event| event.text = super::named::with_names(&event.text, pod_at));
-    }
     print(&answer, global.json, out)?;
     Ok(Exit::Ok)
 }

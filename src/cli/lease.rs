@@ -124,6 +124,11 @@ fn seconds(text: &str) -> Result<i64, String> {
     })
 }
 
+/// Parses the time to live of a lock or a leadership.
+pub(super) fn positive_seconds(text: &str) -> Result<u64, String> {
+    u64::try_from(seconds(text)?).ok().filter(|ttl| *ttl > 0).ok_or_else(|| "use at least a second".into())
+}
+
 fn name(id: i64) -> String {
     hexadecimal(id as u64)
 }

@@ -31,8 +31,8 @@ a fencing token in ETCD_LOCK_REV, which is higher than the tokens of all previou
 exits with the exit code of the command. If the lock is lost while the command runs, the command gets
 SIGTERM and `setstone lock` exits with 1. It also exits with 1 if it is interrupted while it waits.")]
 pub(super) struct Arguments {
-    /// Seconds for which the lock is held after this process has died
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
+    /// Time for which the lock is held after this process has died, in seconds or such as 1m
+    #[arg(long, value_name = "TIME", default_value_t = 10, value_parser = super::lease::positive_seconds)]
     pub ttl: u64,
     /// Name of the lock
     pub name: String,

@@ -60,8 +60,10 @@ pub(super) fn with_names(text: &str, name_of: impl Fn(&str) -> Option<String>) -
     let named = |word: &str| {
         let (id, rest) =
             word.split_at(word.find(|c: char| !c.is_ascii_digit() && c != '#').unwrap_or(word.len()));
-        let name =
-            id.split_once('#').filter(|(_, disk)| !disk.is_empty()).and_then(|(ordinal, _)| name_of(ordinal));
+        let name = id
+            .split_once('#')
+            .filter(|(ordinal, disk)| !ordinal.is_empty() && !disk.is_empty())
+            .and_then(|(ordinal, _)| name_of(ordinal));
         name.map_or_else(|| word.to_owned(), |name| format!("{} ({id}){rest}", super::text::name(&name)))
     };
     text.split(' ').map(named).collect::<Vec<_>>().join(" ")

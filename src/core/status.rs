@@ -119,6 +119,7 @@ impl MemberStatus {
     }
 
     /// Returns the member with this node id.
+    #[allow(dead_code)] // Without the command line.
     pub fn member(&self, id: &str) -> Option<&ListedMember> {
         self.members.iter().find(|member| member.id == id)
     }

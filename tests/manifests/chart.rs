@@ -320,6 +320,7 @@ fn wrong_values_are_refused_by_name() {
         ("podLabels: {app.kubernetes.io/name: etcd}", "podLabels cannot change"),
         ("nodeAffinityPreset: {type: hard}", "nodeAffinityPreset.key"),
         ("{autoCompactionMode: revision, autoCompactionRetention: 5h}", "autoCompactionRetention must"),
+        ("{namespaceOverride: null, backup: {to: '', changes: true}}", "backup.changes has no effect"),
         ("quota: 2.6Gi", "persistence.size of 8244Mi"),
         ("certManager: {enabled: false, duration: 9h, renewBefore: 540m}", "renewBefore must be shorter"),
     ] {

@@ -1,7 +1,7 @@
 //! Follows the keys of a prefix, and makes sure that what it has is right and fresh.
 //!
 //! A watch alone proves neither: a member without a quorum still reports progress, and after a lost connection another
-//! store may answer. So the mirror also reads, whenever its watch is new or has been quiet.
+//! store may answer. So the mirror also reads, regularly and whenever its watch is new.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,8 +18,8 @@ use super::{
 use crate::error::{Error, ErrorKind};
 use crate::limits::CALLER_RETRY_MAX;
 
-/// Time without a change after which a mirror checks that its store still answers, and is still the same.
-const QUIET: Duration = Duration::from_secs(5);
+/// Interval at which a mirror checks that its store still answers, and is still the same.
+const CHECK: Duration = Duration::from_secs(5);
 
 /// Interval at which a mirror asks for progress while its watch is behind the store.
 const BEHIND: Duration = Duration::from_millis(500);
@@ -42,25 +42,27 @@ pub(super) enum Step {
 struct Position {
     cluster: ClusterId,
     revision: i64,
-    /// The pair that was written last, if it still exists. Stores can have the same cluster ID and other contents.
-    witness: Option<KeyValue>,
+    /// The pair that was written last, and the last revision that has it. Stores can have the same cluster ID and other
+    /// contents. `None` if the prefix has been empty since it was read.
+    witness: Option<(KeyValue, i64)>,
     /// The revision that the store had at the last check. The watch must reach it before the next one.
     owed: i64,
+    /// Whether it did not, the last time.
+    was_late: bool,
 }
 
 impl Position {
     fn advance(&mut self, events: &[WatchEvent]) {
-        for WatchEvent { kind, kv, .. } in events {
+        let last_put = events.iter().rposition(|event| event.kind == EventKind::Put).unwrap_or(0);
+        for WatchEvent { kind, kv, .. } in events.iter().skip(last_put) {
             self.revision = self.revision.max(kv.mod_revision);
-            if *kind == EventKind::Delete && self.witness.as_ref().is_some_and(|pair| pair.key == kv.key) {
-                self.witness = None;
+            match (kind, &mut self.witness) {
+                (EventKind::Put, _) => self.witness = Some((kv.clone(), i64::MAX)),
+                (EventKind::Delete, Some((pair, until))) if pair.key == kv.key => {
+                    *until = kv.mod_revision - 1;
+                }
+                (EventKind::Delete, _) => {}
             }
-        }
-        let last = events.iter().rposition(|event| event.kind == EventKind::Put);
-        if let Some((put, later)) = last.and_then(|last| events.get(last..)?.split_first())
-            && later.iter().all(|deletion| deletion.kv.key != put.kv.key)
-        {
-            self.witness = Some(put.kv.clone());
         }
     }
 }
@@ -84,7 +86,7 @@ impl Mirror {
             source: Source { store, key, range_end },
             position: None,
             watcher: None,
-            next_check: Instant::now() + QUIET,
+            next_check: Instant::now() + CHECK,
             has_failed: false,
             progress_wanted: Arc::default(),
         }
@@ -95,35 +97,33 @@ impl Mirror {
         self.position.as_ref().map_or(0, |position| position.revision)
     }
 
+    /// Returns whether the watch delivers changes that the store had long ago.
+    pub(super) fn lags(&self) -> bool {
+        self.position.as_ref().is_some_and(|position| position.was_late && position.revision < position.owed)
+    }
+
     pub(super) async fn next(&mut self) -> Result<Step, Error> {
         if std::mem::take(&mut self.has_failed) {
             // Some errors come at once, and a view asks again without end.
             tokio::time::sleep(CALLER_RETRY_MAX).await;
         }
-        match self.step().await {
-            Ok(Some(Step::Outdated)) => {
-                (self.position, self.watcher) = (None, None);
-                Ok(Step::Outdated)
-            }
-            Ok(Some(step)) => Ok(step),
-            // The watch stays, because a new one would have to catch up again.
-            Ok(None) => Err(Error::NotServing("the watch lags behind the store".into())),
-            Err(error) => {
-                (self.watcher, self.has_failed) = (None, true);
-                Err(error)
-            }
+        let step = self.step().await;
+        match step {
+            Ok(Step::Outdated) => (self.position, self.watcher) = (None, None),
+            Ok(_) => {}
+            Err(_) => (self.watcher, self.has_failed) = (None, true),
         }
+        step
     }
 
-    /// Returns the next step, or `None` if the watch has not kept up with the store.
-    async fn step(&mut self) -> Result<Option<Step>, Error> {
+    async fn step(&mut self) -> Result<Step, Error> {
         let Some(position) = &mut self.position else {
             let (position, pairs) = self.source.read().await?;
             let revision = self.position.insert(position).revision;
-            return Ok(Some(Step::Present { pairs, revision }));
+            return Ok(Step::Present { pairs, revision });
         };
         let watcher = self.watcher.get_or_insert_with(|| {
-            self.next_check = Instant::now() + QUIET;
+            self.next_check = Instant::now() + CHECK;
             self.source.watch(position.revision + 1)
         });
         loop {
@@ -142,29 +142,26 @@ impl Mirror {
             };
             let is_new =
                 watcher.has_resumed.swap(false, Ordering::Relaxed) || matches!(item, Some(Watched::Began(_)));
-            let lags = item.is_none() && position.revision < position.owed;
-            if is_new || item.is_none() {
+            if is_new || Instant::now() >= self.next_check {
                 let Some(newest) = self.source.check(position, is_new).await? else {
-                    return Ok(Some(Step::Outdated));
+                    return Ok(Step::Outdated);
                 };
-                (position.owed, self.next_check) = (newest, Instant::now() + QUIET);
+                position.was_late = position.revision < position.owed;
+                (position.owed, self.next_check) = (newest, Instant::now() + CHECK);
                 watcher.ask_progress();
+            } else if matches!(item, Some(Watched::Progress(reached)) if reached <= position.revision) {
+                continue;
             }
-            return Ok(Some(match item {
+            match item {
                 Some(Watched::Events(events)) => {
                     position.advance(&events);
-                    self.next_check = Instant::now() + QUIET;
-                    Step::Events(events)
+                    return Ok(Step::Events(events));
                 }
-                Some(Watched::Progress(reached)) if reached > position.revision => {
-                    position.revision = reached;
-                    Step::Progress
-                }
-                Some(Watched::Progress(_)) => continue,
-                Some(Watched::Compacted(_)) => Step::Outdated,
-                None if lags => return Ok(None),
-                None | Some(Watched::Began(_)) => Step::Progress,
-            }));
+                Some(Watched::Compacted(_)) => return Ok(Step::Outdated),
+                Some(Watched::Progress(reached)) => position.revision = position.revision.max(reached),
+                None | Some(Watched::Began(_)) => {}
+            }
+            return Ok(Step::Progress);
         }
     }
 }
@@ -193,12 +190,18 @@ impl Source {
         if now.cluster != position.cluster || now.revision < position.revision {
             return Ok(None);
         }
-        let Some(witness) = position.witness.as_ref().filter(|_| is_new_watch) else {
+        if !is_new_watch {
             return Ok(Some(now.revision));
+        }
+        let (key, range_end, until) = match &position.witness {
+            Some((pair, until)) => (pair.key.clone(), Bytes::new(), *until),
+            None => (self.key.clone(), self.range_end.clone(), i64::MAX),
         };
-        let then = Range { key: witness.key.clone(), revision: position.revision, ..Range::default() };
+        let then =
+            Range { key, range_end, revision: position.revision.min(until), limit: 1, ..Range::default() };
+        let witness = position.witness.as_ref().map(|(pair, _)| pair);
         match self.store.get(then, Consistency::Linearizable).await {
-            Ok(found) => Ok((found.value.kvs.first() == Some(witness)).then_some(now.revision)),
+            Ok(found) => Ok((found.value.kvs.first() == witness).then_some(now.revision)),
             Err(error) if error.kind() == ErrorKind::Refused(Refusal::Compacted) => Ok(None),
             Err(error) => Err(error),
         }
@@ -222,8 +225,9 @@ impl Source {
                     Err(error) => return Err(error),
                 }
             }
-            let witness = pairs.iter().max_by_key(|pair| pair.mod_revision).cloned();
-            return Ok((Position { cluster, revision, witness, owed: revision }, pairs));
+            let witness =
+                pairs.iter().max_by_key(|pair| pair.mod_revision).map(|pair| (pair.clone(), i64::MAX));
+            return Ok((Position { cluster, revision, witness, owed: revision, was_late: false }, pairs));
         }
     }
 }

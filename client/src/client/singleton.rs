@@ -104,6 +104,8 @@ where
             return result;
         }
         tracing::info!(token = guard.token, "a single task has lost its place");
+        // The error may be that of another fence, and come again at once.
+        tasks.pause(RERUN.0).await?;
     }
     Err(Error::Stopped)
 }

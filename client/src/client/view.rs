@@ -86,7 +86,7 @@ impl<T: Send + Sync + 'static> View<T> {
         let task = tokio::spawn(async move {
             loop {
                 match mirror.next().await {
-                    Ok(step) => kept.apply(step, mirror.revision(), decode),
+                    Ok(step) => kept.apply(step, &mirror, decode),
                     Err(error) => kept.state.write().error = Some(error),
                 }
             }
@@ -97,7 +97,7 @@ impl<T: Send + Sync + 'static> View<T> {
 
 impl<T> Shared<T> {
     /// Applies a step. Values are converted before the lock is taken, and dropped after it is released.
-    fn apply(&self, step: Step, revision: i64, decode: Decode<T>) {
+    fn apply(&self, step: Step, mirror: &Mirror, decode: Decode<T>) {
         // A key is copied, because it shares the memory of a whole message.
         let key = |pair: &KeyValue| Bytes::copy_from_slice(&pair.key);
         let entry = |pair: &KeyValue| decode(pair).map(Arc::new).map_err(Box::new);
@@ -128,7 +128,8 @@ impl<T> Shared<T> {
                 None => state.values.remove(key),
             };
         }
-        (state.revision, state.error) = (revision, None);
+        let lag = mirror.lags().then(|| Error::NotServing("the view lags behind the store".into()));
+        (state.revision, state.error) = (mirror.revision(), lag);
         drop(state);
         self.changed.notify_waiters();
     }

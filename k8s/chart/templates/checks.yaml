@@ -19,15 +19,17 @@
 
 {{- /* Whether somebody has decided about a feature. One that is switched off ignores its values, which another file may set. */}}
 {{- $set := dict }}
+{{- /* With `--reuse-values` from version 0.2, "off" is the default, and so no decision. */}}
+{{- $isOld := not (hasKey $v "namespaceOverride") }}
 {{- range $name, $switch := dict "users" $rbac.create "client" $client.secureTransport "peer" $peer.secureTransport
   "certManager" $v.certManager.enabled "retention" $v.autoCompactionRetention "backup" $backup.to "check" $check.schedule
   "seed" $v.seed "node" $node.type "service" $v.service.type "serviceMonitor" $metrics.serviceMonitor.enabled
   "podMonitor" ($metrics.podMonitor | default dict).enabled "prometheusRule" $metrics.prometheusRule.enabled
   "dashboards" $metrics.dashboards.enabled "startupProbe" ($v.startupProbe | default dict).enabled }}
-{{- $_ := set $set $name (not (kindIs "invalid" $switch)) }}
+{{- $_ := set $set $name (ternary (not (has (toJson $switch) (list "null" "false" `""` `"ClusterIP"`))) (not (kindIs "invalid" $switch)) $isOld) }}
 {{- end }}
 {{- $isTlsOff := and (or $set.client $set.peer) (not $client.secureTransport) (not $peer.secureTransport) }}
-{{- $isIssuingOff := or $isTlsOff (eq (toJson $v.certManager.enabled) "false") }}
+{{- $isIssuingOff := or $isTlsOff (and $set.certManager (not $v.certManager.enabled)) }}
 
 {{- /* A rule has a condition, its description, and the values that need it, with their defaults. */}}
 {{- $rules := list
@@ -49,10 +51,10 @@
     "auth.peer.certFilename" "tls.crt" "auth.peer.certKeyFilename" "tls.key" "auth.peer.caFilename" "ca.crt"))
   (list (or $issues.client $issues.peer $isIssuingOff) "certManager.enabled and a port with secureTransport and no existingSecret" (dict
     "certManager.enabled" false "certManager.duration" "2160h" "certManager.renewBefore" "720h"))
-  (list (or $issues.client $isIssuingOff (eq (toJson $client.secureTransport) "false"))
+  (list (or $issues.client $isIssuingOff (and $set.client (not $client.secureTransport)))
     "certManager.enabled and auth.client.secureTransport, with no auth.client.existingSecret" (dict
     "certManager.clientIssuerRef" dict "certManager.extraDnsNames" list "certManager.extraIpAddresses" list))
-  (list (or $issues.peer $isIssuingOff (eq (toJson $peer.secureTransport) "false"))
+  (list (or $issues.peer $isIssuingOff (and $set.peer (not $peer.secureTransport)))
     "certManager.enabled and auth.peer.secureTransport, with no auth.peer.existingSecret" (dict "certManager.peerIssuerRef" dict))
   (list (or $set.retention $mayHaveVariables (contains "AUTO_COMPACTION_RETENTION" $variables))
     "autoCompactionRetention" (dict "autoCompactionMode" ""))
@@ -146,6 +148,9 @@
 {{- $wrong = append $wrong (printf "%s cannot change %s, by which the pods are selected" $place $name) }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- if and (eq (toString $v.service.clusterIP) "None") (has $v.service.type (list "NodePort" "LoadBalancer")) }}
+{{- $wrong = append $wrong "service.clusterIP None needs service.type ClusterIP" }}
 {{- end }}
 {{- if and $node.type (not (and $node.key $node.values)) }}
 {{- $wrong = append $wrong "nodeAffinityPreset.type needs nodeAffinityPreset.key and nodeAffinityPreset.values" }}

@@ -144,10 +144,17 @@ pub(super) fn is_done(asked: &Recovery, disk: &Disk) -> bool {
 /// Returns whether the recovery that this disk has just carried out names the pod with this ordinal as gone.
 pub(super) fn was_given_up(ordinal: Ordinal, disk: &Disk, answers: &Answers, facts: &Facts) -> bool {
     let Some(asked) = facts.recovery.as_ref().filter(|asked| is_done(asked, disk)) else { return false };
-    answers
-        .pods
-        .iter()
-        .any(|(name, pod)| pod.ordinal == ordinal && is_named_gone(asked, pod_name(name), answers))
+    // The disk no longer has the old members, but a name and an id show their ordinal.
+    let is_its_name = |text: &String| {
+        text.ends_with(&format!("-{ordinal}"))
+            || text.starts_with(&format!("{ordinal}#"))
+            || u64::from_str_radix(text, 16).is_ok_and(|id| NodeId(id).ordinal() == ordinal)
+    };
+    asked.gone.iter().any(is_its_name)
+        || answers
+            .pods
+            .iter()
+            .any(|(name, pod)| pod.ordinal == ordinal && is_named_gone(asked, pod_name(name), answers))
 }
 
 /// Where an administrator runs commands for this member.

@@ -185,6 +185,13 @@ pub(super) fn pods(status: StatusCode, body: &[u8]) -> Result<Vec<ListedPod>, St
     Ok(listed.collect())
 }
 
+impl StatefulSet {
+    /// Returns whether its specification, and with it the number of pods, is still the first one.
+    pub(super) fn is_unchanged(&self) -> bool {
+        self.metadata.generation == Some(1)
+    }
+}
+
 /// Returns the traces of earlier pods in a `StatefulSet`, and in one page of the volume claims of its namespace.
 pub(super) fn traces(set: &StatefulSet, claims: &List<Claim>, pod: &PodFacts) -> Traces {
     let templates = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());

@@ -142,7 +142,7 @@ impl ApiServer {
             let (status, body) = self.request(&path, METADATA).await?;
             if self.claims.lock().is_withheld_after(status, &body) {
                 // Only the generation counts then (docs/design/start.md).
-                return Ok(Traces { other_volumes: false, never_ready: false });
+                return Ok(Traces { other_volumes: !set.is_unchanged(), never_ready: false });
             }
             let page = api_objects::object(status, &body)?;
             let traces = api_objects::traces(set, &page, &self.pod);

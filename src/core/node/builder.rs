@@ -257,7 +257,7 @@ impl Builder {
 
 /// Applies the builder's defaults, where they differ from those of `setstone serve`.
 fn embedded(mut config: MemberConfig) -> MemberConfig {
-    config.tuning.lease_checkpoint = Some(limits::LEASE_CHECKPOINT);
+    config.tuning.lease_checkpoint.get_or_insert(limits::LEASE_CHECKPOINT);
     MemberConfig { compact_near_quota: true, ..config }
 }
 

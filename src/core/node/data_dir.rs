@@ -63,7 +63,7 @@ impl DataDir {
     }
 
     /// Saves a backup with every write that the stopped member holds, and returns its revision. `place` is as for
-    /// [`Embedded::backup`](crate::client::Embedded::backup). It changes no file in the directory, and needs room for the
+    /// [`Embedded::backup`](crate::client::Embedded::backup). It only reads the directory, and needs room for the
     /// backup in `TMPDIR`.
     ///
     /// # Errors

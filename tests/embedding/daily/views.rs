@@ -71,6 +71,35 @@ async fn a_view_takes_no_change_of_another_store_at_its_address() {
 }
 
 #[tokio::test]
+async fn a_view_notices_a_copy_of_its_store_that_has_other_keys() {
+    let ([port], root) = (harness::ports::free_addresses::<1>(), tempfile::tempdir().unwrap());
+    let builder = |name| Node::builder().data_dir(root.path().join(name));
+    let node = builder("first").start().await.unwrap();
+    node.client().put("a", "1").await.unwrap();
+    node.shutdown().await;
+    harness::command::succeeds(
+        std::process::Command::new("cp").args(["-a", "first", "copy"]).current_dir(&root),
+    );
+    let copy = builder("copy").start().await.unwrap();
+    for key in ["x", "y", "z"] {
+        copy.client().put(key, "1").await.unwrap();
+    }
+    copy.shutdown().await;
+    let start = |name| builder(name).set("listen-client", port.to_string()).start();
+    let (first, options) =
+        (start("first").await.unwrap(), Options { timeout: PATIENCE, ..Options::default() });
+    let view: View<i64> = Remote::new(&port.to_string(), &options).unwrap().typed().view("");
+    view.ready().await.unwrap();
+    let revision = first.client().put("gone", "1").await.unwrap();
+    first.client().delete("gone").await.unwrap();
+    view.wait_for(revision + 1).await.unwrap();
+    first.shutdown().await;
+    let _copy = start("copy").await.unwrap();
+    let changed = async || Some(keys(view.results().unwrap())).filter(|keys| keys != "a");
+    assert_eq!(harness::waiting::within(PATIENCE, "a change", changed).await, "axyz");
+}
+
+#[tokio::test]
 async fn every_write_can_give_its_revision() {
     for (_node, store) in kinds_of_stores().await {
         let first = store.put("n", "1").await.unwrap();

@@ -460,6 +460,7 @@ impl Upload {
     }
 
     /// Gives up: removes what was written so far.
+    #[cfg_attr(not(feature = "clouds"), allow(clippy::unused_async))]
     pub async fn abort(mut self) {
         match std::mem::replace(&mut self.target, Target::Failed) {
             #[cfg(feature = "clouds")]

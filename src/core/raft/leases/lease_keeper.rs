@@ -54,7 +54,7 @@ pub(in crate::core::raft) fn start(
 }
 
 /// Returns the time until the next checkpoint of a leader that has led for `led`. It doubles up to `interval`, so that
-/// half of every term counts for the leases, however short the terms are.
+/// half of every term of more than a second counts for the leases.
 fn checkpoint_step(led: Duration, interval: Duration) -> Duration {
     led.max(Duration::from_secs(1)).min(interval)
 }
