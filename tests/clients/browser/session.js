@@ -96,7 +96,8 @@ const brokenWords = (page) => page.evaluate(() => {
       const range = document.createRange();
       range.setStart(texts.currentNode, index);
       range.setEnd(texts.currentNode, index + word.length);
-      if (range.getClientRects().length > 1) broken.push(word);
+      const lines = new Set([...range.getClientRects()].filter(({ width }) => width > 0).map(({ top }) => top));
+      if (lines.size > 1 && texts.currentNode.parentElement.checkVisibility()) broken.push(word);
     }
   }
   return broken;
