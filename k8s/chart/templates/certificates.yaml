@@ -8,7 +8,7 @@
 {{- if not $issuer }}
 {{- $own = true }}
 {{- $issuer = dict "kind" "Issuer" "name" (printf "%s-%s-ca" $name $port) }}
-# Each port has its own certificate authority, so a client's certificate never opens the peer port.
+# Each port has its own CA, so a client's certificate never opens the peer port.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
