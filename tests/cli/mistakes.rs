@@ -110,3 +110,11 @@ fn top_fails_when_the_majority_is_gone() {
     let done = top();
     assert!(code(&done) == 1 && stdout(&done).contains("down"), "{done:?}");
 }
+
+#[test]
+fn a_plain_number_for_our_own_time_means_seconds_in_the_file_of_etcd() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("c.yaml"), "backup-to: .\nbackup-every: 59\n").unwrap();
+    let refused = run(setstone(&["etcd", "--config-file", "c.yaml"]).current_dir(&folder));
+    assert!(code(&refused) != 0 && harness::command::stderr(&refused).contains("59s"), "{refused:?}");
+}
