@@ -41,7 +41,6 @@ pub struct Embedded {
     link: watch::Receiver<Link>,
     executor: Executor,
     queues: KeyQueues,
-    tasks: SingleTasks,
 }
 
 impl std::fmt::Debug for Embedded {
@@ -61,7 +60,7 @@ pub(super) enum Effect {
 impl Embedded {
     /// Creates the client of a node.
     pub(crate) fn linked(link: watch::Receiver<Link>, executor: Executor, tasks: SingleTasks) -> Self {
-        Self { link, executor, queues: KeyQueues::default(), tasks }
+        Self { link, executor, queues: KeyQueues::of_member(tasks) }
     }
 
     /// Makes a call at the instance that runs.
@@ -144,6 +143,6 @@ impl Client for Embedded {
     }
 
     fn layer(&self) -> Layer<'_> {
-        Layer::Member(&self.queues, &self.tasks)
+        Layer::Store(&self.queues)
     }
 }

@@ -71,7 +71,7 @@ impl Guard {
 
 /// What a keyspace does beside adding its prefix. Only one without a prefix, of a whole store, has a guard.
 #[derive(Clone, Default)]
-pub struct Duties {
+pub(super) struct Duties {
     /// The fence of every write.
     pub(super) guard: Option<Guard>,
     /// The highest revision of the answers, for [`Kv::with_revision`](super::Kv::with_revision).

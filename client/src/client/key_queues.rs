@@ -15,7 +15,6 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Client;
-use super::guard::Duties;
 use super::single_tasks::SingleTasks;
 use crate::env::Random as _;
 use crate::env::random::SystemRandom;
@@ -33,9 +32,9 @@ const RUN_TIME: Duration = Duration::from_millis(20);
 /// Interval and length of the gaps for clients that are much farther from the leader than this one.
 const LONG_GAPS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(80));
 
-/// The queues of one client. Clones share them.
+/// The queues of one client, and its single tasks. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct KeyQueues(Arc<Mutex<Table>>);
+pub struct KeyQueues(Arc<Mutex<Table>>, pub(super) SingleTasks);
 
 #[derive(Debug, Default)]
 struct Table {
@@ -53,6 +52,11 @@ struct Queue {
 }
 
 impl KeyQueues {
+    /// Returns the queues of a member's own client, whose single tasks end with that member.
+    pub fn of_member(tasks: SingleTasks) -> Self {
+        Self(Arc::default(), tasks)
+    }
+
     fn queue(&self, key: &[u8]) -> Arc<Queue> {
         let mut table = self.0.lock();
         if let Some(queue) = table.queues.get(key) {
@@ -73,10 +77,8 @@ impl KeyQueues {
 pub enum Layer<'a> {
     /// A client of a whole store, with its queues.
     Store(&'a KeyQueues),
-    /// The client of the member in this process, with its queues and its single tasks.
-    Member(&'a KeyQueues, &'a SingleTasks),
     /// The keys of another client that have this prefix.
-    Keyspace(&'a Arc<dyn Client>, &'a [u8], &'a Duties),
+    Keyspace(&'a Arc<dyn Client>, &'a [u8]),
     /// A client that a program has implemented.
     Other,
 }
@@ -85,8 +87,8 @@ fn queue_of<C: Client + ?Sized>(store: &C, key: &[u8]) -> Arc<Queue> {
     /// The queues of the clients that programs implement, told apart by their addresses.
     static OF_OTHERS: LazyLock<KeyQueues> = LazyLock::new(KeyQueues::default);
     match store.layer() {
-        Layer::Store(queues) | Layer::Member(queues, _) => queues.queue(key),
-        Layer::Keyspace(inner, prefix, _) => queue_of(&**inner, &[prefix, key].concat()),
+        Layer::Store(queues) => queues.queue(key),
+        Layer::Keyspace(inner, prefix) => queue_of(&**inner, &[prefix, key].concat()),
         Layer::Other => OF_OTHERS.queue(&[&std::ptr::from_ref(store).addr().to_le_bytes(), key].concat()),
     }
 }

@@ -1,5 +1,6 @@
 //! The keys with a prefix, as a store of their own. etcd's clients call this a namespace.
 
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -55,6 +56,8 @@ pub struct Keyspace {
     pub(super) store: Arc<dyn Client>,
     prefix: Prefix,
     duties: Duties,
+    /// The duties of the keyspaces that `store` is made of.
+    inherited: Vec<Duties>,
 }
 
 impl fmt::Debug for Keyspace {
@@ -66,11 +69,21 @@ impl fmt::Debug for Keyspace {
 impl Keyspace {
     /// Returns the keys of `store` that start with `prefix`.
     pub fn new(store: impl Client + 'static, prefix: impl AsRef<[u8]>) -> Self {
-        Self::of(Arc::new(store), prefix.as_ref())
+        let inherited = (&store as &dyn Any).downcast_ref().map(Self::all_duties).unwrap_or_default();
+        Self { inherited, ..Self::of(Arc::new(store), prefix.as_ref()) }
+    }
+
+    fn all_duties(&self) -> Vec<Duties> {
+        self.inherited.iter().chain([&self.duties]).cloned().collect()
     }
 
     fn of(store: Arc<dyn Client>, prefix: &[u8]) -> Self {
-        Self { store, prefix: Prefix(Bytes::copy_from_slice(prefix)), duties: Duties::default() }
+        Self {
+            store,
+            prefix: Prefix(Bytes::copy_from_slice(prefix)),
+            duties: Duties::default(),
+            inherited: Vec::new(),
+        }
     }
 
     /// Returns the prefix.
@@ -80,13 +93,12 @@ impl Keyspace {
 
     /// Returns the whole store, behind the same fences, and the prefix that this keyspace has there.
     pub(super) fn flatten(&self) -> (Self, Vec<u8>) {
-        let (mut store, mut prefix, mut duties) = (&self.store, self.prefix().to_vec(), vec![&self.duties]);
-        while let Layer::Keyspace(inner, outer, more) = store.layer() {
+        let (mut store, mut prefix) = (&self.store, self.prefix().to_vec());
+        while let Layer::Keyspace(inner, outer) = store.layer() {
             (store, prefix) = (inner, [outer, &prefix].concat());
-            duties.push(more);
         }
-        let wrap = |whole, duties: &Duties| Self { duties: duties.clone(), ..Self::new(whole, "") };
-        (duties.into_iter().fold(Self::of(store.clone(), b""), wrap), prefix)
+        let wrap = |whole, duties| Self { duties, ..Self::new(whole, "") };
+        (self.all_duties().into_iter().fold(Self::of(store.clone(), b""), wrap), prefix)
     }
 
     /// Returns the same whole store, of which every write fails with [`Error::Fenced`] unless `guard` holds.
@@ -130,7 +142,7 @@ impl Keyspace {
 /// Returns the client below all keyspaces and fences.
 pub(super) fn bare(client: &Arc<dyn Client>) -> &Arc<dyn Client> {
     match client.layer() {
-        Layer::Keyspace(inner, ..) => bare(inner),
+        Layer::Keyspace(inner, _) => bare(inner),
         _ => client,
     }
 }
@@ -150,7 +162,7 @@ macro_rules! guarded {
 
 impl Client for Keyspace {
     fn layer(&self) -> Layer<'_> {
-        Layer::Keyspace(&self.store, &self.prefix.0, &self.duties)
+        Layer::Keyspace(&self.store, &self.prefix.0)
     }
     fn get(&self, range: Range, consistency: Consistency) -> Call<'_, RangeResult> {
         Box::pin(async move {

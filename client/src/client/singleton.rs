@@ -54,7 +54,7 @@ impl Fence {
 /// Returns the tasks of the member of `store`. Those of a remote client never end.
 fn tasks_of(store: &Keyspace) -> SingleTasks {
     match keyspace::bare(&store.store).layer() {
-        Layer::Member(_, tasks) => tasks.clone(),
+        Layer::Store(queues) => queues.1.clone(),
         _ => SingleTasks::default(),
     }
 }
