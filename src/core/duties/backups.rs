@@ -290,7 +290,11 @@ impl<M: Member> Keeper<M> {
             .filter(|(chain, _)| label.timeline == 0 && chain.revision <= backup.revision());
         // Rounded up, so that the backup holds nothing from after its time.
         let seconds = millis.max(chain.map_or(0, |(chain, _)| chain.millis)).div_ceil(1_000);
-        let name = Name { cluster: own.cluster, seconds, revision: backup.revision(), member };
+        let mut name = Name { cluster: own.cluster, seconds, revision: backup.revision(), member };
+        // A copy of the volumes may have made one with this name, and with another content.
+        while catalog.backups.contains(&name) {
+            name.seconds += 1;
+        }
         let note = (label.timeline != 0).then_some(Note::Label(name, label));
         if let Some(note) = &note {
             self.member.introduce(catalog).await?;

@@ -168,6 +168,17 @@ async fn two_that_believe_it_is_their_turn_do_no_harm() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_backup_replaces_none_of_the_same_second_and_revision() {
+    let world = World::new();
+    for _ in 0..3 {
+        let mut keeper = world.keeper(0, 5);
+        let mut catalog = keeper.look().await.unwrap();
+        keeper.make(&mut catalog).await.unwrap();
+    }
+    assert_eq!(world.made().len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_backup_that_reads_otherwise_is_none() {
     let world = World::new();
     let keeper = world.keeper(0, 1);

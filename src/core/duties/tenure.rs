@@ -69,7 +69,7 @@ pub(super) enum Restore {
 
 /// Does a leader's part whenever this member leads, until consensus ends.
 pub(super) async fn run(member: Uploading) {
-    let consensus = &member.consensus;
+    let (consensus, mut last_term) = (&member.consensus, None);
     loop {
         let (leader, term) = consensus.leader_and_term();
         if member.leads(term) {
@@ -77,6 +77,7 @@ pub(super) async fn run(member: Uploading) {
             Tenure {
                 member: &member,
                 term,
+                is_first_of_term: last_term.replace(term) != Some(term),
                 began,
                 start,
                 standing: Mutex::default(),
@@ -102,8 +103,9 @@ pub(super) async fn run(member: Uploading) {
 pub(super) struct Tenure<'a> {
     pub(super) member: &'a Uploading,
     pub(super) term: u64,
+    is_first_of_term: bool,
     pub(super) began: Instant,
-    /// Revision of the store when this member began to lead.
+    /// Revision after which the changes belong to this tenure.
     start: OnceLock<i64>,
     pub(super) standing: Mutex<Standing>,
     /// Keeps compaction from removing the changes that come next.
@@ -145,7 +147,9 @@ impl Tenure<'_> {
     async fn take_over(&self) -> Result<(Branch, Found), Failure> {
         let (member, machine) = (self.member, self.member.consensus.machine());
         member.consensus.barrier().await?;
-        let start = *self.start.get_or_init(|| machine.figures().revision);
+        // Clients may have written already. Those changes are not the parent's, which may have gone on elsewhere.
+        let first = machine.revision_at_start_of(self.term).filter(|_| self.is_first_of_term);
+        let start = *self.start.get_or_init(|| first.unwrap_or(machine.figures().revision));
         if member.world.keeping.changes {
             member.look().await;
             self.hold(0, self.began).await;

@@ -150,6 +150,8 @@ impl Machine {
         if let Some(stored) = stored {
             self.summary.update_all(&state);
             *self.membership.write() = stored;
+        } else {
+            *self.summary.term_start.lock() = Some((id.leader_id.term, state.revision()));
         }
         drop(state);
         self.applied.send_replace(Some(id));

@@ -38,6 +38,8 @@ pub(crate) struct Figures {
     pub(crate) history_bytes: u64,
     pub(crate) level: Level,
     pub(crate) timeline: Option<Timeline>,
+    /// Cluster id of the store that this one follows.
+    pub(crate) follows: Option<u64>,
     /// See [`State::physically_compacted`].
     physically_compacted: i64,
     is_restoring: bool,
@@ -64,6 +66,8 @@ impl std::fmt::Debug for QuarantineSink {
 #[derive(Debug, Default)]
 pub(super) struct Summary {
     figures: Mutex<Figures>,
+    /// The last term whose first entry this process has applied, and the revision at that entry.
+    pub(super) term_start: Mutex<Option<(u64, i64)>>,
     cluster: Mutex<Arc<Cluster>>,
     quarantined: watch::Sender<BTreeSet<NodeId>>,
     /// Whether that set has members. Every read and write asks, and takes no lock for it.
@@ -125,6 +129,7 @@ impl Summary {
             history_bytes: state.history_bytes(),
             level: state.cluster().level,
             timeline: state.timeline(),
+            follows: state.following().map(|source| source.cluster),
             physically_compacted: state.physically_compacted(),
             is_restoring: state.restoring().is_some(),
         };
@@ -144,6 +149,11 @@ impl Machine {
     /// Returns the figures of the state.
     pub(crate) fn figures(&self) -> Figures {
         *self.summary.figures.lock()
+    }
+
+    /// Returns the revision at which the present term began, if this process has applied its first entry.
+    pub(crate) fn revision_at_start_of(&self, term: u64) -> Option<i64> {
+        self.summary.term_start.lock().filter(|(begun, _)| *begun == term).map(|(_, revision)| revision)
     }
 
     /// Returns a copy of the cluster state.

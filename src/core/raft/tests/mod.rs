@@ -28,3 +28,4 @@ mod seeds;
 mod slow_ground;
 mod snapshots;
 mod suite;
+mod timelines;
