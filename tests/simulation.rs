@@ -40,6 +40,8 @@ mod watch_check;
 
 use std::process::Command;
 
+use setstone::simulation::fault::Fault;
+use setstone::simulation::plan::Plan;
 use setstone::simulation::{Options, run};
 
 /// Runs a seed and fails if a check does.
@@ -69,6 +71,23 @@ fn the_first_seeds() {
     // These spoil a store. The first stops all members, the second only that one.
     for seed in [96, 588] {
         one_schedule(seed);
+    }
+}
+
+#[test]
+fn pods_without_an_expected_size_found_one_cluster() {
+    // The set is scaled while its pods found the cluster.
+    let is_scaled_early = |seed: &u64| {
+        let plan = Plan::of(*seed);
+        plan.follows
+            && plan.faults.iter().any(|(at, fault)| *at < 2_000 && matches!(fault, Fault::Scale { .. }))
+    };
+    let reports = (0..).filter(is_scaled_early).take(12).map(|seed| run(seed, Options::default()));
+    let reports: Vec<_> =
+        reports.filter(|report| report.counts.contains_key("starts without an expected size")).collect();
+    assert!(!reports.is_empty());
+    for report in reports {
+        assert!(report.wrong.is_empty() && report.calls.0 > 0, "seed {}: {:#?}", report.seed, report.wrong);
     }
 }
 

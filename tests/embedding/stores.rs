@@ -1,13 +1,15 @@
-//! A store that counts transactions, and fails them on request.
+//! A store that counts transactions. On request, it loses answers or slows its watches down.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
+use futures::{StreamExt as _, stream};
 use setstone::Error;
 use setstone::client::{
     Alarm, Call, Client, Compact, Consistency, DeleteRange, Deleted, Embedded, EventInfo, KeyValue,
     LeaseGranted, LeaseLife, MemberInfo, Pages, Put, Range, RangeResult, Snapshot, Status, StoreHash, Txn,
-    TxnResult, Watch, Watcher,
+    TxnResult, Watch, Watched, Watcher,
 };
 
 #[derive(Clone)]
@@ -16,11 +18,18 @@ pub struct Observed {
     pub transactions: Arc<AtomicUsize>,
     /// Whether writes take effect, but their answers are lost.
     pub loses_answers: Arc<AtomicBool>,
+    /// Whether watches deliver only two events a second. Such a watch takes no requests for progress.
+    pub has_slow_watches: Arc<AtomicBool>,
 }
 
 impl Observed {
     pub fn new(store: Embedded) -> Self {
-        Self { store, transactions: Arc::default(), loses_answers: Arc::default() }
+        Self {
+            store,
+            transactions: Arc::default(),
+            loses_answers: Arc::default(),
+            has_slow_watches: Arc::default(),
+        }
     }
 
     fn write<'a, T: Send + 'a>(&'a self, call: Call<'a, T>) -> Call<'a, T> {
@@ -50,11 +59,33 @@ impl Client for Observed {
         self.write(self.store.txn(txn))
     }
 
+    fn watch(&self, watch: Watch) -> Watcher {
+        let (watcher, is_slow) = (self.store.watch(watch), self.has_slow_watches.clone());
+        if !is_slow.load(Ordering::Relaxed) {
+            return watcher;
+        }
+        let single = watcher.flat_map(|item| {
+            stream::iter(match item {
+                Ok(Watched::Events(all)) => {
+                    all.into_iter().map(|one| Ok(Watched::Events(vec![one]))).collect()
+                }
+                other => vec![other],
+            })
+        });
+        let delayed = single.then(move |item| {
+            let delay = Duration::from_millis(if is_slow.load(Ordering::Relaxed) { 500 } else { 0 });
+            async move {
+                tokio::time::sleep(delay).await;
+                item
+            }
+        });
+        Watcher::new(delayed.boxed(), tokio::sync::mpsc::channel(1).0)
+    }
+
     unchanged! {
         get(range: Range, consistency: Consistency) -> Call<'_, RangeResult>;
         delete(delete: DeleteRange) -> Call<'_, Deleted>;
         pages(range: Range) -> Pages;
-        watch(watch: Watch) -> Watcher;
         compact(compact: Compact) -> Call<'_, ()>;
         grant(id: i64, ttl: i64) -> Call<'_, LeaseGranted>;
         revoke(id: i64) -> Call<'_, ()>;

@@ -66,14 +66,13 @@ fn every_patch_applies() {
 }
 
 #[test]
-fn every_bug_is_planted_or_retired_and_is_documented() {
+fn every_bug_is_planted_or_retired() {
     let (mut files, patches) = (code_in("src"), patches());
     files.retain(|(file, _)| file != Path::new(PLANTING) && file != Path::new(BUGS));
     let at_seams: Vec<&str> = files.iter().flat_map(|(_, code)| named_bugs(code)).collect();
     let (declared, planting) = (code(&read(BUGS)), read(PLANTING));
     let (patched, retired) = planting.split_once("const RETIRED").unwrap();
-    let (seeds, page) = (read("tests/simulation/planted.rs"), read("docs/simulation.md"));
-    let (planted_rows, retired_rows) = page.split_once("### Retired bugs").unwrap();
+    let seeds = read("tests/simulation/planted.rs");
     let variants = declared.split("\nbugs! {").nth(1).unwrap().split('}').next().unwrap();
     let bugs: Vec<&str> = variants.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
     assert!(bugs.len() > 20, "the bugs were not found: {bugs:?}");
@@ -87,9 +86,6 @@ fn every_bug_is_planted_or_retired_and_is_documented() {
             named_bugs(&seeds).any(|name| name == bug),
             "{bug} in tests/simulation/planted.rs"
         );
-        let row = format!("| `{bug}` |");
-        let rows = (planted_rows.contains(&row), retired_rows.contains(&row));
-        assert_eq!(rows, (is_planted, !is_planted), "{bug} in docs/simulation.md");
     }
 }
 

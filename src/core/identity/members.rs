@@ -25,14 +25,16 @@ pub(crate) fn is_name_of<'a>(
     name: &str,
     mut urls: impl Iterator<Item = &'a String>,
 ) -> bool {
+    let is_id = text == id.to_string() || text == format!("{:x}", id.0);
+    !text.is_empty() && (text == name || is_id || urls.any(|url| is_address_of(text, url)))
+}
+
+/// Returns whether a text is this URL or address, with or without scheme and port.
+pub(crate) fn is_address_of(text: &str, url: &str) -> bool {
     fn address(url: &str) -> &str {
         url.split_once("://").map_or(url, |(_, rest)| rest).trim_end_matches('/')
     }
-    let is_address = |url: &String| {
-        address(url) == address(text) || address(url).rsplit_once(':').is_some_and(|(host, _)| host == text)
-    };
-    !text.is_empty()
-        && (text == name || text == id.to_string() || text == format!("{:x}", id.0) || urls.any(is_address))
+    address(url) == address(text) || address(url).rsplit_once(':').is_some_and(|(host, _)| host == text)
 }
 
 /// A membership: one set of voters, or two during a joint change. A member in neither set is a learner.

@@ -12,7 +12,7 @@ use super::disk::{Disk, LogId, What};
 use super::evidence::last_membership;
 use super::facts::Facts;
 use super::text::{list, shell_word};
-use crate::core::identity::{ClusterId, Lineage, NodeId, Ordinal, Recovery};
+use crate::core::identity::{ClusterId, Lineage, NodeId, Ordinal, Recovery, is_address_of, is_name_of};
 use crate::core::limits;
 
 /// Where the disk of a voter is.
@@ -96,7 +96,7 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
         let is_only = |text: &String| {
             let mut meant = membership.members.iter().filter(|member| {
                 let urls = member.client_urls.iter().chain([&member.peer_address]);
-                crate::core::identity::is_name_of(text, member.node_id, &member.name, urls)
+                is_name_of(text, member.node_id, &member.name, urls)
             });
             meant.next().is_some_and(|member| member.node_id == id) && meant.next().is_none()
         };
@@ -150,11 +150,12 @@ pub(super) fn was_given_up(ordinal: Ordinal, disk: &Disk, answers: &Answers, fac
             || text.starts_with(&format!("{ordinal}#"))
             || u64::from_str_radix(text, 16).is_ok_and(|id| NodeId(id).ordinal() == ordinal)
     };
+    let mut addresses = answers.pods.iter().filter(|(_, pod)| pod.ordinal == ordinal).map(|(name, _)| name);
     asked.gone.iter().any(is_its_name)
-        || answers
-            .pods
-            .iter()
-            .any(|(name, pod)| pod.ordinal == ordinal && is_named_gone(asked, pod_name(name), answers))
+        || addresses.any(|name| {
+            is_named_gone(asked, pod_name(name), answers)
+                || asked.gone.iter().any(|text| is_address_of(text, name))
+        })
 }
 
 /// Where an administrator runs commands for this member.

@@ -4,7 +4,7 @@
 use super::super::answers::{Answer, Asked, ConsensusView, Described};
 use super::super::disk::{Held, Vote};
 use super::*;
-use crate::core::identity::Membership;
+use crate::core::identity::{Member, Membership};
 
 const X: ClusterId = ClusterId(7);
 
@@ -243,6 +243,29 @@ fn a_recovered_disk_waits_only_for_the_members_that_were_not_declared_gone() {
     assert_eq!(awaited(ClusterId(8), &answers), [1, 2].into(), "this request was not carried out");
     answers.pods.values_mut().for_each(|asked| asked.asked_for = std::time::Duration::ZERO);
     assert_eq!(awaited(X, &answers), [1, 2].into(), "it may be there after all");
+}
+
+#[test]
+fn every_name_of_a_member_declares_it_gone_before_and_after_the_recovery() {
+    let named = |ordinal| Member {
+        node_id: id(ordinal),
+        name: format!("pod-{ordinal}"),
+        peer_address: format!("host{ordinal}:2380"),
+        ..Member::default()
+    };
+    let mut disk = member(0, 10);
+    disk.membership.members = (0..3).map(named).collect();
+    let node_id = NodeId::new(0, 11);
+    let membership = Membership { configs: vec![vec![node_id]], members: Vec::new() };
+    let recovered = Disk { cluster: ClusterId(8), supersedes: vec![X], node_id, membership, ..member(0, 12) };
+    let answers = silent(["host1:2380", "host2:2380"]);
+    for name in ["pod-1", "1#1", &format!("{:x}", id(1).0), "host1:2380", "http://host1:2380", "host1"] {
+        let asked = Recovery { gone: [name.to_owned()].into(), ..recovery() };
+        let refused = may_recover(&asked, &disk, &answers).unwrap_err();
+        assert!(refused.starts_with("host2:2380 does not answer"), "{name}: {refused}");
+        let facts = Facts { recovery: Some(asked), ..facts() };
+        assert_eq!(super::super::resume::silent_peers(&recovered, &answers, &facts), [2].into(), "{name}");
+    }
 }
 
 #[test]

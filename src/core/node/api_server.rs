@@ -267,13 +267,23 @@ mod tests {
     async fn traces_from(
         page: impl Fn(usize, usize) -> (u16, Value) + Send + 'static,
     ) -> Result<Traces, String> {
+        let (owner, _serving) = server_with(1, page);
+        owner.traces().await
+    }
+
+    /// Starts a server with a set of this generation, and with these claims. Returns its client.
+    fn server_with(
+        generation: i64,
+        page: impl Fn(usize, usize) -> (u16, Value) + Send + 'static,
+    ) -> (ApiServer, AbortOnDropHandle<()>) {
         let listener = crate::core::env::network::listen("127.0.0.1:0".parse().unwrap()).unwrap();
         let owner = client(&format!("http://{}", listener.local_addr().unwrap())).unwrap().unwrap();
         let answer = move |target: &str| {
             let (path, query) = target.split_once('?').unwrap_or((target, ""));
             if path.contains("statefulsets") {
                 let templates = json!([{ "metadata": { "name": "data" } }]);
-                return (200, json!({ "metadata": {}, "spec": { "volumeClaimTemplates": templates } }));
+                let spec = json!({ "volumeClaimTemplates": templates });
+                return (200, json!({ "metadata": { "generation": generation }, "spec": spec }));
             }
             let mut query: BTreeMap<_, _> =
                 query.split('&').filter_map(|pair| pair.split_once('=')).collect();
@@ -282,7 +292,7 @@ mod tests {
             assert!(query.is_empty(), "a selector would hide claims: {target}");
             page(token.map_or(0, |position| position.parse().unwrap()), limit)
         };
-        let _serving = AbortOnDropHandle::new(tokio::spawn(async move {
+        let serving = AbortOnDropHandle::new(tokio::spawn(async move {
             loop {
                 let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
                 while let Ok(Some(line)) = lines.next_line().await {
@@ -296,7 +306,7 @@ mod tests {
                 }
             }
         }));
-        owner.traces().await
+        (owner, serving)
     }
 
     /// Returns a page of `count` claims of other programs, each with an annotation of `bytes`, and one claim named `last`.
@@ -351,6 +361,18 @@ mod tests {
             });
             let error = traces.await.unwrap_err();
             assert!(error.contains(named), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn claims_that_may_not_be_listed_count_as_other_volumes_once_the_set_has_changed() {
+        for (generation, other_volumes) in [(1, false), (2, true)] {
+            let (owner, _serving) =
+                server_with(generation, |_, _| (403, json!({ "reason": "Forbidden", "message": "no" })));
+            for _ in 1..limits::CLAIMS_REFUSALS {
+                owner.traces().await.unwrap_err();
+            }
+            assert_eq!(owner.traces().await, Ok(Traces { other_volumes, never_ready: false }));
         }
     }
 

@@ -191,6 +191,11 @@ pub(super) fn has_users(seed: u64) -> bool {
     Dice::new(mix(seed) ^ 0x7573_6572).chance(30)
 }
 
+/// Returns whether the pods have no `--expected`, and take the number of founders from their `StatefulSet`.
+pub(super) fn omits_expected(plan: &Plan) -> bool {
+    plan.follows && Dice::new(mix(plan.seed) ^ 0x6578_7065).chance(50)
+}
+
 /// Returns the authentication settings. In some seeds tokens expire early; hashing is as cheap as possible.
 pub(super) fn auth(seed: u64) -> AuthConfig {
     let dice = Dice::new(mix(seed) ^ 0x746f_6b65);

@@ -36,7 +36,6 @@
 //! * `consensus`, `runtime`: the runtime and the storages under openraft
 //! * `watched_log`, `watched_state`, `lease_ends`: wrappers that report what the storages do
 //! * `queue_jumper`: a client with a planted bug
-//! * `retired`: bugs that tests of single rules have replaced
 //! * `os_clock`, `panics`: replace the operating system's clocks and collect panic messages in simulating
 //!   threads
 

@@ -9,8 +9,8 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use super::shared::{Heard, Process, Report, Shared};
-use super::volumes;
 use super::world::Pod;
+use super::{later, volumes};
 use crate::config::MemberConfig;
 use crate::core::env::Env;
 use crate::core::env::simulated::{Seen, stoppable};
@@ -50,6 +50,10 @@ pub(super) async fn run(shared: Shared, address: IpAddr) -> turmoil::Result {
 /// Runs a process until something ends it. Returns the reason.
 async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
     let ordinal = process.container.pod.ordinal;
+    if later::omits_expected(&shared.plan) {
+        shared.count("starts without an expected size");
+        shared.owner.claim(ordinal);
+    }
     let env = Env { owner: Some(shared.owner.clone()), ..pod.env(&shared.now, &shared.zone) };
     tokio::time::sleep(Duration::from_millis(env.random.next_u64() % BEGIN_MILLIS)).await;
     shared.invariants.borrow_mut().started(ordinal);

@@ -210,7 +210,10 @@ impl Simulation {
     pub(super) fn config(&self, ordinal: u16) -> Config {
         let facts = self.facts(ordinal);
         let cluster = match self.plan.mode {
-            Mode::StatefulSet => Cluster::StatefulSet { pod: facts.clone(), expected: self.plan.size },
+            Mode::StatefulSet => {
+                let expected = if later::omits_expected(&self.plan) { 0 } else { self.plan.size };
+                Cluster::StatefulSet { pod: facts.clone(), expected }
+            }
             Mode::Fixed => Cluster::Fixed {
                 ordinal,
                 peers: (0..self.plan.size).map(|ordinal| facts.peer_address_of(ordinal)).collect(),

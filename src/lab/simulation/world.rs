@@ -13,7 +13,7 @@ use super::ground::Ground;
 use super::links::Links;
 use super::network::{SimulatedNetwork, Zone};
 use crate::core::env::files::{File, Files, Lock, Open, Space};
-use crate::core::env::owner::{Owner, Seen};
+use crate::core::env::owner::{Owner, Seen, Traces};
 use crate::core::env::simulated::{self, Bug, mix};
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::env::{Clock, Env, Random, Tasks, Work};
@@ -280,6 +280,8 @@ pub struct Pod {
 pub struct SimulatedOwner {
     /// Size and generation.
     spec: Mutex<(u16, i64)>,
+    /// Highest ordinal with a volume claim. Claims outlive their pods.
+    highest_claim: Mutex<Option<u16>>,
     is_away: AtomicBool,
     dice: Dice,
 }
@@ -289,6 +291,7 @@ impl SimulatedOwner {
     pub fn new(size: u16, seed: u64) -> Self {
         Self {
             spec: Mutex::new((size, 1)),
+            highest_claim: Mutex::new(None),
             is_away: AtomicBool::new(false),
             dice: Dice::new(mix(seed) ^ 0x6f77_6e65),
         }
@@ -298,6 +301,12 @@ impl SimulatedOwner {
     pub fn scale(&self, size: u16) {
         let mut spec = self.spec.lock();
         *spec = (size, spec.1 + 1);
+    }
+
+    /// Notes that a pod has a volume claim.
+    pub(super) fn claim(&self, ordinal: u16) {
+        let mut highest = self.highest_claim.lock();
+        *highest = Some(ordinal).max(*highest);
     }
 
     /// Makes the API server unavailable, or available again.
@@ -315,6 +324,11 @@ impl Owner for SimulatedOwner {
             Seen::Wants { start: 0, size, generation }
         };
         Box::pin(std::future::ready(seen))
+    }
+
+    fn traces(&self) -> BoxFuture<'_, Result<Traces, String>> {
+        let other_volumes = *self.highest_claim.lock() >= Some(self.spec.lock().0);
+        Box::pin(std::future::ready(Ok(Traces { other_volumes, never_ready: false })))
     }
 }
 

@@ -1,10 +1,12 @@
 //! What a view says when it cannot be right, and the revisions that callers wait for.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use setstone::client::{Kv, Options, Remote, View};
 use setstone::{Error, ErrorKind, Node};
 
+use crate::stores::Observed;
 use crate::{PATIENCE, cluster, kinds_of_stores, soon, start_all};
 
 fn keys<T>((entries, _): (Vec<(bytes::Bytes, T)>, i64)) -> String {
@@ -41,6 +43,26 @@ async fn a_view_without_a_quorum_says_so_while_callers_wait() {
         }
     };
     soon("the error", waiting).await;
+}
+
+#[tokio::test]
+async fn a_view_that_lags_says_so_although_changes_arrive() {
+    let node = Node::builder().in_memory().start().await.unwrap();
+    let store = Observed::new(node.client());
+    store.has_slow_watches.store(true, Ordering::Relaxed);
+    let view = store.typed::<i64>().view("");
+    view.ready().await.unwrap();
+    // The slow watch needs longer for these than the test waits.
+    let mut last = 0;
+    for number in 0..400 {
+        last = node.client().put("a", number.to_string()).await.unwrap();
+    }
+    let error = harness::waiting::within(PATIENCE, "the error", async || view.error()).await;
+    assert!(error.to_string().contains("lags") && view.revision() < last, "{error}");
+    store.has_slow_watches.store(false, Ordering::Relaxed);
+    harness::waiting::within(PATIENCE, "the last change", async || (view.revision() == last).then_some(()))
+        .await;
+    assert!(view.error().is_none());
 }
 
 #[tokio::test]
