@@ -149,12 +149,16 @@ impl Consensus {
         let until = if self.inner.room.headroom.is_enabled() {
             "keys are deleted or the quota is raised"
         } else {
-            "a client disarms it"
+            "a client disarms it; with --compact-near-quota, history would not fill the store"
         };
-        tracing::warn!("the store has reached its quota; the alarm NOSPACE is raised until {until}");
+        let text = format!("the store has reached its quota; the alarm NOSPACE is raised until {until}");
+        tracing::warn!("{text}");
         let command = AlarmCommand { alarm, cause: Cause::Held, raised: true };
-        if let Err(error) = self.set_alarm(command).await {
-            tracing::debug!(%error, "the alarm was not raised; the next write raises it");
+        let was_full = self.inner.machine.is_full();
+        match self.set_alarm(command).await {
+            Ok(_) if was_full => {}
+            Ok(_) => drop(self.tell(&text)),
+            Err(error) => tracing::debug!(%error, "the alarm was not raised; the next write raises it"),
         }
     }
 
