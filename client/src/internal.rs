@@ -45,6 +45,7 @@ pub mod tls {
         CertifiedKey, Configurations, Contents, Keyring, Now, Recipe, Servers, certified_key, client,
         shown_key, trust, unusable,
     };
+    pub use crate::transport::tls::pem::certificates;
     pub use crate::transport::tls::verifiers::Clients;
     pub use crate::transport::tls::{
         Allowed, Certificate, is_name_mismatch, provider, says_certificate_is_refused,

@@ -253,7 +253,7 @@ metrics:
     namespace: ""
     interval: ""
     scrapeTimeout: ""
-    # Label `job` of the metrics. Default: RELEASE-etcd, which etcd's own rules and dashboards find.
+    # Label `job` of the metrics. Default: FULLNAME-etcd, which etcd's own rules and dashboards find.
     job: ""
     additionalLabels: {}
     relabelings: []

@@ -99,7 +99,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
             .find(|member| is_there(&member.id) && !member.name.is_empty())
             .map(|member| member.name.clone())
     };
-    let sections: [(&str, Vec<String>); 13] = [
+    let sections: [(&str, Vec<String>); 14] = [
         ("start", [&start.decided].into_iter().chain(&start.hint).cloned().collect()),
         ("request", status.request.iter().cloned().collect()),
         ("last stop", last_stop.collect()),
@@ -112,6 +112,10 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         ("times", status.times.iter().flat_map(|timing| times(status, timing)).collect()),
         ("failure", consensus.failure.iter().cloned().collect()),
         ("level", held_back.collect()),
+        (
+            "follows",
+            status.follows.iter().map(|id| format!("the cluster {id}; clients can only read")).collect(),
+        ),
         ("no answer", status.unreached.clone()),
         ("alarm", status.alarms.clone()),
         ("backups", status.backup_failures.clone()),

@@ -102,7 +102,9 @@ fn scan_state(files: &Arc<dyn Files>, path: &Path, scratch: io::Result<PathBuf>)
             let engine = opened.map_err(|error| error.to_string())?;
             let machine = Machine::load(engine).map_err(|error| error.to_string())?;
             let (revision, compacted) = machine.with_state(|state| (state.revision(), state.compacted()));
-            return Ok(format!("revision {revision}, compacted up to {compacted}"));
+            let history =
+                if compacted < 0 { "never compacted".into() } else { format!("compacted up to {compacted}") };
+            return Ok(format!("revision {revision}, {history}"));
         }
     };
     let found = state::verify_history(&**files, path).map_err(|error| error.to_string())?;

@@ -99,7 +99,7 @@ fn a_clean_state_is_read_and_no_file_changes() {
     state::close_state(&RealFiles, &path, kind, &*opened.engine).unwrap();
     let before = content(&path);
     let copy = scratch().unwrap();
-    assert_eq!(scan_state(&files(), &path, Ok(copy.clone())).unwrap(), "revision 1, compacted up to -1");
+    assert_eq!(scan_state(&files(), &path, Ok(copy.clone())).unwrap(), "revision 1, never compacted");
     assert!(content(&path) == before, "a file has changed");
     assert!(!copy.exists());
 }

@@ -1,18 +1,15 @@
 //! `setstone defrag`: defragments the stores of members.
 
 use std::io::Write;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use serde_json::json;
 
 use super::exit::{Exit, Failure};
+use super::progress::Working;
 use super::{Global, advice, output};
 use crate::client::{Client, Connection, Endpoint, Options, Remote};
-
-/// Interval at which the spinner moves.
-const TICK: Duration = Duration::from_millis(100);
 
 /// Defragment the stores of members, to return the disk space that compaction has freed
 #[derive(Args, Clone, Debug)]
@@ -40,11 +37,10 @@ pub(super) async fn run(
     for endpoint in endpoints(arguments, global, &options).await? {
         let connection = Connection::new(endpoint, &options);
         let place = connection.endpoint().to_string();
-        let spinner = ProgressBar::new_spinner().with_message(format!("defragmenting {place}"));
-        spinner.enable_steady_tick(TICK);
+        let working = Working::on(format!("defragmenting {place}"));
         let started = Instant::now();
         let done = connection.defragment().await;
-        spinner.finish_and_clear();
+        working.end();
         let took = started.elapsed();
         if let Err(error) = &done {
             exit = Exit::Failed;

@@ -1,5 +1,6 @@
 //! Shows on a terminal what a command waits for.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 pub(super) struct Working(ProgressBar);
 
 impl Working {
-    pub(super) fn on(work: &'static str) -> Self {
+    pub(super) fn on(work: impl Into<Cow<'static, str>>) -> Self {
         let bar = ProgressBar::new_spinner().with_message(work);
         if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} {elapsed}") {
             bar.set_style(style);

@@ -39,6 +39,8 @@ parts! {
         pub backup_failures: Vec<String>,
         /// Why the level of the cluster does not rise.
         pub level_held_back: Option<String>,
+        /// Cluster id of the store that this cluster follows in a move.
+        pub follows: Option<String>,
     }
 
     /// A clause of readiness.

@@ -146,7 +146,12 @@ async fn without_the_setting_the_alarm_stays_and_a_restart_with_it_ends_the_alar
     let directory = tempfile::tempdir().unwrap();
     let configs = [Config { data: Data::Directory(directory.path().into()), ..Config::in_memory("alone") }];
     let nodes = start(&configs, 4 * MIB, false).await;
-    assert!(fill(&nodes[0].client(), |_| "k".into()).await < 100);
+    let store = nodes[0].client();
+    assert!(fill(&store, |_| "k".into()).await < 100);
+    until("an event names the cure", async || {
+        store.events().await.ok()?.value.into_iter().find(|event| event.text.contains("--compact-near-quota"))
+    })
+    .await;
     stop(nodes).await;
 
     let nodes = start(&configs, 64 * MIB, false).await;
@@ -232,7 +237,9 @@ async fn a_store_that_follows_an_etcd_keeps_its_history_until_the_cut_over() {
     assert_eq!(alarms(&store).await, [alarm_of(&nodes[0]).await]);
     assert!(!is_compacted(&store, 2).await);
 
+    assert_eq!(nodes[0].health().status["follows"], "7");
     remote.open_for_writes(0).await.unwrap();
+    assert!(nodes[0].health().status["follows"].is_null());
     wait_for_alarms(&store, &[]).await;
     overwrite(&store, 1, 40, 64 * KIB).await;
     stop(nodes).await;

@@ -4,14 +4,13 @@
 //! So a run that only reads deletes nothing, and neither does it delete other keys below the same prefix.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::StreamExt;
-use indicatif::ProgressBar;
 
 use super::options::Plan;
 use super::payload::Payload;
 use crate::cli::advice;
+use crate::cli::progress::Working;
 use crate::cli::signals::Signals;
 use crate::client::{
     Client, Connection, Consistency, DeleteRange, Endpoint, KeyValue, Options, Range, Remote, Txn, TxnOp,
@@ -21,8 +20,6 @@ use crate::core::limits::TXN_OPERATIONS;
 
 /// Number of concurrent transactions.
 const CONCURRENT: usize = 8;
-/// Interval at which the spinner moves.
-const TICK: Duration = Duration::from_millis(100);
 
 /// What to delete after a run.
 pub(super) struct Cleanup {
@@ -44,14 +41,12 @@ impl Cleanup {
     /// Deletes the keys of the run. A signal ends the deletion.
     pub async fn run(self, signals: &mut Signals) {
         let Some((store, before)) = self.before else { return };
-        let spinner =
-            ProgressBar::new_spinner().with_message("deleting the keys of this run; --keep keeps them");
-        spinner.enable_steady_tick(TICK);
+        let working = Working::on("deleting the keys of this run; --keep keeps them");
         let reason = tokio::select! {
             deleted = delete(&store, &self.plan, before) => deleted.err().map(|error| advice::explain(&error)),
             signal = signals.next() => Some(signal.to_owned()),
         };
-        spinner.finish_and_clear();
+        working.end();
         if let Some(reason) = reason {
             eprintln!(
                 "setstone: some keys that begin with {:?} were not deleted: {reason}",

@@ -52,7 +52,7 @@ pub(in crate::cli) struct Arguments {
     /// Password of --dest-user
     #[arg(long, value_name = "PASSWORD")]
     dest_password: Option<String>,
-    /// Certificate authorities of the destination, in PEM
+    /// CAs of the destination, in PEM
     #[arg(long, value_name = "FILE")]
     dest_cacert: Option<PathBuf>,
     /// Client certificate for the destination, in PEM

@@ -93,7 +93,7 @@ pub(super) struct Arguments {
     /// Password of --from-user
     #[arg(long, value_name = "PASSWORD", requires = "from_user")]
     from_password: Option<String>,
-    /// Certificate authorities of the etcd, in PEM
+    /// CAs of the etcd, in PEM
     #[arg(long, value_name = "FILE", requires = "from")]
     from_cacert: Option<PathBuf>,
     /// Client certificate for the etcd, in PEM

@@ -121,7 +121,9 @@ fn count(view: &Leading, without: Option<Ordinal>) -> Counted {
 /// Returns the reason as etcd distinguishes it.
 pub(super) fn may_add(view: &Leading, peer_urls: &[String], learner: bool) -> Result<Adding, WishRefusal> {
     let Some(rules) = view.rules else {
-        return Err(WishRefusal::Against("scale the StatefulSet, and the new pod joins by itself".into()));
+        return Err(WishRefusal::Against(
+            "scale the StatefulSet or extend --peers, and the new member joins by itself".into(),
+        ));
     };
     let Counted { members, started, active } = count(view, None);
     if rules.strict {

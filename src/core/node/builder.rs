@@ -39,6 +39,7 @@ use crate::core::settings::{self, Draft, Given, Resolved, Setting, Surroundings}
 /// | restarts inside the process when a repair needs that | [`restarts`](Builder::restarts) |
 /// | opens no client port, and no admin port | the settings `listen-client` and `listen-admin` |
 /// | compacts old history as the store nears its quota | the setting `compact-near-quota` |
+/// | records the remaining time of leases, so that they expire across restarts | the setting `lease-checkpoint` |
 #[derive(Clone, Debug)]
 #[must_use]
 #[non_exhaustive]

@@ -304,6 +304,7 @@ impl Health {
         let ((decided, hint), events) = (self.decision(&start), self.gate.events());
         let texts = events.iter().map(|event| &*event.text);
         let last_stop = self.disk.last_stop();
+        let follows = self.gate.consensus().and_then(|consensus| consensus.machine().figures().follows);
         let folder_note =
             Some(self.inner.lock()).and_then(|inner| inner.leaderless_since.and(inner.folder_note.clone()));
         MemberStatus {
@@ -330,6 +331,7 @@ impl Health {
                 .leader
                 .and_then(|_| level_held_back(texts, position.term))
                 .map(Into::into),
+            follows: follows.map(|cluster| format!("{cluster:x}")),
             consensus: status::ConsensusStatus {
                 leader: position.leader.map(|id| id.to_string()),
                 term: position.term,

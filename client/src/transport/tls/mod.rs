@@ -24,7 +24,7 @@ mod connect;
 mod ecdsa;
 pub(crate) mod http;
 pub(crate) mod keyring;
-mod pem;
+pub(crate) mod pem;
 mod revocation;
 mod roots;
 mod settings;

@@ -19,7 +19,7 @@ fn without_marks(file: &[u8]) -> Vec<u8> {
 }
 
 /// Reads the certificates in a file of PEM or DER, which must have at least one.
-pub(super) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&without_marks(file)).collect();
     match read {
         Ok(none) if none.is_empty() && is_der(file) => in_der(file).map_err(|error| {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
+use setstone_client::internal::tls::certificates;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::{Decode as _, Encode as _};
 
@@ -22,7 +22,7 @@ pub(super) struct Used<'a> {
 impl Used<'_> {
     /// Returns for each use the certificate whose renewal is due first.
     pub(super) fn dates(&self) -> Vec<(&'static str, Validity)> {
-        let trusted: Vec<_> = CertificateDer::pem_slice_iter(self.trusted).flatten().collect();
+        let trusted = certificates(self.trusted).unwrap_or_default();
         let (server, server_chain) = self.server.split_at_checked(1).unwrap_or_default();
         let (client, client_chain) = self.client.split_at_checked(1).unwrap_or_default();
         let uses = [
@@ -37,8 +37,8 @@ impl Used<'_> {
 }
 
 /// Of the certificates with one name and one key, only the last counts: it replaces the others.
-fn first_due(certificates: &[CertificateDer<'_>]) -> Option<Validity> {
-    let mut read: Vec<_> = certificates.iter().filter_map(|der| read(der)).collect();
+fn first_due(all: &[CertificateDer<'_>]) -> Option<Validity> {
+    let mut read: Vec<_> = all.iter().filter_map(|der| read(der)).collect();
     read.sort_by_key(|(_, dates)| dates.expiry);
     let mut last = BTreeMap::new();
     last.extend(read);
@@ -55,4 +55,23 @@ fn read(der: &[u8]) -> Option<(Vec<u8>, Validity)> {
         owner,
         Validity { start: start.to_unix_duration().as_secs(), expiry: expiry.to_unix_duration().as_secs() },
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine as _;
+
+    use super::*;
+
+    #[test]
+    fn trusted_certificates_have_dates_in_every_form_of_their_file() -> Result<(), rcgen::Error> {
+        let der = rcgen::generate_simple_self_signed(["ca".to_owned()])?.cert.der().to_vec();
+        let text = base64::engine::general_purpose::STANDARD.encode(&der);
+        let marked = format!("\u{feff}-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n");
+        for trusted in [&der, marked.as_bytes()] {
+            let dates = Used { server: &[], client: &[], trusted }.dates();
+            assert!(matches!(dates[..], [("trusted", _)]), "{dates:?}");
+        }
+        Ok(())
+    }
 }
