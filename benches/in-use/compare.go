@@ -26,6 +26,7 @@ type benchmark struct {
 	quick, floor                           bool
 	duration                               time.Duration
 	modestRate, largeKeys, largeValueBytes int
+	podMegabytes, nodes                    int
 	// The running round, from 0.
 	round   int
 	results results
@@ -42,6 +43,8 @@ func compare(ctx context.Context, arguments []string) error {
 	flags.IntVar(&b.modestRate, "modest-rate", 400, "`calls` per second of the client that measures latency")
 	flags.IntVar(&b.largeKeys, "large-keys", 1_000_000, "`number` of keys in the large store")
 	flags.IntVar(&b.largeValueBytes, "large-value", smallValueBytes, "`bytes` of each value in the large store")
+	flags.IntVar(&b.podMegabytes, "pod-megabytes", 1000, "`size` of all pods in the rows of Kubernetes")
+	flags.IntVar(&b.nodes, "nodes", 2000, "`number` of nodes in the row kubernetes/store")
 	flags.StringVar(&b.backupTo, "backup-to", "", "`folder` for the uploads of the row backup (default: beside the data)")
 	jsonFile := flags.String("json-file", "", "`file` that gets the figures of each round")
 	rounds := flags.Int("rounds", 0, "`number` of rounds (default 3)")
@@ -51,8 +54,8 @@ func compare(ctx context.Context, arguments []string) error {
 	if err := b.parse(flags, arguments); err != nil {
 		return err
 	}
-	if *rounds < 0 || *seconds < 0 || b.modestRate < 1 {
-		return errors.New("--rounds, --seconds and --modest-rate must be positive")
+	if *rounds < 0 || *seconds < 0 || min(b.modestRate, b.podMegabytes, b.nodes) < 1 {
+		return errors.New("--rounds, --seconds, --modest-rate, --pod-megabytes and --nodes must be positive")
 	}
 	if b.scaled(b.largeKeys) < 100 || b.largeValueBytes < 1 {
 		return errors.New("--large-value must be positive, and --large-keys at least 100 (2500 with --quick)")
@@ -174,7 +177,7 @@ func (b *benchmark) clusterConfig(system system, on stage) (config clusterConfig
 			flags = append(flags, "--snapshot-count", "10", "--snapshot-catchup-entries", "10")
 		}
 		// Otherwise etcd refuses to change its members for five seconds after a connection between them was made.
-		if on.forJoining {
+		if on.forJoining || on.large {
 			flags = append(flags, "--strict-reconfig-check=false")
 		}
 		config = clusterConfig{system: system, binary: filepath.Join(b.etcd, "etcd"), flags: flags, parent: b.data}

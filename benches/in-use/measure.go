@@ -24,7 +24,7 @@ func (b *benchmark) measure(ctx context.Context, s *store, r row) (result figure
 	} else {
 		result, err = b.measureLoad(ctx, s, r)
 	}
-	if err != nil || r.kind == upkeepRow || r.kind == failoverRow || r.kind == badDayRow {
+	if err != nil || r.kind == upkeepRow || r.kind == failoverRow || r.kind >= badDayRow {
 		return result, err
 	}
 	termAfter, err := s.findLeader(ctx)

@@ -59,7 +59,10 @@ const (
 	upkeepRow
 	failoverRow
 	backupRow
+	// From here on, an election does not fail the row.
 	badDayRow
+	kubernetesRow
+	nodesHeldRow
 )
 
 type connector func(context.Context, *store) (load, error)
@@ -137,6 +140,7 @@ func (b *benchmark) rows() []row {
 	b.addExtremeRows(&rows)
 	b.addOperationRows(&rows)
 	b.addBadDayRows(&rows)
+	b.addKubernetesRows(&rows)
 	return rows
 }
 
@@ -244,13 +248,14 @@ func (b *benchmark) addOperationRows(rows *rowList) {
 }
 
 // choose returns the rows whose id contains one of the texts, which are separated by commas.
-// The rows of a bad day need a text that begins with its prefix.
+// A row GROUP/NAME needs a text that begins with its group.
 func choose(rows []row, texts string) ([]row, error) {
 	wanted := map[string]bool{}
 	for text := range strings.SplitSeq(texts, ",") {
 		found := false
 		for _, r := range rows {
-			if strings.Contains(r.id, text) && (r.kind != badDayRow || strings.HasPrefix(text, badDayPrefix)) {
+			group, _, isInGroup := strings.Cut(r.id, "/")
+			if strings.Contains(r.id, text) && (!isInGroup || strings.HasPrefix(text, group)) {
 				wanted[r.id], found = true, true
 			}
 		}

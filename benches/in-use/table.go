@@ -30,10 +30,16 @@ const (
 	afterKillSeconds
 	handOverMilliseconds
 	killMilliseconds
+	fillSeconds
+	backupSeconds
+	volumeMebibytes
+	anonymousMebibytes
+	sentMebibytes
 	speedPercent
 	// From here on, 0 is a result.
 	worstSpeedPercent
 	growthMebibytes
+	nodesHeld
 	failedPercent
 	slowPercent
 	// From here on, the tables show the worst round, because these should never happen.
@@ -50,8 +56,9 @@ var headings = [figureCount]string{
 	"All members, MiB", "Largest member, MiB",
 	"Snapshot to a file, s", "Compaction, s", "Restart after a stop, s", "Restart after a kill, s",
 	"Pause at a hand-over, ms", "Pause when the leader is killed, ms",
+	"Filling, s", "Backup, s", "Volume, MiB", "Anonymous memory, MiB", "Sent to the new member, MiB",
 	"Writers' speed, %", "In the worst second, %",
-	"Growth of a member, MiB", "Failed calls, %", "Calls over 250 ms, %",
+	"Growth of a member, MiB", "Nodes held", "Failed calls, %", "Calls over 250 ms, %",
 	"Failed calls", "Failed heavy calls", "Lost leases", "Elections",
 }
 
@@ -120,7 +127,10 @@ func (all results) tables(rows []row) string {
 		all.table(rows, []rowKind{busyJoinRow}, joinSeconds, speedPercent, worstSpeedPercent) +
 		all.table(rows, []rowKind{backupRow}, speedPercent) +
 		all.table(rows, []rowKind{badDayRow}, p99, failedPercent, slowPercent, callsPerSecond, growthMebibytes,
-			failedCalls, failedHeavyCalls, lostLeases, elections)
+			failedCalls, failedHeavyCalls, lostLeases, elections) +
+		all.table(rows, []rowKind{kubernetesRow}, fillSeconds, p50, p99, failedCalls, cpuMicroseconds, volumeMebibytes,
+			anonymousMebibytes, afterKillSeconds, backupSeconds, joinSeconds, sentMebibytes) +
+		all.table(rows, []rowKind{nodesHeldRow}, nodesHeld)
 }
 
 // json returns the figures of each round by row and system. It omits those that are 0.

@@ -47,16 +47,31 @@ func residentBytes(pid int) (float64, error) {
 	return float64(resident * os.Getpagesize()), err
 }
 
-// peakBytes returns the highest resident memory of a process since the last call, or since its start.
-func peakBytes(pid int) (bytes float64, err error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+// numberAfter returns the number that follows a label in a file.
+func numberAfter(path, label string) (number float64, err error) {
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return 0, err
 	}
-	_, peak, _ := strings.Cut(string(status), "VmHWM:")
-	_, err = fmt.Sscan(peak, &bytes)
+	_, rest, _ := strings.Cut(string(text), label)
+	_, err = fmt.Sscan(rest, &number)
+	return number, err
+}
+
+// anonymousBytes returns the resident memory of a process without mapped files, which the system can evict.
+func anonymousBytes(pid int) (float64, error) {
+	kibibytes, err := numberAfter(fmt.Sprintf("/proc/%d/status", pid), "RssAnon:")
+	return kibibytes * 1024, err
+}
+
+// loopbackBytes returns what all processes have sent over the loopback interface.
+func loopbackBytes() (float64, error) { return numberAfter("/proc/net/dev", " lo:") }
+
+// peakBytes returns the highest resident memory of a process since the last call, or since its start.
+func peakBytes(pid int) (float64, error) {
+	kibibytes, err := numberAfter(fmt.Sprintf("/proc/%d/status", pid), "VmHWM:")
 	// proc(5) defines the number that resets the peak.
-	return bytes * 1024, errors.Join(err, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0))
+	return kibibytes * 1024, errors.Join(err, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0))
 }
 
 // writtenBytes syncs the file system of a folder, and returns what its disk has written so far, or 0 if that is
