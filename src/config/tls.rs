@@ -34,9 +34,7 @@ pub(super) fn validate(
     tls.validate().map_err(|what| format!("TLS between members: {what}"))?;
     let shows_files = matches!(tls.identity, Identity::Files(_));
     if shows_files && !tls.demands_certificates && !matches!(cluster, Cluster::Initial(_)) {
-        return Err(
-            "TLS between members: require certificates, and set the file of the trusted authority".into()
-        );
+        return Err("TLS between members: require certificates, and set the file of the trusted CA".into());
     }
     if *any_name && !tls.demands_certificates {
         return Err("TLS between members: without name verification, require certificates".into());

@@ -1,5 +1,5 @@
 # Lets cert-manager (https://cert-manager.io) create and renew the Secrets of the overlay `tls`. Each has its
-# own certificate authority, so a client's certificate never opens a peer port.
+# own CA, so a client's certificate never opens a peer port.
 #
 # Replace `default` in the names with your namespace, and cluster.local with your cluster domain. If your
 # overlay sets `namePrefix` or `nameSuffix`, change the names of the Services in `dnsNames` accordingly. To add a

@@ -2,10 +2,10 @@
 # ca.crt:
 #
 # - setstone-client-tls: certificate for the names that clients use (setstone, setstone.NAMESPACE.svc,
-#   localhost and 127.0.0.1 for `kubectl exec`) and for those of the pods. ca.crt holds the authorities of the
+#   localhost and 127.0.0.1 for `kubectl exec`) and for those of the pods. ca.crt holds the CAs of the
 #   clients' certificates.
 # - setstone-peer-tls: certificate for the names of the pods, *.setstone-peers.NAMESPACE.svc.CLUSTER-DOMAIN.
-#   ca.crt holds only the authority of the pods.
+#   ca.crt holds only the CA of the pods.
 #
 # Pods use new certificates without a restart when the Secrets change. The admin port, which the probes use,
 # stays plain HTTP.

@@ -66,7 +66,7 @@ impl Certificates {
             let what = match usage.as_str() {
                 "server" => "the certificate",
                 "client" => "the client certificate",
-                "server_chain" | "client_chain" => "an authority in the chain",
+                "server_chain" | "client_chain" => "a CA in the chain",
                 _ => "a trusted certificate",
             };
             let when = match dates.expiry.checked_sub(now) {

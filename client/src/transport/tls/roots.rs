@@ -14,12 +14,9 @@ pub(super) fn system() -> Result<Vec<Trusted>, String> {
     let store: Vec<_> = found.certs.into_iter().filter_map(|der| Trusted::new(der).ok()).collect();
     if store.is_empty() {
         let why: Vec<String> = found.errors.iter().map(ToString::to_string).collect();
-        return Err(format!(
-            "the operating system has no trusted authorities; set a CA file. {}",
-            why.join("; ")
-        )
-        .trim()
-        .into());
+        return Err(format!("the operating system has no trusted CAs; set a CA file. {}", why.join("; "))
+            .trim()
+            .into());
     }
     Ok(store)
 }

@@ -59,7 +59,7 @@ impl Tls {
     /// With a sentence for the operator.
     pub fn validate(&self) -> Result<(), String> {
         if self.demands_certificates && self.trusted_ca.is_none() {
-            return Err("certificates are required, but no CA file says which authorities are trusted".into());
+            return Err("certificates are required, but no CA file says which CAs are trusted".into());
         }
         if self.crl.is_some() && !self.demands_certificates {
             return Err("a revocation list has no effect unless certificates are required".into());
@@ -91,7 +91,7 @@ mod tests {
         let mutual = Tls { trusted_ca: Some("ca".into()), demands_certificates: true, ..plain.clone() };
         assert_eq!(mutual.validate(), Ok(()));
         for (wrong, said) in [
-            (Tls { trusted_ca: None, ..mutual.clone() }, "which authorities"),
+            (Tls { trusted_ca: None, ..mutual.clone() }, "which CAs"),
             (Tls { crl: Some("x".into()), ..plain.clone() }, "revocation list"),
             (Tls { allowed: Allowed::Hosts(vec!["a".into()]), ..plain.clone() }, "only some"),
             (Tls::with(Identity::SelfSigned { validity: Duration::from_secs(1) }), "valid for 1s"),
