@@ -208,7 +208,7 @@ fn what_is_wrong_is_named_with_its_place_and_value() {
         (
             &["--peer-cert-file", "c", "--peer-key-file", "k"],
             &[],
-            "TLS between members: require certificates, and set the file of the trusted authority",
+            "TLS between members: require certificates, and set the file of the trusted CA",
         ),
         (
             &["--tls-min-version", "TLS1.1", "--auto-tls"],
@@ -337,7 +337,7 @@ fn tls_is_named_as_etcds() {
     let peer = ["--peer-cert-file", "c", "--peer-key-file", "k", "--peer-trusted-ca-file", "ca"];
     let tls = config(&peer, &[]).peer_tls.unwrap();
     assert!(tls.tls.demands_certificates && !tls.any_name);
-    assert!(refusal(&["--auto-tls", "--client-cert-auth"], &[]).contains("which authorities are trusted"));
+    assert!(refusal(&["--auto-tls", "--client-cert-auth"], &[]).contains("which CAs are trusted"));
     let auto = config(&["--auto-tls", "--peer-auto-tls"], &[]);
     let validity = crate::core::limits::SELF_SIGNED_VALIDITY;
     assert_eq!(auto.client_tls.unwrap().identity, Identity::SelfSigned { validity });

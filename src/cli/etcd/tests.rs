@@ -528,10 +528,7 @@ fn what_does_not_go_together_about_tls_is_refused() {
             "the peer URL http://b:2 is not https",
         ),
         (vec!["--initial-advertise-peer-urls=https://a:1"], "the peer URL https://a:1 is not http"),
-        (
-            [&SECURE_CLIENTS[..], &certificate, &["--client-cert-auth"]].concat(),
-            "which authorities are trusted",
-        ),
+        ([&SECURE_CLIENTS[..], &certificate, &["--client-cert-auth"]].concat(), "which CAs are trusted"),
     ] {
         let error = refusal(&of);
         assert!(error.contains(said), "{of:?}: {error}");

@@ -179,7 +179,7 @@ async fn files_that_are_no_certificates_are_refused_at_the_start() {
             Tls { identity: setstone::transport::tls::Identity::Files(mismatched), ..good.clone() },
             "other.key: ",
         ),
-        (Tls { trusted_ca: None, ..good }, "which authorities are trusted"),
+        (Tls { trusted_ca: None, ..good }, "which CAs are trusted"),
     ];
     for (tls, said) in wrong {
         let config = Config { client_tls: Some(tls), ..Config::in_memory("alone") };

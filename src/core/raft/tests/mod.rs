@@ -28,4 +28,4 @@ mod seeds;
 mod slow_ground;
 mod snapshots;
 mod suite;
-mod timelines;
+mod timelines_tests;
