@@ -188,7 +188,7 @@ async fn a_cluster_that_comes_back_empty_does_not_count_as_opened() {
     let (sides, empty) = (Sides::start(&etcd_directory()).await, member().await);
     let command = sides.stuck_cut_over(&["--timeout", "2s"]).await;
     sides.to.redirect(empty.addresses().client);
-    command.ends(1, "it has lost its content. The etcd accepts writes again").await;
+    command.ends(1, "again with an empty cluster. The etcd accepts writes again").await;
     assert!(accepts_writes(&sides.theirs).await);
     empty.shutdown().await;
     sides.node.shutdown().await;

@@ -1,4 +1,4 @@
-//! Compares three embedded members of Setstone with three of hiqlite. `docs/performance.md` has the method.
+//! Compares three embedded members of Setstone with three of hiqlite. `README.md` has the method.
 //!
 //! The program runs the [`round`]s, and starts itself as each [`member`] of a [`cluster`]. A member embeds a
 //! [`store`] and generates the [`load`]. The program then prints the [`report`].
