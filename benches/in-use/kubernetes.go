@@ -108,7 +108,8 @@ func (b *benchmark) measureNodesHeld(ctx context.Context, s *store, plane *contr
 				failure = err
 			}
 			holds := err == nil && writes.Failed == 0
-			logf("%s holds %d nodes for %v: %t", s.system, nodes, duration, holds)
+			logf("%s holds %d nodes for %v: %t (%d writes, %d failed, p50 %.0f ms)",
+				s.system, nodes, duration, holds, writes.Calls, writes.Failed, writes.P50)
 			return holds
 		}
 	}
