@@ -75,6 +75,7 @@ impl Client for Observed {
         let delayed = single.then(move |item| {
             let delay = Duration::from_millis(if is_slow.load(Ordering::Relaxed) { 500 } else { 0 });
             async move {
+                // This is the slow link, and no wait: changes must keep arriving while the view falls behind.
                 tokio::time::sleep(delay).await;
                 item
             }

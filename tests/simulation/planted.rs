@@ -37,6 +37,7 @@ const FOUND: [(Bug, u64, &str); 51] = [
     (Bug::NoReadIndex, 0, "STALE"),
     (Bug::NoWaitForApply, 11, "STALE"),
     (Bug::ForgetBoot, 20, "is lost"),
+    // A write that was reported as refused takes effect, so no call explains its revision.
     (Bug::UnknownIsRefused, 0, "nobody can have done that"),
     (Bug::IgnoreOrdinal, 140, "a disk that is not its own"),
     (Bug::AcceptForeignMessage, 40, "follower log reversion"),
