@@ -17,7 +17,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Everyone may import these.
-const LEAVES: [&str; 7] = ["env", "limits", "budget", "error", "metrics", "identity", "status"];
+const LEAVES: [&str; 9] =
+    ["env", "limits", "budget", "error", "metrics", "identity", "status", "compression", "sha256"];
 
 /// What each part may import beside the leaves.
 type Allowed = BTreeMap<&'static str, Vec<&'static str>>;
@@ -51,6 +52,8 @@ fn allowed() -> Allowed {
         ("error", vec![]),
         ("status", vec![]),
         ("budget", vec![]),
+        ("compression", vec![]),
+        ("sha256", vec![]),
         ("metrics", vec![]),
         ("identity", vec![]),
         ("proto", vec![]),

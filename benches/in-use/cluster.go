@@ -56,9 +56,7 @@ type member struct {
 	// Addresses. Other members dial peer, which is a relay's address if it differs from peerListen.
 	client, metrics, peer, peerListen string
 	// Folder of the cgroup in which the member starts, or empty.
-	cgroup string
-	// Whether the member gets the processor only while no other process wants it.
-	idle    bool
+	cgroup  string
 	process *os.Process
 	// Closed when the process has ended; exit then says how.
 	ended chan struct{}
@@ -178,9 +176,6 @@ func (c *cluster) commandLine(m *member) []string {
 // start starts the process of a member.
 func (c *cluster) start(m *member, flags ...string) error {
 	line := append(c.commandLine(m), flags...)
-	if m.idle {
-		line = append([]string{"chrt", "--idle", "0"}, line...)
-	}
 	if m.cgroup != "" {
 		// The member must be in its cgroup before it reads a file or its limit.
 		line = append([]string{"sh", "-c", `echo $$ > "$0/cgroup.procs" && exec "$@"`, m.cgroup}, line...)

@@ -44,7 +44,7 @@ func compare(ctx context.Context, arguments []string) error {
 	flags.IntVar(&b.largeKeys, "large-keys", 1_000_000, "`number` of keys in the large store")
 	flags.IntVar(&b.largeValueBytes, "large-value", smallValueBytes, "`bytes` of each value in the large store")
 	flags.IntVar(&b.podMegabytes, "pod-megabytes", 1000, "`size` of all pods in the rows of Kubernetes")
-	flags.IntVar(&b.nodes, "nodes", 2000, "`number` of nodes in the row kubernetes/store")
+	flags.IntVar(&b.nodes, "nodes", 2000, "`number` of nodes in the rows kubernetes/store and kubernetes/upkeep")
 	flags.StringVar(&b.backupTo, "backup-to", "", "`folder` for the uploads of the row backup (default: beside the data)")
 	jsonFile := flags.String("json-file", "", "`file` that gets the figures of each round")
 	rounds := flags.Int("rounds", 0, "`number` of rounds (default 3)")
@@ -98,7 +98,7 @@ func (b *benchmark) runRounds(ctx context.Context, rows []row, rounds int) {
 	for b.round = range rounds {
 		for index, group := range sharingGroups(rows) {
 			systems := []system{etcdSystem, setstoneSystem}
-			if b.etcd == "" || group[0].kind == busyJoinRow || group[0].kind == backupRow {
+			if b.etcd == "" || slices.Contains([]rowKind{busyJoinRow, backupRow, busyUpkeepRow}, group[0].kind) {
 				systems = []system{setstoneSystem}
 			}
 			if (b.round+index)%2 == 1 {

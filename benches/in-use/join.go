@@ -83,8 +83,6 @@ func (b *benchmark) measureJoinUnderLoad(ctx context.Context, s *store) (result 
 		if _, err := s.empty(ctx, m); err != nil {
 			return err
 		}
-		// In use, the new member has a machine of its own.
-		m.idle = true
 		joined := make(chan error, 1)
 		go func() {
 			var err error

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 const kubernetesPrefix = "kubernetes"
@@ -15,9 +17,12 @@ const kubernetesPrefix = "kubernetes"
 // addKubernetesRows adds the rows of a large Kubernetes.
 func (b *benchmark) addKubernetesRows(rows *rowList) {
 	on, pods := stage{fresh: true, large: true, needsPeers: true}, b.scaled(b.podMegabytes*1_000_000/podBytes)
-	withPods := func(measure func(context.Context, *store, *controlPlane, *figures) error) measurement {
+	// The API servers call the first `members` members. The leader is the first.
+	withPods := func(members int, measure func(context.Context, *store, *controlPlane, *figures) error) measurement {
 		return func(ctx context.Context, s *store) (result figures, err error) {
-			plane, err := connectControlPlane(s.access, pods)
+			to := s.access
+			to.Endpoints = to.Endpoints[:members]
+			plane, err := connectControlPlane(to, pods)
 			if err != nil {
 				return result, err
 			}
@@ -29,9 +34,12 @@ func (b *benchmark) addKubernetesRows(rows *rowList) {
 		}
 	}
 	stored := fmt.Sprintf("%s pods of 12 KB", grouped(float64(pods)))
-	rows.addMeasured(kubernetesPrefix+"/store", kubernetesRow, on, withPods(b.measureKubernetes),
+	rows.addMeasured(kubernetesPrefix+"/store", kubernetesRow, on, withPods(memberCount, b.measureKubernetes),
 		fmt.Sprintf("%s, and the writes of %s nodes", stored, grouped(float64(b.scaled(b.nodes)))))
-	rows.addMeasured(kubernetesPrefix+"/nodes-held", nodesHeldRow, on, withPods(b.measureNodesHeld), stored)
+	rows.addMeasured(kubernetesPrefix+"/nodes-held", nodesHeldRow, on, withPods(memberCount, b.measureNodesHeld), stored)
+	on.limitBytes = 2 << 30
+	rows.addMeasured(kubernetesPrefix+"/upkeep", busyUpkeepRow, on, withPods(memberCount-1, b.measureBusyUpkeep),
+		stored+", as much history, and 2 GiB of memory")
 }
 
 // measureKubernetes lets the nodes write for a minute. Then it restarts a follower, saves its backup, and replaces it.
@@ -56,29 +64,92 @@ func (b *benchmark) measureKubernetes(ctx context.Context, s *store, plane *cont
 	result[p50], result[p99], result[failedCalls] = writes.P50, writes.P99, float64(writes.Failed)
 	result[cpuMicroseconds] = float64((after - before).Microseconds()) / float64(writes.Calls)
 	result[anonymousMebibytes], result[volumeMebibytes] = slices.Max(memory), volume/(1<<20)
-	return s.measureFollower(ctx, s.memberAt(s.access.Endpoints[1]), result)
+	follower := s.memberAt(s.access.Endpoints[1])
+	return inTurn(ctx, follower, result, s.measureRestart, s.measureBackup, s.measureReplacement)
 }
 
-func (c *cluster) measureFollower(ctx context.Context, m *member, result *figures) (err error) {
-	m.end(syscall.SIGKILL)
-	if result[afterKillSeconds], err = c.startAgain(ctx, m); err != nil {
+// measureBusyUpkeep writes every pod again. While the nodes write, it then restarts and replaces a follower that no API
+// server calls, compacts the history, and saves a backup.
+func (b *benchmark) measureBusyUpkeep(ctx context.Context, s *store, plane *controlPlane, result *figures) error {
+	again, err := timed(ctx, largeStepTimeout, plane.createPods)
+	if err != nil {
 		return err
 	}
-	result[backupSeconds], err = timed(ctx, largeStepTimeout, func(ctx context.Context) error {
-		client, err := c.access.connect(m.client)
-		if err != nil {
+	result[fillSeconds] += again
+	term, termErr := s.awaitLeader(ctx)
+	volume, volumeErr := diskBytes(s.dataFolder(s.members[0]))
+	if err := errors.Join(termErr, volumeErr, s.settle(ctx)); err != nil {
+		return err
+	}
+	called := plane.clients[0].Endpoints()
+	follower := s.members[slices.IndexFunc(s.members, func(m *member) bool { return !slices.Contains(called, m.client) })]
+	writes, err := plane.run(ctx, trial{nodes: b.scaled(b.nodes), duration: largeStepTimeout, beside: func(ctx context.Context) error {
+		return inTurn(ctx, follower, result, s.measureRestart, s.measureReplacement, s.measureCompaction, s.measureBackup)
+	}})
+	if err != nil {
+		return err
+	}
+	lastTerm, termErr := s.awaitLeader(ctx)
+	memory, memoryErr := s.mebibytes(anonymousBytes)
+	if err := errors.Join(termErr, memoryErr); err != nil {
+		return err
+	}
+	result[p99], result[failedCalls], result[elections] = writes.P99, float64(writes.Failed), float64(lastTerm-term)
+	result[anonymousMebibytes], result[volumeMebibytes] = slices.Max(memory), volume/(1<<20)
+	return nil
+}
+
+// inTurn does some things to a follower, and stops at the first failure.
+func inTurn(ctx context.Context, m *member, result *figures, steps ...func(context.Context, *member, *figures) error) error {
+	for _, step := range steps {
+		if err := step(ctx, m, result); err != nil {
 			return err
 		}
-		defer client.Close()
+		logf("so far: %v", result)
+	}
+	return nil
+}
+
+func (c *cluster) measureRestart(ctx context.Context, m *member, result *figures) (err error) {
+	m.end(syscall.SIGKILL)
+	result[afterKillSeconds], err = c.startAgain(ctx, m)
+	return errors.Join(err, c.connectAdmin())
+}
+
+// timedAt returns the seconds that a call to one member takes.
+func (c *cluster) timedAt(ctx context.Context, m *member, call func(context.Context, *clientv3.Client) error) (float64, error) {
+	client, err := c.access.connect(m.client)
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	return timed(ctx, largeStepTimeout, func(ctx context.Context) error { return call(ctx, client) })
+}
+
+func (c *cluster) measureBackup(ctx context.Context, m *member, result *figures) (err error) {
+	result[backupSeconds], err = c.timedAt(ctx, m, func(ctx context.Context, client *clientv3.Client) error {
 		backup, err := client.SnapshotWithVersion(ctx)
 		if err != nil {
 			return err
 		}
 		return errors.Join(errorOf(io.Copy(io.Discard, backup.Snapshot)), backup.Snapshot.Close())
 	})
-	if err = errors.Join(err, c.connectAdmin()); err != nil {
-		return err
-	}
+	return err
+}
+
+// measureCompaction compacts all history, and waits until the member has removed it.
+func (c *cluster) measureCompaction(ctx context.Context, m *member, result *figures) (err error) {
+	result[compactionSeconds], err = c.timedAt(ctx, m, func(ctx context.Context, client *clientv3.Client) error {
+		now, err := client.Get(ctx, "/")
+		if err != nil {
+			return err
+		}
+		return errorOf(client.Compact(ctx, now.Header.Revision, clientv3.WithCompactPhysical()))
+	})
+	return err
+}
+
+func (c *cluster) measureReplacement(ctx context.Context, m *member, result *figures) error {
 	flags, err := c.empty(ctx, m)
 	if err != nil {
 		return err
@@ -87,7 +158,7 @@ func (c *cluster) measureFollower(ctx context.Context, m *member, result *figure
 	result[joinSeconds], err = c.startAgain(ctx, m, flags...)
 	after, afterErr := loopbackBytes()
 	result[sentMebibytes] = (after - before) / (1 << 20)
-	return errors.Join(err, beforeErr, afterErr)
+	return errors.Join(err, beforeErr, afterErr, c.connectAdmin())
 }
 
 // measureNodesHeld finds the largest number of nodes whose writes keep their p99 for five minutes.

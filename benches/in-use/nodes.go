@@ -128,6 +128,8 @@ type trial struct {
 	duration time.Duration
 	// Whether it ends as soon as the p99 cannot be held.
 	endsEarly bool
+	// Work that takes the place of the compactions. The trial ends with it.
+	beside func(context.Context) error
 }
 
 var errNotHeld = errors.New("too many writes were slow")
@@ -169,7 +171,14 @@ func (p *controlPlane) run(parent context.Context, t trial) (tally, error) {
 			}
 		})
 	}
-	tasks.Go(func() { failed.Add(p.compactEvery(lasting, t.duration/3)) })
+	tasks.Go(func() {
+		if t.beside == nil {
+			failed.Add(p.compactEvery(lasting, t.duration/3))
+		} else if err := t.beside(lasting); err != nil {
+			end(err)
+		}
+		stop()
+	})
 	tasks.Wait()
 	times, _ := record.take()
 	result := summarize(times)

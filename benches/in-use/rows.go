@@ -63,6 +63,7 @@ const (
 	badDayRow
 	kubernetesRow
 	nodesHeldRow
+	busyUpkeepRow
 )
 
 type connector func(context.Context, *store) (load, error)

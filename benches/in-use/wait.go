@@ -16,7 +16,7 @@ const (
 	// Time for a step that prepares a row, such as a start or a compaction.
 	stepTimeout = 2 * time.Minute
 	// The same in the large store, whose members may have to read or receive 10 GB.
-	largeStepTimeout = 15 * time.Minute
+	largeStepTimeout = time.Hour
 	pollInterval     = 20 * time.Millisecond
 )
 

@@ -52,6 +52,7 @@ pub(crate) struct MemberConfig {
     pub(crate) memory_limit: Option<fn() -> std::io::Result<Option<u64>>>,
     pub(crate) serve_when_slow: bool,
     pub(crate) compact_near_quota: bool,
+    pub(crate) compresses: bool,
     pub(crate) keeping: Keeping,
     pub(crate) seeding: Seeding,
     /// The client addresses that have no TLS, although the others have.
@@ -100,6 +101,7 @@ impl From<Config> for MemberConfig {
             memory_limit: None,
             serve_when_slow: false,
             compact_near_quota: false,
+            compresses: true,
             keeping: Keeping::default(),
             seeding: Seeding::default(),
             plain_clients: Vec::new(),

@@ -8,6 +8,7 @@
 //! * `wire`: header blocks and compressed messages; `transactions`: nested transactions
 //! * `large`: requests above etcd's default size
 //! * `backups`, `restore`, `restore_keys`: backups, and restores of them
+//! * `storage`: compression, and the cost of snapshots
 //! * `migrate`: the move of a live etcd
 //! * `quota`: compaction near the quota
 //! * `repair`: the scrub, and the repair of a damaged state
@@ -39,6 +40,7 @@ mod restore;
 #[cfg(feature = "cli")]
 mod restore_keys;
 mod slow;
+mod storage;
 mod time;
 mod traces;
 mod transactions;
@@ -67,6 +69,7 @@ pub use restore::*;
 pub(crate) use restore_keys::*;
 pub use setstone_client::limits::*;
 pub use slow::*;
+pub(crate) use storage::*;
 pub(crate) use time::*;
 pub use traces::*;
 pub(crate) use transactions::*;
@@ -161,8 +164,8 @@ pub const LOG_CACHE_BYTES: usize = 1 << 20;
 /// Size of a log segment file, in bytes. A larger write gets a segment of its own.
 pub const LOG_SEGMENT_BYTES: u64 = 16 << 20;
 /// Minimum size of the log after the last snapshot, in bytes, before the member makes another snapshot and
-/// truncates the log. The log must also be larger than the last snapshot, which limits write amplification to
-/// two.
+/// truncates the log. The log must also be larger than what the last snapshot has written, which limits write
+/// amplification to two.
 pub const LOG_BYTES_BEFORE_SNAPSHOT: u64 = 64 << 20;
 /// Number of entries before a snapshot that stay in the log, for a peer that is slow but healthy. They take
 /// no more space than the entries after the snapshot may.

@@ -20,6 +20,7 @@ macro_rules! module_path {
 pub(crate) mod api;
 pub(crate) mod backups;
 pub(crate) mod budget;
+pub(crate) mod compression;
 pub(crate) mod discovery;
 pub(crate) mod duties;
 pub(crate) mod env;
@@ -34,6 +35,7 @@ pub(crate) mod proto;
 pub(crate) mod raft;
 pub(crate) mod seams;
 pub(crate) mod settings;
+pub(crate) mod sha256;
 pub(crate) mod status;
 pub(crate) mod storage;
 pub(crate) mod traces;

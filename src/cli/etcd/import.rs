@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 
 use super::options::Options;
 use super::values::{self, Url};
@@ -19,6 +18,7 @@ use crate::core::env::Files as _;
 use crate::core::env::files::Open;
 use crate::core::env::real_files::RealFiles;
 use crate::core::limits;
+use crate::core::sha256::Sha256;
 use crate::core::storage::directory::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_STORE};
 use crate::core::storage::{read_small_file, replace_file};
 

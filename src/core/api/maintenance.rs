@@ -33,7 +33,6 @@ pub(super) fn status(api: &Context) -> Bytes {
         raft_term: header.raft_term,
         raft_applied_index: position.applied_index,
         errors,
-        // An engine that compresses can report more bytes in use than it has on disk.
         db_size_in_use: bytes(disk.state_in_use).min(size),
         is_learner: position.is_learner,
         storage_version: STORAGE_VERSION.into(),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
-use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::backup_turns::{Schedule, patience, rank};
@@ -22,6 +21,7 @@ use crate::core::limits;
 use crate::core::metrics::Metrics;
 use crate::core::raft::backup::Backup;
 use crate::core::raft::store::Store;
+use crate::core::sha256::Sha256;
 
 /// The member that makes backups.
 trait Member: Send + Sync {
@@ -348,7 +348,7 @@ impl Sum {
     }
 
     fn result(&self) -> (u64, [u8; 32]) {
-        (self.bytes, self.digest.clone().finalize().into())
+        (self.bytes, self.digest.clone().finalize())
     }
 }
 

@@ -28,7 +28,7 @@ struct Read {
 }
 
 /// Reads the changes after `tip` up to `to`, or as many as fill a piece. Returns `None` if some are gone. Blocks.
-fn read(machine: &Machine, tip: Tip, to: i64) -> Result<Option<Read>, Error> {
+fn read(machine: &Machine, tip: Tip, to: i64, compresses: bool) -> Result<Option<Read>, Error> {
     let mut read =
         Read { encoder: piece::Encoder::new(), to: tip.revision, mark: tip.mark, leases: BTreeSet::new() };
     while read.to < to && read.encoder.bytes() < limits::PIECE_BYTES {
@@ -42,7 +42,11 @@ fn read(machine: &Machine, tip: Tip, to: i64) -> Result<Option<Read>, Error> {
         }
         (read.to, read.mark) = (step.up_to, piece::mark(&changes, step.up_to));
         read.leases.extend(changes.iter().map(|change| change.lease).filter(|id| *id != 0));
-        read.encoder.add(&Piece { changes, ..Piece::default() });
+        if compresses {
+            read.encoder.add_compressed(changes);
+        } else {
+            read.encoder.add(&Piece { changes, ..Piece::default() });
+        }
     }
     Ok(Some(read))
 }
@@ -194,9 +198,9 @@ impl Tenure<'_> {
     async fn upload_batch(&self, tip: &mut Tip, mut batch: Batch) -> bool {
         let mut opening = tip.open(&batch);
         loop {
-            let (from, to) = (*tip, batch.sight.revision);
+            let (from, to, compresses) = (*tip, batch.sight.revision, self.member.consensus.compresses());
             // Before the empty piece goes up, so that compaction does not overtake the changes meanwhile.
-            let read = self.retry(|| self.blocking(move |machine| read(machine, from, to))).await;
+            let read = self.retry(|| self.blocking(move |machine| read(machine, from, to, compresses))).await;
             if let Some(read) = &read {
                 self.hold(read.to, batch.sight.at).await;
             }

@@ -215,6 +215,7 @@ impl Monitor {
             // Writes are refused anyway then, and the operator may need a backup most.
             floor: if low { 0 } else { floor },
             reclaimable: usage.reclaimable(),
+            is_watched: space.free < u64::MAX,
         });
         room.note_check(if low {
             u64::MAX

@@ -352,6 +352,11 @@ impl Files for SimulatedFiles {
         Ok(())
     }
 
+    fn is_linked(&self, file: &Path) -> io::Result<bool> {
+        let disk = self.disk.lock();
+        Ok(disk.count_names(disk.find(file)?, ROOT) > 1)
+    }
+
     fn hard_link(&self, file: &Path, link: &Path) -> io::Result<()> {
         let mut disk = self.disk.lock();
         let node = disk.find(file)?;

@@ -12,6 +12,7 @@ use super::auth::{AuthCommand, AuthEvent, TouchedAuth};
 use super::cluster::{ClusterCommand, Touched};
 use super::command::{Command, LogPosition, Request};
 use super::entry_run::EntryRun;
+use super::frames::Frames;
 use super::history::History;
 use super::lease::{Granted, LeaseCommand, TouchedLeases};
 use super::record;
@@ -35,7 +36,7 @@ pub(crate) struct EntryResult {
     /// Changes to write to the engine. Empty if any reply is [`Refusal::Unreadable`].
     pub(crate) changes: Changes,
     /// One event per changed key, in order of revisions. Keys and values are slices of the records in
-    /// `changes`.
+    /// `changes`, unless these hold them compressed.
     pub(crate) events: Vec<Event>,
     /// Events for the holders of tokens, in order.
     pub(crate) auth: Vec<AuthEvent>,
@@ -58,9 +59,22 @@ impl State {
         requests: &[Request],
         treatments: &[Treatment],
     ) -> EntryResult {
+        self.apply_with_frames(history, at, requests, treatments, &Frames::default())
+    }
+
+    /// Like [`Self::apply_entry`]. Stores the values that are in `frames` compressed.
+    pub(crate) fn apply_with_frames(
+        &mut self,
+        history: &dyn History,
+        at: LogPosition,
+        requests: &[Request],
+        treatments: &[Treatment],
+        frames: &Frames,
+    ) -> EntryResult {
         let allowance = limits::APPLY_READ_BYTES;
         let mut batch = EntryRun {
             engine: history,
+            frames,
             history: self.area.of(history),
             pending: Vec::with_capacity(requests.len()),
             subs: 0,
@@ -91,8 +105,8 @@ impl State {
         if applied.is_unreadable() {
             return applied;
         }
-        record::encode(&pending, &mut applied.changes.puts, &mut applied.events);
-        self.history_bytes += applied.changes.size();
+        let saved = record::encode(&pending, frames, &mut applied.changes.puts, &mut applied.events);
+        self.history_bytes += applied.changes.size() + saved;
         self.history_tally += pending.iter().map(Tally::of_change).sum();
         self.auth_tally += self.auth.tally_change(&auth);
         if self.compacted != compacted {
@@ -184,7 +198,13 @@ impl EntryRun<'_> {
     fn restore(&mut self, command: &RestoreCommand) -> Result<Outcome, Refusal> {
         if let RestoreCommand::Repeat(repeat) = command {
             self.repeat(repeat)?;
-        } else if self.state.restore(command, self.at.index, &mut self.restored, &mut self.touched)? {
+        } else if self.state.restore(
+            command,
+            self.frames,
+            self.at.index,
+            &mut self.restored,
+            &mut self.touched,
+        )? {
             // Drop what earlier commands of this entry did to the former content. No reader will see it.
             self.pending.clear();
             self.leases.clear();

@@ -155,7 +155,7 @@ impl State {
             return Ok(());
         }
         changes.deletes.push(Bytes::copy_from_slice(&key));
-        self.shrink(record::stored_bytes(value)?);
+        self.shrink(record::counted_bytes(value)?);
         if let (Kind::LargeHead, body) = sealed::open_unchecked(value)? {
             let parts = record::parts(record::large_head(body)?.0);
             let keys = (1..=parts).map(|part| Bytes::copy_from_slice(&layout::part_key(base, part)));

@@ -224,8 +224,8 @@ impl DigestReader {
             Some(&layout::RAFT) => {}
             Some(&layout::HISTORY) => {
                 let tally = self.history.entry(area).or_default();
-                self.records.read(&key, value, &mut |entry| {
-                    *tally += Tally::of_change(&entry);
+                self.records.read_stored(&key, value, &mut |stored| {
+                    *tally += Tally::of_stored(&stored);
                     Ok(())
                 })?;
             }

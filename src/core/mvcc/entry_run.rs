@@ -6,6 +6,7 @@ use super::area::AreaHistory;
 use super::auth::{AuthEvent, TouchedAuth};
 use super::cluster::Touched;
 use super::command::{DeleteRange, LogPosition, Put};
+use super::frames::Frames;
 use super::history::History;
 use super::index::Span;
 use super::lease::TouchedLeases;
@@ -25,6 +26,7 @@ const KEY_BUFFER_BYTES: usize = 64 << 10;
 pub(super) struct EntryRun<'a> {
     pub(super) state: &'a mut State,
     pub(super) engine: &'a dyn History,
+    pub(super) frames: &'a Frames,
     /// The area of the present content.
     pub(super) history: AreaHistory<'a>,
     pub(super) pending: Vec<Entry>,

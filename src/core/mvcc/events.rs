@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::history::History;
-use super::record::{Entry, Walk};
+use super::record::{self, Entry, Walk};
 use super::record_reader::{self, Reader};
 use super::refusal::Refusal;
 use super::sealed::{self, Damage, Kind};
@@ -27,7 +27,7 @@ enum Found {
 }
 
 /// Reads the events of the main revisions from `from` to `to` whose keys are `wanted`. Stops after a whole
-/// revision once `bytes` bytes of records were read.
+/// revision once `bytes` bytes of records, counted with raw values, were read.
 ///
 /// `history` is that of the area in [`State::area`]. The result is valid only if no compaction above `from`
 /// was applied before the call returned. The caller checks [`State::compacted`] afterwards.
@@ -60,7 +60,8 @@ pub fn read_events(
             cut = true;
             return ControlFlow::Break(());
         }
-        looked_at += value.len();
+        // Damage is reported below.
+        looked_at += value.len() + record::saved_bytes(&value).unwrap_or(0);
         match entries(base, &value, (from, to), wanted, &mut found) {
             Ok(main) => last = last.max(main),
             Err(error) => {
@@ -116,9 +117,9 @@ fn entries(
             break;
         }
         if last >= from {
-            let entry = raw.entry(value)?;
-            if wanted(&entry.key) {
-                found.push(Found::Entry(entry));
+            let stored = raw.stored(value)?;
+            if wanted(&stored.entry.key) {
+                found.push(Found::Entry(stored.into_entry()?));
             }
         }
     }

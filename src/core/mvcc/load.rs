@@ -20,7 +20,7 @@ use super::cluster::Cluster;
 use super::history::{History, HistoryError};
 use super::index_copy::IndexCopy;
 use super::lease::KeyLeases;
-use super::record::{self, Entry, Raw, Walk};
+use super::record::{self, Entry, Raw, Stored, Walk};
 use super::sealed::{self, Damage, Kind};
 use super::small::{self, Item};
 use super::state::{NEVER, Restoring, Staged};
@@ -225,7 +225,7 @@ impl Small {
         let view = area.of(history);
         scan(&view, &from, &[layout::HISTORY + 1], &mut |key, value| {
             loader.state.history_bytes += (key.len() + value.len()) as u64;
-            records.read(key, value, &mut |entry| loader.add(&entry))
+            records.read_stored(key, value, &mut |stored| loader.add(&stored))
         })?;
         records.finish().map_err(|(head, damage)| damaged(&layout::record_key(head), damage.into()))?;
         let Loader { mut state, last, key_leases } = loader;
@@ -282,6 +282,16 @@ impl HistoryReader {
         value: &Bytes,
         add: &mut dyn FnMut(Entry) -> Result<(), Reason>,
     ) -> Result<(), Reason> {
+        self.read_stored(key, value, &mut |stored| add(stored.into_entry()?))
+    }
+
+    /// Like [`Self::read`], but decompresses nothing.
+    pub(super) fn read_stored(
+        &mut self,
+        key: &Bytes,
+        value: &Bytes,
+        add: &mut dyn FnMut(Stored) -> Result<(), Reason>,
+    ) -> Result<(), Reason> {
         let (base, part) = layout::parse_history_key(key).ok_or(Damage::Key)?;
         let (kind, body) = sealed::open(key, value)?;
         match (kind, part) {
@@ -329,16 +339,16 @@ impl HistoryReader {
         if self.large.is_some() { Err(Damage::Part) } else { Ok(()) }
     }
 
-    fn finish_large(&mut self, add: &mut dyn FnMut(Entry) -> Result<(), Reason>) -> Result<(), Reason> {
+    fn finish_large(&mut self, add: &mut dyn FnMut(Stored) -> Result<(), Reason>) -> Result<(), Reason> {
         let Some(large) = self.large.take_if(|large| self.bytes.len() == large.total) else {
             return Ok(());
         };
         let whole = self.bytes.split().freeze();
-        let entry = Raw::new(large.head.main, &whole)?.entry(&whole)?;
-        if entry.revision != large.head {
-            return Err(Reason::Order { last: large.head, found: entry.revision });
+        let raw = Raw::new(large.head.main, &whole)?;
+        if raw.revision != large.head {
+            return Err(Reason::Order { last: large.head, found: raw.revision });
         }
-        add(entry)
+        add(raw.stored(&whole)?)
     }
 }
 
@@ -346,7 +356,7 @@ fn read_record(
     base: Revision,
     body: &[u8],
     value: &Bytes,
-    add: &mut dyn FnMut(Entry) -> Result<(), Reason>,
+    add: &mut dyn FnMut(Stored) -> Result<(), Reason>,
 ) -> Result<(), Reason> {
     let mut walk = Walk::new(base, body);
     let mut found = None;
@@ -355,7 +365,7 @@ fn read_record(
             return Err(Reason::Order { last: base, found: raw.revision });
         }
         found = Some(raw.revision);
-        add(raw.entry(value)?)?;
+        add(raw.stored(value)?)?;
     }
     found.map(drop).ok_or(Damage::Truncated.into())
 }
@@ -368,10 +378,12 @@ struct Loader {
 }
 
 impl Loader {
-    fn add(&mut self, entry: &Entry) -> Result<(), Reason> {
+    fn add(&mut self, stored: &Stored) -> Result<(), Reason> {
+        let entry = &stored.entry;
+        self.state.history_bytes += (stored.value_length() - entry.value.len()) as u64;
         let last = std::mem::replace(&mut self.last, entry.revision);
         self.key_leases.set(&entry.key, entry.lease);
-        self.state.history_tally += Tally::of_change(entry);
+        self.state.history_tally += Tally::of_stored(stored);
         self.state.learn(last, entry)
     }
 }

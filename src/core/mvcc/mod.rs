@@ -22,7 +22,7 @@
 //! | `refusal`, `alarm`, `reply` | reasons for refusals, raised alarms, and replies to commands |
 //! | `history` | port through which the state machine reads the engine, and the changes to write |
 //! | `layout`, `area` | keys in the engine; contents side by side, while one replaces the other |
-//! | `sealed`, `record`, `record_reader` | encoding of values in the engine, and reads of the history |
+//! | `sealed`, `frames`, `record`, `record_reader` | encoding of values in the engine, and reads of the history |
 //! | `sums`, `tally` | checksums of changes, and sums of checksums |
 //! | `lease` | granted leases, and the keys attached to them |
 //! | `auth` | users, roles, permissions and their checks |
@@ -74,6 +74,7 @@ mod entry_run;
 mod event_log;
 mod events;
 mod follow;
+mod frames;
 mod hash;
 pub mod history;
 mod index;
@@ -125,6 +126,7 @@ pub use area::{Area, AreaHistory};
 pub(crate) use command_reads::{Fill, has_spans, returns_pairs};
 pub(crate) use digest::{Digest, DigestReader};
 pub use events::{EventsRead, read_events};
+pub(crate) use frames::Frames;
 pub use hash::{HashForm, HashPlan};
 pub use history::{Changes, History, HistoryError};
 pub use index_copy::{CopiedItems, IndexCopy};

@@ -4,24 +4,31 @@
 //! * the main revision minus that of the record's key (varint);
 //! * the sub revision (varint);
 //! * flags (1 byte);
+//! * if the value is compressed: by how many bytes it has shrunk (varint), and the CRC32C of key and raw value
+//!   (4 bytes, little-endian);
 //! * for a put: the main revision minus the create revision (varint), the version (varint) and, if flagged,
 //!   the lease (8 bytes, little-endian);
 //! * the key length (varint), the key, and the value up to the end of the entry.
 //!
-//! The length alone is enough to skip an entry.
+//! The length alone is enough to skip an entry. An entry with a compressed value has a record of its own, so
+//! compaction never rewrites it.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
 
+use super::frames::Frames;
 use super::sealed::{Damage, HEADER, Kind, open_unchecked, seal, unsealed};
 use super::{Event, EventKind, KeyValue, Revision, layout};
-use crate::core::limits;
+use crate::core::{compression, limits};
 
 /// Length of the total-length field in the head of a large entry, in bytes.
 const TOTAL: usize = 4;
+/// Maximum length of the fields that only an entry with a compressed value has, in bytes.
+const COMPRESSED_BYTES: usize = 8;
 
 const TOMBSTONE: u8 = 1;
 const LEASED: u8 = 2;
+const COMPRESSED: u8 = 4;
 
 /// One change, as stored in a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +49,51 @@ pub struct Entry {
     pub value: Bytes,
 }
 
+/// What an entry states about its compressed value. Sizes and digests need no more of it.
+#[derive(Clone, Copy, Debug)]
+struct Compressed {
+    /// Length of the raw value minus that of its frame.
+    saved: usize,
+    /// See [`Entry::checksum`].
+    checksum: u32,
+}
+
+/// An entry as its record holds it.
+#[derive(Debug)]
+pub(super) struct Stored {
+    /// The entry. Its value may be a frame.
+    pub(super) entry: Entry,
+    compressed: Option<Compressed>,
+}
+
+impl Stored {
+    /// Returns the length of the raw value in bytes.
+    pub(super) fn value_length(&self) -> usize {
+        self.entry.value.len() + self.compressed.map_or(0, |compressed| compressed.saved)
+    }
+
+    /// Returns [`Entry::checksum`] of the raw entry.
+    pub(super) fn checksum(&self) -> u32 {
+        self.compressed.map_or_else(|| self.entry.checksum(), |compressed| compressed.checksum)
+    }
+
+    /// Returns the entry with its raw value.
+    pub(super) fn into_entry(self) -> Result<Entry, Damage> {
+        let Some(Compressed { checksum: found, .. }) = self.compressed else { return Ok(self.entry) };
+        let length = self.value_length();
+        let value = compression::decompress(&self.entry.value, length).filter(|value| value.len() == length);
+        let entry = Entry { value: value.ok_or(Damage::Truncated)?, ..self.entry };
+        let expected = entry.checksum();
+        if found == expected { Ok(entry) } else { Err(Damage::Checksum { expected, found }) }
+    }
+}
+
 impl Entry {
+    /// Returns the CRC32C of key and value.
+    pub(super) fn checksum(&self) -> u32 {
+        crc32c::crc32c_append(crc32c::crc32c(&self.key), &self.value)
+    }
+
     pub(super) fn into_kv(self) -> KeyValue {
         KeyValue {
             key: self.key,
@@ -70,14 +121,18 @@ impl Entry {
         length
     }
 
-    fn write(&self, base: i64, out: &mut BytesMut) {
+    fn write(&self, base: i64, compressed: Option<Compressed>, out: &mut BytesMut) {
         encode_varint(unsigned(self.revision.main - base), out);
         encode_varint(unsigned(self.revision.sub), out);
         let lease = if self.lease == 0 { 0 } else { LEASED };
         if self.tombstone {
             out.put_u8(TOMBSTONE);
         } else {
-            out.put_u8(lease);
+            out.put_u8(lease | compressed.map_or(0, |_| COMPRESSED));
+            if let Some(Compressed { saved, checksum }) = compressed {
+                encode_varint(saved as u64, out);
+                out.put_u32_le(checksum);
+            }
             encode_varint(unsigned(self.revision.main - self.create), out);
             encode_varint(unsigned(self.version), out);
             if lease != 0 {
@@ -112,15 +167,26 @@ impl Entry {
 
 /// Encodes `entries`, which are in ascending order, into records. A record with several entries has at most
 /// [`limits::RECORD_GATHER_BYTES`] bytes, one with a single entry at most [`limits::RECORD_BYTES`]. Larger
-/// entries are split into parts.
-pub(super) fn encode(entries: &[Entry], puts: &mut Vec<(Bytes, Bytes)>, events: &mut Vec<Event>) {
+/// entries are split into parts. A value that is in `frames` is stored compressed. Returns how many bytes that saves.
+pub(super) fn encode(
+    entries: &[Entry],
+    frames: &Frames,
+    puts: &mut Vec<(Bytes, Bytes)>,
+    events: &mut Vec<Event>,
+) -> u64 {
     events.reserve(entries.len());
-    let mut rest = entries;
-    while let Some(first) = rest.first() {
+    let frame_of = |entry: &Entry| frames.of(&entry.value).filter(|_| !entry.tombstone);
+    let (mut rest, mut saved) = (entries, 0);
+    while let Some((first, others)) = rest.split_first() {
+        if let Some(frame) = frame_of(first) {
+            saved += encode_compressed(first, frame, puts, events) as u64;
+            rest = others;
+            continue;
+        }
         let base = first.revision;
         let mut bytes = HEADER;
         let mut count = 0;
-        for entry in rest {
+        for entry in rest.iter().take_while(|entry| frame_of(entry).is_none()) {
             let length = entry.length(base.main);
             let next = bytes + encoded_len_varint(length as u64) + length;
             let room = if count == 0 { limits::RECORD_BYTES } else { limits::RECORD_GATHER_BYTES };
@@ -138,6 +204,34 @@ pub(super) fn encode(entries: &[Entry], puts: &mut Vec<(Bytes, Bytes)>, events: 
             encode_record(base, now, bytes, puts, events);
         }
     }
+    saved
+}
+
+/// Encodes an entry with `frame` in the place of its value. Returns how many bytes that saves.
+fn encode_compressed(
+    entry: &Entry,
+    frame: &Bytes,
+    puts: &mut Vec<(Bytes, Bytes)>,
+    events: &mut Vec<Event>,
+) -> usize {
+    let compressed =
+        Compressed { saved: entry.value.len().saturating_sub(frame.len()), checksum: entry.checksum() };
+    let stored = Entry { value: frame.clone(), ..entry.clone() };
+    let mut whole = BytesMut::with_capacity(stored.length(entry.revision.main) + COMPRESSED_BYTES);
+    stored.write(entry.revision.main, Some(compressed), &mut whole);
+    let bytes = HEADER + encoded_len_varint(whole.len() as u64) + whole.len();
+    if bytes <= limits::RECORD_BYTES {
+        let (key, mut out) = (layout::record_key(entry.revision), unsealed(Kind::Record, bytes));
+        encode_varint(whole.len() as u64, &mut out);
+        out.put_slice(&whole);
+        puts.push((Bytes::copy_from_slice(&key), seal(&key, out)));
+    } else {
+        split(entry.revision, &whole, puts);
+    }
+    // A slice would keep all of the log entry in memory.
+    let key = Bytes::copy_from_slice(&entry.key);
+    events.push(Event { kind: EventKind::Put, kv: Entry { key, ..entry.clone() }.into_kv() });
+    compressed.saved
 }
 
 fn encode_record(
@@ -164,25 +258,29 @@ pub(super) fn record(base: Revision, entries: &[Entry], bytes: usize) -> Bytes {
     let mut out = unsealed(Kind::Record, bytes);
     for entry in entries {
         encode_varint(entry.length(base.main) as u64, &mut out);
-        entry.write(base.main, &mut out);
+        entry.write(base.main, None, &mut out);
     }
     seal(&layout::record_key(base), out)
 }
 
 fn encode_large(entry: &Entry, puts: &mut Vec<(Bytes, Bytes)>, events: &mut Vec<Event>) {
     let mut whole = BytesMut::with_capacity(entry.length(entry.revision.main));
-    entry.write(entry.revision.main, &mut whole);
+    entry.write(entry.revision.main, None, &mut whole);
     let whole = whole.freeze();
     events.push(entry.event(&whole, whole.len()));
+    split(entry.revision, &whole, puts);
+}
 
+/// Splits the encoded entry of `revision` into a head and parts.
+fn split(revision: Revision, whole: &[u8], puts: &mut Vec<(Bytes, Bytes)>) {
     let (first, rest) = whole.split_at(whole.len().min(limits::RECORD_BYTES - HEADER - TOTAL));
-    let key = layout::record_key(entry.revision);
+    let key = layout::record_key(revision);
     let mut head = unsealed(Kind::LargeHead, limits::RECORD_BYTES);
     head.put_u32_le(u32::try_from(whole.len()).unwrap_or(u32::MAX));
     head.put_slice(first);
     puts.push((Bytes::copy_from_slice(&key), seal(&key, head)));
     for (part, body) in (1..).zip(rest.chunks(limits::RECORD_BYTES - HEADER)) {
-        let key = layout::part_key(entry.revision, part);
+        let key = layout::part_key(revision, part);
         let mut out = unsealed(Kind::LargePart, HEADER + body.len());
         out.put_slice(body);
         puts.push((Bytes::copy_from_slice(&key), seal(&key, out)));
@@ -195,9 +293,21 @@ pub(super) fn parts(total: usize) -> u32 {
     u32::try_from(rest.div_ceil(limits::RECORD_BYTES - HEADER)).unwrap_or(u32::MAX)
 }
 
-/// Returns the size of a record or large entry in the engine, with all keys and parts, in bytes.
-pub(super) fn stored_bytes(value: &[u8]) -> Result<usize, Damage> {
-    let mut bytes = layout::RECORD_KEY + value.len();
+/// Returns how many bytes compression has saved in a record, or in the large entry with this head.
+pub(super) fn saved_bytes(value: &[u8]) -> Result<usize, Damage> {
+    let first = match open_unchecked(value)? {
+        (Kind::Record, body) => Walk::new(Revision::default(), body).next()?,
+        (Kind::LargeHead, body) => Some(Raw::new(0, large_head(body)?.1)?),
+        (Kind::LargePart | Kind::Small, _) => None,
+    };
+    let Some(Raw { mut rest, .. }) = first else { return Ok(0) };
+    Ok(take_flags(&mut rest)?.1.map_or(0, |compressed| compressed.saved))
+}
+
+/// Returns what a record or large entry counts in the size of the history, in bytes: all its keys and parts, with raw
+/// values.
+pub(super) fn counted_bytes(value: &[u8]) -> Result<usize, Damage> {
+    let mut bytes = layout::RECORD_KEY + value.len() + saved_bytes(value)?;
     if let (Kind::LargeHead, body) = open_unchecked(value)? {
         let (total, first) = large_head(body)?;
         bytes += total - first.len() + parts(total) as usize * (layout::PART_KEY + HEADER);
@@ -257,16 +367,19 @@ impl<'a> Raw<'a> {
         Ok(Self { revision: Revision::new(main, i64::from(sub)), rest })
     }
 
-    /// Decodes the whole entry. Key and value are slices of `owner`, from which this was read.
+    /// Decodes the whole entry. The key, and a value that was not compressed, are slices of `owner`, from which this was
+    /// read.
     pub(super) fn entry(self, owner: &Bytes) -> Result<Entry, Damage> {
+        self.stored(owner)?.into_entry()
+    }
+
+    /// Like [`Self::entry`], but decompresses nothing.
+    pub(super) fn stored(self, owner: &Bytes) -> Result<Stored, Damage> {
         let mut rest = self.rest;
         let Revision { main, .. } = self.revision;
-        let flags = take_byte(&mut rest)?;
+        let (flags, compressed) = take_flags(&mut rest)?;
         let mut entry =
             Entry { revision: self.revision, tombstone: flags & TOMBSTONE != 0, ..Entry::default() };
-        if flags & !(TOMBSTONE | LEASED) != 0 || flags == TOMBSTONE | LEASED {
-            return Err(Damage::Number);
-        }
         if !entry.tombstone {
             let age = signed(take_varint(&mut rest)?)?;
             entry.create = main.checked_sub(age).filter(|create| *create > 0).ok_or(Damage::Number)?;
@@ -279,8 +392,25 @@ impl<'a> Raw<'a> {
         let length = take_varint(&mut rest)?;
         entry.key = owner.slice_ref(take(&mut rest, length)?);
         entry.value = owner.slice_ref(rest);
-        Ok(entry)
+        Ok(Stored { entry, compressed })
     }
+}
+
+fn take_flags(rest: &mut &[u8]) -> Result<(u8, Option<Compressed>), Damage> {
+    let flags = take_byte(rest)?;
+    if flags != TOMBSTONE && flags & !(LEASED | COMPRESSED) != 0 {
+        return Err(Damage::Number);
+    }
+    if flags & COMPRESSED == 0 {
+        return Ok((flags, None));
+    }
+    let saved = usize::try_from(take_varint(rest)?).ok().filter(|saved| *saved <= limits::LARGE_ENTRY_BYTES);
+    let (checksum, after) = rest.split_first_chunk().ok_or(Damage::Truncated)?;
+    *rest = after;
+    Ok((
+        flags,
+        Some(Compressed { saved: saved.ok_or(Damage::Number)?, checksum: u32::from_le_bytes(*checksum) }),
+    ))
 }
 
 fn unsigned(number: i64) -> u64 {

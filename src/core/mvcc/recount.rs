@@ -127,7 +127,7 @@ impl State {
                     recount.missing -= tally_of_place(&entry.key, entry.revision);
                 }
             }
-            recount.found.1 += record::stored_bytes(value)? as u64;
+            recount.found.1 += record::counted_bytes(value)? as u64;
             recount.cursor = record_reader::after(*base);
         }
         Ok(found.len())

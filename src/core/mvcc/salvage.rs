@@ -44,18 +44,19 @@ fn scan(
     result
 }
 
-/// Returns the entries that a record, or the head of a large entry, seems to hold. Its checksum is not looked at.
+/// Returns the entries that a record, or the head of a large entry, seems to hold, with their values as they are
+/// stored. Its checksum is not looked at.
 fn legible(key: &[u8], value: &Bytes) -> Vec<Entry> {
     let Some((base, None)) = layout::parse_history_key(key) else { return Vec::new() };
+    let entry = |raw: Raw<'_>| Some(raw.stored(value).ok()?.entry);
     match sealed::open_unchecked(value) {
         Ok((Kind::Record, body)) => {
             let mut walk = Walk::new(base, body);
-            std::iter::from_fn(|| walk.next().ok()?).filter_map(|raw| raw.entry(value).ok()).collect()
+            std::iter::from_fn(|| walk.next().ok()?).filter_map(entry).collect()
         }
         Ok((Kind::LargeHead, body)) => {
-            let entry =
-                record::large_head(body).and_then(|(_, first)| Raw::new(base.main, first)?.entry(value));
-            entry.into_iter().collect()
+            let raw = record::large_head(body).and_then(|(_, first)| Raw::new(base.main, first));
+            raw.into_iter().filter_map(entry).collect()
         }
         Ok((Kind::LargePart | Kind::Small, _)) | Err(_) => Vec::new(),
     }

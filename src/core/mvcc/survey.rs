@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::history::History;
 use super::index::Span;
-use super::record::{self, Entry, Raw};
+use super::record::{self, Entry, Raw, Walk};
 use super::refusal::Refusal;
 use super::sealed::{self, Kind};
 use super::{Revision, State, record_reader};
@@ -92,14 +92,14 @@ impl State {
         let history = self.area.of(history);
         let found = record_reader::next_records(&history, survey.cursor, survey.revision, records)?;
         for (base, value) in &found {
-            let entries = match head_of_large(*base, value) {
+            let entries = match only_entry(*base, value) {
                 Some(entry) => vec![entry],
                 None => record_reader::entries(&history, *base, value)?,
             };
             // The entries share the size of their record by their weights, without a remainder.
             let weight = |entry: &Entry| ENTRY_BYTES + (entry.key.len() + entry.value.len()) as u64;
             let mut weights: u64 = entries.iter().map(weight).sum();
-            let mut left = record::stored_bytes(value)? as u64;
+            let mut left = record::counted_bytes(value)? as u64;
             for entry in &entries {
                 let share = left * weight(entry) / weights;
                 (left, weights) = (left - share, weights - weight(entry));
@@ -121,10 +121,16 @@ impl State {
     }
 }
 
-/// Returns a large entry with only the beginning of its value, which saves reading its parts. Returns `None` for
-/// another record, and if the key does not end in the head.
-fn head_of_large(base: Revision, value: &Bytes) -> Option<Entry> {
-    let Ok((Kind::LargeHead, body)) = sealed::open_unchecked(value) else { return None };
-    let (_, first) = record::large_head(body).ok()?;
-    Raw::new(base.main, first).ok()?.entry(value).ok()
+/// Returns the entry of a record that has only one, without reading further parts of its value or decompressing it.
+/// Returns `None` for another record, and if the key of a large entry does not end in the head.
+fn only_entry(base: Revision, value: &Bytes) -> Option<Entry> {
+    let raw = match sealed::open_unchecked(value).ok()? {
+        (Kind::LargeHead, body) => Raw::new(base.main, record::large_head(body).ok()?.1).ok()?,
+        (Kind::Record, body) => {
+            let mut walk = Walk::new(base, body);
+            walk.next().ok()?.filter(|_| walk.rest().is_empty())?
+        }
+        (Kind::LargePart | Kind::Small, _) => return None,
+    };
+    Some(raw.stored(value).ok()?.entry)
 }

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::record::Entry;
+use super::record::{Entry, Stored};
 
 /// Number of some items, and the sum of their checksums.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -18,18 +18,33 @@ impl Tally {
     /// Returns the tally of one item with these numbers and byte strings.
     pub(super) fn of(numbers: &[i64], strings: &[&[u8]]) -> Self {
         let crc = strings.iter().fold(0, |crc, string| crc32c::crc32c_append(crc, string));
-        let lengths = strings.iter().map(|string| string.len() as u64);
+        Self::of_checksum(numbers, strings.iter().map(|string| string.len()), crc)
+    }
+
+    /// The same for strings with these lengths and this CRC32C.
+    fn of_checksum(numbers: &[i64], lengths: impl IntoIterator<Item = usize>, crc: u32) -> Self {
+        let lengths = lengths.into_iter().map(|length| length as u64);
         let numbers = numbers.iter().map(|number| *number as u64).chain(lengths);
         Self { count: 1, sum: numbers.fold(u64::from(crc), |sum, number| mix(sum) ^ number) }.mixed()
     }
 
     /// Returns the tally of one change, over the fields that a record stores.
     pub(super) fn of_change(entry: &Entry) -> Self {
-        let Entry { revision, tombstone, create, version, lease, ref key, ref value } = *entry;
+        Self::of_fields(entry, entry.value.len(), entry.checksum())
+    }
+
+    /// Returns the same as [`Self::of_change`], and decompresses nothing.
+    pub(super) fn of_stored(stored: &Stored) -> Self {
+        Self::of_fields(&stored.entry, stored.value_length(), stored.checksum())
+    }
+
+    fn of_fields(entry: &Entry, value_length: usize, crc: u32) -> Self {
+        let Entry { revision, tombstone, create, version, lease, ref key, .. } = *entry;
+        let lengths = [key.len(), value_length];
         if tombstone {
-            Self::of(&[revision.main, revision.sub], &[key, value])
+            Self::of_checksum(&[revision.main, revision.sub], lengths, crc)
         } else {
-            Self::of(&[revision.main, revision.sub, create, version, lease], &[key, value])
+            Self::of_checksum(&[revision.main, revision.sub, create, version, lease], lengths, crc)
         }
     }
 

@@ -365,7 +365,7 @@ impl Health {
             cluster: disk.cluster.to_string(),
             node: disk.node_id.to_string(),
             boot: disk.boot.number,
-            state_bytes: used.state,
+            state_bytes: self.gate.consensus().map_or(0, |consensus| consensus.machine().file_bytes()),
             log_bytes: used.log,
             snapshot_bytes: used.snapshots,
             free_bytes: self

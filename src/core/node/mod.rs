@@ -229,6 +229,7 @@ impl Instance {
             keeping: config.keeping,
             uploads: Arc::default(),
             compact_near_quota: config.compact_near_quota,
+            compresses: config.compresses,
             token_ttl: config.auth.token_ttl,
             root: auth::RootPassword::read(&config, &env).await?,
             metrics: metrics.clone(),

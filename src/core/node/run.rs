@@ -52,6 +52,7 @@ pub(super) struct Runner {
     pub(super) keeping: Keeping,
     pub(super) uploads: Arc<OnceLock<duties::Uploading>>,
     pub(super) compact_near_quota: bool,
+    pub(super) compresses: bool,
     pub(super) token_ttl: Duration,
     /// Password of the user `root`, if a new cluster begins with one.
     pub(super) root: Option<RootPassword>,
@@ -164,6 +165,9 @@ impl Runner {
             metrics: self.metrics.clone(),
         })
         .await?;
+        if self.compresses {
+            consensus.allow_compression();
+        }
         let surroundings = duties::Surroundings {
             places: Places::real(),
             clock: self.clock.clone(),
@@ -213,8 +217,10 @@ impl Runner {
             Some(root) => Some(root.hash().await?),
             None => None,
         };
-        let disk = self.disk.clone();
-        disk.clone().blocking(move || disk.plant(seed.as_deref(), root, &founding, founders)).await
+        let (disk, compresses) = (self.disk.clone(), self.compresses);
+        disk.clone()
+            .blocking(move || disk.plant(seed.as_deref(), root, &founding, founders, compresses))
+            .await
     }
 }
 

@@ -2,17 +2,23 @@
 //! so fields may be added, but never changed.
 
 mod auth;
+mod batch;
 mod error;
 mod level;
 mod restore;
 mod stamp;
+mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use prost::Message;
 
 use self::auth::{auth_from_log, auth_to_log};
+#[cfg(any(test, feature = "simulation"))]
+pub(crate) use self::batch::decode_request;
+pub use self::batch::encode_batch;
+pub(crate) use self::batch::{Inbound, Outbound, decode_batch, encode_request};
 pub use self::error::CodecError;
 pub(crate) use self::level::of as level_of;
 pub(crate) use self::restore::{head_from_content, item_from_content, repeat_from_content};
@@ -29,49 +35,9 @@ use crate::core::mvcc::command::{
 use crate::core::mvcc::lease::{Granted, LeaseCommand};
 use crate::core::mvcc::timeline::Timeline;
 use crate::core::proto::log;
-use crate::core::proto::nested::{Deep, Nested};
 
 /// Protobuf key of the length-delimited field `batch` in `Payload`.
 const BATCH_KEY: u8 = (2 << 3) | 2;
-/// Protobuf key of the length-delimited field `requests` in `Batch`.
-const REQUESTS_KEY: u8 = (1 << 3) | 2;
-
-/// Puts encoded requests into one payload, in order. Copies each of them once.
-pub fn encode_batch(requests: &[Bytes]) -> RequestBatch {
-    let body: usize =
-        requests.iter().map(|request| 1 + prost::length_delimiter_len(request.len()) + request.len()).sum();
-    let mut encoded = BytesMut::with_capacity(1 + prost::length_delimiter_len(body) + body);
-    encoded.put_u8(BATCH_KEY);
-    put_length(body, &mut encoded);
-    for request in requests {
-        encoded.put_u8(REQUESTS_KEY);
-        put_length(request.len(), &mut encoded);
-        encoded.extend_from_slice(request);
-    }
-    RequestBatch { encoded: encoded.freeze() }
-}
-
-fn put_length(length: usize, to: &mut BytesMut) {
-    prost::encoding::encode_varint(length as u64, to);
-}
-
-/// Decodes a message that may contain nested transactions.
-fn decode_deep<M: Nested + Default>(encoded: &Bytes) -> Result<M, CodecError> {
-    Deep::decode(encoded.clone())?.whole().ok_or(CodecError::Missing("innermost transaction"))
-}
-
-/// Decodes the requests of a batch, and the stamp of each. Keys and values are slices of its bytes.
-pub(crate) fn decode_batch(batch: &RequestBatch) -> Result<(Vec<Request>, Vec<Stamp>), CodecError> {
-    match decode_deep::<log::Payload>(&batch.encoded)?.payload {
-        Some(log::payload::Payload::Batch(batch)) => {
-            let stamps =
-                batch.requests.iter().map(|request| Stamp::new(request.stamp_id, request.stamp_term));
-            let stamps = stamps.collect();
-            Ok((batch.requests.into_iter().map(request_from_log).collect::<Result<_, _>>()?, stamps))
-        }
-        _ => Err(CodecError::Missing("batch")),
-    }
-}
 
 /// Encodes the payload of an entry.
 pub(crate) fn encode_payload(payload: &EntryPayload) -> Bytes {
@@ -142,30 +108,6 @@ pub(crate) fn membership_from_log(membership: log::Membership) -> Result<Members
     Membership::new(configs, nodes).map_err(|error| CodecError::Membership(error.to_string()))
 }
 
-/// Encodes one request.
-pub(crate) fn encode_request(request: Request) -> Bytes {
-    let request = request_to_log(request);
-    let mut encoded = Vec::with_capacity(request.encoded_len() + stamp::STAMP_BYTES);
-    // A vector has room for everything.
-    let _ = request.encode(&mut encoded);
-    encoded.into()
-}
-
-/// Decodes one request.
-#[cfg(any(test, feature = "simulation"))]
-pub(crate) fn decode_request(encoded: &Bytes) -> Result<Request, CodecError> {
-    decode_with_level(encoded).map(|(request, _)| request)
-}
-
-/// Decodes one request; also returns the level that a member needs to apply it.
-pub(crate) fn decode_with_level(encoded: &Bytes) -> Result<(Request, Level), CodecError> {
-    let request = decode_deep::<log::Request>(encoded)?;
-    let named = Level::from_wire(request.level);
-    let request = request_from_log(request)?;
-    let needed = named.max(level::of(&request.command));
-    Ok((request, needed))
-}
-
 fn request_to_log(request: Request) -> log::Request {
     use log::request::Command as Log;
     // The first level is written as 0, which takes no bytes.
@@ -184,7 +126,7 @@ fn request_to_log(request: Request) -> log::Request {
         Command::Restore(command) => Log::Restore(restore_to_log(command)),
     };
     let Request { user, auth_revision, .. } = request;
-    log::Request { user, auth_revision, command: Some(command), level, stamp_id: 0, stamp_term: 0 }
+    log::Request { user, auth_revision, command: Some(command), level, ..log::Request::default() }
 }
 
 fn request_from_log(request: log::Request) -> Result<Request, CodecError> {

@@ -29,6 +29,7 @@ use super::snapshot;
 use super::space::room::Room;
 use super::types::{self, Raft};
 use crate::config::Tuning;
+use crate::core::compression::COMPRESSION_LEVEL;
 use crate::core::env::{Clock, Random, simulated};
 use crate::core::error::Error;
 use crate::core::identity::{Level, Membership, NodeId, Ordinal};
@@ -92,6 +93,8 @@ pub(super) struct Inner {
     pub(super) changing: Arc<()>,
     /// Whether this member claims the turn to stop for a repair.
     pub(super) claims_repair: AtomicBool,
+    /// Whether the settings let this member compress values.
+    pub(super) may_compress: AtomicBool,
     pub(super) queues: Queues,
     /// Id for the next stamped write. It starts at a number that no other process has.
     pub(super) next_write: AtomicU64,
@@ -217,6 +220,16 @@ impl Consensus {
     /// Highest level that this member reads.
     pub fn reads(&self) -> Level {
         self.inner.newest_level
+    }
+
+    /// Lets this member compress the values that it proposes or uploads, once all members can read them.
+    pub(crate) fn allow_compression(&self) {
+        self.inner.may_compress.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether this member compresses values now.
+    pub(crate) fn compresses(&self) -> bool {
+        self.inner.may_compress.load(Ordering::Relaxed) && self.level() >= COMPRESSION_LEVEL
     }
 
     /// Notes that a client of a follower waits until the follower has applied the entry `index`.

@@ -28,7 +28,7 @@ const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Makes a snapshot when the log after the previous one has outgrown both `log_bytes_before_snapshot` and
-/// that snapshot. Also replaces a damaged snapshot, and one that wastes space.
+/// what that snapshot has cost. Also replaces a damaged snapshot, and one that wastes space.
 ///
 /// Only this task cuts the log, and `duties::space` does when the volume is nearly full. openraft could do it
 /// after each snapshot, but it reports a bug if it is to cut less than what already waits to be cut.
@@ -61,7 +61,7 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
 
 impl Consensus {
     fn log_bytes_between_snapshots(&self, tuning: &Tuning) -> u64 {
-        tuning.log_bytes_before_snapshot.max(self.snapshots().bytes())
+        tuning.log_bytes_before_snapshot.max(self.snapshots().worth_of_log())
     }
 
     /// Returns the entry up to which the log should be cut.
@@ -69,27 +69,33 @@ impl Consensus {
     /// The last `log_entries_kept` entries of the snapshot stay. They take no more bytes than lie between two
     /// snapshots, because entries can be large.
     ///
-    /// A leader also keeps what a peer lacks, while the whole log is at most twice that size. Otherwise a peer that
-    /// receives one snapshot while the leader makes the next would need that one too, and so on.
+    /// A leader also keeps what a peer lacks. Otherwise a peer that receives one snapshot while the leader makes the next
+    /// would need that one too, and so on. For a learner, `duties::space` sets the bound. A voter is served better by a
+    /// snapshot once the log has twice its size; that is also the bound on a volume that is not watched.
     pub(super) fn last_needless_entry(&self, tuning: &Tuning) -> Option<u64> {
         let (log, newest) = (self.log(), self.snapshots().newest_index()?);
         let most = self.log_bytes_between_snapshots(tuning);
         let old = newest.checked_sub(tuning.log_entries_kept).max(log.excess(newest, most));
-        let Some(lacked) = self.first_entry_that_a_peer_lacks() else { return old };
-        let too_large = log.last().and_then(|last| log.excess(last.index, most.saturating_mul(2)));
-        old.min(lacked.checked_sub(1).max(too_large))
+        let bound = most.max(self.snapshots().bytes()).saturating_mul(2);
+        let too_large = log.last().and_then(|last| log.excess(last.index, bound));
+        let is_watched = self.inner.room.for_copies().is_watched;
+        let needless = |(lacked, is_voter): (u64, bool)| {
+            lacked.checked_sub(1).max(too_large.filter(|_| is_voter || !is_watched))
+        };
+        self.first_entries_that_peers_lack().into_iter().map(needless).fold(old, Ord::min)
     }
 
-    /// Returns `None` if this member does not lead, or has no peer to wait for. A silent peer counts for as long as it
-    /// may need to load the snapshot.
-    fn first_entry_that_a_peer_lacks(&self) -> Option<u64> {
+    /// Returns that entry for each peer, and whether the peer votes; nothing if this member does not lead. A silent peer
+    /// counts for as long as it may need to load the snapshot.
+    fn first_entries_that_peers_lack(&self) -> Vec<(u64, bool)> {
         let patience =
             self.inner.liveness.longest_timeout() + snapshot::slowest_pass(self.snapshots().bytes());
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
-        let matched = metrics.replication.as_ref()?;
+        let Some(matched) = metrics.replication.as_ref() else { return Vec::new() };
+        let is_voter = |id| metrics.membership_config.voter_ids().any(|voter| voter == id);
         let peers = heard_within(&metrics, patience).filter(|id| *id != self.id());
-        peers.filter_map(|id| matched.get(&id)).map(LogIdOptionExt::next_index).min()
+        peers.filter_map(|id| Some((matched.get(&id)?.next_index(), is_voter(id)))).collect()
     }
 
     /// Whether this member has applied an entry since its newest snapshot.

@@ -219,6 +219,7 @@ impl Consensus {
             admitting: tokio::sync::Mutex::default(),
             changing: Arc::default(),
             claims_repair: false.into(),
+            may_compress: false.into(),
             queues,
             next_write: AtomicU64::new(simulated::mix(
                 simulated::mix(parts.mine.node.0) ^ parts.mine.boot_random,
@@ -549,7 +550,7 @@ impl Store for Consensus {
     fn disk_use(&self) -> DiskUse {
         let (engine, figures) = (self.inner.machine.engine(), self.inner.machine.figures());
         DiskUse {
-            state: engine.size_on_disk().unwrap_or(0),
+            state: self.inner.machine.file_bytes().max(figures.history_bytes),
             state_in_use: engine.occupied(figures.history_bytes),
             keys: figures.keys as u64,
             log: self.inner.log.bytes(),

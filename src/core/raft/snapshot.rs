@@ -1,17 +1,19 @@
 //! Snapshots: making them from a pinned state while writes continue, sending them to a peer, receiving and
 //! installing them.
 //!
-//! All of these use the file format of `storage::snapshot`, and a peer gets the bytes of the file. An
+//! All of these use the formats of `storage::snapshot`. An
 //! interrupted transfer continues after the last sound byte that the receiver has, also if either side has
 //! restarted. A member receives one snapshot at a time: a new transfer ends the previous one.
 //!
 //! * `build`: makes a snapshot
+//! * `name`: what members call one
 //! * `sending`: sends one
 //! * `fetching`: takes one from a peer, without a leader
 //! * `scrubbing`: reads the newest one in steps
 
 mod build;
 mod fetching;
+mod name;
 mod scrubbing;
 mod sending;
 
@@ -32,9 +34,10 @@ use super::messages::wire;
 use super::types::{self, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::identity::{ClusterId, Level, Lineage};
+use crate::core::limits;
 use crate::core::metrics::Metrics;
 use crate::core::proto::peer::{SnapshotChunk, SnapshotHead};
-use crate::core::storage::snapshot::{Incoming, SnapshotError, SnapshotHeader, SnapshotReader};
+use crate::core::storage::snapshot::{Arrival, SnapshotError, SnapshotHeader, SnapshotReader};
 use crate::core::storage::{self, Snapshots};
 
 pub use build::Builder;
@@ -59,6 +62,21 @@ impl SnapshotFile {
     }
 }
 
+/// The sizes of a snapshot, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+struct Lengths {
+    /// All of its files, with those that it shares.
+    all: u64,
+    /// What it has written itself.
+    own: u64,
+}
+
+impl Lengths {
+    fn of(snapshots: &Snapshots, file: &storage::snapshot::SnapshotFile) -> Result<Self, SnapshotError> {
+        Ok(Self { all: snapshots.length(file)?, own: snapshots.own_length(file)? })
+    }
+}
+
 /// The transfer that may write to `incoming`.
 #[derive(Default)]
 struct Receiving {
@@ -73,8 +91,7 @@ pub struct Store {
     lineage: Mutex<Lineage>,
     tasks: Arc<dyn Tasks>,
     metrics: Metrics,
-    /// The newest snapshot, and the length of its file in bytes.
-    newest: Mutex<Option<(Snapshot, u64)>>,
+    newest: Mutex<Option<(Snapshot, Lengths)>>,
     receiving: Receiving,
     /// Whether the engine was defragmented after the newest snapshot had begun.
     predates_defragmentation: AtomicBool,
@@ -176,7 +193,14 @@ impl Store {
 
     /// Length of the newest snapshot in bytes.
     pub fn bytes(&self) -> u64 {
-        self.newest.lock().as_ref().map_or(0, |(_, bytes)| *bytes)
+        self.newest.lock().as_ref().map_or(0, |(_, lengths)| lengths.all)
+    }
+
+    /// Size of the log that is worth the cost of another snapshot like the newest one, in bytes.
+    pub(super) fn worth_of_log(&self) -> u64 {
+        let Lengths { all, own } =
+            self.newest.lock().as_ref().map(|(_, lengths)| *lengths).unwrap_or_default();
+        own.saturating_mul(limits::LOG_PER_PAGE_LIST).min(all)
     }
 
     /// Notes that the engine has rewritten its files.
@@ -236,9 +260,10 @@ impl Store {
         (self.receiving.turn.clone().lock_owned().await, mine)
     }
 
-    async fn begin(&self, id: &str, length: u64) -> io::Result<Incoming> {
+    async fn begin(&self, id: &str, length: u64) -> io::Result<Arrival> {
         let (snapshots, id) = (self.snapshots.clone(), id.to_owned());
-        let begun = run_blocking(&*self.tasks, move || snapshots.receive(&id, length)).await?;
+        let begun =
+            run_blocking(&*self.tasks, move || snapshots.receive_as(name::form(&id), &id, length)).await?;
         let is_full = matches!(&begun, Err(SnapshotError::Io { source, .. }) if build::lacks_room(source));
         if !self.wants_room.swap(is_full, Ordering::Relaxed) && is_full {
             tracing::error!(
@@ -252,7 +277,7 @@ impl Store {
     /// Number of sound bytes that this member already has of the snapshot `id` of a peer.
     pub(crate) async fn offset(&self, id: &str) -> io::Result<u64> {
         let length =
-            length_in(id).ok_or_else(|| io_error(format!("{id:?} is not the name of a snapshot")))?;
+            name::length(id).ok_or_else(|| io_error(format!("{id:?} is not the name of a snapshot")))?;
         let _turn = self.start_receiving().await;
         Ok(self.begin(id, length).await?.offset())
     }
@@ -295,33 +320,23 @@ impl Store {
             // This member has advanced without the transfer that broke off.
             self.snapshots.forget_incoming()?;
         }
-        let bytes = self.snapshots.length(&file)?;
+        let lengths = Lengths::of(&self.snapshots, &file)?;
         let snapshot = Snapshot { meta, snapshot: SnapshotFile(Some(file)) };
-        *self.newest.lock() = Some((snapshot.clone(), bytes));
+        *self.newest.lock() = Some((snapshot.clone(), lengths));
         self.is_damaged.store(false, Ordering::Relaxed);
         self.wants_room.store(false, Ordering::Relaxed);
-        self.metrics.snapshot_bytes.set(bytes as i64);
+        self.metrics.snapshot_bytes.set(lengths.all as i64);
         Ok(snapshot)
     }
-}
-
-/// Returns the name of a snapshot between members.
-fn name_of(sender: u64, file: &storage::snapshot::SnapshotFile, length: u64) -> String {
-    format!("{sender}-{}-{}-{length}", file.id.term, file.id.index)
-}
-
-/// Returns the length in the name of a snapshot.
-fn length_in(name: &str) -> Option<u64> {
-    name.rsplit('-').next()?.parse().ok()
 }
 
 fn warn_unusable(error: &SnapshotError) {
     tracing::warn!(%error, "the newest snapshot cannot be used; another one is made from the state, which is complete");
 }
 
-/// Returns the newest snapshot of a directory, and the length of its file. `None` also if the snapshot is
+/// Returns the newest snapshot of a directory, and its sizes. `None` also if the snapshot is
 /// damaged: the state is complete without it, and consensus makes another one after the start.
-fn newest_of(snapshots: &Snapshots) -> Result<Option<(Snapshot, u64)>, SnapshotError> {
+fn newest_of(snapshots: &Snapshots) -> Result<Option<(Snapshot, Lengths)>, SnapshotError> {
     let Some(file) = snapshots.newest()? else { return Ok(None) };
     let meta = match snapshots.read(&file).and_then(|reader| meta_of(reader.header())) {
         Ok(meta) => meta,
@@ -335,8 +350,8 @@ fn newest_of(snapshots: &Snapshots) -> Result<Option<(Snapshot, u64)>, SnapshotE
         }
         Err(error) => return Err(error),
     };
-    let bytes = snapshots.length(&file)?;
-    Ok(Some((Snapshot { meta, snapshot: SnapshotFile(Some(file)) }, bytes)))
+    let lengths = Lengths::of(snapshots, &file)?;
+    Ok(Some((Snapshot { meta, snapshot: SnapshotFile(Some(file)) }, lengths)))
 }
 
 /// Loads a snapshot into the state. Blocks.
@@ -402,16 +417,19 @@ pub(crate) async fn receive(
     let incoming = fill(&*store.tasks, incoming, chunks, &received, &replaced).await?;
     let is_linked = store.links_at(level);
     let (lineage, term) = (store.lineage(), vote.leader_id.term);
-    let finish =
-        move || incoming.finish_as(is_linked, |header| check_header(header, &lineage, term, committed));
-    let (file, verified) =
-        run_blocking(&*store.tasks, finish).await.map_err(unavailable)?.map_err(|error| match error {
-            SnapshotError::Invalid(text) => Status::failed_precondition(text),
-            error @ SnapshotError::Damaged(_) => Status::data_loss(error.to_string()),
-            error => unavailable(error),
-        })?;
-    let meta = meta_of(&verified.header).map_err(|error| Status::data_loss(error.to_string()))?;
+    let finish = move || incoming.finish(is_linked, |header| check_header(header, &lineage, term, committed));
+    let (file, header) = run_blocking(&*store.tasks, finish).await.map_err(unavailable)?.map_err(refused)?;
+    let meta = meta_of(&header).map_err(|error| Status::data_loss(error.to_string()))?;
     Ok((vote, Snapshot { meta, snapshot: SnapshotFile(Some(file)) }))
+}
+
+/// Returns the answer to a sender. After a loss of data, it verifies its own snapshot.
+fn refused(error: SnapshotError) -> Status {
+    match error {
+        SnapshotError::Invalid(text) => Status::failed_precondition(text),
+        error @ SnapshotError::Damaged(_) => Status::data_loss(error.to_string()),
+        error => unavailable(error),
+    }
 }
 
 fn unavailable(error: impl std::fmt::Display) -> Status {
@@ -421,11 +439,11 @@ fn unavailable(error: impl std::fmt::Display) -> Status {
 /// Writes chunks to `incoming` until it is complete, or another transfer has `replaced` this one.
 async fn fill(
     tasks: &dyn Tasks,
-    mut incoming: Incoming,
+    mut incoming: Arrival,
     chunks: &mut Streaming<SnapshotChunk>,
     received: &Counter,
     replaced: &CancellationToken,
-) -> Result<Incoming, Status> {
+) -> Result<Arrival, Status> {
     while incoming.offset() < incoming.length() {
         let chunk = tokio::select! {
             chunk = tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()) => chunk,
@@ -436,7 +454,7 @@ async fn fill(
             .ok_or_else(|| Status::data_loss("the snapshot ended early"))?;
         received.inc_by(chunk.data.len() as u64);
         let write = move || incoming.write(chunk.offset, &chunk.data).map(|()| incoming);
-        incoming = run_blocking(tasks, write).await.map_err(unavailable)?.map_err(unavailable)?;
+        incoming = run_blocking(tasks, write).await.map_err(unavailable)?.map_err(refused)?;
     }
     Ok(incoming)
 }

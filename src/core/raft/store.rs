@@ -78,7 +78,7 @@ impl From<&Position> for Origin {
 /// Disk space that a member uses, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUse {
-    /// Files of the state engine.
+    /// Files of the state engine, or the history with raw values if that is larger.
     pub state: u64,
     /// The part of `state` that the history occupies. The rest can be reused, and a defragmentation frees it.
     pub state_in_use: u64,

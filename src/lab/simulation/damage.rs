@@ -27,6 +27,8 @@ pub(super) fn sizes(seed: u64) -> Sizes {
         changes_bytes: of([0, 500, 8_000]),
         file_bytes: of([2_000, 8_000, 32_000]),
         buffer_bytes: of([1, 2_000, 16_000]).map(|bytes| bytes as usize),
+        compressed_bytes: of([50, 700, 1_400]).map(|bytes| bytes as usize),
+        verified_bytes: of([0, 10_000, 50_000]),
     }
 }
 

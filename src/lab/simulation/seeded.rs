@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use sha2::{Digest as _, Sha256};
 
 use super::history::{Action, Answer, Operation, Outcome, State};
 use super::shared::Simulation;
@@ -18,6 +17,7 @@ use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::mvcc::KeyValue;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Change, Head, Item};
+use crate::core::sha256::Sha256;
 
 /// File with the backup, on the disk of every pod.
 pub(super) const FILE: &str = "/seed/backup.db";

@@ -90,7 +90,7 @@ impl WatchedState {
             self.inner.apply_entry(&run, has_proposed).await?
         };
         if let EntryPayload::Normal(batch) = &run.payload {
-            let (requests, _) = codec::decode_batch(batch).unwrap_or_default();
+            let (requests, ..) = codec::decode_batch(batch).unwrap_or_default();
             let at = LogPosition { term: entry.log_id.leader_id.term, index };
             self.machine().with_state(|state| before.tell_ended(state, at, &requests, &replies));
         }
@@ -249,7 +249,7 @@ fn keep_content(request: &mut Request) {
 fn rewritten(entry: &Entry, change: impl Fn(&mut Request)) -> Entry {
     let mut rewritten = entry.clone();
     if let EntryPayload::Normal(batch) = &entry.payload
-        && let Ok((mut requests, stamps)) = codec::decode_batch(batch)
+        && let Ok((mut requests, stamps, _)) = codec::decode_batch(batch)
     {
         requests.iter_mut().for_each(change);
         let stamped = |(request, stamp): (Request, codec::Stamp)| {

@@ -14,9 +14,9 @@ use http::header::{
     X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, Method, Request, Response};
-use sha2::{Digest as _, Sha256};
 
 use super::http::PortKind;
+use crate::core::sha256::Sha256;
 use crate::core::transport::AnswerBody;
 
 /// The page of the admin port.

@@ -163,9 +163,22 @@ impl Reader {
     /// newer version of etcd wrote it, and an error of the kind `WouldBlock` if a running etcd uses it.
     pub fn open(files: &dyn Files, path: &Path) -> Result<Self> {
         let (database, lock) = open_database(files, path)?;
-        let Settings { meta, auth_enabled, auth_revision } = Settings::read(&database)?;
+        Self::of(&database, lock)
+    }
+
+    /// Opens a file that [`Self::open`] has opened before, and does not verify its digest again.
+    pub(crate) fn reopen(files: &dyn Files, path: &Path) -> Result<Self> {
+        let file = files.open(path, Open::Read)?;
+        match length_without_digest(file.length()?) {
+            Some(content) => Self::of(&Database::open(file, content)?, None),
+            None => Self::open(files, path),
+        }
+    }
+
+    fn of(database: &Database, lock: Option<Box<dyn Lock>>) -> Result<Self> {
+        let Settings { meta, auth_enabled, auth_revision } = Settings::read(database)?;
         let compacted = compacted(&meta)?;
-        let newest = required(&database, keys::KEY)?.last()?;
+        let newest = required(database, keys::KEY)?.last()?;
         let newest = newest.map(|(key, _)| revision(&key)).transpose()?.map_or(0, |newest| newest.main);
         let head = Head {
             revision: newest.max(compacted).max(EMPTY_STORE),
@@ -181,7 +194,7 @@ impl Reader {
             (Kind::User, keys::USERS),
             (Kind::Change, keys::KEY),
         ] {
-            parts.push_back((kind, required(&database, bucket)?));
+            parts.push_back((kind, required(database, bucket)?));
         }
         Ok(Self { head, parts, _lock: lock })
     }

@@ -10,14 +10,16 @@ use prost::Message as _;
 
 use super::names::PieceName;
 use crate::core::backups::wire::{self, Field};
-use crate::core::limits;
 use crate::core::proto::changes::{Moment, Piece, Rest, Users};
 use crate::core::proto::content::{Change, Item};
+use crate::core::{compression, limits};
 
 /// First bytes of a piece. The digit is the version of the format.
 pub(super) const MAGIC: &[u8] = b"setstone changes 1\n";
 /// Length of the checksum at the end of a piece, in bytes.
 const SUM_BYTES: usize = 4;
+/// Tag of the field `changes` of a piece.
+const CHANGES: u64 = 5;
 
 /// A part of a piece that is read field by field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +89,9 @@ pub(crate) struct Decoder {
     /// The parts that have begun, with the offsets of their ends.
     open: Vec<(Within, u64)>,
     damage: Option<String>,
+    /// Whether decoding has paused, because a few compressed bytes may hold many changes. It continues with the next call
+    /// of [`Decoder::feed`], after the caller has taken `changes`.
+    pub(super) is_paused: bool,
 }
 
 impl Decoder {
@@ -103,10 +108,11 @@ impl Decoder {
     /// Decodes the next bytes. Returns false if the piece is damaged, so that the rest need not be read.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> bool {
         self.waiting.extend_from_slice(bytes);
+        self.is_paused = false;
         while self.damage.is_none() {
             match self.step() {
-                Ok(true) => {}
-                Ok(false) => return true,
+                Ok(true) if !self.is_paused => {}
+                Ok(_) => return true,
                 Err(damage) => self.damage = Some(damage),
             }
         }
@@ -198,6 +204,9 @@ impl Decoder {
         self.head.merge(field.clone()).map_err(|error| error.to_string())?;
         self.small.named.extend(self.head.named.pop().map(|lease| (lease.id, lease.ttl)));
         self.moment = self.head.moments.pop().filter(|moment| moment.millis <= self.until).or(self.moment);
+        if let Some(frame) = self.head.compressed.pop() {
+            return self.of_portion(&frame);
+        }
         let Some(change) = self.head.changes.pop() else { return Ok(()) };
         let revision = change.revision;
         let (first, last) = self.revisions.unwrap_or((revision, revision));
@@ -209,6 +218,22 @@ impl Decoder {
         } else if from < revision && revision <= to {
             self.changes.extend_from_slice(field);
         }
+        Ok(())
+    }
+
+    fn of_portion(&mut self, frame: &[u8]) -> Result<(), String> {
+        let raw = compression::decompress(frame, limits::PIECE_FIELD_BYTES);
+        let mut raw = raw.ok_or("compressed changes are unreadable, or exceed the limit")?;
+        while !raw.is_empty() {
+            let field = wire::field(&raw)?.filter(|field| field.tag == CHANGES);
+            let length =
+                field.and_then(|field| usize::try_from(field.body_bytes).ok()?.checked_add(field.head_bytes));
+            let length = length.filter(|length| *length <= raw.len());
+            self.of_piece(
+                &raw.split_to(length.ok_or("a compressed portion holds something else than changes")?),
+            )?;
+        }
+        self.is_paused = self.changes.len() >= limits::BACKUP_WRITE_BYTES;
         Ok(())
     }
 

@@ -40,7 +40,8 @@ impl Folder {
         let mut content = hedged(limits::FOLDER_PATIENCE, || self.places.read(&place)).await?;
         let mut has_more = true;
         while has_more {
-            has_more = content.try_next().await?.is_some_and(|bytes| read.feed(&bytes));
+            let next = if read.is_paused { Some(bytes::Bytes::new()) } else { content.try_next().await? };
+            has_more = next.is_some_and(|bytes| read.feed(&bytes));
             if read.changes.len() >= if has_more { limits::BACKUP_WRITE_BYTES } else { 1 } {
                 portions.push(scratch.append(std::mem::take(&mut read.changes)).await?);
             }
@@ -78,7 +79,7 @@ impl Folder {
             choice.stretch.label.follows
         };
         let origin = Some(Origin { cluster: choice.tip.branch.cluster, millis, highest, follows });
-        Ok(Saved { file, later, origin, warnings })
+        Ok(Saved { later, origin, warnings, ..Saved::of_file(file) })
     }
 
     /// Adds the changes of the next piece that were made up to a time. Returns the time of the chosen state.

@@ -8,29 +8,53 @@ use super::names::PieceName;
 use crate::core::mvcc::{Event, EventKind};
 pub(crate) use crate::core::proto::changes::Piece;
 use crate::core::proto::content::Change;
+use crate::core::{compression, limits};
 
 /// A piece that is being written. Its changes are kept only as bytes.
-pub(crate) struct Encoder(Vec<u8>);
+pub(crate) struct Encoder {
+    bytes: Vec<u8>,
+    /// Bytes that compression has saved.
+    saved: usize,
+}
 
 impl Encoder {
     pub(crate) fn new() -> Self {
-        Self(MAGIC.to_vec())
+        Self { bytes: MAGIC.to_vec(), saved: 0 }
     }
 
+    /// Returns the length that the piece would have without compression.
     pub(crate) fn bytes(&self) -> usize {
-        self.0.len()
+        self.bytes.len() + self.saved
+    }
+
+    /// Adds changes in compressed portions. A portion that does not shrink stays raw.
+    pub(crate) fn add_compressed(&mut self, changes: Vec<Change>) {
+        let (mut portion, mut changes) =
+            (Self { bytes: Vec::new(), saved: 0 }, changes.into_iter().peekable());
+        while let Some(change) = changes.next() {
+            portion.add(&Piece { changes: vec![change], ..Piece::default() });
+            if changes.peek().is_some() && portion.bytes.len() < limits::PIECE_PORTION_BYTES {
+                continue;
+            }
+            if let Some(frame) = compression::compress(&portion.bytes) {
+                self.saved += portion.bytes.len() - frame.len();
+                self.add(&Piece { compressed: vec![frame], ..Piece::default() });
+                portion.bytes.clear();
+            }
+            self.bytes.append(&mut portion.bytes);
+        }
     }
 
     /// Adds fields. Messages that follow each other are read as one.
     pub(crate) fn add(&mut self, fields: &Piece) {
         // Fails only if the buffer cannot grow.
-        let _ = fields.encode(&mut self.0);
+        let _ = fields.encode(&mut self.bytes);
     }
 
     pub(crate) fn finish(mut self) -> Bytes {
-        let sum = crc32c::crc32c(&self.0);
-        self.0.extend_from_slice(&sum.to_le_bytes());
-        self.0.into()
+        let sum = crc32c::crc32c(&self.bytes);
+        self.bytes.extend_from_slice(&sum.to_le_bytes());
+        self.bytes.into()
     }
 }
 

@@ -1,8 +1,8 @@
 //! A saved state on this machine: a file, or a full backup with the changes after it.
 
 use std::path::Path;
-
-use sha2::{Digest as _, Sha256};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::replay::{Later, read_exactly};
 use crate::core::backups::place::{Fetched, Spool};
@@ -10,6 +10,7 @@ use crate::core::backups::{self, BackupError, Content, Format, Survey, etcd};
 use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::proto::content::{Head, Item};
+use crate::core::sha256::Sha256;
 
 /// Where an automatic backup comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +29,8 @@ pub(crate) struct Origin {
 #[derive(Clone, Debug)]
 pub(crate) struct Saved {
     pub(super) file: Fetched,
+    /// Whether the digest of the file was verified. That takes longer than a pass over its content.
+    pub(super) is_verified: Arc<AtomicBool>,
     pub(super) later: Option<Later>,
     /// `None` unless members made the backup.
     pub(crate) origin: Option<Origin>,
@@ -37,7 +40,7 @@ pub(crate) struct Saved {
 
 impl Saved {
     pub(crate) fn of_file(file: Fetched) -> Self {
-        Self { file, later: None, origin: None, warnings: Vec::new() }
+        Self { file, is_verified: Arc::default(), later: None, origin: None, warnings: Vec::new() }
     }
 
     /// Returns the name of the full backup, for messages.
@@ -69,7 +72,13 @@ impl Saved {
     }
 
     fn open(&self) -> Result<Box<dyn Content>, BackupError> {
-        let backup = backups::open(&self.file, self.path())?;
+        let is_verified = self.is_verified.load(Ordering::Relaxed);
+        let backup = if is_verified && backups::recognize(&self.file, self.path())? == Format::Etcd {
+            Box::new(etcd::Reader::reopen(&self.file, self.path())?)
+        } else {
+            backups::open(&self.file, self.path())?
+        };
+        self.is_verified.store(true, Ordering::Relaxed);
         match &self.later {
             Some(later) => later.after(backup),
             None => Ok(backup),

@@ -15,6 +15,10 @@ pub(crate) struct Sizes {
     pub(crate) file_bytes: Option<u64>,
     /// Size of the write buffer, in bytes.
     pub(crate) buffer_bytes: Option<usize>,
+    /// Size of the smallest value that is compressed, in bytes.
+    pub(crate) compressed_bytes: Option<usize>,
+    /// Size of the largest store whose snapshots are verified as a whole, in bytes.
+    pub(crate) verified_bytes: Option<u64>,
 }
 
 /// The cure of a fault that released versions had. A patch in `tests/planted` takes it back.

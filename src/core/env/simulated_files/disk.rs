@@ -102,6 +102,12 @@ impl Disk {
         mixed ^ (mixed >> 31)
     }
 
+    /// Returns how many names a file has in `directory` and below it.
+    pub(super) fn count_names(&self, file: u64, directory: u64) -> usize {
+        let Some(Node::Directory(Directory { names, .. })) = self.nodes.get(&directory) else { return 0 };
+        names.values().map(|node| if *node == file { 1 } else { self.count_names(file, *node) }).sum()
+    }
+
     pub(super) fn reading(&self) -> io::Result<()> {
         if self.operations_left == Some(0) { Err(power_is_gone()) } else { Ok(()) }
     }

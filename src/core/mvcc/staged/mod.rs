@@ -21,7 +21,7 @@ use super::refusal::Refusal;
 use super::restore::{Change, RestoreHead, RestoreItem, RestoreMode, Source, digest};
 use super::state::{NEVER, Progress, Restoring, Staged};
 use super::tally::Tally;
-use super::{Changes, Revision, State, record, small};
+use super::{Changes, Frames, Revision, State, record, small};
 use crate::core::limits;
 
 /// Highest revision of a backup. It leaves room for the revisions that follow.
@@ -69,7 +69,7 @@ impl Staged {
     ///
     /// # Errors
     /// The reason why the content cannot be restored. The caller must abandon the restore.
-    pub fn add(&mut self, index: u64, items: &[RestoreItem]) -> Result<Changes, Refusal> {
+    pub fn add(&mut self, index: u64, items: &[RestoreItem], frames: &Frames) -> Result<Changes, Refusal> {
         let (mut small, mut changes) = (Vec::new(), Changes::default());
         let (mut auth, mut entries) = (TouchedAuth::default(), Vec::new());
         for item in items {
@@ -81,8 +81,8 @@ impl Staged {
                 RestoreItem::Change(change) => entries.push(self.add_change(change)?),
             }
         }
-        record::encode(&entries, &mut changes.puts, &mut Vec::new());
-        self.content.history_bytes += changes.size();
+        let saved = record::encode(&entries, frames, &mut changes.puts, &mut Vec::new());
+        self.content.history_bytes += changes.size() + saved;
         self.content.history_tally += entries.iter().map(Tally::of_change).sum();
         self.content.auth_tally += self.content.auth.tally_change(&auth);
         changes.puts.append(&mut small);

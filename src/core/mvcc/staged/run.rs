@@ -6,7 +6,7 @@ use super::super::cluster::{ClusterCommand, Touched};
 use super::super::refusal::Refusal;
 use super::super::restore::{RestoreCommand, RestoreHead, RestoreItem, RestoreMode};
 use super::super::state::{Restoring, Staged};
-use super::super::{Changes, Revision, State, layout, small};
+use super::super::{Changes, Frames, Revision, State, layout, small};
 use crate::core::identity::Level;
 
 /// The first level at which a store with only the user `root` may begin to follow. Older members refuse that.
@@ -93,6 +93,7 @@ impl State {
     pub(in super::super) fn restore(
         &mut self,
         command: &RestoreCommand,
+        frames: &Frames,
         index: u64,
         restored: &mut Restored,
         touched: &mut Touched,
@@ -102,7 +103,7 @@ impl State {
                 self.begin_restore(*id, *mode, *head, index, restored)?;
             }
             RestoreCommand::Piece { id, number, items } => {
-                self.add_piece(*id, *number, items, index, restored)?;
+                self.add_piece(*id, *number, items, frames, index, restored)?;
             }
             RestoreCommand::End { id, pieces, digest, event } => {
                 if self.restored != *id {
@@ -169,6 +170,7 @@ impl State {
         id: u64,
         number: u64,
         items: &[RestoreItem],
+        frames: &Frames,
         index: u64,
         restored: &mut Restored,
     ) -> Result<(), Refusal> {
@@ -180,7 +182,7 @@ impl State {
         if number > staged.restoring.pieces {
             return Err(Refusal::RestoreIncomplete);
         }
-        match staged.add(index, items) {
+        match staged.add(index, items, frames) {
             Ok(changes) => {
                 restored.add(changes);
                 Ok(())

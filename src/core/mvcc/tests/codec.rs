@@ -49,7 +49,7 @@ fn entries() -> impl Strategy<Value = Vec<Entry>> {
 
 fn encoded(entries: &[Entry]) -> (Memory, Vec<Event>) {
     let (mut puts, mut events) = (Vec::new(), Vec::new());
-    record::encode(entries, &mut puts, &mut events);
+    record::encode(entries, &crate::core::mvcc::Frames::default(), &mut puts, &mut events);
     let mut memory = Memory::default();
     memory.write(&Changes { puts, deletes: Vec::new() });
     (memory, events)

@@ -63,6 +63,7 @@ impl LocalDisk {
         root: Option<Bytes>,
         founding: &Prepared,
         founders: Founders,
+        may_compress: bool,
     ) -> Result<(), Error> {
         let failed = |reason: String| match seed {
             Some(seed) => Error::Start(format!("cannot start the cluster from {}: {reason}", seed.place())),
@@ -79,7 +80,7 @@ impl LocalDisk {
         let head = *content.head();
         let event = self.founding_event(founding, &text);
         let mut items = std::iter::from_fn(|| content.next().map_err(|error| error.to_string()).transpose());
-        let backup = raft::seed::Seed { head, mode, parent, items: &mut items, event };
+        let backup = raft::seed::Seed { head, mode, parent, items: &mut items, event, may_compress };
         raft::seed::load(&self.env, &self.directory, self.engine, &opened, founders, backup)
             .map_err(|error| failed(error.to_string()))?;
         let index = opened.snapshots.newest_index().unwrap_or(0);

@@ -45,7 +45,7 @@ impl Stamp {
 mod tests {
     use super::*;
     use crate::core::mvcc::command::{Command, Put, Request};
-    use crate::core::raft::codec::{decode_batch, decode_with_level, encode_batch, encode_request};
+    use crate::core::raft::codec::{Inbound, decode_batch, encode_batch, encode_request};
 
     #[test]
     fn a_stamp_needs_its_level_and_leaves_the_request_as_it_is() {
@@ -54,9 +54,11 @@ mod tests {
         let (first, second) = (Stamp::new(u64::MAX, u64::MAX), Stamp::new(7, 2));
         let once = first.put_on(plain.clone(), plain.len(), Level::FIRST);
         assert!(once.len() <= plain.len() + STAMP_BYTES);
-        assert_eq!(decode_with_level(&once).unwrap(), (request.clone(), Level::STAMPS));
+        let inbound = Inbound::decode(&once).unwrap();
+        assert_eq!((inbound.request, inbound.level), (request.clone(), Level::STAMPS));
         let batch = encode_batch(&[second.put_on(once.clone(), plain.len(), Level::FIRST), plain, once]);
-        assert_eq!(decode_batch(&batch).unwrap(), (vec![request; 3], vec![second, Stamp::default(), first]));
+        let (requests, stamps, _) = decode_batch(&batch).unwrap();
+        assert_eq!((requests, stamps), (vec![request; 3], vec![second, Stamp::default(), first]));
     }
 
     #[test]

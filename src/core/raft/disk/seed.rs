@@ -11,6 +11,7 @@ use std::sync::Arc;
 use prost::Message as _;
 
 use super::open::Opened;
+use crate::core::compression::COMPRESSION_LEVEL;
 use crate::core::env::Env;
 use crate::core::identity::{ClusterId, Level, NodeId};
 use crate::core::limits;
@@ -69,12 +70,13 @@ impl Founders {
         let membership = Membership::new(vec![members.keys().copied().collect()], members)
             .map_err(|error| SeedError::Content(format!("the founders are no membership: {error}")))?;
         let raise = Command::Cluster(ClusterCommand::RaiseLevel { level, event });
-        Ok([EntryPayload::Membership(membership), batch_of(raise)])
+        Ok([EntryPayload::Membership(membership), batch_of(raise, false)])
     }
 }
 
-fn batch_of(command: Command) -> EntryPayload {
-    EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(Request::anonymous(command))]))
+fn batch_of(command: Command, compresses: bool) -> EntryPayload {
+    let (request, _) = codec::Outbound::new(Request::anonymous(command)).encode(compresses);
+    EntryPayload::Normal(codec::encode_batch(&[request]))
 }
 
 /// Returns an entry from before the first election, which has term 1.
@@ -105,6 +107,8 @@ pub struct Seed<'a> {
     pub items: &'a mut dyn Iterator<Item = Result<Item, String>>,
     /// Event to log.
     pub event: ClusterEvent,
+    /// Whether values are compressed, if the founders can read that.
+    pub may_compress: bool,
 }
 
 /// Gives an opened disk that holds nothing the content of a backup, in a cluster of these members. Blocks.
@@ -140,7 +144,8 @@ fn build(
     founders: Founders,
     seed: Seed<'_>,
 ) -> Result<Arc<Machine>, SeedError> {
-    let mut build = Build { machine: Arc::new(Machine::load(engine)?), index: 0 };
+    let compresses = seed.may_compress && founders.level >= COMPRESSION_LEVEL;
+    let mut build = Build { machine: Arc::new(Machine::load(engine)?), index: 0, compresses };
     for payload in founders.payloads()? {
         build.apply(payload)?;
     }
@@ -171,6 +176,7 @@ struct Build {
     machine: Arc<Machine>,
     /// Index of the last entry.
     index: u64,
+    compresses: bool,
 }
 
 impl Build {
@@ -180,7 +186,7 @@ impl Build {
     }
 
     fn restore(&mut self, command: RestoreCommand) -> Result<(), SeedError> {
-        let replies = self.apply(batch_of(Command::Restore(command)))?;
+        let replies = self.apply(batch_of(Command::Restore(command), self.compresses))?;
         replies.into_iter().try_for_each(|reply| reply.map(drop)).map_err(|rejection| match rejection {
             Rejection::Refused(refusal) => SeedError::Refused(refusal),
             other @ Rejection::Unanswered => {

@@ -13,7 +13,7 @@ use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::limits;
 use crate::core::mvcc::command::{LogPosition, Rejection, Request};
-use crate::core::mvcc::{Deferred, Treatment};
+use crate::core::mvcc::{Deferred, Frames, Treatment};
 use crate::core::raft::codec::{self, Stamp};
 use crate::core::raft::machine::operations;
 use crate::core::raft::types::{
@@ -25,6 +25,7 @@ use crate::core::storage;
 struct Prepared {
     id: LogId,
     requests: Vec<Request>,
+    frames: Frames,
     treatments: Vec<Treatment>,
     /// Position and id of the requests whose callers wait on this member.
     own: Vec<(usize, u64)>,
@@ -73,7 +74,8 @@ impl Machine {
         self.wait_for_engine().await;
         let EntryPayload::Normal(batch) = &entry.payload else { return Ok(self.apply_whole(entry)?) };
         let prepared = self.prepare(entry.log_id, batch, has_proposed)?;
-        if batch.encoded.len() < limits::LONG_APPLY_BYTES && !self.visits_many_keys(&prepared) {
+        let raw_bytes = batch.encoded.len() + prepared.frames.saved_bytes();
+        if raw_bytes < limits::LONG_APPLY_BYTES && !self.visits_many_keys(&prepared) {
             return Ok(self.apply_requests(&prepared)?);
         }
         self.is_busy.send_replace(true);
@@ -110,7 +112,7 @@ impl Machine {
     }
 
     fn prepare(&self, id: LogId, batch: &RequestBatch, has_proposed: bool) -> Result<Prepared, MachineError> {
-        let (requests, stamps) =
+        let (requests, stamps, frames) =
             codec::decode_batch(batch).map_err(|error| MachineError::Record("log entry", error))?;
         let term = id.leader_id.term;
         let are_own = self.own_writes.begin_entry(term, &stamps);
@@ -119,7 +121,7 @@ impl Machine {
             stamps().map(|(stamp, is_own)| treatment(*stamp, term, *is_own, has_proposed)).collect();
         let own =
             stamps().enumerate().filter(|(_, (_, is_own))| **is_own).map(|(at, (stamp, _))| (at, stamp.id));
-        Ok(Prepared { id, requests, treatments, own: own.collect(), has_proposed })
+        Ok(Prepared { id, requests, frames, treatments, own: own.collect(), has_proposed })
     }
 
     fn visits_many_keys(&self, prepared: &Prepared) -> bool {
@@ -159,12 +161,12 @@ impl Machine {
     }
 
     fn apply_requests(&self, prepared: &Prepared) -> Result<Replies, MachineError> {
-        let Prepared { id, requests, treatments, .. } = prepared;
+        let Prepared { id, requests, frames, treatments, .. } = prepared;
         let mut state = self.write_state();
         let (compacted, area) = (state.compacted(), state.area());
         let at = LogPosition { term: id.leader_id.term, index: id.index };
         let (granted, leases) = (state.leases().newest(), state.leases().len());
-        let mut applied = state.apply_entry(&self.history, at, requests, treatments);
+        let mut applied = state.apply_with_frames(&self.history, at, requests, treatments, frames);
         if applied.is_unreadable() {
             self.mark_damaged();
             return Err(MachineError::Unreadable);

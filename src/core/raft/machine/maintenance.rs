@@ -238,13 +238,20 @@ impl Machine {
         self.to_compact.notify_one();
     }
 
-    /// Size of the store in bytes, as the quota counts it. During and after a restore the engine's files hold
-    /// two contents, and only the present one counts.
-    pub(crate) fn counted_size(&self) -> u64 {
-        if self.summary.has_other_content.load(Ordering::Acquire) {
-            return self.figures().history_bytes;
-        }
+    /// Size of the engine's files in bytes; 0 once it is closed.
+    pub(crate) fn file_bytes(&self) -> u64 {
         self.engine().size_on_disk().unwrap_or(0)
+    }
+
+    /// Size of the store in bytes, as the quota counts it. Compression gains no room, because a backup must fit the same
+    /// quota. During and after a restore the engine's files hold two contents, and only the present one counts.
+    pub(crate) fn counted_size(&self) -> u64 {
+        let history = self.figures().history_bytes;
+        if self.summary.has_other_content.load(Ordering::Acquire) {
+            history
+        } else {
+            self.file_bytes().max(history)
+        }
     }
 
     /// Bytes in the engine's files that belong to the other content during and after a restore.

@@ -31,7 +31,7 @@ use crate::core::raft::types::{Callback, ClientWriteResult};
 /// Length of the queue for alarms. Each member raises one at a time.
 const ALARMS_WAITING: usize = 64;
 
-/// Number of bytes in all requests of a member that wait or are on their way. Shared.
+/// Number of bytes in all requests of a member that wait or are on their way, counted with raw values. Shared.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BytesWaiting(Arc<AtomicUsize>);
 
@@ -238,9 +238,10 @@ pub(crate) async fn run(
         metrics.proposals_pending.inc_by(batch.len() as i64);
         let requests: Vec<Bytes> = batch.iter().map(|pending| pending.request.clone()).collect();
         let data = codec::encode_batch(&requests);
+        let raw_bytes: usize = batch.iter().map(|pending| pending.held.bytes).sum();
         tokio::select! {
             biased;
-            () = room.propose(data.encoded.len() as u64) => {}
+            () = room.propose(raw_bytes.max(data.encoded.len()) as u64) => {}
             () = cancel.cancelled() => {}
         }
         let (outcome_metrics, times, proposed) = (metrics.clone(), times.clone(), Instant::now());
@@ -269,7 +270,7 @@ fn gather(first: Pending, queue: &mut Queue, is_full: &impl Fn() -> bool) -> Vec
     let mut next = Some(first);
     while let Some(pending) = next {
         if let Some(pending) = accept(pending, is_full) {
-            bytes += pending.request.len();
+            bytes += pending.held.bytes;
             batch.push(pending);
         }
         let is_open = batch.len() < limits::BATCH_REQUESTS && bytes < limits::BATCH_BYTES;

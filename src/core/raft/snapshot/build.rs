@@ -10,13 +10,15 @@ use openraft::storage::RaftSnapshotBuilder;
 
 use super::{Snapshot, SnapshotFile, Store, io_error};
 use crate::core::env::run_blocking;
+use crate::core::env::simulated::variation::sizes;
 use crate::core::identity::{ClusterId, Level};
+use crate::core::limits;
 use crate::core::raft::codec;
 use crate::core::raft::machine::{MachineError, Pin};
 use crate::core::raft::types::{self, SnapshotMeta, TypeConfig};
 use crate::core::storage::Snapshots;
 use crate::core::storage::engine::{EngineError, is_bad_sector};
-use crate::core::storage::snapshot::{self, SnapshotError, SnapshotHeader, SnapshotWriter, Verified};
+use crate::core::storage::snapshot::{self, SnapshotError, SnapshotHeader, SnapshotWriter};
 
 /// A linked snapshot writes less than this part of the history: some 50 bytes for each page of 4 KiB.
 const LINKED_SHARE: u64 = 64;
@@ -47,7 +49,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let was_defragmented = store.predates_defragmentation.swap(false, Ordering::Relaxed);
         // The job owns the pin, so compaction and the installation of another snapshot wait for the job.
         let made = run_blocking(&*self.store.tasks, move || {
-            let (file, _) = make(&store, &pin)?;
+            let file = make(&store, &pin)?;
             // The log will be cut at this entry, and the engine's files must not be behind it.
             pin.flush()?;
             let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.membership.clone() };
@@ -105,14 +107,21 @@ pub(super) fn lacks_room(error: &io::Error) -> bool {
 
 /// Makes a complete snapshot of the pinned state. It shares the records with the engine, if that can, and if no member
 /// may have to read it with an older version.
-fn make(store: &Store, pin: &Pin) -> Result<(snapshot::SnapshotFile, Verified), MachineError> {
+fn make(store: &Store, pin: &Pin) -> Result<snapshot::SnapshotFile, MachineError> {
     let (snapshots, cluster) = (&store.snapshots, store.lineage().cluster);
     let mut linked = None;
     if pin.level() >= Level::LINKED_SNAPSHOTS {
         linked = link(snapshots, cluster, pin)?;
         store.can_link.store(linked.is_some(), Ordering::Relaxed);
     }
-    Ok(linked.map_or_else(|| write(snapshots, cluster, pin), Ok)?.finish()?)
+    // A damaged snapshot may share an old page with this one.
+    let most = sizes().verified_bytes.unwrap_or(limits::SNAPSHOT_VERIFIED_BYTES);
+    let reads_all = store.is_damaged() || pin.machine().file_bytes() <= most;
+    Ok(match linked {
+        Some(writer) if reads_all => writer.finish()?.0,
+        Some(writer) => writer.finish_without_pages()?,
+        None => write(snapshots, cluster, pin)?.finish()?.0,
+    })
 }
 
 /// Writes the pinned state to a linked snapshot, which the caller must finish. Blocks. Returns `None` if the engine or

@@ -8,15 +8,15 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use super::sending::{chunks, reading, skip, slowest_pass};
-use super::{Store, check_cluster, fill, length_in, name_of, unavailable};
+use super::sending::{PAGES_LEVEL, chunks, open, reading, skip, slowest_pass};
+use super::{Store, check_cluster, fill, name, unavailable};
 use crate::core::env::run_blocking;
 use crate::core::identity::{Level, NodeId};
 use crate::core::limits;
 use crate::core::proto::peer::{Envelope, SnapshotChunk};
 use crate::core::proto::repairs::repairs_client::RepairsClient;
 use crate::core::proto::repairs::{FetchStateRequest, StateOffer};
-use crate::core::storage::snapshot::SnapshotFile;
+use crate::core::storage::snapshot::{Form, SnapshotFile};
 
 /// The bytes of a snapshot, as the answer to a call.
 pub(in crate::core::raft) type Chunks = Pin<Box<dyn Stream<Item = Result<SnapshotChunk, Status>> + Send>>;
@@ -40,8 +40,9 @@ pub(in crate::core::raft) async fn offer(
         let _turn = turn;
         snapshots.verify(&verified)
     };
-    let length = reading(store, &file, verify).await?.length;
-    Ok(StateOffer { snapshot_id: name_of(mine.0, &file, length), level: level.0 })
+    reading(store, &file, verify).await?;
+    let outgoing = open(store, &file, level >= PAGES_LEVEL).await?;
+    Ok(StateOffer { snapshot_id: name::of(mine.0, &file, &outgoing), level: level.0 })
 }
 
 /// Returns the bytes of an offered snapshot from an offset on.
@@ -51,9 +52,8 @@ pub(in crate::core::raft) async fn stream(
     request: &FetchStateRequest,
 ) -> Result<Chunks, Status> {
     let file = newest(store)?;
-    let (snapshots, opened) = (store.snapshots.clone(), file.clone());
-    let outgoing = reading(store, &file, move || snapshots.send(&opened)).await?;
-    if name_of(mine.0, &file, outgoing.length()) != request.snapshot_id {
+    let outgoing = open(store, &file, name::form(&request.snapshot_id) != Form::File).await?;
+    if name::of(mine.0, &file, &outgoing) != request.snapshot_id {
         return Err(unavailable("a newer snapshot has replaced the offered one"));
     }
     let outgoing = skip(store, &file, outgoing, request.offset).await?;
@@ -68,7 +68,7 @@ pub(in crate::core::raft) async fn fetch(
     envelope: Envelope,
     StateOffer { snapshot_id, level }: StateOffer,
 ) -> Result<(), Status> {
-    let length = length_in(&snapshot_id).ok_or_else(|| unavailable("its offer has no length"))?;
+    let length = name::length(&snapshot_id).ok_or_else(|| unavailable("its offer has no length"))?;
     let incoming = store.begin(&snapshot_id, length).await.map_err(unavailable)?;
     let request = FetchStateRequest { envelope: Some(envelope), snapshot_id, offset: incoming.offset() };
     let answer =
@@ -78,7 +78,7 @@ pub(in crate::core::raft) async fn fetch(
     let received = store.metrics.peer_traffic(envelope.to).received;
     let incoming = fill(&*store.tasks, incoming, &mut chunks, &received, &CancellationToken::new()).await?;
     let (is_linked, lineage) = (store.links_at(Level::from_wire(level)), store.lineage());
-    let finish = move || incoming.finish_as(is_linked, |header| check_cluster(&lineage, header.cluster));
+    let finish = move || incoming.finish(is_linked, |header| check_cluster(&lineage, header.cluster));
     run_blocking(&*store.tasks, finish).await.map_err(unavailable)?.map_err(unavailable)?;
     store.metrics.snapshots_received.inc();
     Ok(())

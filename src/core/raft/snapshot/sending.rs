@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::{Snapshot, Store, io_error, name_of, unavailable};
+use super::{Snapshot, Store, io_error, name, unavailable};
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::identity::Level;
 use crate::core::limits;
@@ -27,6 +27,9 @@ use crate::core::storage::snapshot::{Outgoing, SnapshotError, SnapshotFile};
 /// Slowest expected pass of a receiver over a snapshot, in bytes per second. It extends the deadlines of large
 /// snapshots, because a receiver reads its part before it resumes a transfer, and the whole before it answers.
 const SLOWEST_PASS: u64 = 16 << 20;
+
+/// The first level at which members receive a linked snapshot as it is stored.
+pub(super) const PAGES_LEVEL: Level = Level(4);
 
 /// Returns the time in which a slow receiver reads a snapshot of `length` bytes.
 pub(crate) fn slowest_pass(length: u64) -> Duration {
@@ -48,11 +51,10 @@ pub(crate) async fn send(
         return Err(Status::unavailable("the newest snapshot is damaged, and another is being made"));
     }
     let file = snapshot.snapshot.get().map_err(unavailable)?;
-    let (snapshots, opened) = (store.snapshots.clone(), file.clone());
-    let outgoing = reading(store, file, move || snapshots.send(&opened)).await?;
+    let outgoing = open(store, file, level >= PAGES_LEVEL).await?;
     let (id, length) = (file.id, outgoing.length());
     let patience = limits::TRANSFER_PATIENCE + slowest_pass(length);
-    let snapshot_id = name_of(envelope.from, file, length);
+    let snapshot_id = name::of(envelope.from, file, &outgoing);
     let question = SnapshotOffsetRequest { envelope: Some(envelope), snapshot_id: snapshot_id.clone() };
     let SnapshotOffsetResponse { offset, level: reads } =
         tokio::time::timeout(patience, client.snapshot_offset(question))
@@ -102,6 +104,17 @@ async fn standstill(mut progress: watch::Receiver<()>, patience: Duration) {
             return tokio::time::sleep(patience).await;
         }
     }
+}
+
+/// Opens `file` for a transfer, `as_stored` or as one file.
+pub(super) async fn open(store: &Store, file: &SnapshotFile, as_stored: bool) -> Result<Outgoing, Status> {
+    let (snapshots, opened) = (store.snapshots.clone(), file.clone());
+    reading(
+        store,
+        file,
+        move || if as_stored { snapshots.send_stored(&opened) } else { snapshots.send(&opened) },
+    )
+    .await
 }
 
 /// Runs a job that reads `file`, and notes the damage that it finds.

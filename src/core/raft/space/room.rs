@@ -67,6 +67,8 @@ pub(crate) struct RoomForCopies {
     pub(crate) floor: u64,
     /// What the log and the snapshot give back when space is scarce.
     pub(crate) reclaimable: u64,
+    /// Whether the free space is known, so that the log is cut before it fills the volume.
+    pub(crate) is_watched: bool,
 }
 
 impl Room {

@@ -8,7 +8,6 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use sha2::{Digest, Sha256};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::core::env::Tasks;
@@ -16,6 +15,7 @@ use crate::core::env::run_blocking;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::command::Refusal;
+use crate::core::sha256::Sha256;
 use crate::core::storage::snapshot::RawSnapshot;
 
 /// Unit of the length without the digest. etcd's clients check it.
@@ -119,7 +119,7 @@ impl Backup {
         let left = self.padded() - self.sent;
         if left == 0 {
             self.finished = true;
-            let digest: [u8; 32] = self.digest.clone().finalize().into();
+            let digest = self.digest.clone().finalize();
             return Ok(Some(Piece { blob: Bytes::copy_from_slice(&digest), remaining: 0 }));
         }
         let wanted = left.min(limits::SNAPSHOT_PIECE_BYTES as u64) as usize;
@@ -186,7 +186,7 @@ mod tests {
             assert!(whole.len() - length < 512);
             assert_eq!(whole[..length], bytes[..]);
             assert!(whole[length..].iter().all(|byte| *byte == 0));
-            let expected: [u8; 32] = Sha256::digest(&whole).into();
+            let expected = Sha256::digest(&whole);
             assert_eq!((&digest.blob[..], digest.remaining), (&expected[..], 0));
             let mut left = whole.len() as u64;
             for piece in content {

@@ -354,11 +354,11 @@ fn a_request_needs_the_level_of_its_command_whatever_it_names() {
     let encode = |command| codec::encode_request(Request::anonymous(command));
     let named = |encoded: &Bytes| log::Request::decode(encoded.clone()).unwrap();
     let put = encode(Command::Put(Put::default()));
-    assert_eq!((named(&put).level, codec::decode_with_level(&put).unwrap().1), (0, Level::FIRST));
+    assert_eq!((named(&put).level, codec::Inbound::decode(&put).unwrap().level), (0, Level::FIRST));
     let restore = named(&encode(Command::Restore(RestoreCommand::Abandon { id: 1, pieces: 0 })));
     assert_eq!(restore.level, Level::RESTORE.0);
     let unnamed = log::Request { level: 0, ..restore }.encode_to_vec().into();
-    assert_eq!(codec::decode_with_level(&unnamed).unwrap().1, Level::RESTORE);
+    assert_eq!(codec::Inbound::decode(&unnamed).unwrap().level, Level::RESTORE);
 }
 
 #[test]

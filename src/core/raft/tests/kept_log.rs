@@ -5,7 +5,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::harness::*;
 use super::snapshots::{compact_all, one_lags, received, small_logs};
-use crate::core::raft::{Consensus, Lane};
+use crate::core::raft::{Consensus, Lane, RoomForCopies};
 
 /// A cluster in which one member answers heartbeats, and waits for a snapshot.
 struct HeldTransfer {
@@ -86,5 +86,26 @@ async fn the_log_is_bounded_although_a_peer_never_catches_up() {
     }
     let is_bounded = || leader.log().bytes_from(0) <= 2 * leader.snapshots().bytes();
     wait_for("the log to be cut", || is_bounded().then_some(())).await;
+    held.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn for_a_learner_the_log_is_kept_while_the_volume_has_room() {
+    let held = held_transfer().await;
+    let (leader, value) = (&held.leader, "x".repeat(100_000));
+    let learner = held.cluster.members[held.away].id;
+    let change = openraft::ChangeMembers::RemoveVoters([learner].into());
+    leader.raft().change_membership(change, true).await.unwrap();
+    leader.room().set_for_copies(RoomForCopies { is_watched: true, ..RoomForCopies::default() });
+    let (sent, bound) = (leader.snapshots().newest_index(), 2 * leader.snapshots().bytes());
+    for _ in 0..4 * bound / value.len() as u64 {
+        leader.propose(put("key", &value)).await.unwrap();
+        leader.propose(compact_all(leader)).await.unwrap();
+    }
+    next_snapshot(leader).await;
+    assert!(leader.last_needless_entry(&small_logs().tuning) <= sent);
+    assert!(leader.log().bytes_from(0) > 2 * bound);
+    leader.room().set_for_copies(RoomForCopies::default());
+    cut_beyond(leader, sent).await;
     held.cluster.stop().await;
 }

@@ -8,6 +8,7 @@ mod bad_links;
 mod clocks_tests;
 mod cluster;
 mod codecs;
+mod compression;
 mod corruption_tests;
 mod crashes;
 mod dialogues;

@@ -43,6 +43,7 @@ fn load(files: &SimulatedFiles, opened: &Opened, last: Result<Item, String>) -> 
         head,
         mode: crate::core::mvcc::restore::RestoreMode::Exact,
         parent: None,
+        may_compress: true,
         items: &mut items,
         event: ClusterEvent::new(1, 2, "s-0", "started"),
     };

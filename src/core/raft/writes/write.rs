@@ -23,7 +23,7 @@ use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc::check;
 use crate::core::mvcc::command::{Command, Request};
 use crate::core::raft::adapters::state_machine::wait_applied;
-use crate::core::raft::codec::{self, Stamp};
+use crate::core::raft::codec::{self, Inbound, Outbound, Stamp};
 use crate::core::raft::entry_times::WriteTimes;
 use crate::core::raft::handle::{Consensus, full_or_closed};
 use crate::core::raft::machine::{Expected, Fate, LongRead};
@@ -74,8 +74,8 @@ impl Consensus {
     /// Proposes a request of this member itself, which waits for no client. Returns its reply, with the entry that
     /// applied it. While there is no leader, it waits for one until `deadline`.
     pub(crate) async fn propose_until(&self, request: Request, deadline: Instant) -> Result<Applied, Error> {
-        let needs = self.needs(&request.command)?;
-        let (mut applied, reading) = self.send(codec::encode_request(request), needs, deadline).await?;
+        let growth = self.check_command(&request.command)?;
+        let (mut applied, reading) = self.send(Outbound::new(request), growth, deadline).await?;
         if let (Ok(reply), Some(reading)) = (&mut applied.reply, reading) {
             let collected = Lists::new(&self.inner.machine, reading).collect(&mut reply.outcome);
             collected.await.map_err(|error| unanswered(&error))?;
@@ -89,11 +89,12 @@ impl Consensus {
         request: Request,
         share: &Share,
     ) -> Result<Sent, Error> {
-        let (needs, keys) = (self.needs(&request.command)?, self.keys_visited(&request.command).await);
-        let request = codec::encode_request(request);
+        let (growth, keys) =
+            (self.check_command(&request.command)?, self.keys_visited(&request.command).await);
+        let request = Outbound::new(request);
         let (_turn, deadline) =
-            self.turn(share, request.len() + keys * limits::WRITE_COST_OF_KEY_BYTES).await?;
-        self.send(request, needs, deadline).await
+            self.turn(share, request.raw_bytes + keys * limits::WRITE_COST_OF_KEY_BYTES).await?;
+        self.send(request, growth, deadline).await
     }
 
     async fn keys_visited(&self, command: &Command) -> usize {
@@ -128,15 +129,12 @@ impl Consensus {
         }
     }
 
-    /// Sends an encoded request to one leader after the other, until it is applied or refused.
-    async fn send(
-        &self,
-        mut request: Bytes,
-        (level, growth): (Level, Growth),
-        deadline: Instant,
-    ) -> Result<Sent, Error> {
+    /// Encodes a request, and sends it to one leader after the other, until it is applied or refused.
+    async fn send(&self, request: Outbound, growth: Growth, deadline: Instant) -> Result<Sent, Error> {
+        let size = (request.raw_bytes, growth);
+        self.check_size(request.raw_bytes)?;
+        let (mut request, level) = request.encode(self.compresses());
         let length = request.len();
-        self.check_size(length)?;
         loop {
             let (leader, term) = self.leader_and_term();
             let attempt = match leader {
@@ -145,12 +143,10 @@ impl Consensus {
                     request = stamp.put_on(request, length, level);
                     match self.inner.machine.own_writes().expect(stamp) {
                         None => Err(Error::NoLeader),
-                        expected => {
-                            self.propose_at(leader, request.clone(), expected, growth, deadline).await
-                        }
+                        expected => self.propose_at(leader, request.clone(), expected, size, deadline).await,
                     }
                 }
-                Some(leader) => self.propose_at(leader, request.clone(), None, growth, deadline).await,
+                Some(leader) => self.propose_at(leader, request.clone(), None, size, deadline).await,
                 None => Err(Error::NoLeader),
             };
             match attempt {
@@ -177,12 +173,11 @@ impl Consensus {
         }
     }
 
-    /// Returns the level and the space that a command needs. Refuses one that a member could not apply.
-    fn needs(&self, command: &Command) -> Result<(Level, Growth), Error> {
+    /// Returns the effect of a command on free space. Refuses one that a member could not apply.
+    fn check_command(&self, command: &Command) -> Result<Growth, Error> {
         self.check_nesting(command)?;
-        let level = codec::level_of(command);
-        self.check_level(level)?;
-        Ok((level, Growth::of(command)))
+        self.check_level(codec::level_of(command))?;
+        Ok(Growth::of(command))
     }
 
     fn check_level(&self, needed: Level) -> Result<(), Error> {
@@ -231,14 +226,14 @@ impl Consensus {
         leader: NodeId,
         request: Bytes,
         expected: Option<Expected<'_>>,
-        growth: Growth,
+        (raw_bytes, growth): (usize, Growth),
         deadline: Instant,
     ) -> Result<Sent, Error> {
         if self.inner.cancel.is_cancelled() {
             return Err(Error::Stopped);
         }
         let queues = &self.inner.queues;
-        let held = queues.waiting.enter(request.len())?;
+        let held = queues.waiting.enter(raw_bytes)?;
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);
         let is_mine = leader == self.inner.mine.node;
@@ -282,9 +277,9 @@ impl Consensus {
     /// Hands a request that a follower has forwarded to the proposer. Refuses a request that this version, or
     /// a member of this cluster, does not understand: once in the log, it would stop every such member.
     pub(crate) async fn enqueue(&self, request: Bytes, reply: ReplyTo) {
-        let growth = match codec::decode_with_level(&request) {
-            Ok((request, needed)) => match self.check_level(needed) {
-                Ok(()) => Growth::of(&request.command),
+        let (raw_bytes, growth) = match Inbound::decode(&request) {
+            Ok(Inbound { request, level, raw_bytes }) => match self.check_level(level) {
+                Ok(()) => (raw_bytes, Growth::of(&request.command)),
                 Err(error) => return reply.answer(Err(error)),
             },
             Err(error) => {
@@ -292,7 +287,7 @@ impl Consensus {
                 return reply.answer(Err(Error::Invalid(error.to_string())));
             }
         };
-        match self.inner.queues.waiting.enter(request.len()) {
+        match self.inner.queues.waiting.enter(raw_bytes) {
             Ok(held) => {
                 let pending = Pending { request, growth, reply, held };
                 if let Err(mpsc::error::SendError(pending)) = self.inner.queues.proposals.send(pending).await

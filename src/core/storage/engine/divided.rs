@@ -12,10 +12,10 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
-use sha2::{Digest as _, Sha256};
 
 use super::{Batch, Engine, EngineError, Note, PageStore, Pairs, Result};
 use crate::core::env::Files;
+use crate::core::sha256::Sha256;
 
 /// Keys from this one on are few and change often. The others are history records.
 pub const SMALL_STATE: &[u8] = b"r";

@@ -32,8 +32,8 @@ use futures::future::BoxFuture;
 
 pub use self::divided::{DividedEngine, SMALL_STATE};
 pub use self::memory::MemoryEngine;
-pub(crate) use self::pages::PagesWriter;
 pub use self::pages::{PageStore, SharedPages, SoundPages};
+pub(crate) use self::pages::{PagesWriter, received};
 pub use self::sled::SledEngine;
 pub use self::write_behind::WriteBehind;
 
@@ -136,7 +136,8 @@ pub trait Engine: Send + Sync + Debug {
     }
     /// Shares the records in `spans`, which are in order, with a snapshot in `directory`: durably links the files that
     /// hold them there. Passes the first key of each page, and where it is, to `note`, until that breaks.
-    /// [`SharedPages`] reads them. The records must not change meanwhile, but there may be new ones.
+    /// [`SharedPages`] reads them. The records must not change meanwhile, but there may be new ones. The pages that no
+    /// earlier snapshot shares are read back.
     ///
     /// Returns false if the engine or the file system cannot do this.
     fn share(&self, _spans: &[(Bytes, Bytes)], _directory: &Path, _note: &mut Note<'_>) -> Result<bool> {

@@ -3,12 +3,11 @@
 
 use std::path::Path;
 
-use sha2::{Digest, Sha256};
-
 use super::{Damage, Result, SnapshotError, SnapshotReader};
 use crate::core::env::Files;
 use crate::core::env::files::Open;
 use crate::core::limits;
+use crate::core::sha256::Sha256;
 
 /// Size of the digest at the end, in bytes.
 const DIGEST: u64 = 32;
@@ -63,7 +62,7 @@ pub fn verify_digest(files: &dyn Files, path: &Path) -> Result<(u64, [u8; 32])> 
     }
     let mut stored = [0; DIGEST as usize];
     let count = file.read_at(&mut stored, content).map_err(&io)?;
-    let found: [u8; 32] = digest.finalize().into();
+    let found = digest.finalize();
     if count < stored.len() || found != stored {
         return Err(Damage::new(path, content, "the digest does not match the content").into());
     }

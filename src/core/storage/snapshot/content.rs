@@ -8,7 +8,7 @@ use super::{Damage, Result, SnapshotReader, Verified};
 use crate::core::env::Files;
 
 /// Checks the content of one snapshot.
-pub(crate) trait ContentCheck {
+pub(crate) trait ContentCheck: Send {
     /// Receives the next pair.
     fn read(&mut self, key: &Bytes, value: &Bytes);
 

@@ -1,10 +1,9 @@
 //! Turns a header and pairs into the bytes of a snapshot, block by block.
 
-use sha2::{Digest, Sha256};
-
 use super::format::{self, Kind};
 use super::{Result, SnapshotError, SnapshotHeader};
 use crate::core::limits;
+use crate::core::sha256::Sha256;
 
 /// Destination of a snapshot's bytes.
 pub(super) trait Sink {
@@ -38,13 +37,14 @@ impl<S: Sink> Encoder<S> {
         sink.write(&prefix)?;
         let mut encoder = Self {
             sink,
-            digest: Sha256::new_with_prefix(prefix),
+            digest: Sha256::new(),
             ordinal: 0,
             stream: Vec::new(),
             block: Vec::new(),
             pairs: 0,
             last_key: Vec::new(),
         };
+        encoder.digest.update(prefix);
         encoder.write_block(Kind::Header, &format::encode_header(header))?;
         Ok(encoder)
     }
@@ -102,7 +102,7 @@ impl<S: Sink> Encoder<S> {
     /// Writes the remaining pairs and the digest.
     pub(super) fn end(&mut self) -> Result<()> {
         self.write_stream(true)?;
-        let digest = self.digest.clone().finalize().into();
+        let digest = self.digest.clone().finalize();
         self.write_block(Kind::End, &format::encode_end(self.pairs, digest))
     }
 }

@@ -4,13 +4,13 @@
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use sha2::{Digest, Sha256};
-
 use super::{
-    Result, SnapshotError, SnapshotFile, SnapshotHeader, SnapshotReader, Snapshots, Verified, reader,
+    Result, SnapshotError, SnapshotFile, SnapshotHeader, SnapshotReader, Snapshots, Verified, linked, reader,
 };
 use crate::core::env::files::{File, Open};
 use crate::core::limits;
+use crate::core::sha256::Sha256;
+use crate::core::storage::engine::received;
 
 const SUFFIX: &str = ".part";
 
@@ -39,13 +39,31 @@ fn name_of(id: &str, length: u64) -> String {
 
 pub(super) fn remove_all_but(snapshots: &Snapshots, kept: Option<&str>) -> Result<()> {
     let directory = &snapshots.incoming;
-    for name in snapshots.files.list(directory).map_err(SnapshotError::io(directory))? {
+    let names = snapshots.files.list(directory).map_err(SnapshotError::io(directory))?;
+    if !names.iter().any(|name| Some(&**name) == kept) {
+        let removed = received::remove_files(&*snapshots.files, directory, 0);
+        removed.map_err(|error| linked::unreadable(directory, error))?;
+    }
+    for name in names {
         if Some(&*name) != kept && name.ends_with(SUFFIX) {
             let path = directory.join(name);
             snapshots.files.remove_file(&path).map_err(SnapshotError::io(&path))?;
         }
     }
     Ok(())
+}
+
+/// Fails unless `bytes` at `offset` continue a transfer that has `received` of its `length` bytes.
+pub(super) fn check_next(offset: u64, bytes: &[u8], received: u64, length: u64) -> Result<()> {
+    if offset == received && offset.checked_add(bytes.len() as u64).is_some_and(|end| end <= length) {
+        return Ok(());
+    }
+    let text = format!("{} bytes at offset {offset}, after {received} of {length} bytes", bytes.len());
+    Err(SnapshotError::Invalid(text))
+}
+
+pub(super) fn incomplete(received: u64, length: u64) -> SnapshotError {
+    SnapshotError::Invalid(format!("only {received} of {length} bytes were received"))
 }
 
 /// Syncs the received data. If that fails, the file is removed: the kernel then considers its pages clean, so
@@ -85,6 +103,10 @@ impl Incoming {
         self.offset
     }
 
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Returns the total length in bytes.
     pub fn length(&self) -> u64 {
         self.length
@@ -96,16 +118,7 @@ impl Incoming {
     /// Returns [`SnapshotError::Invalid`] for another offset or data beyond the length; nothing was written
     /// then.
     pub fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
-        let end = offset.checked_add(bytes.len() as u64);
-        if offset != self.offset || end.is_none_or(|end| end > self.length) {
-            let text = format!(
-                "{} bytes at offset {offset}, after {} of {} bytes",
-                bytes.len(),
-                self.offset,
-                self.length
-            );
-            return Err(SnapshotError::Invalid(text));
-        }
+        check_next(offset, bytes, self.offset, self.length)?;
         let io = SnapshotError::io(&self.path);
         self.file.write_at(bytes, offset).map_err(&io)?;
         self.offset += bytes.len() as u64;
@@ -129,8 +142,7 @@ impl Incoming {
         check: impl FnOnce(&SnapshotHeader) -> Result<()>,
     ) -> Result<(SnapshotFile, Verified)> {
         if self.offset != self.length {
-            let text = format!("only {} of {} bytes were received", self.offset, self.length);
-            return Err(SnapshotError::Invalid(text));
+            return Err(incomplete(self.offset, self.length));
         }
         sync(&self.snapshots, &self.path, &*self.file)?;
         let checked = SnapshotReader::open(&*self.snapshots.files, &self.path)

@@ -81,7 +81,7 @@ impl LinkedRecords {
     }
 }
 
-fn unreadable(directory: &Path, error: EngineError) -> SnapshotError {
+pub(super) fn unreadable(directory: &Path, error: EngineError) -> SnapshotError {
     match error {
         EngineError::Io(source) => SnapshotError::Io { path: directory.to_owned(), source },
         EngineError::Damaged(reason) => Damage::new(directory, 0, reason).into(),
@@ -159,6 +159,12 @@ impl Snapshots {
         lengths.sum::<std::io::Result<u64>>().map_err(io)
     }
 
+    /// Returns the length of the file that a snapshot has written itself, in bytes.
+    pub(crate) fn own_length(&self, snapshot: &SnapshotFile) -> Result<u64> {
+        let path = if snapshot.shares_files() { file(&snapshot.path) } else { snapshot.path.clone() };
+        Ok(self.raw_file(&path)?.length())
+    }
+
     /// Removes a linked snapshot. It does not count any more when the first of its files is gone.
     pub(super) fn remove_linked(&self, path: &Path) -> Result<()> {
         let leaving = self.temporary(LINKING_SUFFIX);
@@ -169,4 +175,4 @@ impl Snapshots {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

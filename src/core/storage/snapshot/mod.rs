@@ -5,7 +5,7 @@
 //! Invariants:
 //!
 //! 1. A file gets its final name only when it is complete, synced, and has been read back with the correct
-//!    digest.
+//!    digest. Each page of a linked snapshot is synced and was verified once.
 //! 2. An older snapshot is removed only when a newer one durably has its final name
 //!    ([`Snapshots::remove_before`]).
 //! 3. A reader trusts only data that a checksum covers, and holds at most a block and a pair in memory.
@@ -14,7 +14,8 @@
 //! * `writer`, `reader`: files as streams of pairs
 //! * `content`: checks of what the pairs mean
 //! * `linked`: snapshots that share files with the engine
-//! * `outgoing`, `incoming`: a transfer to a peer, and from one
+//! * `outgoing`, `incoming`: a transfer to a peer, and from one; `paged`: both for the stored form of a linked snapshot;
+//!   `transfer`: either form
 //! * `room`: the space that they take
 //! * `unnamed`: the files of backups that clients fetch
 //! * `backup`: the files that clients have saved
@@ -26,8 +27,10 @@ mod format;
 mod incoming;
 mod linked;
 mod outgoing;
+mod paged;
 mod reader;
 mod room;
+mod transfer;
 mod unnamed;
 mod writer;
 
@@ -53,6 +56,7 @@ pub use format::{VERSION, is_snapshot};
 pub use incoming::Incoming;
 pub use outgoing::Outgoing;
 pub use reader::SnapshotReader;
+pub(crate) use transfer::{Arrival, Form};
 pub use writer::SnapshotWriter;
 
 const SUFFIX: &str = ".snapshot";
@@ -157,6 +161,8 @@ pub struct Snapshots {
     unnamed: Arc<unnamed::UnnamedFiles>,
     /// The last verified snapshot and its [`Verified::length`], which every attempt at a transfer needs.
     verified_length: Arc<Mutex<Option<(SnapshotFile, u64)>>>,
+    /// The same for the last snapshot that was sent as it is stored.
+    stored_length: Arc<Mutex<Option<(SnapshotFile, u64)>>>,
     content_check: Option<NewContentCheck>,
 }
 
@@ -185,6 +191,7 @@ impl Snapshots {
             writers,
             unnamed: Arc::default(),
             verified_length: Arc::default(),
+            stored_length: Arc::default(),
             content_check: None,
         })
     }
@@ -232,8 +239,12 @@ impl Snapshots {
 
     /// Opens the file of a snapshot that is not linked. Its bytes stay readable after the file is removed.
     pub fn raw(&self, snapshot: &SnapshotFile) -> Result<RawSnapshot> {
-        let io = SnapshotError::io(&snapshot.path);
-        let file = self.files.open(&snapshot.path, Open::Read).map_err(&io)?;
+        self.raw_file(&snapshot.path)
+    }
+
+    fn raw_file(&self, path: &Path) -> Result<RawSnapshot> {
+        let io = SnapshotError::io(path);
+        let file = self.files.open(path, Open::Read).map_err(&io)?;
         let length = file.length().map_err(&io)?;
         Ok(RawSnapshot { file: Arc::from(file), length })
     }
@@ -291,7 +302,19 @@ impl Snapshots {
     /// Verifies a complete, synced snapshot and gives it its final name.
     fn adopt(&self, temporary: &Path) -> Result<(SnapshotFile, Verified)> {
         let verified = verify_content(&*self.files, temporary, self.content_check)?;
-        let id = verified.header.last;
+        let snapshot = self.give_name(temporary, verified.header.last)?;
+        *self.verified_length.lock() = Some((snapshot.clone(), verified.length));
+        Ok((snapshot, verified))
+    }
+
+    /// Like [`Self::adopt`], for a linked snapshot whose pages are verified.
+    fn adopt_without_pages(&self, temporary: &Path) -> Result<SnapshotFile> {
+        self.give_name(temporary, verify(&*self.files, &linked::file(temporary))?.header.last)
+    }
+
+    fn give_name(&self, temporary: &Path, id: LogId) -> Result<SnapshotFile> {
+        // A removed snapshot may have had the same name.
+        (*self.verified_length.lock(), *self.stored_length.lock()) = (None, None);
         let path = if linked::is_linked(temporary) {
             self.unused_name(id)?
         } else {
@@ -302,8 +325,7 @@ impl Snapshots {
         for changed in [&*self.directory, parent_of(temporary)] {
             self.files.sync_dir(changed).map_err(SnapshotError::io(changed))?;
         }
-        *self.verified_length.lock() = Some((snapshot.clone(), verified.length));
-        Ok((snapshot, verified))
+        Ok(snapshot)
     }
 }
 

@@ -1,12 +1,13 @@
-//! A snapshot that is sent to a peer. The peer always receives the bytes of one file. A linked snapshot is encoded
-//! while it is sent, so a transfer needs no space on the sender's volume.
+//! A snapshot that is sent to a peer. A linked snapshot is sent as it is stored, or encoded as one file while it is
+//! sent. So a transfer needs no space on the sender's volume.
 
 use std::path::PathBuf;
 
 use bytes::{Bytes, BytesMut};
 
 use super::encoder::{Encoder, Sink};
-use super::{RawSnapshot, Result, SnapshotError, SnapshotFile, SnapshotReader, Snapshots};
+use super::paged::OutgoingPages;
+use super::{Form, RawSnapshot, Result, SnapshotError, SnapshotFile, SnapshotReader, Snapshots};
 use crate::core::limits;
 
 /// The bytes of a snapshot, in ascending order. They stay readable after the snapshot is removed.
@@ -21,6 +22,7 @@ pub struct Outgoing {
 enum Source {
     File(PathBuf, RawSnapshot),
     Linked(Box<Encoding>),
+    Pages(Box<OutgoingPages>),
 }
 
 /// A linked snapshot that is being encoded as one file.
@@ -61,6 +63,13 @@ impl Outgoing {
         self.length
     }
 
+    pub(crate) fn form(&self) -> Form {
+        match &self.source {
+            Source::File(..) | Source::Linked(_) => Form::File,
+            Source::Pages(pages) => Form::Pages(pages.file_length()),
+        }
+    }
+
     /// Returns the position of the next byte.
     pub fn offset(&self) -> u64 {
         self.offset
@@ -71,25 +80,43 @@ impl Outgoing {
         let bytes = match &mut self.source {
             Source::File(path, raw) => raw.read(self.offset, max_bytes).map_err(SnapshotError::io(path))?,
             Source::Linked(encoding) => encoding.read(max_bytes)?,
+            Source::Pages(pages) => pages.read(self.offset, max_bytes)?,
         };
         self.offset += bytes.len() as u64;
         Ok(bytes)
     }
 
-    /// Skips bytes before `offset`, and returns whether it needs another call. A linked snapshot advances by one chunk
-    /// per call, because its digest covers the skipped bytes, too. Blocks.
+    /// Skips bytes before `offset`, and returns whether it needs another call. A linked snapshot advances in steps.
+    /// Blocks.
     pub fn skip_towards(&mut self, offset: u64) -> Result<bool> {
-        if matches!(self.source, Source::File(..)) {
-            self.offset = offset;
-            return Ok(false);
+        let before = self.offset;
+        match &mut self.source {
+            Source::File(..) => self.offset = offset,
+            Source::Pages(pages) => self.offset = pages.skip(before, offset.max(before))?,
+            // The digest covers the skipped bytes, too.
+            Source::Linked(_) => {
+                self.read(offset.saturating_sub(before).min(limits::SNAPSHOT_CHUNK_BYTES as u64) as usize)?;
+            }
         }
-        let step = offset.saturating_sub(self.offset).min(limits::SNAPSHOT_CHUNK_BYTES as u64);
-        Ok(!self.read(step as usize)?.is_empty() && self.offset < offset)
+        Ok(before < self.offset && self.offset < offset)
     }
 }
 
 impl Snapshots {
-    /// Opens a snapshot to send it. Reads all of a linked one first, unless this process has verified it.
+    /// Opens a snapshot to send it as it is stored.
+    pub(crate) fn send_stored(&self, snapshot: &SnapshotFile) -> Result<Outgoing> {
+        if !snapshot.shares_files() {
+            return self.send(snapshot);
+        }
+        let source = Source::Pages(Box::new(OutgoingPages::open(self, snapshot)?));
+        let known = self.stored_length.lock().clone().filter(|(measured, _)| measured == snapshot);
+        let length =
+            known.map_or_else(|| OutgoingPages::open(self, snapshot)?.measure(), |(_, length)| Ok(length))?;
+        *self.stored_length.lock() = Some((snapshot.clone(), length));
+        Ok(Outgoing { source, offset: 0, length })
+    }
+
+    /// Opens a snapshot to send it as one file. Reads all of a linked one first, unless this process has verified it.
     pub fn send(&self, snapshot: &SnapshotFile) -> Result<Outgoing> {
         if !snapshot.shares_files() {
             let raw = self.raw(snapshot)?;

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
-use sha2::{Digest, Sha256};
 
 use super::format::{self, BLOCK_HEADER_BYTES, Kind, PREFIX_BYTES};
 use super::linked::LinkedRecords;
 use super::{Damage, Result, SnapshotError, SnapshotHeader, Verified, backup, linked};
 use crate::core::env::Files;
 use crate::core::env::files::{File, Open};
+use crate::core::sha256::Sha256;
 
 /// Iterator over the blocks of a file.
 #[derive(Debug)]
@@ -221,7 +221,7 @@ impl SnapshotReader {
         let damage = |reason: &str| SnapshotError::from(Damage::new(&self.path, start, reason));
         let end =
             format::decode_end(self.blocks.payload()).ok_or_else(|| damage("the last block is invalid"))?;
-        let digest: [u8; 32] = self.digest.clone().finalize().into();
+        let digest = self.digest.clone().finalize();
         if end != (self.pairs, digest) || !self.stream.is_empty() {
             return Err(damage("the digest does not match the content"));
         }

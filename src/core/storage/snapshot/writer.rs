@@ -1,6 +1,6 @@
 //! Writes a snapshot: takes pairs, and produces either a complete, synced file or none.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::encoder::{Encoder, Sink};
 use super::{Result, SnapshotError, SnapshotFile, SnapshotHeader, Snapshots, Verified};
@@ -66,7 +66,13 @@ impl SnapshotWriter {
     /// Completes the snapshot, syncs it, reads it back, and durably gives it its final name. Blocks.
     pub fn finish(mut self) -> Result<(SnapshotFile, Verified)> {
         self.0.end()?;
-        self.0.sink.finish()
+        self.0.sink.finish(Snapshots::adopt)
+    }
+
+    /// Like [`Self::finish`], for a linked snapshot whose pages the caller has verified. Reads back only its file.
+    pub(crate) fn finish_without_pages(mut self) -> Result<SnapshotFile> {
+        self.0.end()?;
+        self.0.sink.finish(Snapshots::adopt_without_pages)
     }
 }
 
@@ -85,12 +91,12 @@ impl Sink for TemporaryFile {
 }
 
 impl TemporaryFile {
-    fn finish(mut self) -> Result<(SnapshotFile, Verified)> {
+    fn finish<T>(mut self, adopt: fn(&Snapshots, &Path) -> Result<T>) -> Result<T> {
         self.file.sync_data().map_err(SnapshotError::io(&self.path))?;
         if let Some(directory) = &self.directory {
             self.snapshots.files.sync_dir(directory).map_err(SnapshotError::io(directory))?;
         }
-        let adopted = self.snapshots.adopt(self.directory.as_ref().unwrap_or(&self.path))?;
+        let adopted = adopt(&self.snapshots, self.directory.as_ref().unwrap_or(&self.path))?;
         self.finished = true;
         Ok(adopted)
     }

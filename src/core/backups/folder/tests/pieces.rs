@@ -118,3 +118,41 @@ fn a_piece_that_is_damaged_renamed_or_of_another_history_is_refused() {
     let (_, other) = file(&names[0], "y", None);
     assert!(sum.add(&names[1], read(&file(&names[1], "x", other).0)).unwrap_err().starts_with("is foreign"));
 }
+
+#[test]
+fn compressed_changes_are_read_in_bounded_portions() {
+    use crate::core::compression::tests::{noise, text};
+    let name = pieces(chain(A, 100, 10), 1, 0, &[10, 14])[0];
+    let value = |number| if number < 30 { noise(number, 12_000) } else { text(number, 12_000) };
+    let change =
+        |number| Change { revision: 11 + number as i64 / 250, value: value(number), ..Change::default() };
+    let changes: Vec<Change> = (0..1_000).map(change).collect();
+    let mut encoder = Encoder::new();
+    encoder.add_compressed(changes.clone());
+    let raw_bytes = encoder.bytes();
+    encoder.add(&Piece { name: name.to_string(), ..Piece::default() });
+    let file = encoder.finish();
+    assert!(raw_bytes > 12_000_000 && file.len() < raw_bytes / 2, "{} of {raw_bytes}", file.len());
+    let (mut read, mut kept) = (read(&file), Vec::new());
+    while read.is_paused {
+        assert!(read.changes.len() < limits::BACKUP_WRITE_BYTES + 2 * limits::PIECE_PORTION_BYTES);
+        kept.append(&mut read.changes);
+        assert!(read.feed(&[]));
+    }
+    assert!(!kept.is_empty());
+    kept.append(&mut read.changes);
+    read.verify(&name).unwrap();
+    assert_eq!(Piece::decode(&*kept).unwrap().changes, changes);
+}
+
+#[test]
+fn a_compressed_portion_holds_only_changes() {
+    use crate::core::compression::compress;
+    let name = pieces(chain(A, 100, 10), 1, 0, &[10, 10])[0];
+    let nested = Piece { compressed: vec![vec![0; 9_000].into()], ..Piece::default() }.encode_to_vec();
+    let large = vec![0; limits::PIECE_FIELD_BYTES + 1];
+    for frame in [compress(&nested).unwrap(), compress(&large).unwrap(), "no frame".into()] {
+        let file = sealed(&name, Piece { compressed: vec![frame], ..Piece::default() });
+        assert!(read(&file).verify(&name).unwrap_err().contains("compressed"));
+    }
+}

@@ -111,6 +111,13 @@ impl Appender {
         Ok(Self { number, file, end: 0, waiting: Vec::new() })
     }
 
+    /// Cuts an existing file at `place`, and continues it there.
+    pub(super) fn continue_at(files: &dyn Files, directory: &Path, place: PageAddress) -> Result<Self> {
+        let file: Arc<dyn File> = Arc::from(files.open(&path(directory, place.file), Open::Write)?);
+        file.set_length(place.offset)?;
+        Ok(Self { number: place.file, file, end: place.offset, waiting: Vec::new() })
+    }
+
     /// Appends a page. It can be read after [`Self::write`].
     pub(super) fn append(&mut self, page: &[u8]) -> Result<PageAddress> {
         self.append_frame(&frame_head(page), page)

@@ -11,7 +11,8 @@
 //! * `page`: the form of a page; `files`: the files; `tree`: the first keys of the pages; `cache`: pages in memory;
 //!   `ahead`: many pages with one read
 //! * `merge`: puts changes into pages; `clean`: gives back dead space
-//! * `share`: links the files into a snapshot, and reads them there; `adopt`: links them back
+//! * `share`: links the files into a snapshot, and reads them there; `adopt`: links them back; `received`: takes
+//!   them from another member
 //! * `damage`: finds and removes damaged pages; `sizes`: where pages and files end
 //! * `edits`: the tree on disk, with which a store is found again after any end of its process
 
@@ -24,6 +25,7 @@ mod edits;
 mod files;
 mod merge;
 mod page;
+pub(crate) mod received;
 mod share;
 mod sizes;
 mod tree;

@@ -46,6 +46,11 @@ impl Page {
         Records { rest: &self.0 }
     }
 
+    /// Returns the records in order, as slices that keep the page in memory.
+    pub(super) fn slices(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
+        self.records().map(|(key, value)| (self.0.slice_ref(key), self.0.slice_ref(value)))
+    }
+
     /// Returns the last record up to `end`. A value that fills most of the page is a slice of it. Others are copies,
     /// which do not keep the page in memory.
     pub(super) fn floor(&self, end: Bound<&[u8]>) -> Option<(Bytes, Bytes)> {

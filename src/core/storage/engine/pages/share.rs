@@ -1,14 +1,18 @@
 //! Sharing pages with a snapshot: their files get a second name in its directory. Pages are never changed, so the
 //! snapshot stays as it is, whatever happens to the engine.
+//!
+//! A file that has a second name already is part of an earlier snapshot, which has synced and read it. So the cost of a
+//! snapshot follows what is new.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use super::files::{self, Appender, PageAddress};
+use super::page::Page;
 use super::tree::First;
 use super::{PageStore, edits, page, read_page};
 use crate::core::env::Files;
@@ -26,6 +30,10 @@ struct Shared<'a> {
     directory: &'a Path,
     /// Numbers of the linked files.
     linked: BTreeSet<u32>,
+    /// Those of them that no earlier snapshot has.
+    new_files: BTreeSet<u32>,
+    /// The pages in these files, and the copies.
+    new_pages: Pages,
     /// Pages that are copied, because not all of their records belong to the snapshot, or because they have moved.
     copies: Appender,
 }
@@ -61,6 +69,11 @@ impl PageStore {
         })?;
         // A clean stop syncs the same files, and Linux may have reported a failure only to that sync.
         self.check_open()?;
+        let saved = SharedPages::open(&*self.files, directory)?;
+        for (first, place) in &shared.new_pages {
+            self.check_open()?;
+            saved.page(first, *place)?;
+        }
         Ok(true)
     }
 
@@ -69,15 +82,23 @@ impl PageStore {
         let mut writer = self.writer()?;
         self.begin_file(&mut writer)?;
         let linked: BTreeSet<u32> = self.tree.read().older_files(|file| file.live > 0).into_iter().collect();
+        let mut new_files = BTreeSet::new();
         for number in &linked {
             let (file, link) = (files::path(&self.directory, *number), files::path(directory, *number));
+            if !self.files.is_linked(&file).unwrap_or(false) {
+                new_files.insert(*number);
+            }
             if let Err(error) = self.files.hard_link(&file, &link) {
                 tracing::debug!(%error, "the volume does not support hard links; a snapshot copies the history");
                 return Ok(None);
             }
         }
         let copies = Appender::create(&*self.files, directory, writer.appender.number)?;
-        Ok(Some(Shared { directory, linked, copies }))
+        // Also those that only a later snapshot will name.
+        let tree = self.tree.read();
+        let new_pages = tree.pages().filter(|(_, place)| new_files.contains(&place.file));
+        let new_pages = new_pages.map(|(first, place)| (first.clone(), place)).collect();
+        Ok(Some(Shared { directory, linked, new_files, new_pages, copies }))
     }
 
     /// Returns the next pages with records in `from..to`, and the key at which to continue.
@@ -100,7 +121,9 @@ impl PageStore {
                 let first = records.peek().map(|(key, _)| First::from(*key));
                 records.for_each(|(key, value)| page::push(&mut part, key, value));
                 if let Some(first) = first {
-                    pages.push((first, shared.copies.append(&part)?));
+                    let place = shared.copies.append(&part)?;
+                    shared.new_pages.push((first.clone(), place));
+                    pages.push((first, place));
                 }
             }
             next = after;
@@ -109,7 +132,7 @@ impl PageStore {
     }
 
     fn sync(&self, shared: &Shared<'_>) -> Result<()> {
-        for number in shared.linked.iter().chain([&shared.copies.number]) {
+        for number in shared.new_files.iter().chain([&shared.copies.number]) {
             self.files.open(&files::path(shared.directory, *number), Open::Write)?.sync_data()?;
         }
         Ok(())
@@ -139,8 +162,21 @@ impl SharedPages {
     /// # Errors
     /// Returns [`EngineError::Damaged`] if the page is missing or not as it was written.
     pub fn records(&self, first: &[u8], place: &[u8]) -> Result<Vec<(Bytes, Bytes)>> {
-        let place = PageAddress::decode(place)?;
-        let read = read_page(&self.directory, self.files.get(&place.file).cloned(), first, place)?;
+        let read = self.page(first, PageAddress::decode(place)?)?;
         Ok(read.records().map(|(key, value)| page::copy(key, value)).collect())
+    }
+
+    fn page(&self, first: &[u8], place: PageAddress) -> Result<Page> {
+        read_page(&self.directory, self.files.get(&place.file).cloned(), first, place)
+    }
+
+    /// Appends the page at `place` to `out` as it is stored, with its checksum. Verifies nothing.
+    pub(crate) fn read_stored(&self, place: &[u8], out: &mut BytesMut) -> Result<()> {
+        let (place, start) = (PageAddress::decode(place)?, out.len());
+        let missing = || files::damaged("a page is missing", &files::path(&self.directory, place.file));
+        let file = self.files.get(&place.file).ok_or_else(missing)?;
+        out.resize(start + place.frame() as usize, 0);
+        let count = file.read_at(out.get_mut(start..).unwrap_or_default(), place.offset)?;
+        if count as u64 == place.frame() { Ok(()) } else { Err(missing()) }
     }
 }

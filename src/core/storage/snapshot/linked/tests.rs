@@ -39,7 +39,7 @@ fn expected() -> Pairs {
     all
 }
 
-fn engine(files: &SimulatedFiles) -> PageStore {
+pub(in super::super) fn engine(files: &SimulatedFiles) -> PageStore {
     let engine = PageStore::open(Arc::new(files.clone()), Path::new(PAGES), 0, 0).unwrap();
     put(&engine, records(0..150));
     put(&engine, records(200..350));
@@ -55,7 +55,7 @@ fn delete_all(engine: &PageStore) {
     engine.commit(Batch { puts: Vec::new(), deletes }).unwrap();
 }
 
-fn open(files: &SimulatedFiles) -> Snapshots {
+pub(in super::super) fn open(files: &SimulatedFiles) -> Snapshots {
     Snapshots::open(Arc::new(files.clone()), Path::new("/data/snapshots"), Path::new("/data/incoming"))
         .unwrap()
 }
@@ -100,7 +100,7 @@ fn make(snapshots: &Snapshots, engine: &PageStore, index: u64) -> std::result::R
     make_while(snapshots, engine, index, || {})
 }
 
-fn read(snapshots: &Snapshots, file: &SnapshotFile) -> Result<Pairs> {
+pub(in super::super) fn read(snapshots: &Snapshots, file: &SnapshotFile) -> Result<Pairs> {
     let mut reader = snapshots.read(file)?;
     std::iter::from_fn(|| reader.next_pair().transpose()).collect()
 }
@@ -306,4 +306,47 @@ fn without_hard_links_nothing_is_shared() {
     world.files.open(&directory.join("00000001.pages"), Open::Create).unwrap();
     let shared = engine.share(&spans(), directory, &mut |_, _| panic!("there are no pages"));
     assert!(!shared.unwrap(), "the name is taken, so the file cannot be linked");
+}
+
+/// Shares the pages with a snapshot, as that of a large store does.
+fn make_without_pages(
+    snapshots: &Snapshots,
+    engine: &PageStore,
+    index: u64,
+) -> std::result::Result<(), EngineError> {
+    let (mut writer, directory) = snapshots.write_linked(&header(index)).unwrap();
+    let all = [("h".into(), "j".into())];
+    engine.share(&all, &directory, &mut |first, place| {
+        writer.pair(first, place).map(ControlFlow::Continue).unwrap()
+    })?;
+    snapshots.remove_before(&writer.finish_without_pages().unwrap()).unwrap();
+    Ok(())
+}
+
+#[test]
+fn a_snapshot_syncs_and_reads_the_new_pages_and_no_others() {
+    let world = World::new(1);
+    let (snapshots, engine) =
+        (open(&world.files), PageStore::open(Arc::new(world.files.clone()), Path::new(PAGES), 0, 0).unwrap());
+    let batch = |number: u32| {
+        (0..300).map(|at| (format!("h{number}{at:03}").into(), vec![1; 4_000].into())).collect()
+    };
+    let flip =
+        |file: u32| world.files.corrupt(&Path::new(PAGES).join(format!("{file:08}.pages")), 100).unwrap();
+    put(&engine, batch(1));
+    make_without_pages(&snapshots, &engine, 10).unwrap();
+    put(&engine, batch(2));
+    flip(2);
+    assert!(matches!(make_without_pages(&snapshots, &engine, 11), Err(EngineError::Damaged(_))));
+    assert!(make_without_pages(&snapshots, &engine, 11).is_err(), "a failed snapshot has verified nothing");
+    flip(2);
+    flip(1);
+    make_without_pages(&snapshots, &engine, 12).expect("the scrub reads the old pages");
+    flip(1);
+    world.files.crash(Crash::LoseAll);
+    let snapshots = open(&world.files);
+    assert_eq!(
+        read(&snapshots, &snapshots.newest().unwrap().unwrap()).unwrap(),
+        [batch(1), batch(2)].concat()
+    );
 }

@@ -1,0 +1,111 @@
+//! Compression of values, as zstd frames that state their raw length (`docs/design/compression.md`).
+
+use std::cell::RefCell;
+
+use bytes::Bytes;
+use zstd::bulk::{Compressor, Decompressor};
+
+use crate::core::env::simulated::variation::sizes;
+use crate::core::identity::Level;
+use crate::core::limits;
+
+/// The first level at which members read compressed values.
+pub(crate) const COMPRESSION_LEVEL: Level = Level(4);
+/// zstd's effort. Its default, 3, takes half as long again, and saves a hundredth of a pod's size.
+const EFFORT: i32 = 1;
+/// Compression must save the raw length divided by this. A smaller gain is not worth the time of every read.
+const LEAST_GAIN: usize = 8;
+
+thread_local! {
+    // Setting up a context takes as long as using it for a value.
+    static COMPRESSOR: RefCell<Option<Compressor<'static>>> = RefCell::new(Compressor::new(EFFORT).ok());
+    static DECOMPRESSOR: RefCell<Option<Decompressor<'static>>> = RefCell::new(Decompressor::new().ok());
+}
+
+/// Returns whether bytes of this length are worth an attempt to compress them.
+pub(crate) fn is_worthwhile(length: usize) -> bool {
+    length >= sizes().compressed_bytes.unwrap_or(limits::COMPRESSED_LEAST_BYTES)
+}
+
+/// Returns a frame with `raw`; `None` if the bytes are few, or do not shrink enough.
+pub(crate) fn compress(raw: &[u8]) -> Option<Bytes> {
+    if !is_worthwhile(raw.len()) {
+        return None;
+    }
+    let most = raw.len() - raw.len() / LEAST_GAIN;
+    let mut frame = Vec::with_capacity(most);
+    // It fails if the frame does not fit.
+    let length =
+        COMPRESSOR.with_borrow_mut(|zstd| zstd.as_mut()?.compress_to_buffer(raw, &mut frame).ok())?;
+    (length <= most).then(|| frame.into())
+}
+
+/// Returns the raw length that a frame states, in bytes. Nothing has verified it.
+pub(crate) fn raw_length(frame: &[u8]) -> Option<usize> {
+    zstd::zstd_safe::get_frame_content_size(frame).ok()??.try_into().ok()
+}
+
+/// Returns the bytes in a frame; `None` if it is damaged, or states more than `most` bytes. Allocates no more than that.
+pub(crate) fn decompress(frame: &[u8], most: usize) -> Option<Bytes> {
+    let stated = raw_length(frame).filter(|length| *length <= most)?;
+    let mut raw = Vec::with_capacity(stated);
+    let length =
+        DECOMPRESSOR.with_borrow_mut(|zstd| zstd.as_mut()?.decompress_to_buffer(frame, &mut raw).ok())?;
+    (length == stated).then(|| raw.into())
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+
+    use super::*;
+    use crate::core::env::simulated::mix;
+
+    /// Returns `length` bytes that shrink to about a third. Different seeds give different bytes.
+    pub(crate) fn text(seed: u64, length: usize) -> Bytes {
+        let line =
+            |number: u64| format!("name: team-{:06x}-ready\n", mix(mix(seed) ^ number) >> 40).into_bytes();
+        (0..).flat_map(line).take(length).collect()
+    }
+
+    /// Returns `length` bytes that do not shrink.
+    pub(crate) fn noise(seed: u64, length: usize) -> Bytes {
+        (0..).flat_map(|number| mix(mix(seed) ^ number).to_le_bytes()).take(length).collect()
+    }
+
+    #[test]
+    fn only_large_values_that_shrink_are_compressed() {
+        let least = limits::COMPRESSED_LEAST_BYTES;
+        assert_eq!(compress(&vec![0; least - 1]), None);
+        assert_eq!(compress(&noise(1, 12_000)), None);
+        assert_eq!(
+            compress(&[noise(1, 11_000), vec![0; 1_000].into()].concat()),
+            None,
+            "a twelfth is too little"
+        );
+        for raw in [text(1, least), text(2, 12_000), text(3, 3 << 20)] {
+            let frame = compress(&raw).unwrap();
+            assert!(frame.len() < raw.len() / 2);
+            assert_eq!(decompress(&frame, raw.len()), Some(raw));
+        }
+    }
+
+    #[test]
+    fn a_frame_gives_exactly_the_length_that_it_states_or_nothing() {
+        let frame = compress(&text(1, 12_000)).unwrap();
+        assert_eq!(decompress(&frame, 11_999), None);
+        assert_eq!(decompress(&[&frame[..], &frame].concat(), usize::MAX), None);
+        assert_eq!(
+            decompress(&zstd::stream::encode_all(&[0_u8; 9_000][..], 1).unwrap(), usize::MAX),
+            None,
+            "no length"
+        );
+        for at in 0..frame.len() {
+            assert_eq!(decompress(&frame[..at], 12_000), None);
+            let mut changed = frame.to_vec();
+            changed[at] ^= 0x10;
+            assert!(decompress(&changed, 12_000).is_none_or(|raw| Some(raw.len()) == raw_length(&changed)));
+        }
+        assert_eq!(decompress(&frame, 12_000), Some(text(1, 12_000)), "failures leave no trace");
+    }
+}
