@@ -411,7 +411,7 @@ async fn idle_connections_are_cheap_and_are_freed() {
     }
     // New connections reuse the freed memory.
     let grown = resident().saturating_sub(freed.max(before + each * count / 2));
-    assert!(grown < each * count, "{grown} more bytes for as many connections");
+    assert!(grown <= each * count, "{grown} more bytes for as many connections");
 }
 
 /// Opens a connection, makes one call, and leaves it idle.

@@ -15,6 +15,8 @@
 mod addresses;
 #[path = "node/backup_room.rs"]
 mod backup_room;
+#[path = "node/compression.rs"]
+mod compression;
 #[path = "node/disks.rs"]
 mod disks;
 #[path = "../examples/embedded.rs"]

@@ -43,3 +43,20 @@ impl Dice {
         (0..=self.below(most)).map(|_| self.roll() as u8).collect()
     }
 }
+
+/// Returns `length` bytes that do not compress, for a test that needs their size on the disk.
+pub fn noise(length: usize) -> Vec<u8> {
+    let (mut dice, mut bytes) = (Dice(length as u64), Vec::with_capacity(length + 8));
+    while bytes.len() < length {
+        bytes.extend_from_slice(&dice.roll().to_le_bytes());
+    }
+    bytes.truncate(length);
+    bytes
+}
+
+/// Returns `length` bytes that compress to about a third, as real values do.
+pub fn prose(seed: u64, length: usize) -> Vec<u8> {
+    let mut dice = Dice(seed);
+    let lines = std::iter::repeat_with(|| format!("name: team-{:06x}-ready\n", dice.roll() >> 40));
+    lines.flat_map(String::into_bytes).take(length).collect()
+}

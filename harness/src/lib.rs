@@ -24,7 +24,7 @@ pub mod usage;
 pub mod waiting;
 pub mod web;
 
-pub use dice::Dice;
+pub use dice::{Dice, noise, prose};
 pub use member::Member;
 pub use process::{Process, signal_to};
 pub use rustix::process::Signal;

@@ -95,11 +95,9 @@ pub(crate) mod tests {
         let frame = compress(&text(1, 12_000)).unwrap();
         assert_eq!(decompress(&frame, 11_999), None);
         assert_eq!(decompress(&[&frame[..], &frame].concat(), usize::MAX), None);
-        assert_eq!(
-            decompress(&zstd::stream::encode_all(&[0_u8; 9_000][..], 1).unwrap(), usize::MAX),
-            None,
-            "no length"
-        );
+        let mut unstated = Compressor::new(EFFORT).unwrap();
+        unstated.set_parameter(zstd::zstd_safe::CParameter::ContentSizeFlag(false)).unwrap();
+        assert!(decompress(&unstated.compress(&[0; 9_000]).unwrap(), usize::MAX).is_none());
         for at in 0..frame.len() {
             assert_eq!(decompress(&frame[..at], 12_000), None);
             let mut changed = frame.to_vec();

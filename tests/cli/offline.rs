@@ -13,7 +13,9 @@ fn value(key: usize) -> String {
 }
 
 fn start(data: &Path, more: &[&str]) -> Member {
-    Member::start(&[&["--data-dir", data.to_str().unwrap(), "--level-delay", "0s"], more].concat())
+    // The tests find values in the files.
+    let flags = ["--data-dir", data.to_str().unwrap(), "--level-delay", "0s", "--compression", "off"];
+    Member::start(&[&flags, more].concat())
 }
 
 fn fill(member: &Member) {

@@ -35,7 +35,7 @@ async fn idle_clients_leave_descriptors_for_storage_and_probes() {
     assert!((8..LIMIT / 2).contains(&admitted.len()), "{}", admitted.len());
 
     // Enough for several new files of pages.
-    let value = "QUJD".repeat(64 << 10);
+    let value = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, harness::noise(192 << 10));
     for key in 1000..1032 {
         let put = request("POST /v3/kv/put", &[], &format!(r#"{{"key":"{key}","value":"{value}"}}"#));
         assert_eq!(first.ask(put).await.unwrap().status, 200);

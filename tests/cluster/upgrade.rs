@@ -203,6 +203,10 @@ async fn roll(release: Release, programs: &Programs) {
         for ordinal in [2, 1, 0] {
             replace(&world, ordinal).await;
             load.more(100).await;
+            // The release could not read it, if it were compressed.
+            let large =
+                Put { key: "large".into(), value: harness::prose(1, 12_000).into(), ..Put::default() };
+            until("a write succeeds", async || world.member(ordinal).put(large.clone()).await.ok()).await;
             use_client(&released, &world, "by the released client");
             use_client(&new, &world, "by the new client");
         }

@@ -289,7 +289,7 @@ async fn a_volume_that_becomes_read_only_or_full_while_it_is_used() {
         }
         // The log can continue for a while in the space that its file already has.
         let failed = loop {
-            if let Err(error) = Kv::put(&store, "more", vec![b'v'; 1 << 20]).await {
+            if let Err(error) = Kv::put(&store, "more", harness::noise(1 << 20)).await {
                 break error;
             }
         };

@@ -31,7 +31,7 @@ fn tuned(maintenance: Maintenance) -> Tuning {
 }
 
 fn put(key: &str, bytes: usize) -> Put {
-    Put { key: key.to_owned().into(), value: vec![b'v'; bytes].into(), ..Put::default() }
+    Put { key: key.to_owned().into(), value: harness::noise(bytes).into(), ..Put::default() }
 }
 
 fn no_space(refused: &Error) -> bool {

@@ -222,13 +222,20 @@ impl Members {
         crate::support::metric(self.node(at), name)
     }
 
-    /// Writes the keys `prefix` + number. Each value begins with its key in angle brackets, and has `bytes` bytes.
+    /// Writes the keys `prefix` + number. Each value begins with its key in angle brackets, has `bytes` bytes, and
+    /// does not compress.
     pub async fn fill(&self, at: usize, prefix: &str, keys: usize, bytes: usize) {
+        self.fill_with(at, prefix, keys, &harness::noise(bytes)).await;
+    }
+
+    /// Like [`Self::fill`], with values that end as `pattern` does.
+    pub async fn fill_with(&self, at: usize, prefix: &str, keys: usize, pattern: &[u8]) {
         let store = self.store(at);
         let put = async |number: usize| {
             let key = format!("{prefix}{number:06}");
-            let mut value = format!("<{key}>").into_bytes();
-            value.resize(bytes, b'.');
+            let mut value = format!("<{key}>......").into_bytes();
+            value.truncate(pattern.len());
+            value.extend_from_slice(&pattern[value.len()..]);
             until("a write", async || Kv::put(&store, &key, &value).await.ok()).await;
         };
         for first in (0..keys).step_by(64) {

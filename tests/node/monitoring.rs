@@ -24,7 +24,7 @@ async fn scrape(node: &Node) -> BTreeMap<String, f64> {
 async fn work(cluster: &TestCluster, rounds: usize) {
     let client = cluster.client();
     for round in 0..rounds {
-        Kv::put(&client, format!("k{round}"), "v".repeat(100_000)).await.unwrap();
+        Kv::put(&client, format!("k{round}"), harness::noise(100_000)).await.unwrap();
         assert!(Kv::get(&client, format!("k{round}")).await.unwrap().is_some());
     }
     Kv::delete(&client, "k0").await.unwrap();

@@ -280,3 +280,17 @@ async fn a_state_that_is_ahead_of_its_log_proves_that_the_log_has_lost_writes() 
     not_ready(members.node(0), &["the disk is lost", "which the log in"]).await;
     members.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_cannot_send_its_snapshot_lets_another_member_do_it() {
+    let mut members = filled(3).await;
+    let stores = [0, 1, 2].map(|at| members.store(at));
+    let leader = until("a leader", async || crate::support::leader_among(&stores).await).await;
+    let (new, content) = ((leader + 1) % 3, members.content(leader).await);
+    members.stop(new).await;
+    std::fs::remove_dir_all(&members.volumes[new].root).unwrap();
+    members.flip(leader, "k000500");
+    members.start(new).await.unwrap();
+    assert!(members.content(new).await == content);
+    members.stop_all().await;
+}

@@ -62,7 +62,7 @@ async fn a_restart_finds_the_state_after_a_stop_and_a_kill_and_rebuilds_a_damage
 async fn damage_that_a_read_finds_is_healed_by_the_next_start() {
     let directory = tempfile::tempdir().unwrap();
     let first = process::start(directory.path(), &[]).await;
-    let value = vec![b'v'; 100_000];
+    let value = harness::noise(100_000);
     for number in 0..30 {
         Kv::put(&first.remote(), format!("k{number}"), value.clone()).await.unwrap();
     }

@@ -133,7 +133,7 @@ async fn a_member_at_its_quota_is_defragmented_saved_and_restored() {
 
     let change = |number: usize| {
         let (revision, key) = (number as i64 + 2, format!("r{number:06}").into());
-        let value = vec![b'r'; VALUE_BYTES].into();
+        let value = harness::noise(VALUE_BYTES).into();
         let change =
             Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
         Ok(vec![Item { item: Some(Kind::Change(change)) }])

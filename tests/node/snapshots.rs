@@ -71,12 +71,12 @@ async fn cut_volume(directory: &Path, (level_delay, ending): (Duration, &str)) {
     Kv::put(&store, "first", "1").await.unwrap();
     let first = segment(directory);
     for number in 0..64 {
-        Kv::put(&store, format!("k{number}"), vec![b'v'; 256 << 10]).await.unwrap();
+        Kv::put(&store, format!("k{number}"), harness::noise(256 << 10)).await.unwrap();
     }
     let deadline = Instant::now() + Duration::from_secs(30);
     while snapshots(directory).iter().all(|path| path.extension().unwrap() != ending) || first.exists() {
         assert!(Instant::now() < deadline, "no snapshot, or the log was not cut");
-        Kv::put(&store, "more", vec![b'v'; 256 << 10]).await.unwrap();
+        Kv::put(&store, "more", harness::noise(256 << 10)).await.unwrap();
     }
     Kv::put(&store, "last", "1").await.unwrap();
     node.shutdown().await;
@@ -226,7 +226,7 @@ async fn what_was_compacted_or_defragmented_gives_its_space_back() {
     let (deadline, mut number) = (Instant::now() + Duration::from_secs(30), 0);
     while shared() <= 16 << 20 {
         assert!(Instant::now() < deadline, "no larger snapshot than one of {} bytes", shared());
-        Kv::put(&store, format!("more{number}"), vec![b'v'; 256 << 10]).await.unwrap();
+        Kv::put(&store, format!("more{number}"), harness::noise(256 << 10)).await.unwrap();
         number += 1;
     }
     let compact = async || {
@@ -235,16 +235,15 @@ async fn what_was_compacted_or_defragmented_gives_its_space_back() {
     };
     store.delete_prefix("").await.unwrap();
     compact().await;
-    // These writes bring the deletes to the files. The log alone would cause the next snapshot only when it is as large
-    // as the last one.
+    // These writes bring the deletes to the files.
     for _ in 0..160 {
-        Kv::put(&store, "k", vec![b'v'; 16 << 10]).await.unwrap();
+        Kv::put(&store, "k", harness::noise(16 << 10)).await.unwrap();
     }
     // A snapshot may keep twice what the state has.
     eventually("the compacted files to go", || shared() < 8 << 20).await;
 
     for number in 0..40 {
-        Kv::put(&store, format!("k{number}"), vec![b'v'; 256 << 10]).await.unwrap();
+        Kv::put(&store, format!("k{number}"), harness::noise(256 << 10)).await.unwrap();
     }
     for number in (0..40).filter(|number| number % 3 > 0) {
         Kv::delete(&store, format!("k{number}")).await.unwrap();

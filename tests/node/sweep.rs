@@ -79,10 +79,11 @@ fn harm(root: &Path, older: &Path, name: &Path, harm: Harm, dice: &mut Dice) -> 
     format!("{harm:?} of {} at {at}", name.display())
 }
 
-/// Gives the store a history: overwritten, deleted and compacted keys, and a lease.
+/// Gives the store a history: overwritten, deleted and compacted keys, compressed values, and a lease.
 async fn live(members: &Members, at: usize, round: usize) {
     let store = members.store(at);
     members.fill(at, "k", 100, 2_000 + round).await;
+    members.fill_with(at, "pod", 100, &harness::prose(round as u64, 12_000 + round % 2 * 20_000)).await;
     let lease = until("a lease", async || store.grant(0, 1_000_000).await.ok()).await.value.id;
     until("a write", async || store.put_with_lease(format!("leased{round}"), "v", lease).await.ok()).await;
     until("a deletion", async || Kv::delete(&store, format!("k{:06}", 100 + round)).await.ok()).await;

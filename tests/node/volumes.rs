@@ -155,7 +155,7 @@ async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged()
     volume.fill(24 << 20);
     let mut member = volume.start(CARELESS).await;
     let store = member.remote();
-    let value = |number: usize| format!("{number:06}").repeat(16_000);
+    let value = |number: usize| [format!("{number:06}").into_bytes(), harness::noise(96_000)].concat();
     let mut acknowledged = 0;
     let failed = loop {
         match Kv::put(&store, format!("k{acknowledged}"), value(acknowledged)).await {
@@ -202,7 +202,7 @@ async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_it
     volume.fill(32 << 20);
     let member = volume.start(&[]).await;
     let store = member.remote();
-    let value = |number: usize| format!("{number:06}").repeat(40_000);
+    let value = |number: usize| [format!("{number:06}").into_bytes(), harness::noise(240_000)].concat();
     let mut acknowledged = 0;
     let refused = loop {
         match Kv::put(&store, format!("k{acknowledged}"), value(acknowledged)).await {
@@ -246,7 +246,7 @@ async fn what_waits_when_a_volume_fills_up_is_refused_too() {
     let volume = Volume::new(160);
     let member = volume.start(&[]).await;
     let store = member.remote();
-    let value = "x".repeat(1_000_000);
+    let value = harness::noise(1_000_000);
     // Keep more bytes in flight than the reserve. A connection limits its own, so each write uses a new one.
     let writes = (0..150).map(|number| {
         let (store, value) = (member.remote(), value.clone());

@@ -176,7 +176,7 @@ async fn defragment(consensus: Consensus, quota: Quota) {
     let machine = consensus.machine();
     let sizes = || {
         let files = machine.engine().size_on_disk().ok()?;
-        Some((files, files.saturating_sub(machine.figures().history_bytes)))
+        Some((files, files.saturating_sub(machine.figures().stored_bytes)))
     };
     // The part of the files that is not in use, and that the last defragmentation did not give back.
     let mut overhead = 0;

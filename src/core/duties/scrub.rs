@@ -89,13 +89,15 @@ async fn report_and_repair(consensus: &Consensus, reason: &str, removed: i64) ->
     }
     // Compaction may remove the damaged records, or has just done so.
     let is_compacting = removed < machine.with_state(State::compacted) && !machine.is_compaction_stuck();
-    let repairs = !is_compacting
-        && consensus.has_sound_source().await
-        && consensus.take_repair_turn(limits::REQUEST_TIMEOUT).await;
+    let has_source = !is_compacting && consensus.has_sound_source().await;
+    let repairs = has_source && consensus.take_repair_turn(limits::REQUEST_TIMEOUT).await;
+    // The stop of a failed member is too hurried for a hand-over. And a leader that cannot send its snapshot gets no
+    // turn while the member that needs it is away.
+    if repairs || has_source && consensus.snapshots().is_damaged() {
+        consensus.hand_over(Instant::now() + limits::HANDOVER_TIMEOUT, |_| true).await;
+    }
     if repairs {
         tracing::warn!("stopping for a repair of the damaged state");
-        // The stop of a failed member is too hurried for that.
-        consensus.hand_over(Instant::now() + limits::HANDOVER_TIMEOUT, |_| true).await;
         machine.mark_damaged();
     }
     repairs

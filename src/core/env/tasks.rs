@@ -14,6 +14,14 @@ pub fn run_blocking<T: Send + 'static>(
     tasks: &dyn Tasks,
     job: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = io::Result<T>> {
+    start_blocking(tasks, job)
+}
+
+/// Like [`run_blocking`], with a future that does not borrow `tasks`.
+pub(crate) fn start_blocking<T: Send + 'static, J: FnOnce() -> T + Send + 'static>(
+    tasks: &dyn Tasks,
+    job: J,
+) -> impl Future<Output = io::Result<T>> + use<T, J> {
     let (result, done) = oneshot::channel();
     // Boxed here, so that the future does not contain the job.
     let ended = tasks.blocking(Box::new(move || {

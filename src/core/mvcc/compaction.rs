@@ -132,15 +132,16 @@ impl State {
         value: &Bytes,
         changes: &mut Changes,
     ) -> Result<(), Refusal> {
-        let mut entries = record_reader::entries(history, base, value)?;
+        let mut entries = record_reader::stored_entries(history, base, value)?;
         let before = entries.len();
         let target = self.progress.target;
-        entries.retain(|entry| {
-            self.compaction_hashes.add(&self.index, entry);
+        entries.retain(|stored| {
+            let entry = &stored.entry;
+            self.compaction_hashes.add(&self.index, stored);
             let kept = self.index.is_kept(entry.revision, &entry.key, target);
             if !kept {
                 self.index.trim(&entry.key, target);
-                self.subtract(base, Tally::of_change(entry));
+                self.subtract(base, Tally::of_stored(stored));
             }
             kept
         });
@@ -149,6 +150,8 @@ impl State {
         }
         let key = layout::record_key(base);
         if !entries.is_empty() {
+            let entries: Vec<_> =
+                entries.into_iter().map(record::Stored::into_entry).collect::<Result<_, _>>()?;
             let record = record::record(base, &entries, value.len());
             self.shrink(value.len().saturating_sub(record.len()));
             changes.puts.push((Bytes::copy_from_slice(&key), record));
@@ -156,6 +159,7 @@ impl State {
         }
         changes.deletes.push(Bytes::copy_from_slice(&key));
         self.shrink(record::counted_bytes(value)?);
+        self.saved_bytes = self.saved_bytes.saturating_sub(record::saved_bytes(value)? as u64);
         if let (Kind::LargeHead, body) = sealed::open_unchecked(value)? {
             let parts = record::parts(record::large_head(body)?.0);
             let keys = (1..=parts).map(|part| Bytes::copy_from_slice(&layout::part_key(base, part)));

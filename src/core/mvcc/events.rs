@@ -80,11 +80,11 @@ pub fn read_events(
             Found::Entry(entry) => entry,
             Found::Large(base, head) => {
                 let (_, body) = sealed::open_unchecked(&head)?;
-                let entry = record_reader::large(history, base, body)?;
-                if !wanted(&entry.key) {
+                let stored = record_reader::large(history, base, body)?;
+                if !wanted(&stored.entry.key) {
                     continue;
                 }
-                entry
+                stored.into_entry()?
             }
         };
         events.push(event(entry));

@@ -107,7 +107,7 @@ impl State {
         for (base, value) in &found {
             for entry in record_reader::entries(&history, *base, value)? {
                 match &mut plan.sum {
-                    Sum::Etcd(sum) => sum.add(&self.index, &entry),
+                    Sum::Etcd(sum) => sum.add(&self.index, &entry.into()),
                     Sum::Members(hash)
                         if entry.revision.main <= plan.through
                             && self.index.is_kept(entry.revision, &entry.key, self.compacted) =>

@@ -380,7 +380,9 @@ struct Loader {
 impl Loader {
     fn add(&mut self, stored: &Stored) -> Result<(), Reason> {
         let entry = &stored.entry;
-        self.state.history_bytes += (stored.value_length() - entry.value.len()) as u64;
+        let saved = (stored.value_length() - entry.value.len()) as u64;
+        self.state.history_bytes += saved;
+        self.state.saved_bytes += saved;
         let last = std::mem::replace(&mut self.last, entry.revision);
         self.key_leases.set(&entry.key, entry.lease);
         self.state.history_tally += Tally::of_stored(stored);

@@ -66,6 +66,12 @@ pub(super) struct Stored {
     compressed: Option<Compressed>,
 }
 
+impl From<Entry> for Stored {
+    fn from(entry: Entry) -> Self {
+        Self { entry, compressed: None }
+    }
+}
+
 impl Stored {
     /// Returns the length of the raw value in bytes.
     pub(super) fn value_length(&self) -> usize {
@@ -75,6 +81,20 @@ impl Stored {
     /// Returns [`Entry::checksum`] of the raw entry.
     pub(super) fn checksum(&self) -> u32 {
         self.compressed.map_or_else(|| self.entry.checksum(), |compressed| compressed.checksum)
+    }
+
+    /// Continues a CRC32C with the raw value, and decompresses nothing.
+    pub(super) fn add_value_to(&self, crc: u32) -> u32 {
+        static ZEROS: [u8; 32 << 10] = [0; 32 << 10];
+        let Some(Compressed { checksum, .. }) = self.compressed else {
+            return crc32c::crc32c_append(crc, &self.entry.value);
+        };
+        // A CRC is linear: the effect of another start depends on the number of bytes, and not on what they are.
+        let (mut effect, length) = (!(crc ^ crc32c::crc32c(&self.entry.key)), self.value_length());
+        for at in (0..length).step_by(ZEROS.len()) {
+            effect = crc32c::crc32c_append(effect, ZEROS.get(..length - at).unwrap_or(&ZEROS));
+        }
+        checksum ^ !effect
     }
 
     /// Returns the entry with its raw value.

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use bytes::{Bytes, BytesMut};
 
 use super::history::{History, HistoryError};
-use super::record::{self, Entry, Raw, Walk};
+use super::record::{self, Entry, Raw, Stored, Walk};
 use super::refusal::Refusal;
 use super::sealed::{self, Damage, Kind};
 use super::{Revision, layout};
@@ -59,7 +59,7 @@ impl<'a> Reader<'a> {
                 }
                 Ok(entry)
             }
-            (Kind::LargeHead, body) if base == revision => large(self.history, base, body),
+            (Kind::LargeHead, body) if base == revision => Ok(large(self.history, base, body)?.into_entry()?),
             (Kind::LargeHead, _) => Err(Refusal::Compacted),
             (Kind::LargePart | Kind::Small, _) => Err(Refusal::Unreadable),
         }
@@ -103,7 +103,7 @@ impl Near {
 }
 
 /// Assembles a large entry. `body` is that of its head.
-pub(super) fn large(history: &dyn History, head: Revision, body: &[u8]) -> Result<Entry, Refusal> {
+pub(super) fn large(history: &dyn History, head: Revision, body: &[u8]) -> Result<Stored, Refusal> {
     let (total, first) = record::large_head(body)?;
     if total > limits::LARGE_ENTRY_BYTES {
         return Err(Refusal::Unreadable);
@@ -139,8 +139,8 @@ pub(super) fn large(history: &dyn History, head: Revision, body: &[u8]) -> Resul
         return Err(Refusal::Compacted);
     }
     let whole = whole.freeze();
-    let entry = Raw::new(head.main, &whole)?.entry(&whole)?;
-    if entry.revision == head { Ok(entry) } else { Err(Refusal::Unreadable) }
+    let stored = Raw::new(head.main, &whole)?.stored(&whole)?;
+    if stored.entry.revision == head { Ok(stored) } else { Err(Refusal::Unreadable) }
 }
 
 impl From<HistoryError> for Refusal {
@@ -209,12 +209,21 @@ pub(super) fn after(base: Revision) -> Revision {
 
 /// Returns all entries of the record, or the large entry, that begins at `base`.
 pub(super) fn entries(history: &dyn History, base: Revision, value: &Bytes) -> Result<Vec<Entry>, Refusal> {
+    stored_entries(history, base, value)?.into_iter().map(|stored| Ok(stored.into_entry()?)).collect()
+}
+
+/// Like [`entries`], but decompresses nothing.
+pub(super) fn stored_entries(
+    history: &dyn History,
+    base: Revision,
+    value: &Bytes,
+) -> Result<Vec<Stored>, Refusal> {
     match sealed::open_unchecked(value)? {
         (Kind::Record, body) => {
             let mut entries = Vec::new();
             let mut walk = Walk::new(base, body);
             while let Some(raw) = walk.next()? {
-                entries.push(raw.entry(value)?);
+                entries.push(raw.stored(value)?);
             }
             Ok(entries)
         }

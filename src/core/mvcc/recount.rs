@@ -40,7 +40,7 @@ impl State {
         self.unreadable.clear();
         self.recount = Some(Box::new(Recount {
             through: self.revision,
-            before: (self.history_tally, self.history_bytes),
+            before: (self.history_tally, self.history_bytes, self.saved_bytes),
             next_key: Some(Bytes::new()),
             ..Recount::default()
         }));
@@ -128,6 +128,7 @@ impl State {
                 }
             }
             recount.found.1 += record::counted_bytes(value)? as u64;
+            recount.found.2 += record::saved_bytes(value)? as u64;
             recount.cursor = record_reader::after(*base);
         }
         Ok(found.len())
@@ -141,6 +142,7 @@ impl State {
         self.history_tally -= recount.before.0;
         self.history_tally += recount.found.0;
         self.history_bytes = self.history_bytes.saturating_sub(recount.before.1) + recount.found.1;
+        self.saved_bytes = self.saved_bytes.saturating_sub(recount.before.2) + recount.found.2;
         (self.unreadable, self.round) = (recount.unreadable, None);
         Ok(())
     }

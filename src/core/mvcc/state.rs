@@ -31,8 +31,10 @@ pub struct State {
     pub(super) auth: Auth,
     pub(super) progress: Progress,
     pub(super) compaction_hashes: CompactionHashes,
-    /// Size of all records in bytes, including their keys.
+    /// Size of all records in bytes, including their keys, with raw values.
     pub(super) history_bytes: u64,
+    /// The part of that size which compression saves.
+    pub(super) saved_bytes: u64,
     /// Tally of all changes in the records.
     pub(super) history_tally: Tally,
     /// Tally of the users and roles.
@@ -91,10 +93,10 @@ pub(super) struct Round {
 pub(super) struct Recount {
     /// Revision of the store when the proof began.
     pub through: i64,
-    /// Tally and size in bytes of the history at that time.
-    pub before: (Tally, u64),
-    /// Tally and size in bytes of the records that were read.
-    pub found: (Tally, u64),
+    /// Tally, size and saved bytes of the history at that time.
+    pub before: (Tally, u64, u64),
+    /// The same of the records that were read.
+    pub found: (Tally, u64, u64),
     /// Key at which the walk through the index continues. The records are read after its end.
     pub next_key: Option<Bytes>,
     /// Revision at which reading continues.
@@ -149,6 +151,7 @@ impl State {
             progress: Progress::default(),
             compaction_hashes: CompactionHashes::default(),
             history_bytes: 0,
+            saved_bytes: 0,
             history_tally: Tally::default(),
             auth_tally: Tally::default(),
             round: None,
@@ -218,10 +221,20 @@ impl State {
         self.following
     }
 
-    /// Returns the size of all records in bytes, without the engine's overhead. This is the part of the store
+    /// Returns the size of all records in bytes, with raw values and without the engine's overhead. This is the part of the store
     /// that grows. It is equal on members whose physical compaction has made equal progress.
     pub fn history_bytes(&self) -> u64 {
         self.history_bytes
+    }
+
+    /// Returns the part of [`Self::history_bytes`] that compression saves.
+    pub(crate) fn saved_bytes(&self) -> u64 {
+        self.saved_bytes
+    }
+
+    /// Takes that number from the engine, after [`State::load_after`] has read only the end of the history.
+    pub(crate) fn resume_saved_bytes(&mut self, bytes: u64) {
+        self.saved_bytes = bytes;
     }
 
     /// Refuses reads of keys while a CORRUPT alarm stops all members.

@@ -7,7 +7,7 @@ use prost::encoding::encode_varint;
 pub use setstone_client::mvcc::KvHash;
 
 use super::index::Index;
-use super::record::Entry;
+use super::record::{Entry, Stored};
 use crate::core::limits;
 
 /// Name of the bucket of etcd's backend that holds the history. Its hash begins with it.
@@ -46,9 +46,9 @@ impl CompactionHashes {
     }
 
     /// Adds the next change that the pass reads, before the change is removed.
-    pub(super) fn add(&mut self, index: &Index, entry: &Entry) {
+    pub(super) fn add(&mut self, index: &Index, stored: &Stored) {
         if let Some(sum) = &mut self.running {
-            sum.add(index, entry);
+            sum.add(index, stored);
         }
     }
 
@@ -85,8 +85,8 @@ impl EtcdSum {
     }
 
     /// Adds the next change of the history.
-    pub(super) fn add(&mut self, index: &Index, entry: &Entry) {
-        let Entry { revision, tombstone, key, .. } = entry;
+    pub(super) fn add(&mut self, index: &Index, stored: &Stored) {
+        let Entry { revision, tombstone, key, .. } = &stored.entry;
         let is_old = revision.main <= self.compacted;
         // etcd up to 3.5.15 removed this tombstone, so no version hashes it.
         if revision.main > self.through || *tombstone && revision.main == self.compacted {
@@ -95,10 +95,10 @@ impl EtcdSum {
         let exists = (is_old || !self.found) && index.last_at(key, self.through) == Some((*revision, false));
         self.found |= exists;
         if exists || !is_old {
-            self.existing = add_stored(self.existing, entry);
+            self.existing = add_stored(self.existing, stored);
         }
         if !self.found && index.is_kept(*revision, key, self.compacted) {
-            self.all = add_stored(self.all, entry);
+            self.all = add_stored(self.all, stored);
         }
     }
 
@@ -108,8 +108,8 @@ impl EtcdSum {
 }
 
 /// Adds an entry as etcd stores it: the revision as the key, and the pair as a protobuf message.
-fn add_stored(hash: u32, entry: &Entry) -> u32 {
-    let Entry { revision, tombstone, create, version, lease, key, value } = entry;
+fn add_stored(hash: u32, stored: &Stored) -> u32 {
+    let Entry { revision, tombstone, create, version, lease, key, .. } = &stored.entry;
     let mut head = BytesMut::with_capacity(64 + key.len());
     head.put_i64(revision.main);
     head.put_u8(b'_');
@@ -135,12 +135,12 @@ fn add_stored(hash: u32, entry: &Entry) -> u32 {
     number(&mut head, 0x10, *create);
     number(&mut head, 0x18, revision.main);
     number(&mut head, 0x20, *version);
-    if !value.is_empty() {
-        bytes(&mut head, 0x2a, value.len());
+    if stored.value_length() > 0 {
+        bytes(&mut head, 0x2a, stored.value_length());
     }
     let mut tail = BytesMut::new();
     number(&mut tail, 0x30, *lease);
-    [&head[..], value, &tail].into_iter().fold(hash, crc32c::crc32c_append)
+    crc32c::crc32c_append(stored.add_value_to(crc32c::crc32c_append(hash, &head)), &tail)
 }
 
 /// Returns the hash after one more entry.

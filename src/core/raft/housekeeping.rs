@@ -28,7 +28,7 @@ const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Makes a snapshot when the log after the previous one has outgrown both `log_bytes_before_snapshot` and
-/// what that snapshot has cost. Also replaces a damaged snapshot, and one that wastes space.
+/// what that snapshot has cost. The first counts raw values, so that compression does not prolong a replay. Also replaces a damaged snapshot, and one that wastes space.
 ///
 /// Only this task cuts the log, and `duties::space` does when the volume is nearly full. openraft could do it
 /// after each snapshot, but it reports a bug if it is to cut less than what already waits to be cut.
@@ -36,14 +36,19 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
     let mut ticks = tokio::time::interval(LOG_SIZE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut tried, mut pause) = (Instant::now(), Duration::ZERO);
+    let (mut newest, mut saved_before) = (consensus.snapshots().newest_index(), 0);
     loop {
         ticks.tick().await;
-        let most = consensus.log_bytes_between_snapshots(&tuning);
-        let newest = consensus.snapshots().newest_index();
+        let saved = consensus.machine().saved_in_log();
+        if std::mem::replace(&mut newest, consensus.snapshots().newest_index()) != newest {
+            saved_before = saved;
+        }
         if let Some(upto) = consensus.last_needless_entry(&tuning) {
             consensus.cut_log(upto).await;
         }
-        let outgrown = consensus.log().bytes_from(newest.map_or(0, |newest| newest + 1)) > most;
+        let stored = consensus.log().bytes_from(newest.map_or(0, |newest| newest + 1));
+        let outgrown = stored + (saved - saved_before) > tuning.log_bytes_before_snapshot
+            && stored > consensus.snapshots().worth_of_log();
         let must_go = consensus.snapshots().is_damaged() || consensus.snapshot_wastes_space(&tuning);
         let is_due = must_go || (outgrown && consensus.has_newer_than_snapshot());
         if !consensus.snapshots().has_failed() {
@@ -60,10 +65,6 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
 }
 
 impl Consensus {
-    fn log_bytes_between_snapshots(&self, tuning: &Tuning) -> u64 {
-        tuning.log_bytes_before_snapshot.max(self.snapshots().worth_of_log())
-    }
-
     /// Returns the entry up to which the log should be cut.
     ///
     /// The last `log_entries_kept` entries of the snapshot stay. They take no more bytes than lie between two
@@ -74,7 +75,7 @@ impl Consensus {
     /// snapshot once the log has twice its size; that is also the bound on a volume that is not watched.
     pub(super) fn last_needless_entry(&self, tuning: &Tuning) -> Option<u64> {
         let (log, newest) = (self.log(), self.snapshots().newest_index()?);
-        let most = self.log_bytes_between_snapshots(tuning);
+        let most = tuning.log_bytes_before_snapshot.max(self.snapshots().worth_of_log());
         let old = newest.checked_sub(tuning.log_entries_kept).max(log.excess(newest, most));
         let bound = most.max(self.snapshots().bytes()).saturating_mul(2);
         let too_large = log.last().and_then(|last| log.excess(last.index, bound));

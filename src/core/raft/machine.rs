@@ -191,6 +191,8 @@ pub struct Machine {
     is_busy: watch::Sender<bool>,
     /// Since when the next entry waits for the engine's writer.
     engine_wait: Mutex<Option<tokio::time::Instant>>,
+    /// Bytes that compression has saved in the log entries that this process has applied.
+    saved_in_log: AtomicU64,
     /// Number of restores that have replaced the content. Raised under the lock of the state.
     restores: AtomicU64,
     /// Number of begun and ended installations of snapshots: odd while one runs. Raised under the lock of the
@@ -257,6 +259,7 @@ impl Machine {
             own_share: OnceLock::new(),
             is_busy: watch::Sender::new(false),
             engine_wait: Mutex::default(),
+            saved_in_log: AtomicU64::new(0),
             restores: AtomicU64::new(0),
             installs: AtomicU64::new(0),
             compacted_on_disk,
@@ -381,7 +384,8 @@ impl Machine {
 
     /// Adds the id of the entry as the last item of a batch.
     fn seal(batch: &mut storage::Batch, id: &LogId, state: &State) {
-        batch.puts.push(applied_item(id, state.revision(), state.history_bytes(), &state.digest()));
+        let sizes = (state.history_bytes(), state.saved_bytes());
+        batch.puts.push(applied_item(id, state.revision(), sizes, &state.digest()));
     }
 
     /// Removes a bounded number of records that are compacted, or that belong to a replaced content, from the
@@ -466,13 +470,19 @@ fn log_id_of(applied: &log::Applied) -> LogId {
     types::log_id(storage::LogId { term: applied.term, index: applied.index })
 }
 
-/// `history_bytes` is 0 in snapshots, because the history in them may be compacted further.
-fn applied_item(id: &LogId, revision: i64, history_bytes: u64, content: &mvcc::Digest) -> (Bytes, Bytes) {
+/// The sizes are 0 in snapshots, because the history in them may be compacted further.
+fn applied_item(
+    id: &LogId,
+    revision: i64,
+    (history_bytes, saved_bytes): (u64, u64),
+    content: &mvcc::Digest,
+) -> (Bytes, Bytes) {
     let applied = log::Applied {
         term: id.leader_id.term,
         index: id.index,
         revision,
         history_bytes,
+        saved_bytes,
         digest: content.numbers(),
     };
     (Bytes::from_static(APPLIED_KEY), applied.encode_to_vec().into())

@@ -83,6 +83,7 @@ impl Staged {
         }
         let saved = record::encode(&entries, frames, &mut changes.puts, &mut Vec::new());
         self.content.history_bytes += changes.size() + saved;
+        self.content.saved_bytes += saved;
         self.content.history_tally += entries.iter().map(Tally::of_change).sum();
         self.content.auth_tally += self.content.auth.tally_change(&auth);
         changes.puts.append(&mut small);

@@ -92,6 +92,11 @@ impl Machine {
         }
     }
 
+    /// Returns how many bytes compression has saved in the entries that this process has applied.
+    pub(in crate::core::raft) fn saved_in_log(&self) -> u64 {
+        self.saved_in_log.load(Ordering::Relaxed)
+    }
+
     /// Whether a long entry is being applied.
     pub(in crate::core::raft) fn is_busy(&self) -> bool {
         *self.is_busy.borrow()
@@ -162,6 +167,7 @@ impl Machine {
 
     fn apply_requests(&self, prepared: &Prepared) -> Result<Replies, MachineError> {
         let Prepared { id, requests, frames, treatments, .. } = prepared;
+        self.saved_in_log.fetch_add(frames.saved_bytes() as u64, Ordering::Relaxed);
         let mut state = self.write_state();
         let (compacted, area) = (state.compacted(), state.area());
         let at = LogPosition { term: id.leader_id.term, index: id.index };

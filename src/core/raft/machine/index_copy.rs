@@ -95,6 +95,7 @@ impl IndexCopies {
         reader.into_verified()?;
         let mut state = state?;
         state.resume_digest(&digest);
+        state.resume_saved_bytes(applied.saved_bytes);
         // The copy may be what is wrong. The whole history is read then.
         super::digest::check_loaded(&*history.0, &state)?;
         Ok(state)

@@ -36,6 +36,8 @@ pub(crate) struct Figures {
     pub(crate) lease_keys: usize,
     /// See [`State::history_bytes`].
     pub(crate) history_bytes: u64,
+    /// Size of the history as it is stored, in bytes.
+    pub(crate) stored_bytes: u64,
     pub(crate) level: Level,
     pub(crate) timeline: Option<Timeline>,
     /// Cluster id of the store that this one follows.
@@ -127,6 +129,7 @@ impl Summary {
             leases: state.leases().len(),
             lease_keys: state.leases().key_count(),
             history_bytes: state.history_bytes(),
+            stored_bytes: state.history_bytes().saturating_sub(state.saved_bytes()),
             level: state.cluster().level,
             timeline: state.timeline(),
             follows: state.following().map(|source| source.cluster),
@@ -259,7 +262,7 @@ impl Machine {
         if !self.summary.has_other_content.load(Ordering::Acquire) {
             return 0;
         }
-        self.engine().size_on_disk().map_or(0, |size| size.saturating_sub(self.figures().history_bytes))
+        self.file_bytes().saturating_sub(self.figures().stored_bytes)
     }
 
     /// Asks the scrub to verify the state at once, because a reader that can do without it has met damage.

@@ -146,7 +146,7 @@ impl Pin {
             }
         };
         small.push((Bytes::from_static(MEMBERSHIP_KEY), codec::encode_stored_membership(&membership)));
-        small.extend(applied.as_ref().map(|applied| applied_item(applied, revision, 0, &digest)));
+        small.extend(applied.as_ref().map(|applied| applied_item(applied, revision, (0, 0), &digest)));
         // A snapshot needs its keys in order.
         small.sort();
         let bytes = small.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();

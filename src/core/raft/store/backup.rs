@@ -5,13 +5,17 @@
 //! takes it. So a slow client delays neither compaction nor other members, and costs disk space only. It also
 //! means that the first piece can tell how much follows.
 
+use std::io;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::core::env::Tasks;
-use crate::core::env::run_blocking;
+use crate::core::env::tasks::start_blocking;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::command::Refusal;
@@ -42,12 +46,27 @@ pub struct Backup {
     /// Number of bytes in the pieces until now, with padding.
     sent: u64,
     /// Bytes that were read, but are not in a piece yet.
-    read: BytesMut,
-    /// Number of bytes of the snapshot that were read.
-    offset: u64,
+    read: Bytes,
+    /// The next chunk. It is read and hashed on another thread while the one before it is sent. The lock makes the
+    /// type `Sync`.
+    ahead: Mutex<Option<BoxFuture<'static, io::Result<Chunk>>>>,
+    /// Digest of all that is in `read` or was sent.
     digest: Sha256,
     finished: bool,
     _turn: Option<OwnedSemaphorePermit>,
+}
+
+/// Some bytes, and the digest of all up to their end.
+type Chunk = (Bytes, Sha256);
+
+/// Pads the bytes that were read to `length`, and adds them to `digest`. All but `padding` bytes must be there.
+fn chunk(read: Bytes, length: usize, padding: usize, mut digest: Sha256) -> io::Result<Chunk> {
+    if read.len() + padding != length {
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the file of a snapshot ends early"));
+    }
+    let bytes = if padding == 0 { read } else { [&read[..], &vec![0; padding]].concat().into() };
+    digest.update(&bytes);
+    Ok((bytes, digest))
 }
 
 enum Source {
@@ -72,8 +91,8 @@ impl Backup {
             revision,
             taken: tokio::time::Instant::now(),
             sent: 0,
-            read: BytesMut::new(),
-            offset: 0,
+            read: Bytes::new(),
+            ahead: Mutex::new(None),
             digest: Sha256::new(),
             finished: false,
             _turn: turn,
@@ -122,39 +141,35 @@ impl Backup {
             let digest = self.digest.clone().finalize();
             return Ok(Some(Piece { blob: Bytes::copy_from_slice(&digest), remaining: 0 }));
         }
-        let wanted = left.min(limits::SNAPSHOT_PIECE_BYTES as u64) as usize;
-        while self.read.len() < wanted {
-            if self.offset >= self.length {
-                self.read.resize(wanted, 0);
-                break;
-            }
-            let bytes = self.read_some().await?;
-            if bytes.is_empty() {
-                return Err(Error::Storage(format!(
-                    "a snapshot of {} bytes ends after {}",
-                    self.length, self.offset
-                )));
-            }
-            self.offset += bytes.len() as u64;
-            self.read.extend_from_slice(&bytes);
+        if self.read.is_empty() {
+            let failed = |error: io::Error| match error.kind() {
+                io::ErrorKind::StorageFull => Refusal::NoSpace.into(),
+                _ => Error::Storage(error.to_string()),
+            };
+            let next = self.ahead.get_mut().take().unwrap_or_else(|| self.read_chunk(self.sent));
+            (self.read, self.digest) = next.await.map_err(failed)?;
+            let end = self.sent + self.read.len() as u64;
+            *self.ahead.get_mut() = (end < self.padded()).then(|| self.read_chunk(end));
         }
-        let blob = self.read.split_to(wanted).freeze();
-        self.digest.update(&blob);
-        self.sent += wanted as u64;
+        let blob = self.read.split_to(self.read.len().min(limits::SNAPSHOT_PIECE_BYTES));
+        self.sent += blob.len() as u64;
         Ok(Some(Piece { blob, remaining: self.padded() - self.sent }))
     }
 
-    async fn read_some(&self) -> Result<Bytes, Error> {
+    /// Begins to read the chunk at `offset`, up to which `self.digest` reaches.
+    fn read_chunk(&self, offset: u64) -> BoxFuture<'static, io::Result<Chunk>> {
+        let end = self.padded().min(offset + limits::SNAPSHOT_CHUNK_BYTES as u64);
+        let (length, padding) = ((end - offset) as usize, end.saturating_sub(self.length) as usize);
+        let digest = self.digest.clone();
         match &self.source {
-            Source::Bytes(bytes) => Ok(bytes.get(self.offset as usize..).unwrap_or_default().to_vec().into()),
+            Source::Bytes(bytes) => {
+                let read = bytes.slice(offset as usize..end as usize - padding);
+                Box::pin(std::future::ready(chunk(read, length, padding, digest)))
+            }
             Source::File(file, tasks) => {
-                let (file, offset) = (file.clone(), self.offset);
-                let read = move || file.read(offset, limits::SNAPSHOT_CHUNK_BYTES);
-                let failed = |error: std::io::Error| match error.kind() {
-                    std::io::ErrorKind::StorageFull => Refusal::NoSpace.into(),
-                    _ => Error::Storage(error.to_string()),
-                };
-                run_blocking(&**tasks, read).await.map_err(failed)?.map_err(failed)
+                let file = file.clone();
+                let job = move || chunk(file.read(offset, length)?, length, padding, digest);
+                Box::pin(start_blocking(&**tasks, job).map(Result::flatten))
             }
         }
     }
@@ -176,7 +191,7 @@ mod tests {
     #[tokio::test]
     async fn pieces_are_what_etcds_clients_accept() {
         for length in
-            [0, 1, 511, 512, 513, limits::SNAPSHOT_PIECE_BYTES, 3 * limits::SNAPSHOT_PIECE_BYTES + 77]
+            [0, 1, 511, 512, 513, limits::SNAPSHOT_PIECE_BYTES, 3 * limits::SNAPSHOT_CHUNK_BYTES + 77]
         {
             let bytes: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
             let pieces = pieces(bytes.clone().into()).await;

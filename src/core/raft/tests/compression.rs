@@ -80,8 +80,11 @@ impl Twins {
             compressed.counted_size() >= compressed.figures().history_bytes,
             "the quota counts raw bytes"
         );
+        let stored = compressed.figures().stored_bytes;
+        assert!(stored.abs_diff(compressed.file_bytes()) < 2_000, "{stored} of {}", compressed.file_bytes());
         while !compressed.verify_step().unwrap().is_complete {}
         let loaded = Machine::load(compressed.engine().clone()).unwrap();
+        assert_eq!(loaded.figures().stored_bytes, stored);
         assert_eq!(
             (seen(&loaded), loaded.figures().history_bytes),
             (seen(raw), compressed.figures().history_bytes)

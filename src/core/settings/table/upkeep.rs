@@ -37,7 +37,7 @@ pub(super) const STORAGE: &[Setting] = &[
         .help("Memory for the newest entries of the Raft log")
         .by_default("1 MiB"),
     Setting::new("log-before-snapshot", "BYTES", |d, text| put(&mut d.config.tuning.log_bytes_before_snapshot, bytes(text)))
-        .help("Size of the Raft log that triggers a snapshot. The member takes one when the log since the last snapshot is larger than this and larger than that snapshot")
+        .help("Size of the Raft log since the last snapshot, with raw values, that triggers the next one. A large store waits for more: about a twentieth of its size")
         .by_default("64 MiB"),
     Setting::new("log-entries-kept", "N", |d, text| put(&mut d.config.tuning.log_entries_kept, number(text)))
         .help("Number of Raft log entries to keep after a snapshot, for members that lag behind. They take no more space than the log may take before the next snapshot")

@@ -331,8 +331,13 @@ fn a_snapshot_syncs_and_reads_the_new_pages_and_no_others() {
     let batch = |number: u32| {
         (0..300).map(|at| (format!("h{number}{at:03}").into(), vec![1; 4_000].into())).collect()
     };
-    let flip =
-        |file: u32| world.files.corrupt(&Path::new(PAGES).join(format!("{file:08}.pages")), 100).unwrap();
+    let flip = |number: u32| {
+        let file =
+            world.files.open(&Path::new(PAGES).join(format!("{number:08}.pages")), Open::Write).unwrap();
+        let mut byte = [0];
+        file.read_at(&mut byte, 100).unwrap();
+        file.write_at(&[!byte[0]], 100).unwrap();
+    };
     put(&engine, batch(1));
     make_without_pages(&snapshots, &engine, 10).unwrap();
     put(&engine, batch(2));

@@ -12,6 +12,13 @@ use crate::core::identity::ClusterId;
 use crate::core::storage::LogId;
 use crate::core::storage::engine::{Batch, Engine as _};
 
+fn disk(seed: u64) -> SimulatedFiles {
+    let files = SimulatedFiles::new(seed);
+    files.create_dir_all(Path::new("/data")).unwrap();
+    files.sync_dir(Path::new("/")).unwrap();
+    files
+}
+
 /// A snapshot on the sender's disk.
 struct Sender {
     snapshots: Snapshots,
@@ -23,7 +30,7 @@ struct Sender {
 impl Sender {
     /// Makes a snapshot of some small pages, and `more` large ones.
     fn new(more: u32) -> Self {
-        let files = SimulatedFiles::new(1);
+        let files = disk(1);
         let (snapshots, engine) = (open(&files), engine(&files));
         let puts =
             (0..more).map(|number| (format!("i9{number:04}").into(), vec![number as u8; 8_000].into()));
@@ -83,7 +90,7 @@ fn incoming(files: &SimulatedFiles) -> Vec<String> {
 
 #[test]
 fn the_receiver_needs_room_for_one_copy_and_keeps_it_through_a_power_failure() {
-    let (sender, files) = (Sender::new(300), SimulatedFiles::new(2));
+    let (sender, files) = (Sender::new(300), disk(2));
     let (to, free) = (open(&files), files.space(Path::new("/")).unwrap().free);
     let received = sender.send(&sender.bytes, &to).unwrap();
     assert!(free - files.space(Path::new("/")).unwrap().free < sender.bytes.len() as u64 * 21 / 20);
@@ -97,7 +104,7 @@ fn the_receiver_needs_room_for_one_copy_and_keeps_it_through_a_power_failure() {
 fn a_transfer_resumes_at_the_last_whole_page() {
     let sender = Sender::new(300);
     for stop in (0..sender.bytes.len()).step_by(299_993).chain([5_000, 40_000, sender.bytes.len()]) {
-        let files = SimulatedFiles::new(2);
+        let files = disk(2);
         sender.begin(&open(&files)).unwrap().write(0, &sender.bytes[..stop]).unwrap();
         files.kill();
         let to = open(&files);
@@ -114,7 +121,7 @@ fn a_transfer_resumes_at_the_last_whole_page() {
 fn a_power_failure_at_any_moment_leaves_a_whole_snapshot_or_a_transfer_that_ends_well() {
     let sender = Sender::new(150);
     for operations in 0.. {
-        let files = SimulatedFiles::new(operations);
+        let files = disk(operations);
         let to = open(&files);
         files.stop_after(operations);
         let sent = sender.send(&sender.bytes, &to);
@@ -134,7 +141,7 @@ fn a_power_failure_at_any_moment_leaves_a_whole_snapshot_or_a_transfer_that_ends
 fn a_changed_byte_is_refused_as_damage_and_leaves_nothing() {
     let sender = Sender::new(0);
     for at in (0..sender.bytes.len()).step_by(4_999).chain([20, 1_500, sender.bytes.len() - 1]) {
-        let (files, mut bytes) = (SimulatedFiles::new(2), sender.bytes.clone());
+        let (files, mut bytes) = (disk(2), sender.bytes.clone());
         bytes[at] ^= 1;
         let to = open(&files);
         assert!(matches!(sender.send(&bytes, &to), Err(SnapshotError::Damaged(_))), "byte {at}");
@@ -148,7 +155,7 @@ fn a_wrong_length_is_refused() {
     let whole = sender.bytes.clone();
     for bytes in [whole[..whole.len() - 1].to_vec(), [&whole[..], &[0]].concat(), whole[..100].to_vec()] {
         sender.bytes = bytes;
-        let sent = sender.send(&sender.bytes, &open(&SimulatedFiles::new(2)));
+        let sent = sender.send(&sender.bytes, &open(&disk(2)));
         assert!(matches!(sent, Err(SnapshotError::Damaged(_))), "{sent:?}");
     }
 }
@@ -168,7 +175,7 @@ impl ContentCheck for Counting {
 
 #[test]
 fn the_check_of_the_content_sees_each_pair_once_also_after_an_interruption() {
-    let (sender, files) = (Sender::new(0), SimulatedFiles::new(2));
+    let (sender, files) = (Sender::new(0), disk(2));
     let to = open(&files).with_content_check(|| Box::new(Counting(0)));
     sender.begin(&to).unwrap().write(0, &sender.bytes[..100_000]).unwrap();
     let refused = sender.send(&sender.bytes, &to).unwrap_err().to_string();
@@ -178,7 +185,7 @@ fn the_check_of_the_content_sees_each_pair_once_also_after_an_interruption() {
 
 #[test]
 fn another_transfer_removes_the_pages_of_the_one_before() {
-    let (sender, files) = (Sender::new(0), SimulatedFiles::new(2));
+    let (sender, files) = (Sender::new(0), disk(2));
     let to = open(&files);
     sender.begin(&to).unwrap().write(0, &sender.bytes[..100_000]).unwrap();
     assert!(to.copies_in_progress() > 90_000);
