@@ -26,7 +26,7 @@ type benchmark struct {
 	quick, floor                           bool
 	duration                               time.Duration
 	modestRate, largeKeys, largeValueBytes int
-	podMegabytes, nodes                    int
+	podMegabytes, nodes, heldCandidate     int
 	// The running round, from 0.
 	round   int
 	results results
@@ -45,6 +45,7 @@ func compare(ctx context.Context, arguments []string) error {
 	flags.IntVar(&b.largeValueBytes, "large-value", smallValueBytes, "`bytes` of each value in the large store")
 	flags.IntVar(&b.podMegabytes, "pod-megabytes", 1000, "`size` of all pods in the rows of Kubernetes")
 	flags.IntVar(&b.nodes, "nodes", 2000, "`number` of nodes in the rows kubernetes/store and kubernetes/upkeep")
+	flags.IntVar(&b.heldCandidate, "held-candidate", 0, "`number` of nodes with which kubernetes/nodes-held begins its long trials (default: search)")
 	flags.StringVar(&b.backupTo, "backup-to", "", "`folder` for the uploads of the row backup (default: beside the data)")
 	jsonFile := flags.String("json-file", "", "`file` that gets the figures of each round")
 	rounds := flags.Int("rounds", 0, "`number` of rounds (default 3)")
@@ -54,8 +55,8 @@ func compare(ctx context.Context, arguments []string) error {
 	if err := b.parse(flags, arguments); err != nil {
 		return err
 	}
-	if *rounds < 0 || *seconds < 0 || min(b.modestRate, b.podMegabytes, b.nodes) < 1 {
-		return errors.New("--rounds, --seconds, --modest-rate, --pod-megabytes and --nodes must be positive")
+	if *rounds < 0 || *seconds < 0 || b.heldCandidate < 0 || min(b.modestRate, b.podMegabytes, b.nodes) < 1 {
+		return errors.New("--rounds, --seconds, --modest-rate, --pod-megabytes, --nodes and --held-candidate must be positive")
 	}
 	if b.scaled(b.largeKeys) < 100 || b.largeValueBytes < 1 {
 		return errors.New("--large-value must be positive, and --large-keys at least 100 (2500 with --quick)")

@@ -179,18 +179,22 @@ func (b *benchmark) measureNodesHeld(ctx context.Context, s *store, plane *contr
 				failure = err
 			}
 			holds := err == nil && writes.Failed == 0
-			logf("%s holds %d nodes for %v: %t (%d writes, %d failed, p50 %.0f ms)",
-				s.system, nodes, duration, holds, writes.Calls, writes.Failed, writes.P50)
+			logf("%s holds %d nodes for %v: %t (%d writes, %d failed, p50 %.0f ms, p99 %.0f ms)",
+				s.system, nodes, duration, holds, writes.Calls, writes.Failed, writes.P50, writes.P99)
 			return holds
 		}
 	}
-	result[nodesHeld] = float64(largestHeld(holdsFor(30*time.Second), holdsFor(5*time.Minute)))
+	candidate := b.heldCandidate
+	if candidate == 0 {
+		candidate = largestHeld(holdsFor(30 * time.Second))
+	}
+	result[nodesHeld] = float64(confirmHeld(candidate, holdsFor(5*time.Minute)))
 	return failure
 }
 
-// largestHeld searches with short trials. Then it lowers the number by a fifth at a time, until a long trial confirms it.
-func largestHeld(short, long func(nodes int) bool) int {
-	const first, least, bisections = 500, 50, 3
+// largestHeld searches with short trials.
+func largestHeld(short func(nodes int) bool) int {
+	const first, bisections = 500, 3
 	held, lost := 0, first
 	for short(lost) {
 		held, lost = lost, 2*lost
@@ -202,6 +206,12 @@ func largestHeld(short, long func(nodes int) bool) int {
 			lost = middle
 		}
 	}
+	return held
+}
+
+// confirmHeld lowers a number by a fifth at a time, until a long trial confirms it.
+func confirmHeld(held int, long func(nodes int) bool) int {
+	const least = 50
 	for ; held >= least; held -= held / 5 {
 		if long(held) {
 			return held

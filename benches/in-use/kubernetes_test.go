@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestObjectsDifferAndCompressAsPodsDo(t *testing.T) {
@@ -27,7 +28,7 @@ func TestObjectsDifferAndCompressAsPodsDo(t *testing.T) {
 func TestOnlyALongTrialConfirmsTheNodesHeld(t *testing.T) {
 	upTo := func(limit int) func(int) bool { return func(nodes int) bool { return nodes <= limit } }
 	for _, c := range []struct{ short, long, want int }{{3100, 3100, 3000}, {3100, 2000, 1920}, {200, 200, 187}, {3100, 0, 0}, {0, 0, 0}} {
-		if got := largestHeld(upTo(c.short), upTo(c.long)); got != c.want {
+		if got := confirmHeld(largestHeld(upTo(c.short)), upTo(c.long)); got != c.want {
 			t.Errorf("%v: %d nodes", c, got)
 		}
 	}
@@ -40,5 +41,17 @@ func TestKubernetesRunsOnlyByName(t *testing.T) {
 		if got := len(slices.DeleteFunc(chosen, others)); err != nil || got != want {
 			t.Errorf("%q chooses %d rows: %v", text, got, err)
 		}
+	}
+}
+
+func TestSlowWritesThatOverlapAreOneStall(t *testing.T) {
+	at := func(milliseconds int64) time.Time { return time.UnixMilli(milliseconds) }
+	var slow stalls
+	for _, write := range [][2]int64{{900, 1010}, {50, 200}, {0, 300}, {250, 400}} {
+		slow.add(at(write[0]), at(write[1]))
+	}
+	want := []stall{{at(0), at(400), 3, 300 * time.Millisecond}, {at(900), at(1010), 1, 110 * time.Millisecond}}
+	if got := slow.merged(); !slices.Equal(got, want) {
+		t.Errorf("%v", got)
 	}
 }

@@ -141,7 +141,9 @@ func (p *controlPlane) run(parent context.Context, t trial) (tally, error) {
 	defer watchers.Wait()
 	defer end(nil)
 	var record latencies
-	var failed, slow atomic.Int64
+	var failed atomic.Int64
+	var slow stalls
+	defer slow.log()
 	planned := t.duration.Seconds() * float64(t.nodes*(p.leases.rate+p.nodes.rate+p.events.rate+p.pods.rate)) / 1000
 	lasting, stop := context.WithTimeout(ctx, t.duration)
 	defer stop()
@@ -157,11 +159,15 @@ func (p *controlPlane) run(parent context.Context, t trial) (tally, error) {
 			writing, cancel := context.WithDeadline(ctx, due.Add(writeTimeout))
 			defer cancel()
 			err := r.update(writing, p.clients[number%apiServers], rand.N(count))
+			if ctx.Err() != nil {
+				// The end of the trial has cancelled the write.
+				return
+			}
 			if err != nil {
 				failed.Add(1)
 			}
 			isSlow := err != nil || millisecondsSince(due) > heldMilliseconds
-			if record.add(due, nil); isSlow && float64(slow.Add(1)) > planned/100 && t.endsEarly {
+			if record.add(due, nil); isSlow && float64(slow.add(due, time.Now())) > planned/100 && t.endsEarly {
 				end(errNotHeld)
 			}
 		}

@@ -78,10 +78,11 @@ async fn a_log_of_compressed_zeros_is_cut_by_its_raw_size() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_may_use_the_room_that_a_compressed_store_keeps_for_a_copy() {
     let mut members = Members::new(1).started().await;
-    members.fill_with(0, "k", 80, &vec![0; 1 << 20]).await;
-    // The floor of 20 MiB, room for a copy, and much less than the backup.
+    members.fill_with(0, "k", 140, &vec![0; 1 << 20]).await;
+    // The floor of 20 MiB, room for a copy, and less than the backup. The log cannot give back its last segments, which
+    // take up to 24 MiB of that.
     let volume = &members.volumes[0];
-    volume.total.store(volume.used() + (20 + 80 + 16) * MIB, Ordering::Relaxed);
+    volume.total.store(volume.used() + (20 + 140 + 44) * MIB, Ordering::Relaxed);
     let value = bytes::Bytes::from(harness::noise(1 << 20));
     let item = |revision: i64| {
         let (key, value) = (format!("r{revision}").into(), value.clone());
@@ -89,11 +90,11 @@ async fn a_restore_may_use_the_room_that_a_compressed_store_keeps_for_a_copy() {
             Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
         Ok(vec![Item { item: Some(Kind::Change(change)) }])
     };
-    let head = Head { revision: 37, bytes: 36 * MIB, ..Head::default() };
+    let head = Head { revision: 65, bytes: 64 * MIB, ..Head::default() };
     connection_to(members.node(0))
-        .restore(head, None, futures::stream::iter((2..=37).map(item)))
+        .restore(head, None, futures::stream::iter((2..=65).map(item)))
         .await
         .unwrap();
-    assert_eq!(members.content(0).await.len(), 36);
+    assert_eq!(members.content(0).await.len(), 64);
     members.stop_all().await;
 }
