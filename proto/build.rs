@@ -24,8 +24,8 @@ const CLIENT: [&str; 7] = [
 const CLIENT_PACKAGES: [&str; 6] =
     ["authpb", "etcdserverpb", "mvccpb", "v3lockpb", "setstone.v1", "setstone.content.v1"];
 
-/// What only members use.
-const SERVER: [&str; 10] = [
+/// What only members and the command line use.
+const SERVER: [&str; 11] = [
     "proto/etcd/v3election.proto",
     "proto/opentelemetry/traces.proto",
     "proto/setstone/auth.proto",
@@ -36,6 +36,7 @@ const SERVER: [&str; 10] = [
     "proto/setstone/log.proto",
     "proto/setstone/peer.proto",
     "proto/setstone/repairs.proto",
+    "proto/setstone/sharing.proto",
 ];
 
 /// Frozen copies of what only members use, below `proto/released`.
@@ -65,8 +66,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// Writes the messages, clients and servers of `files`, without those of the client API that they import.
 fn write_for_members(files: &[&str], folders: &[&str], out: &Path) -> Result<(), Box<dyn std::error::Error>> {
     let mut compiled = protox::compile(files, folders)?;
-    for imported in compiled.file.iter_mut().filter(|file| CLIENT_PACKAGES.contains(&file.package())) {
-        imported.service.clear();
+    for file in &mut compiled.file {
+        // The calls of the second kind are made and served by their paths.
+        if CLIENT_PACKAGES.contains(&file.package()) || file.package() == "setstone.sharing.v1" {
+            file.service.clear();
+        }
     }
     std::fs::create_dir_all(out)?;
     Ok(with_messages_of_client().out_dir(out).compile_fds(compiled)?)
@@ -93,6 +97,7 @@ fn write_descriptors() -> Result<(), Box<dyn std::error::Error>> {
         "etcd/v3election.proto",
         "etcd/auth_rpc.proto",
         "setstone/client.proto",
+        "setstone/sharing.proto",
     ])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("client_descriptors.bin"), compiler.encode_file_descriptor_set())?;

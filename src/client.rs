@@ -119,6 +119,7 @@ mod embedded;
 mod executor;
 mod link;
 mod local;
+mod local_audit;
 mod local_pages;
 mod local_snapshot;
 mod local_watch;

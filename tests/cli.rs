@@ -21,6 +21,8 @@ use harness::command::{assert_fails, code, json, run, run_with_input, stderr, st
 use harness::files::{edit, entries};
 use harness::{Process, Signal};
 
+#[path = "cli/audit.rs"]
+mod audit;
 #[path = "cli/backups.rs"]
 mod backups;
 #[path = "cli/changes.rs"]
@@ -47,6 +49,8 @@ mod open_files;
 mod restore_keys;
 #[path = "cli/secrets.rs"]
 mod secrets;
+#[path = "cli/sharing.rs"]
+mod sharing;
 #[path = "cli/slow.rs"]
 mod slow;
 #[path = "cli/stores.rs"]

@@ -42,6 +42,7 @@ fn blocks<const N: usize>(title: &str) -> [String; N] {
 #[test]
 fn every_section_has_a_test() {
     let tested = [
+        "A full or slow store",
         "A lost majority",
         "A member that differs",
         "A total loss",
@@ -71,6 +72,18 @@ async fn with_backups(root: &std::path::Path) -> Member {
     member.set("TIME", &time);
     member.succeeds(&list);
     member
+}
+
+#[tokio::test]
+async fn the_cause_of_a_full_or_slow_store_is_found_and_limited() {
+    let root = tempfile::tempdir().unwrap();
+    let ([fills, loads, limit], [mut member]) = (blocks("A full or slow store"), cluster(root.path()));
+    member.start(SERVE).await;
+    member.succeeds("setstone put /app/calm/1 x; for n in 1 2 3; do setstone put /app/busy/1 $n; done");
+    assert!(member.succeeds(&fills).contains("/app/busy/1"));
+    assert!(member.succeeds(&loads).contains("/app/busy/"));
+    member.set("PREFIX", "/app/busy/");
+    assert!(member.succeeds(&limit).contains("/app/busy/"));
 }
 
 const KEYS: [&str; 3] = ["config/a", "config/b", "other"];

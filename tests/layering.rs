@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Everyone may import these.
-const LEAVES: [&str; 9] =
-    ["env", "limits", "budget", "error", "metrics", "identity", "status", "compression", "sha256"];
+const LEAVES: [&str; 10] =
+    ["env", "limits", "budget", "error", "metrics", "identity", "status", "compression", "sha256", "json"];
 
 /// What each part may import beside the leaves.
 type Allowed = BTreeMap<&'static str, Vec<&'static str>>;
@@ -54,16 +54,18 @@ fn allowed() -> Allowed {
         ("budget", vec![]),
         ("compression", vec![]),
         ("sha256", vec![]),
+        ("json", vec![]),
         ("metrics", vec![]),
         ("identity", vec![]),
         ("proto", vec![]),
         ("mvcc", vec![]),
         ("storage", vec![]),
+        ("audit", vec!["mvcc"]),
         ("backups", vec!["proto", "storage", "mvcc", "transport"]),
         ("transport", vec![]),
         // Of transport, what TLS is to be like. Of backups, their places.
         ("config", vec!["transport", "backups"]),
-        ("raft", vec!["mvcc", "storage", "backups", "discovery", "proto", "config", "seams"]),
+        ("raft", vec!["mvcc", "storage", "backups", "discovery", "proto", "config", "seams", "audit"]),
         ("discovery", vec!["transport"]),
         ("duties", vec!["raft", "mvcc", "config", "backups"]),
         ("membership", vec!["discovery", "mvcc", "proto"]),
@@ -71,8 +73,11 @@ fn allowed() -> Allowed {
         // Of the configuration, where traces go.
         ("traces", vec!["config", "proto", "transport"]),
         // Of the configuration, the limits on requests.
-        ("api", vec!["raft", "membership", "mvcc", "proto", "transport", "watch", "config", "traces"]),
-        ("client", vec!["backups", "mvcc", "proto", "raft", "watch"]),
+        (
+            "api",
+            vec!["raft", "membership", "mvcc", "proto", "transport", "watch", "config", "traces", "audit"],
+        ),
+        ("client", vec!["backups", "mvcc", "proto", "raft", "watch", "audit"]),
         (
             "node",
             vec![
@@ -91,6 +96,7 @@ fn allowed() -> Allowed {
                 "settings",
                 "backups",
                 "traces",
+                "audit",
             ],
         ),
         ("settings", vec!["client", "config", "transport"]),
@@ -107,6 +113,7 @@ fn allowed() -> Allowed {
                 "raft",
                 "transport",
                 "seams",
+                "proto",
             ],
         ),
         // Test tools look into everything. No other folder may name them.

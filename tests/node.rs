@@ -57,6 +57,8 @@ mod restarts;
 mod room;
 #[path = "node/seeds.rs"]
 mod seeds;
+#[path = "node/sharing.rs"]
+mod sharing;
 #[path = "node/sick.rs"]
 mod sick;
 #[path = "node/signals.rs"]

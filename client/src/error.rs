@@ -85,7 +85,14 @@ pub enum Error {
     /// The single task that writes has lost its place ([`Fence::store`](crate::client::Fence::store)). Nothing changed.
     #[error("the task has lost its place, and may not write any more")]
     Fenced,
+    /// The write would exceed the limit of a prefix. Nothing changed, and a retry fails again until keys of that prefix
+    /// are deleted. The text names the prefix, its limit and its use.
+    #[error("{LIMIT_EXCEEDED}{0}")]
+    LimitExceeded(String),
 }
+
+/// Start of the text of [`Error::LimitExceeded`].
+const LIMIT_EXCEEDED: &str = "prefix limit exceeded: ";
 
 impl Error {
     /// Returns whether a remote member refused the request for this reason.

@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use prost::Message;
+
 pub use crate::client::key_queues::{KeyQueues, Layer};
 pub use crate::client::single_tasks::SingleTasks;
 pub use crate::client::snapshot::{SnapshotPieces, embedded_snapshot};
@@ -69,6 +71,24 @@ pub async fn downgrade(
     version: &str,
 ) -> Result<Answer<String>, Error> {
     cluster.downgrade(action, version).await
+}
+
+/// Calls a method that reads, at one member.
+pub async fn ask_member<Q, A>(member: &Connection, path: &'static str, request: Q) -> Result<A, Error>
+where
+    Q: Message + Clone + 'static,
+    A: Message + Default + 'static,
+{
+    member.read_by_path(path, request).await
+}
+
+/// Calls a method at any member. One that `writes` is repeated only if it had no effect.
+pub async fn call<Q, A>(cluster: &Remote, path: &'static str, writes: bool, request: Q) -> Result<A, Error>
+where
+    Q: Message + Clone + 'static,
+    A: Message + Default + 'static,
+{
+    cluster.call_by_path(path, writes, request).await
 }
 
 /// Returns the name and the password of a user, for tests of the command line.

@@ -57,6 +57,11 @@ quota: null
 # Recommended: compacts the oldest history as the store nears its quota, and ends the quota's NOSPACE alarm when there is
 # room again. Watchers that are far behind must then read again.
 compactNearQuota: false
+auditLog:
+  # "stdout", or a file on a volume in extraVolumes: a line of JSON for each write, login, denial and administrative call.
+  to: ""
+  # Log calls on keys only if a key has one of these prefixes.
+  prefixes: []
 # Address on which pods listen for clients and probes. 0.0.0.0 includes IPv6.
 listenAddress: 0.0.0.0
 extraEnvVars: []

@@ -3,7 +3,10 @@
 use crate::core::error::Error;
 
 /// Texts of members and of the operating system, and what to do. The first match counts.
-const ADVICE: [(&str, &str); 29] = [
+const ADVICE: [(&str, &str); 31] = [
+    // First, because it quotes a prefix.
+    ("prefix limit exceeded", "delete keys, which `setstone du` helps to find, or raise the limit"),
+    ("unknown service setstone.sharing", "the member runs an older version, or is an etcd"),
     ("alert: CertificateRequired", "the member demands a client certificate; add --cert and --key"),
     (
         "alert: UnsupportedCertificate",

@@ -11,6 +11,7 @@
 //! | `etcdctl`, `write_out` | commands, flags and variables of etcdctl; its output formats |
 //! | `get`, `put`, `del`, `txn`, `txn_script`, `watch`, `watch_lines`, `compact`, `lease`, `lock`, `elect` | read and write data |
 //! | `status`, `top`, `admin`, `log_level`, `members`, `events` | inspect and change the cluster |
+//! | `du`, `limit`, `history` | what fills the store, limits of prefixes, the revisions of a key |
 //! | `alarm`, `defrag`, `snapshot`, `snapshot_status`, `restore`, `restore_keys`, `migrate` | maintenance |
 //! | `auth`, `user`, `role` | authentication and permissions |
 //! | `check`, `recover` | data directories: verify one offline, recover from lost disks |
@@ -36,14 +37,17 @@ mod config;
 mod credentials;
 mod defrag;
 mod del;
+mod du;
 mod elect;
 mod etcd;
 mod etcdctl;
 mod events;
 pub mod exit;
 mod get;
+mod history;
 mod keys;
 mod lease;
+mod limit;
 mod lock;
 mod log_level;
 mod man;
@@ -257,6 +261,9 @@ enum Command {
     Role(role::Arguments),
     Status(status::Arguments),
     Top(top::Arguments),
+    Du(du::Arguments),
+    Limit(limit::Arguments),
+    History(history::Arguments),
     Members(members::Arguments),
     Events(events::Arguments),
     LogLevel(log_level::Arguments),
@@ -379,6 +386,9 @@ fn run(cli: Cli, out: &mut dyn Write) -> Result<Exit, Failure> {
         Command::Role(arguments) => wait(role::run(arguments, global, out)),
         Command::Status(arguments) => wait(status::run(arguments, global, out)),
         Command::Top(arguments) => wait(top::run(arguments, global, out)),
+        Command::Du(arguments) => wait(du::run(&arguments, global, out)),
+        Command::Limit(arguments) => wait(limit::run(&arguments, global, out)),
+        Command::History(arguments) => wait(history::run(&arguments, global, out)),
         Command::Events(arguments) => wait(events::run(&arguments, global, out)),
         Command::LogLevel(arguments) => wait(log_level::run(&arguments, global, out)),
         Command::Members(arguments) => wait(members::run(&arguments, global, out)),

@@ -276,6 +276,11 @@ pub fn bytes(bytes: i64) -> String {
     format!("{value:.1} TiB")
 }
 
+/// Like [`bytes`], for a size that cannot be negative.
+pub(super) fn size(size: u64) -> String {
+    bytes(i64::try_from(size).unwrap_or(i64::MAX))
+}
+
 /// Returns the progress bar of a transfer of `bytes` bytes.
 pub fn progress_bar(bytes: u64) -> ProgressBar {
     let bar = ProgressBar::new(bytes);

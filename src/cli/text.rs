@@ -5,11 +5,10 @@ use std::fmt::Write as _;
 use std::io;
 
 use bytes::Bytes;
-use serde::Serialize;
-use serde_json::ser::Formatter;
-use serde_json::{Map, Serializer, Value};
+use serde_json::{Map, Value};
 
 use super::exit::Failure;
+pub(super) use crate::core::json::write_json;
 
 /// Format of keys and values in arguments and output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,27 +65,6 @@ pub(super) fn name(name: &str) -> String {
 /// Returns names for people, with `separator` between them.
 pub(super) fn joined_names(names: &[String], separator: &str) -> String {
     names.iter().map(|one| name(one)).collect::<Vec<_>>().join(separator)
-}
-
-/// Writes a value as JSON without control characters. `serde_json` escapes only those below the space.
-pub(super) fn write_json(out: &mut dyn io::Write, value: &impl Serialize) -> serde_json::Result<()> {
-    struct Escaping;
-
-    impl Formatter for Escaping {
-        fn write_string_fragment<W: io::Write + ?Sized>(
-            &mut self,
-            out: &mut W,
-            mut text: &str,
-        ) -> io::Result<()> {
-            while let Some((at, control)) = text.char_indices().find(|(_, c)| c.is_control()) {
-                write!(out, "{}\\u{:04x}", &text[..at], u32::from(control))?;
-                text = &text[at + control.len_utf8()..];
-            }
-            out.write_all(text.as_bytes())
-        }
-    }
-
-    value.serialize(&mut Serializer::with_formatter(out, Escaping))
 }
 
 /// Returns `bytes` as hexadecimal digits.

@@ -18,9 +18,11 @@ use super::screen::{self, Keyboard, Screen};
 use super::signals::Signals;
 use super::write_out::Format;
 use super::{Global, advice, output, text};
-use crate::client::{Client, Connection, Consistency, Endpoint, Options, Remote};
+use crate::client::{Client, Connection, Consistency, Endpoint, MemberInfo, Options, Remote};
 use crate::config::duration;
 
+#[path = "top/load.rs"]
+mod load;
 #[path = "top/sample.rs"]
 mod sample;
 
@@ -37,12 +39,16 @@ which 99 % of the writes to the log reach the disk, LAG the number of log entrie
 Examples:
   setstone top --endpoints a:2379
   setstone top --json | jq '.[] | {name, lag}'       one sample
+  setstone top --by user                             who has loaded the cluster; needs the role root
 
 q or Ctrl-C quits. Without a terminal, prints one sample, and exits with 1 if a member does not respond.")]
 pub(super) struct Arguments {
     /// Time between two samples, at least 100ms
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = interval)]
     interval: Duration,
+    /// Print once who has made the calls of the last minute, and of the last 15
+    #[arg(long, value_enum, value_name = "WHAT", conflicts_with = "interval")]
+    by: Option<load::By>,
 }
 
 fn interval(text: &str) -> Result<Duration, String> {
@@ -158,6 +164,16 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
     // This may ask for a password, so it comes before the live view takes the keyboard.
     let options = global.options()?;
     let remote = Remote::new(&global.endpoints, &options)?;
+    if let Some(by) = arguments.by {
+        let listed = async {
+            let members = members_for_load(&remote, &options).await?;
+            load::run(&members, by, is_json, out).await
+        };
+        return tokio::select! {
+            exit = listed => exit,
+            _ = signals.next() => Ok(Exit::Ok),
+        };
+    }
     let mut samples = Samples { global, options, remote, interval: arguments.interval, watched: None };
     if !is_json && std::io::stdout().is_terminal() {
         tokio::select! {
@@ -202,6 +218,22 @@ async fn members(remote: &Remote, options: &Options) -> Vec<Member> {
     }
     let of = |connection: &Connection| new(connection.endpoint().to_string(), connection.clone());
     remote.connections().iter().map(of).collect()
+}
+
+/// Returns the members whose calls are added up: all of the cluster, each once.
+async fn members_for_load(remote: &Remote, options: &Options) -> Result<Vec<(String, Connection)>, Failure> {
+    let listed = remote.members_with(Consistency::Serializable).await?.value;
+    // The caller's endpoints work where the advertised ones may not, as through a forwarded port.
+    let ids =
+        join_all(remote.connections().iter().map(async |own| Some(own.status().await.ok()?.header.member)))
+            .await;
+    let reach = |member: MemberInfo| {
+        let own = remote.connections().iter().zip(&ids).find(|(_, id)| **id == Some(member.id));
+        let connection =
+            own.map(|(own, _)| own.clone()).or_else(|| connect(member.client_urls.first()?, options));
+        Some((text::name(&member.name), connection?))
+    };
+    Ok(listed.into_iter().filter_map(reach).collect())
 }
 
 /// Gives the members the names that they have in all tables. Waits at most `limit` for the id of each.

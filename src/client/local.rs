@@ -13,10 +13,12 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::local_audit::AuditLine;
 use super::{
     Alarm, Answer, Consistency, EventInfo, Header, LeaseGranted, LeaseLife, MemberChange, MemberInfo, Pages,
     Short, Snapshot, Starting, Status, StoreHash, local_pages,
 };
+use crate::core::audit::Audit;
 use crate::core::error::Error;
 use crate::core::limits::{PerRequest, REQUEST_BYTES, REQUEST_TIMEOUT, TXN_OPERATIONS};
 use crate::core::mvcc::KeyValue;
@@ -55,6 +57,7 @@ pub(crate) struct Local {
     pub(crate) calls: TaskTracker,
     /// Cancelled when the instance takes no more calls.
     pub(crate) refusing: CancellationToken,
+    pub(crate) audit: Option<Audit>,
 }
 
 impl Local {
@@ -68,6 +71,7 @@ impl Local {
             limits: PerRequest { request_bytes: REQUEST_BYTES, txn_operations: TXN_OPERATIONS },
             calls: TaskTracker::new(),
             refusing: CancellationToken::new(),
+            audit: None,
         }
     }
 
@@ -102,8 +106,10 @@ impl Local {
     pub(super) async fn propose(&self, command: Command) -> Result<Answer<Outcome>, Error> {
         check_size(&command, self.limits.request_bytes)?;
         self.opened().await;
-        let (reply, term) =
-            self.store.write(Request::of(Principal::member(), command), None).await?.whole().await?;
+        let mut line = self.audit_line(&command);
+        let written =
+            async { self.store.write(Request::of(Principal::member(), command), None).await?.whole().await };
+        let (reply, term) = AuditLine::written(&mut line, written.await)?;
         Ok(Answer { header: self.header(reply.revision, term), value: reply.outcome })
     }
 
@@ -178,7 +184,9 @@ impl Local {
 
     pub(super) async fn grant(&self, id: i64, ttl: i64) -> Result<Answer<LeaseGranted>, Error> {
         self.opened().await;
-        let (reply, term) = self.store.grant(Principal::member(), id, ttl).await?;
+        let mut line = self.audit_line(&Command::Lease(LeaseCommand::Grant { id, ttl }));
+        let (reply, term) =
+            AuditLine::written(&mut line, self.store.grant(Principal::member(), id, ttl).await)?;
         match reply.outcome {
             Outcome::Granted { id, ttl } => {
                 Ok(Answer { header: self.header(reply.revision, term), value: LeaseGranted { id, ttl } })
@@ -244,15 +252,19 @@ impl Local {
         change: MemberChange,
     ) -> Result<Answer<Vec<MemberInfo>>, Error> {
         self.opened().await;
-        self.node()?.change_members(change).await?;
+        let method = match change {
+            MemberChange::Add { .. } => "MemberAdd",
+            MemberChange::Promote(_) => "MemberPromote",
+            _ => "MemberRemove",
+        };
+        self.audited(method, self.node()?.change_members(change)).await?;
         self.members().await
     }
 
     pub(super) async fn resize(&self, size: u16) -> Result<Answer<()>, Error> {
         let resize =
             ClusterCommand::resize(u32::from(size)).map_err(|error| Error::Invalid(error.to_string()))?;
-        self.opened().await;
-        self.store.write(Request::of(Principal::member(), Command::Cluster(resize)), None).await?;
+        self.propose(Command::Cluster(resize)).await?;
         Ok(self.local_answer(()))
     }
 
@@ -282,13 +294,13 @@ impl Local {
     }
 
     pub(super) async fn defragment(&self) -> Result<Answer<()>, Error> {
-        self.store.defragment().await?;
+        self.audited("Defragment", self.store.defragment()).await?;
         Ok(self.local_answer(()))
     }
 
     pub(super) async fn snapshot(&self) -> Result<Answer<Snapshot>, Error> {
         self.opened().await;
-        let backup = self.store.backup().await?;
+        let backup = self.audited("Snapshot", self.store.backup()).await?;
         let header = self.header(backup.revision(), self.store.position().term);
         Ok(Answer { header, value: super::local_snapshot::open(backup) })
     }
@@ -314,6 +326,7 @@ fn check_size(command: &Command, most: usize) -> Result<(), Error> {
         | Command::Lease(_)
         | Command::Cluster(_)
         | Command::Auth(_)
+        | Command::Limit(_)
         | Command::Restore(_) => 0,
     };
     if bytes > most {

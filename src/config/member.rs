@@ -53,6 +53,10 @@ pub(crate) struct MemberConfig {
     pub(crate) serve_when_slow: bool,
     pub(crate) compact_near_quota: bool,
     pub(crate) compresses: bool,
+    /// The file of the audit log, or `stdout`.
+    pub(crate) audit_log: Option<PathBuf>,
+    /// The prefixes to which that log is narrowed.
+    pub(crate) audit_prefixes: Vec<String>,
     pub(crate) keeping: Keeping,
     pub(crate) seeding: Seeding,
     /// The client addresses that have no TLS, although the others have.
@@ -102,6 +106,8 @@ impl From<Config> for MemberConfig {
             serve_when_slow: false,
             compact_near_quota: false,
             compresses: true,
+            audit_log: None,
+            audit_prefixes: Vec::new(),
             keeping: Keeping::default(),
             seeding: Seeding::default(),
             plain_clients: Vec::new(),

@@ -18,6 +18,7 @@
 //! * `changes`: uploads between full backups
 //! * `time`: timeouts on slow links and disks
 //! * `digest`: verification and comparison of the content
+//! * `sharing`: usage, load, limits of prefixes, the audit log
 //! * `isolation`: the memory budget, steps of reads, fair queues and sick disks
 
 mod admin;
@@ -39,6 +40,7 @@ mod repair;
 mod restore;
 #[cfg(feature = "cli")]
 mod restore_keys;
+mod sharing;
 mod slow;
 mod storage;
 mod time;
@@ -68,6 +70,7 @@ pub use restore::*;
 #[cfg(feature = "cli")]
 pub(crate) use restore_keys::*;
 pub use setstone_client::limits::*;
+pub(crate) use sharing::*;
 pub use slow::*;
 pub(crate) use storage::*;
 pub(crate) use time::*;

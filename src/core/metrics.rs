@@ -14,6 +14,7 @@
 //! * `process`: what the operating system counts
 //! * `certificates`: the dates of the certificates in use
 //! * `changes`: uploads between full backups
+//! * `sharing`: limits of prefixes, and the audit log
 //! * `plain`: counters whose names do not end with `_total`
 //! * `running`: the request that a task serves, and where its time goes
 
@@ -28,6 +29,7 @@ mod plain;
 mod process;
 mod refused;
 pub mod running;
+mod sharing;
 mod store;
 mod timer;
 
@@ -78,6 +80,7 @@ pub struct Metrics {
     pub(crate) follows_resize: Gauge,
     pub(crate) damage: damage::DamageMetrics,
     pub(crate) isolation: isolation::IsolationMetrics,
+    pub(crate) sharing: sharing::SharingMetrics,
     /// `setstone_refused_connections_total{port,reason}`: connections closed before they sent a request.
     refused_connections: Family<ClosedLabels, Counter>,
     /// `setstone_refused_requests_total{reason}`: refused requests, by [`RefusedRequest`].
@@ -406,6 +409,7 @@ impl Metrics {
                 "Whether `setstone members resize` sets the desired number of pods",
             ),
             isolation: isolation::IsolationMetrics::new(&mut r),
+            sharing: sharing::SharingMetrics::new(&mut r),
             snapshots_sent: r.counter("setstone_snapshots_sent", "Snapshots sent to peers"),
             snapshots_received: r.counter("setstone_snapshots_received", "Snapshots received from peers"),
             state_rebuild_seconds: r.add(

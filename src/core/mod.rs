@@ -18,6 +18,7 @@ macro_rules! module_path {
 }
 
 pub(crate) mod api;
+pub(crate) mod audit;
 pub(crate) mod backups;
 pub(crate) mod budget;
 pub(crate) mod compression;
@@ -26,6 +27,7 @@ pub(crate) mod duties;
 pub(crate) mod env;
 pub(crate) mod error;
 pub(crate) mod identity;
+pub(crate) mod json;
 pub(crate) mod limits;
 pub(crate) mod membership;
 pub(crate) mod metrics;

@@ -90,6 +90,13 @@ pub mod setstone {
             tonic::include_proto!("setstone.peer.v1");
         }
     }
+    /// Usage, load, and the limits of prefixes.
+    pub(crate) mod sharing {
+        /// Package `setstone.sharing.v1`.
+        pub mod v1 {
+            tonic::include_proto!("setstone.sharing.v1");
+        }
+    }
     /// Transfer of a state to a damaged member.
     pub(crate) mod repairs {
         /// Package `setstone.repairs.v1`.
@@ -107,4 +114,5 @@ pub(crate) use setstone::disks::v1 as disks;
 pub use setstone::log::v1 as log;
 pub use setstone::peer::v1 as peer;
 pub(crate) use setstone::repairs::v1 as repairs;
+pub(crate) use setstone::sharing::v1 as sharing;
 pub use setstone::v1 as client;

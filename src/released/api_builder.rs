@@ -44,8 +44,18 @@ impl Api {
         let authenticator =
             Authenticator::new(Arc::new(Threads), Arc::new(SystemRandom), limits::BCRYPT_COST, None);
         let (store, clock) = (adapt(store), Arc::new(SystemClock));
-        let parts =
-            Parts { store, hub, operator, probe, metrics, authenticator, clock, tracer: None, stopping };
+        let parts = Parts {
+            store,
+            hub,
+            operator,
+            probe,
+            metrics,
+            authenticator,
+            clock,
+            tracer: None,
+            audit: None,
+            stopping,
+        };
         Self { setup: Arc::new(Mutex::new(Some((parts, config)))), built: Arc::default(), has_pages: true }
     }
 

@@ -78,7 +78,7 @@ impl Applied {
 impl State {
     pub fn apply(&mut self, history: &dyn History, at: LogPosition, requests: &[Request]) -> Applied {
         let requests: Vec<_> = requests.iter().cloned().map(Into::into).collect();
-        let done = self.apply_entry(history, at, &requests, &[]);
+        let done = self.apply_entry(history, at, &requests, &[], &crate::core::mvcc::Frames::default());
         Applied {
             replies: released_replies(done.replies),
             changes: done.changes,

@@ -77,6 +77,24 @@ async fn at(member: &Member, revision: i64) -> Result<(String, i64), String> {
 
 #[tokio::test]
 #[ignore = "needs ETCD_BIN"]
+async fn etcd_reads_a_backup_that_has_limits() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut source, file) = (Member::new(root.path(), "source"), root.path().join("limited.db"));
+    source.start(&[]).await;
+    source.put("k", "saved").await.unwrap();
+    let setstone = |arguments| command(env!("CARGO_BIN_EXE_setstone"), arguments);
+    succeeds(setstone(&["limit", "set", "k", "--keys", "1"]).args(["--endpoints", &source.client_url()]));
+    succeeds(tool("etcdctl").args(["--endpoints", &source.client_url(), "snapshot", "save"]).arg(&file));
+    succeeds(tool("etcdutl").args(["snapshot", "status"]).arg(&file));
+    let mut member = Member::new(root.path(), "m");
+    restore_member(&file, &member, &initial_cluster(&[&member]));
+    start_etcd(&mut member, "later", &[]).await;
+    assert_eq!(at(&member, 2).await, Ok(("saved".into(), 3)));
+    assert_eq!(succeeds(tool("etcdctl").args(["--endpoints", &member.client_url(), "role", "list"])), "");
+}
+
+#[tokio::test]
+#[ignore = "needs ETCD_BIN"]
 async fn one_member_imports_once_and_never_goes_back_by_itself() {
     let root = tempfile::tempdir().unwrap();
     let (backup, mut member) = (backup(root.path(), "saved").await, Member::new(root.path(), "m"));

@@ -84,6 +84,8 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("autoCompactionMode", "autoCompactionRetention: 5", "revision", r#""SETSTONE_AUTO_COMPACTION_MODE":"revision""#),
     ("autoCompactionRetention", "", "1000000", r#""SETSTONE_AUTO_COMPACTION_RETENTION":"1000000""#),
     ("compactNearQuota", "", "true", r#""SETSTONE_COMPACT_NEAR_QUOTA":"true""#),
+    ("auditLog.to", "", "stdout", r#""SETSTONE_AUDIT_LOG":"stdout""#),
+    ("auditLog.prefixes", "auditLog: {to: stdout}", "[/a/, /b/]", r#""SETSTONE_AUDIT_PREFIXES":"/a/,/b/""#),
     ("listenAddress", "", "'[::]'", r#""SETSTONE_LISTEN_CLIENT":"[::]:2379""#),
     ("extraEnvVars", "", "[{name: A, value: b}]", r#"{"name":"A","value":"b"}"#),
     ("extraEnvVarsCM", "", "c", r#""configMapRef":{"name":"c"}"#),

@@ -25,7 +25,7 @@ use crate::support::setstone;
 const KINDS: [(Duration, &str); 2] = [(Duration::from_hours(1), "snapshot"), (Duration::ZERO, "linked")];
 
 /// Creates the volume of an empty cluster of one member, at the first level.
-async fn first_level_volume(directory: &Path) {
+pub(crate) async fn first_level_volume(directory: &Path) {
     let env = Env {
         clock: Arc::new(env::clock::SystemClock),
         random: Arc::new(env::random::SystemRandom),

@@ -14,6 +14,8 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status as GrpcStatus, Streaming};
 
+#[path = "connection_calls.rs"]
+mod calls;
 #[path = "connection_details.rs"]
 mod details;
 #[path = "connection_downgrade.rs"]
@@ -305,18 +307,10 @@ impl Connection {
     }
 
     pub(super) async fn txn_within(self, txn: Txn, limit: Duration) -> Result<Answer<TxnResult>, Error> {
-        let request = timed(wire::txn(txn), limit);
         // The generated client cannot decode the answer to deeply nested transactions.
-        let mut grpc =
-            tonic::client::Grpc::new(self.channel).max_decoding_message_size(limits::CALLER_ANSWER_BYTES);
-        let call = async {
-            grpc.ready()
-                .await
-                .map_err(|error| GrpcStatus::unknown(format!("Service was not ready: {error}")))?;
-            let path = http::uri::PathAndQuery::from_static("/etcdserverpb.KV/Txn");
-            grpc.unary(request, path, tonic_prost::ProstCodec::<_, Deep<TxnResponse>>::default()).await
-        };
-        let response = attempt(Kind::Write, limit, &self.endpoint, call).await?.whole();
+        let response: Deep<TxnResponse> =
+            self.call_within("/etcdserverpb.KV/Txn", Kind::Write, wire::txn(txn), limit).await?;
+        let response = response.whole();
         let mut response =
             response.ok_or_else(|| failure::malformed("it is nested too deeply", Kind::Write))?;
         let answer = wire::answer(response.header.take().as_ref(), ());

@@ -2,7 +2,7 @@
 
 use tonic::Code;
 
-use super::Error;
+use super::{Error, LIMIT_EXCEEDED};
 use crate::mvcc::command::Refusal;
 
 /// What an error means for the caller. [`Error::kind`] returns it.
@@ -21,6 +21,8 @@ pub enum ErrorKind {
     Fenced,
     /// Anything else, such as a member that cannot start. The text says what.
     Other,
+    /// The write would exceed the limit of a prefix. Nothing changed.
+    LimitExceeded,
 }
 
 impl Error {
@@ -43,6 +45,7 @@ impl Error {
             Self::Refused(refusal) => ErrorKind::Refused(*refusal),
             Self::Invalid(_) => ErrorKind::Invalid,
             Self::Fenced => ErrorKind::Fenced,
+            Self::LimitExceeded(_) => ErrorKind::LimitExceeded,
             Self::Start(_) | Self::Disk(_) | Self::Locked(_) => ErrorKind::Other,
             Self::Remote { code, text, .. } => of_status(Code::from_i32(*code), text),
         }
@@ -50,6 +53,10 @@ impl Error {
 }
 
 fn of_status(code: Code, text: &str) -> ErrorKind {
+    // First, because the text quotes a prefix. The services of locks and elections give it another code.
+    if text.strip_prefix("etcdserver: ").is_some_and(|reason| reason.starts_with(LIMIT_EXCEEDED)) {
+        return ErrorKind::LimitExceeded;
+    }
     // The reason of a cancelled watch has more words before etcd's text.
     let reason = text.rsplit_once("etcdserver: ").map_or(text, |(_, reason)| reason);
     let reason = reason.strip_prefix("mvcc: ").unwrap_or(reason);

@@ -110,6 +110,21 @@ groups:
         annotations:
           summary: The store of {{ $labels.instance }} has used {{ $value | humanizePercentage }} of its quota.
           description: At the quota, all members refuse writes that grow the store. Compact and run `setstone defrag`, or raise --quota-backend-bytes. With --compact-near-quota the members compact by themselves, and only live data fills the store; watchers that are far behind must then read again.
+      - alert: SetstonePrefixLimitNearlyUsed
+        expr: max by (namespace, job) (setstone_prefix_limit_used_ratio) > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A prefix in {{ $labels.job }} has used {{ $value | humanizePercentage }} of its limit.
+          description: At its limit, writes that grow the prefix fail. `setstone limit list` names it, and `setstone du` shows what fills it.
+      - alert: SetstoneAuditLinesLost
+        expr: increase(setstone_audit_lost_lines_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The audit log of {{ $labels.instance }} has lost lines.
+          description: Its file is full, or its reader is too slow. The member's log has the reason.
       - alert: SetstoneCertificateExpires
         # 14 days before the end, or a fifth of the life if that is shorter. cert-manager renews when a third is left.
         expr: |

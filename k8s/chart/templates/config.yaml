@@ -33,6 +33,14 @@ data:
   {{- if .Values.compactNearQuota }}
   SETSTONE_COMPACT_NEAR_QUOTA: "true"
   {{- end }}
+  {{- with .Values.auditLog }}
+  {{- if .to }}
+  SETSTONE_AUDIT_LOG: {{ .to | quote }}
+  {{- with .prefixes }}
+  SETSTONE_AUDIT_PREFIXES: {{ join "," . | quote }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
   {{- with .Values.seed }}
   SETSTONE_SEED: {{ tpl . $ | quote }}
   {{- end }}

@@ -36,12 +36,14 @@ pub(super) async fn alarm(
         Ok(AlarmAction::Deactivate) => false,
         Err(_) => return Err(unknown("action", request.action)),
     };
+    caller.account.describe(|subject| subject.is_change = true);
     permission::check_change(api, caller).await?;
     // NONE stands for no alarm, so there is nothing to raise or clear.
     let Some(kind) = wanted else { return Ok(answer(api, Vec::new(), None)) };
     let alarm = Alarm { kind, member: NodeId(request.member_id) };
     let command = AlarmCommand { alarm, cause: Cause::Held, raised };
     let request = Request::anonymous(Command::Cluster(ClusterCommand::Alarm(command)));
+    caller.account.note_command(&request.command);
     let Written { reply, term, .. } =
         api.store.write(request, None).await.map_err(|error| texts::failure(&error))?;
     let Outcome::Alarms(alarms) = reply.outcome else { return Err(convert::unexpected()) };

@@ -37,8 +37,9 @@ async fn propose(
     caller: &Caller,
     command: AuthCommand,
 ) -> Result<Option<pb::ResponseHeader>, Failure> {
-    permission::check_change(api, caller).await?;
     let command = Command::Auth(command);
+    caller.account.note_command(&command);
+    permission::check_change(api, caller).await?;
     let by = caller.identity(api).await?;
     let proposed = api.store.write(Request::of(by, command), None).await;
     let Written { reply, term, .. } = proposed.map_err(|error| texts::failure(&error))?;
@@ -66,8 +67,13 @@ pub(super) async fn status(api: &Context) -> Result<Bytes, Failure> {
 /// Returns a token if the password is right. An unknown user and a wrong password get the same error after
 /// the same time, so that a caller cannot find out which users exist. etcd tells the caller that a user has
 /// no password.
-pub(super) async fn authenticate(api: &Context, request: pb::AuthenticateRequest) -> Result<Bytes, Failure> {
+pub(super) async fn authenticate(
+    api: &Context,
+    caller: &Caller,
+    request: pb::AuthenticateRequest,
+) -> Result<Bytes, Failure> {
     let pb::AuthenticateRequest { name, password } = request;
+    caller.account.note_text("name", &name);
     let authenticator = &api.auth;
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
@@ -90,6 +96,7 @@ pub(super) async fn authenticate(api: &Context, request: pb::AuthenticateRequest
                 let Outcome::Authenticated { token, revision } = reply.outcome else {
                     return Err(convert::unexpected());
                 };
+                caller.account.note_user(Some(&name));
                 let token = match &authenticator.signed {
                     Some(signed) => signed.sign(api.store.origin().cluster, &name, revision)?,
                     None => token,

@@ -31,7 +31,12 @@ pub(super) async fn member_list(api: &Context, request: pb::MemberListRequest) -
 }
 
 /// Removes a member. If its ordinal is within the desired size, its pod joins again as a new member.
-pub(super) async fn member_remove(api: &Context, request: pb::MemberRemoveRequest) -> Result<Bytes, Failure> {
+pub(super) async fn member_remove(
+    api: &Context,
+    caller: &Caller,
+    request: pb::MemberRemoveRequest,
+) -> Result<Bytes, Failure> {
+    caller.account.note_text("member", format_args!("{:x}", request.id));
     fulfil(api, Wish::Remove(NodeId(request.id))).await?;
     let (header, members) = listed(api);
     Ok(grpc::encode(&pb::MemberRemoveResponse { header, members }))
@@ -40,8 +45,10 @@ pub(super) async fn member_remove(api: &Context, request: pb::MemberRemoveReques
 /// Promotes a learner to a voter.
 pub(super) async fn member_promote(
     api: &Context,
+    caller: &Caller,
     request: pb::MemberPromoteRequest,
 ) -> Result<Bytes, Failure> {
+    caller.account.note_text("member", format_args!("{:x}", request.id));
     fulfil(api, Wish::Promote(NodeId(request.id))).await?;
     let (header, members) = listed(api);
     Ok(grpc::encode(&pb::MemberPromoteResponse { header, members }))
@@ -49,7 +56,12 @@ pub(super) async fn member_promote(
 
 /// Changes a member's peer URLs. Within a `StatefulSet` only the current URLs are accepted, because members
 /// are found by the names of their pods.
-pub(super) async fn member_update(api: &Context, request: pb::MemberUpdateRequest) -> Result<Bytes, Failure> {
+pub(super) async fn member_update(
+    api: &Context,
+    caller: &Caller,
+    request: pb::MemberUpdateRequest,
+) -> Result<Bytes, Failure> {
+    caller.account.note_text("member", format_args!("{:x}", request.id));
     // etcd accepts any text here. A URL that no member could connect to is refused instead.
     let peer_urls = peer_urls(&request.peer_ur_ls)?;
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
@@ -65,8 +77,13 @@ pub(super) async fn member_update(api: &Context, request: pb::MemberUpdateReques
 
 /// Adds a member. Within a `StatefulSet` this is refused: pods join by themselves when the desired size
 /// grows.
-pub(super) async fn member_add(api: &Context, request: pb::MemberAddRequest) -> Result<Bytes, Failure> {
+pub(super) async fn member_add(
+    api: &Context,
+    caller: &Caller,
+    request: pb::MemberAddRequest,
+) -> Result<Bytes, Failure> {
     let peer_urls = peer_urls(&request.peer_ur_ls)?;
+    caller.account.note_text("peer_urls", peer_urls.join(","));
     let is_taken = |url: &String| peer_urls.contains(url);
     if api.store.members().iter().any(|member| member.peer_urls.iter().any(is_taken)) {
         return Err(texts::PEER_URL_EXISTS.into());
@@ -149,6 +166,7 @@ pub(super) async fn resize(
     let command = ClusterCommand::resize(request.size)
         .map(Command::Cluster)
         .map_err(|error| Failure::new(Code::InvalidArgument, error.to_string()))?;
+    caller.account.note_command(&command);
     let by = caller.identity(api).await?;
     api.store.write(Request::of(by, command), None).await.map_err(|error| texts::failure(&error))?;
     Ok(grpc::encode(&client::ResizeResponse { header: Some(api.header_of_members()) }))

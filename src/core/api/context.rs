@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::authenticator::Authenticator;
 use super::header::Headers;
+use super::load::LoadTables;
 use super::method_list::MethodCounters;
 use super::probe::Probe;
 use super::queue::Queues;
 use super::slow::SlowLog;
 use crate::config::RequestLimits;
+use crate::core::audit::Audit;
 use crate::core::membership::Operate;
 use crate::core::metrics::Metrics;
 use crate::core::proto::etcdserverpb::ResponseHeader;
@@ -40,6 +44,11 @@ pub(super) struct Context {
     pub(super) slow: SlowLog,
     /// Traces calls.
     pub(super) tracer: Option<Tracer>,
+    pub(super) audit: Option<Audit>,
+    /// The recent calls, by their time since `started`.
+    pub(super) load: Mutex<LoadTables>,
+    pub(super) started: Instant,
+    pub(super) compacts_near_quota: bool,
     /// Limits for the messages of clients, which follow from `requests`.
     pub(super) inbound: Inbound,
     /// Client addresses, with their limits on all client ports together.

@@ -13,6 +13,7 @@ use super::permission::{self, Caller};
 use super::queue;
 use super::response::wait_for_memory;
 use super::{convert, queue_checks, texts};
+use crate::core::audit::Operation;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::{By, Principal};
 use crate::core::mvcc::command::RangeResult;
@@ -35,6 +36,7 @@ pub(super) async fn campaign(
     queue_checks::check_size(api, size, &request.name)?;
     let lease = queue_checks::lease(api, caller, request.lease).await?;
     let place = Place::new(&request.name, lease);
+    caller.account.note_keys(Operation::Put, place.key(), &Bytes::new());
     let by = queue_checks::may_run(api, caller, &place.join(Bytes::new())).await?;
     // Copied, because a slice would keep the whole request message in memory during the wait.
     let name = Bytes::copy_from_slice(&request.name);
@@ -60,6 +62,7 @@ pub(super) async fn proclaim(
     convert::check_size(size, api.requests.request_bytes).map_err(queue::without_code)?;
     let leader = leader_key(request.leader)?;
     let lease = queue_checks::lease(api, caller, leader.lease).await?;
+    caller.account.note_keys(Operation::Put, &leader.key, &Bytes::new());
     let write = keys::rewrite(&leader.key, leader.rev, request.value, lease);
     let by = queue_checks::may_run(api, caller, &write).await?;
     let (result, at) = queue::transact(&api.store, by, write).await?;
@@ -76,6 +79,7 @@ pub(super) async fn resign(
     request: pb::ResignRequest,
 ) -> Result<Bytes, Failure> {
     let leader = leader_key(request.leader)?;
+    caller.account.note_keys(Operation::Delete, &leader.key, &Bytes::new());
     let leave = keys::leave(&leader.key, leader.rev);
     let by = queue_checks::may_run(api, caller, &leave).await?;
     let (_, at) = queue::transact(&api.store, by, leave).await?;
@@ -106,6 +110,7 @@ pub(super) async fn leader(
 /// Returns the caller if it may read the whole queue of `name`.
 async fn check_read(api: &Context, caller: &Caller, name: &[u8]) -> Result<Principal, Failure> {
     let (key, end) = keys::all(name);
+    caller.account.note_keys(Operation::Get, &key, &end);
     let checked = permission::check(api, caller, |state, by| state.auth().may_read(by, &key, &end)).await;
     checked.map_err(queue::without_code)
 }

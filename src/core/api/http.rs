@@ -21,6 +21,7 @@ use crate::core::mvcc::alarm::AlarmKind;
 use crate::core::mvcc::command::{Range, Refusal};
 use crate::core::raft::partial::whole;
 use crate::core::raft::store::EventInfo;
+use crate::core::raft::store::usage::LARGEST_PREFIXES;
 use crate::core::status::MemberStatus;
 use crate::core::transport::AnswerBody;
 use crate::core::transport::unread::Answers;
@@ -189,8 +190,10 @@ fn events(api: &Context) -> serde_json::Value {
         time.map(|time| time.to_rfc3339_opts(SecondsFormat::Millis, true))
     };
     let event = |event: EventInfo| {
+        // This port knows no users, so it shows no keys.
+        let text = event.text.split(LARGEST_PREFIXES).next();
         serde_json::json!({
-            "number": event.number, "at": time(event.at_millis), "source": event.source, "text": event.text,
+            "number": event.number, "at": time(event.at_millis), "source": event.source, "text": text,
         })
     };
     serde_json::json!({ "events": api.store.events().into_iter().map(event).collect::<Vec<_>>() })
@@ -333,6 +336,8 @@ fn refresh(api: &Context) {
     };
     api.store.look(&mut |state| {
         metrics.follows.set(state.following().is_some().into());
+        let used = state.limits().iter().map(|(limit, used)| limit.fraction(*used));
+        metrics.sharing.limit_used.set(used.fold(0.0, f64::max));
         view.desired = state.cluster().desired.map(|range| range.size);
         view.auth_revision = state.auth().revision();
     });

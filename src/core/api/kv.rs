@@ -6,6 +6,7 @@ use super::context::Context;
 use super::permission::{self, Caller, Permit};
 use super::response::{self, Answer, Operation, RANGE_KVS, wait_for_memory};
 use super::{convert, texts};
+use crate::core::audit;
 use crate::core::limits;
 use crate::core::metrics::RequestKind;
 use crate::core::metrics::running::{self, Stage};
@@ -13,6 +14,7 @@ use crate::core::mvcc;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::By;
 use crate::core::mvcc::command::{Command, Compact, OperationResult, Outcome, Range, Request, Txn};
+use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::partial::{Lists, Partial, Written, again_if};
 use crate::core::transport::encoded::encode_list;
@@ -32,6 +34,7 @@ pub(super) async fn range(
         return Err(texts::LEARNER_NOT_SUPPORTED.into());
     }
     let range = convert::range(request)?;
+    caller.account.note_keys(audit::Operation::Get, &range.key, &range.range_end);
     if !serializable {
         api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     }
@@ -101,6 +104,7 @@ pub(super) async fn txn(
     let serializable = convert::is_serializable(&request);
     let txn = convert::txn_within(request, api.requests.txn_operations)?;
     if txn.is_read_only() {
+        caller.account.note_reads(&txn);
         let mut timed = api.metrics.request(Some(RequestKind::ReadonlyTxn));
         let answer = read_txn(api, caller, answers, txn, serializable).await;
         timed.ends(answer.is_ok());
@@ -177,9 +181,18 @@ pub(super) async fn propose(
     answers: &Answers,
     command: Command,
 ) -> Result<(pb::ResponseHeader, Outcome, Option<Lists>), Failure> {
+    caller.account.note_command(&command);
     let by = permission::check(api, caller, |state, by| state.may_apply(by, &command)).await?;
+    if let (Some(audit), Command::Lease(LeaseCommand::Revoke { id })) = (&api.audit, &command) {
+        api.store
+            .look(&mut |state| caller.account.describe(|subject| audit.add_lease_keys(subject, state, *id)));
+    }
+    let audited = api.audit.is_some().then(|| Box::new(command.clone()));
     let proposed = api.store.write(Request::of(by, command), Some(answers.share())).await;
     let Written { reply, term, lists } = proposed.map_err(|error| texts::failure(&error))?;
+    if let Some(command) = audited {
+        caller.account.describe(|subject| subject.complete(&command, &reply.outcome));
+    }
     Ok((api.header(reply.revision, term), reply.outcome, lists))
 }
 

@@ -14,6 +14,7 @@ use super::leader::{self, LeaderCheck};
 use super::permission::{self, Caller, Permit};
 use super::response::turn_with_memory;
 use super::{convert, kv, refusals, texts};
+use crate::core::audit::Subject;
 use crate::core::env::workers;
 use crate::core::limits;
 use crate::core::metrics::Call;
@@ -34,10 +35,12 @@ pub(super) async fn grant(
     caller: &Caller,
     request: pb::LeaseGrantRequest,
 ) -> Result<Bytes, Failure> {
+    caller.account.describe(|subject| *subject = Subject::of_lease(request.id));
     let by = caller.identity(api).await?;
     let granted = api.store.grant(by, request.id, request.ttl).await;
     let (reply, term) = granted.map_err(|error| texts::failure(&error))?;
     let Outcome::Granted { id, ttl } = reply.outcome else { return Err(convert::unexpected()) };
+    caller.account.describe(|subject| *subject = Subject::of_lease(id));
     let header = Some(api.header(reply.revision, term));
     Ok(grpc::encode(&pb::LeaseGrantResponse { header, id, ttl, error: String::new() }))
 }
@@ -112,6 +115,7 @@ pub(super) async fn leases(api: &Context, caller: &Caller, answers: &Answers) ->
 /// requires one.
 pub(super) async fn keep_alive(
     api: &Arc<Context>,
+    caller: Caller,
     request: http::Request<RequestBody>,
 ) -> http::Response<AnswerBody> {
     let requires_leader = match leader::check(api, request.headers()) {
@@ -120,7 +124,7 @@ pub(super) async fn keep_alive(
     };
     let codec = tonic_prost::ProstCodec::<pb::LeaseKeepAliveResponse, pb::LeaseKeepAliveRequest>::default();
     let mut grpc = tonic::server::Grpc::new(codec).accept_compressed(CompressionEncoding::Gzip);
-    let caller = Arc::new(Caller::of(request.headers(), request.extensions()));
+    let caller = Arc::new(caller);
     let counted = Some(api.counters.keep_alive.start());
     let mut response = grpc.streaming(KeepAlive { api: Arc::clone(api), caller, counted }, request).await;
     let (dismissed, api) = (api.dismissal.token().cancelled_owned(), Arc::clone(api));
@@ -157,7 +161,10 @@ impl StreamingService<pb::LeaseKeepAliveRequest> for KeepAlive {
                 async move {
                     let request = request?;
                     api.counters.keep_alive.received();
-                    renew(&api, &caller, request.id).await
+                    let asked = tokio::time::Instant::now();
+                    let renewed = renew(&api, &caller, request.id).await;
+                    caller.account.settle(&api, renewed.as_ref().map(drop), Some(asked));
+                    renewed.map_err(|Failure { code, text }| Status::new(code, text))
                 }
             })
             .buffered(limits::KEEP_ALIVES_IN_FLIGHT);
@@ -188,20 +195,18 @@ where
     }
 }
 
-async fn renew(api: &Context, caller: &Caller, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
-    let status = |Failure { code, text }| Status::new(code, text);
+async fn renew(api: &Context, caller: &Caller, id: i64) -> Result<pb::LeaseKeepAliveResponse, Failure> {
     let may_keep = |state: &State, by: By<'_>| {
         state.auth().is_somebody(by)?;
         state.may_keep_lease(by, id)
     };
-    permission::check(api, caller, may_keep).await.map_err(|failure| {
-        refusals::count(api, &failure, false);
-        status(failure)
-    })?;
+    permission::check(api, caller, may_keep)
+        .await
+        .inspect_err(|failure| refusals::count(api, failure, false))?;
     // Taken before the renewal, as in etcd: a client may rely on the lease having existed at this revision.
     let header = Some(api.header_now());
     let lifetime = api.store.lifetime(LeaseQuestion { id, renew: true }).await;
-    let lifetime = lifetime.map_err(|error| status(texts::failure(&error)))?;
+    let lifetime = lifetime.map_err(|error| texts::failure(&error))?;
     // For a lease that does not exist this is 0, not an error.
     Ok(pb::LeaseKeepAliveResponse { header, id, ttl: lifetime.ttl.max(0) })
 }

@@ -6,6 +6,7 @@ use super::context::Context;
 use super::permission::{self, Caller};
 use super::queue;
 use super::{queue_checks, texts};
+use crate::core::audit::Operation;
 use crate::core::mvcc::check;
 use crate::core::mvcc::command::{Command, DeleteRange, Request};
 use crate::core::mvcc::queue::Place;
@@ -22,6 +23,7 @@ pub(super) async fn lock(
 ) -> Result<Bytes, Failure> {
     queue_checks::check_size(api, size, &request.name)?;
     let place = Place::new(&request.name, queue_checks::lease(api, caller, request.lease).await?);
+    caller.account.note_keys(Operation::Put, place.key(), &Bytes::new());
     let by = queue_checks::may_run(api, caller, &place.join(Bytes::new())).await?;
     // Its fields are slices of the whole request message, which would stay in memory during the wait.
     drop(request);
@@ -42,6 +44,7 @@ pub(super) async fn unlock(
     check::key(&request.key).map_err(|invalid| queue::without_code(texts::invalid(invalid)))?;
     let delete = DeleteRange { key: request.key, ..DeleteRange::default() };
     let command = Command::DeleteRange(delete);
+    caller.account.note_command(&command);
     let by = permission::check(api, caller, |state, by| state.may_apply(by, &command)).await;
     let deleted = api.store.write(Request::of(by.map_err(queue::without_code)?, command), None).await;
     let Written { reply, term, .. } = deleted.map_err(|error| queue::failed(&error))?;

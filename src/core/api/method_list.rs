@@ -78,6 +78,13 @@ unary_methods! {
         Version = "setstone.v1.Members" "Version";
         Follow = "setstone.v1.Content" "Follow";
     }
+    Sharing(SharingMethod) {
+        Usage = "setstone.sharing.v1.Sharing" "Usage";
+        Load = "setstone.sharing.v1.Sharing" "Load";
+        SetLimit = "setstone.sharing.v1.Sharing" "SetLimit";
+        RemoveLimit = "setstone.sharing.v1.Sharing" "RemoveLimit";
+        ListLimits = "setstone.sharing.v1.Sharing" "ListLimits";
+    }
     Auth(AuthMethod) {
         AuthEnable = "etcdserverpb.Auth" "AuthEnable";
         AuthDisable = "etcdserverpb.Auth" "AuthDisable";

@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::request::Parts;
 use http::{HeaderValue, Request, Response};
 use prost::Message;
 use tonic::Code;
 use tonic::codec::CompressionEncoding;
 use tower::Service;
 
+use super::account::{Account, Accounted};
 use super::context::Context;
 use super::health::HealthService;
-use super::method_list::{AuthMethod, Group, KeysMethod, OtherMethod, Streaming, Unary, has_unary};
+use super::method_list::{
+    AuthMethod, Group, KeysMethod, OtherMethod, SharingMethod, Streaming, Unary, has_unary,
+};
 use super::permission::Caller;
 use super::probe::Probe;
 use super::response::Answer;
@@ -20,7 +22,7 @@ use super::slow::Watched;
 use super::traced::Traced;
 use super::{
     alarm, auth, cluster, deadline, election, follow, kv, leader, lease, lock, maintenance, permission,
-    range_stream, refusals, restore, server_streaming, snapshot, texts, watch,
+    range_stream, refusals, restore, server_streaming, sharing, snapshot, texts, watch,
 };
 use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
@@ -88,20 +90,23 @@ pub(super) async fn call(
         return grpc::failure(&failure);
     }
     let mut counted = api.counters.of(method).map(MethodMetrics::start);
-    let mut watched = Watched::new(&api.slow, method);
+    let caller = Caller::of(&request, Account::of_unary(api, answers, method));
+    let mut accounted = Accounted::new(api, &caller.account);
+    let user = || caller.account.user();
+    let mut watched = Watched::new(&api.slow, method, &user);
     let mut traced = Traced::new(api.tracer.as_ref(), request.headers(), method);
     // Only these can wait for longer than the request time-out.
     let limit = match method {
         Unary::Lock | Unary::Campaign | Unary::Authenticate => deadline::from_headers(request.headers()),
         _ => None,
     };
-    let (head, body) = request.into_parts();
-    let answered = call_unary(api, answers, method, &head, body);
+    let answered = call_unary(api, answers, method, &caller, request.into_body());
     let answered = match limit {
         None => answered.await,
         // Boxed, because it holds the future twice.
         limit => Box::pin(deadline::within(limit, answered)).await,
     };
+    accounted.ends(answered.as_ref());
     let (response, code) = match answered {
         Ok(answer) => {
             api.metrics.client_bytes_sent.inc_by(answer.length() as u64);
@@ -131,15 +136,15 @@ async fn call_unary(
     api: &Context,
     answers: &Answers,
     method: Unary,
-    request: &Parts,
+    caller: &Caller,
     body: RequestBody,
 ) -> Result<Answer, Failure> {
-    let caller = &Caller::of(&request.headers, &request.extensions);
     if !api.store.is_caught_up() {
         Box::pin(wait_for_start(api, method)).await?;
     }
     // A learner serves what etcd's learners serve, and the methods that only show something to operators.
-    let is_for_learners = matches!(method, Unary::Status | Unary::Range | Unary::Events | Unary::Version);
+    let is_for_learners =
+        matches!(method, Unary::Status | Unary::Range | Unary::Events | Unary::Version | Unary::Load);
     if api.store.is_held_back() && !is_for_learners {
         return Err(texts::LEARNER_NOT_SUPPORTED.into());
     }
@@ -155,6 +160,7 @@ async fn call_unary(
         share,
         window: if writes { Window::Writes } else { Window::Calls },
         held: &mut held,
+        account: &caller.account,
     };
     match method.group() {
         Group::Keys(KeysMethod::Range) => kv::range(api, caller, answers, receive(api, body).await?.0).await,
@@ -179,6 +185,9 @@ async fn call_unary(
             }
             Ok(answer.into())
         }
+        Group::Sharing(method) => {
+            Box::pin(call_sharing(api, caller, answers, method, body)).await.map(Answer::from)
+        }
         Group::Auth(method) => Box::pin(call_auth(api, caller, method, body)).await.map(Answer::from),
     }
 }
@@ -191,6 +200,7 @@ struct Arriving<'a> {
     window: Window,
     /// Keeps it counted until the call ends.
     held: &'a mut Option<Charge>,
+    account: &'a Account,
 }
 
 /// Waits until this member has caught up after its start. Methods that describe the member fail with the reason.
@@ -237,15 +247,17 @@ async fn call_other(
         }
         OtherMethod::Leader => election::leader(api, caller, answers, receive(api, body).await?.0).await,
         OtherMethod::Resign => election::resign(api, caller, receive(api, body).await?.0).await,
-        OtherMethod::MemberAdd => cluster::member_add(api, receive_change(api, caller, body).await?).await,
+        OtherMethod::MemberAdd => {
+            cluster::member_add(api, caller, receive_change(api, caller, body).await?).await
+        }
         OtherMethod::MemberRemove => {
-            cluster::member_remove(api, receive_change(api, caller, body).await?).await
+            cluster::member_remove(api, caller, receive_change(api, caller, body).await?).await
         }
         OtherMethod::MemberUpdate => {
-            cluster::member_update(api, receive_change(api, caller, body).await?).await
+            cluster::member_update(api, caller, receive_change(api, caller, body).await?).await
         }
         OtherMethod::MemberPromote => {
-            cluster::member_promote(api, receive_change(api, caller, body).await?).await
+            cluster::member_promote(api, caller, receive_change(api, caller, body).await?).await
         }
         OtherMethod::MoveLeader => {
             maintenance::move_leader(api, receive_change(api, caller, body).await?).await
@@ -279,6 +291,34 @@ async fn call_other(
     }
 }
 
+/// Calls a method about clients that share the cluster.
+async fn call_sharing(
+    api: &Context,
+    caller: &Caller,
+    answers: &Answers,
+    method: SharingMethod,
+    body: Arriving<'_>,
+) -> Result<Bytes, Failure> {
+    match method {
+        SharingMethod::Usage => sharing::usage(api, caller, answers, receive(api, body).await?.0).await,
+        SharingMethod::Load => {
+            let answer = sharing::load(api, receive(api, body).await?.0)?;
+            permission::admit(api, permission::Rule::Root, caller).await.map(|()| answer)
+        }
+        SharingMethod::SetLimit => {
+            sharing::set_limit(api, caller, answers, receive(api, body).await?.0).await
+        }
+        SharingMethod::RemoveLimit => {
+            let (request, _): (proto::sharing::RemoveLimitRequest, _) = receive(api, body).await?;
+            sharing::remove_limit(api, caller, answers, request.prefix).await
+        }
+        SharingMethod::ListLimits => {
+            let _: (proto::sharing::ListLimitsRequest, _) = receive(api, body).await?;
+            sharing::list_limits(api, caller, answers).await
+        }
+    }
+}
+
 /// Calls a method of etcd's Auth service.
 async fn call_auth(
     api: &Context,
@@ -299,7 +339,7 @@ async fn call_auth(
             let _: (pb::AuthStatusRequest, _) = receive(api, body).await?;
             auth::status(api).await
         }
-        AuthMethod::Authenticate => auth::authenticate(api, receive(api, body).await?.0).await,
+        AuthMethod::Authenticate => auth::authenticate(api, caller, receive(api, body).await?.0).await,
         AuthMethod::UserAdd => auth::user_add(api, caller, receive(api, body).await?.0).await,
         AuthMethod::UserGet => auth::user_get(api, caller, receive(api, body).await?.0).await,
         AuthMethod::UserList => {
@@ -344,10 +384,11 @@ async fn receive_within<M: Message + Default>(
     body: Arriving<'_>,
     inbound: &Inbound,
 ) -> Result<(M, usize), Failure> {
-    let Arriving { body, share, window, held } = body;
+    let Arriving { body, share, window, held, account } = body;
     let (message, size) = grpc::receive(body, inbound, Some(share)).await?;
     *held = (size >= limits::CALL_BYTES).then(|| share.charge(Use::Passing(window), size));
     api.metrics.client_bytes_received.inc_by(size as u64);
+    account.note_received(size);
     Ok((message, size))
 }
 
@@ -394,23 +435,26 @@ async fn stream(
     if api.store.is_held_back() && method != Streaming::Snapshot {
         return grpc::failure(&texts::LEARNER_NOT_SUPPORTED.into());
     }
-    let caller = Caller::of(request.headers(), request.extensions());
+    let caller = Caller::of(&request, Account::of_stream(api, answers, method));
     if let Err(failure) = permission::admit(api, permission::rule_of_stream(method), &caller).await {
         refusals::count(api, &failure, false);
+        caller.account.settle(api, Err(&failure), None);
         return grpc::failure(&failure);
     }
     match method {
-        Streaming::Watch => watch::watch(api, answers, request),
-        Streaming::KeepAlive => lease::keep_alive(api, request).await,
+        Streaming::Watch => watch::watch(api, caller, answers, request),
+        Streaming::KeepAlive => lease::keep_alive(api, caller, request).await,
         Streaming::RangeStream => {
+            let account = caller.account.clone();
             let parts = |request| range_stream::parts(api.clone(), caller, answers.clone(), request);
-            server_streaming::call(api, answers, &api.counters.range_stream, request, parts).await
+            server_streaming::call(api, answers, account, &api.counters.range_stream, request, parts).await
         }
         Streaming::Observe => {
+            let account = caller.account.clone();
             let observe = |request: v3electionpb::LeaderRequest| {
                 election::observe(api.clone(), caller, answers.clone(), &request.name)
             };
-            server_streaming::call(api, answers, &api.counters.observe, request, observe).await
+            server_streaming::call(api, answers, account, &api.counters.observe, request, observe).await
         }
         Streaming::Snapshot => snapshot::snapshot(api, caller, request).await,
         Streaming::Restore => restore::restore(api, caller, answers, request).await,

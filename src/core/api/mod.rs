@@ -12,22 +12,25 @@
 //! | `probe` | the trait through which `node` reports the member's readiness |
 //! | `convert` | protobuf to and from the state machine's values, with every check of a request's form |
 //! | `header`, `deadline`, `redirect` | response headers; deadlines of clients; redirected paths |
-//! | `method_list` | the unary methods, and the counters of every method |
+//! | `method_list`, `permission_rules` | the unary methods, the counters of every method, and what each needs |
+//! | `load` | tables of recent calls by user, client and prefix |
 //! | `pem`, `tokens`, `passwords` | key files, signed tokens, password hashes |
 //! | `authenticator` | what authentication needs besides the store |
 //! | `response`, `queue` | long answers, read while they are sent; the queues of locks and elections |
 //! | `loggable`, `slow`, `traced` | requests as text without values; log lines about slow requests; spans of calls |
 //! | `context` | what all calls share |
-//! | `permission` | who calls, and what each method needs |
 //! | `refusals`, `leader` | refusals by reason, for the metrics; calls that require a leader |
+//! | `account` | who makes a call and what it is about, for those tables and the audit log |
+//! | `permission` | who calls, and whether the caller may |
 //! | `server_streaming`, `watch_encoding`, `queue_checks` | streams of responses; responses with events; checks before a call joins a queue |
 //! | `kv`, `range_stream`, `watch`, `lease`, `lock`, `election` | the services about keys |
-//! | `auth`, `cluster`, `alarm`, `maintenance`, `snapshot`, `restore`, `follow`, `health` | the services about the cluster |
+//! | `auth`, `cluster`, `alarm`, `maintenance`, `snapshot`, `restore`, `follow`, `sharing`, `health` | the services about the cluster |
 //! | `http`, `log_level` | health, version and metrics over plain HTTP; the log level |
 //! | `page` | the web pages at `/` |
 //! | `methods` | dispatches each gRPC call to its service |
 //! | `gateway` | the same calls as JSON over plain HTTP |
 
+mod account;
 mod alarm;
 pub mod auth;
 mod authenticator;
@@ -45,6 +48,7 @@ mod http;
 mod kv;
 mod leader;
 mod lease;
+mod load;
 mod lock;
 mod log_level;
 mod loggable;
@@ -55,6 +59,7 @@ mod page;
 mod passwords;
 pub mod pem;
 pub mod permission;
+mod permission_rules;
 pub mod probe;
 mod queue;
 mod queue_checks;
@@ -64,6 +69,7 @@ mod refusals;
 mod response;
 mod restore;
 mod server_streaming;
+mod sharing;
 mod slow;
 mod snapshot;
 pub mod texts;
@@ -98,6 +104,7 @@ use self::slow::SlowLog;
 pub use self::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
 pub(crate) use self::watch_encoding::ENCODE as WATCH_ENCODE;
 use crate::config::MemberConfig;
+use crate::core::audit::Audit;
 use crate::core::budget::Window;
 use crate::core::env::{Clock, Listener};
 use crate::core::error::Error;
@@ -135,6 +142,7 @@ pub(crate) struct Parts {
     pub(crate) authenticator: Authenticator,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) tracer: Option<Tracer>,
+    pub(crate) audit: Option<Audit>,
     /// After it is cancelled, the client ports accept no connections, tell the open ones to finish, and end their streams.
     /// A call that the client sent before it learned of this is answered normally: to etcd's clients, a refused write has
     /// an unknown outcome.
@@ -168,7 +176,8 @@ struct Connection {
 
 impl Api {
     pub(crate) fn new(parts: Parts, config: &MemberConfig) -> Self {
-        let Parts { store, hub, operator, probe, metrics, authenticator, clock, tracer, stopping } = parts;
+        let Parts { store, hub, operator, probe, metrics, authenticator, clock, tracer, audit, stopping } =
+            parts;
         let quota_bytes = config.tuning.maintenance.quota();
         metrics.quota_bytes.set(quota_bytes);
         let addresses = Addresses::new(config.per_address, metrics.slowed_reads.clone());
@@ -188,6 +197,10 @@ impl Api {
             requests: config.requests,
             slow: SlowLog::new(config.slow_requests, clock, stopping.clone()),
             tracer,
+            audit,
+            load: parking_lot::Mutex::default(),
+            started: tokio::time::Instant::now(),
+            compacts_near_quota: config.compact_near_quota,
             inbound: Inbound::new(config.requests.request_bytes),
             addresses,
             dismissal,
@@ -292,7 +305,9 @@ impl Api {
         let open = move |Arrival { from, visit, certificate, afterwards }, Client { share, is_dismissed }| {
             let certificate = certificate.filter(|_| names_users);
             let common_name = certificate.map(|certificate| CommonName(certificate.common_name()));
-            let answers = Answers::of(share);
+            let certified =
+                common_name.as_ref().map(|CommonName(name)| name.clone()).filter(|name| !name.is_empty());
+            let answers = Answers::of_visitor(share, from, certified);
             let api = api.clone();
             let is_local = log_level::is_local(from.ip(), own);
             let connection = Connection {
@@ -358,7 +373,10 @@ fn needs_the_store<B>(request: &Request<B>) -> bool {
     let path = request.uri().path();
     if grpc::is_grpc(request) {
         !path.starts_with("/grpc.")
-            && !matches!(Unary::of_path(path), Some(Unary::Status | Unary::Version | Unary::Events))
+            && !matches!(
+                Unary::of_path(path),
+                Some(Unary::Status | Unary::Version | Unary::Events | Unary::Load)
+            )
     } else {
         path.starts_with("/v3") && !path.ends_with("/maintenance/status")
     }

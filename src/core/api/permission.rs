@@ -4,8 +4,7 @@
 //! A member that has not caught up since its start does not know the users (`Authentication::Unknown`). It
 //! admits no call: the call waits until the member has caught up, or fails.
 //!
-//! `rule` and `rule_of_stream` are the tables of what each method needs; they do not compile while a method is
-//! missing. Permissions for keys are checked by the method with
+//! `permission_rules` has the tables of what each method needs. Permissions for keys are checked by the method with
 //! `check`, once it has the request. Every call gets its user from a `Claim`, which alone judges tokens.
 //!
 //! Users may change between a check and what it permits, so the check is tied to the state that the call uses:
@@ -24,11 +23,13 @@
 //! checks once more. etcd refuses at once, and its clients must try again.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use http::{Extensions, HeaderMap};
 
+use super::account::Account;
 use super::context::Context;
-use super::method_list::{Streaming, Unary};
+pub(super) use super::permission_rules::{Rule, only_shows, rule, rule_of_stream};
 use super::texts;
 use crate::core::error::Error;
 use crate::core::limits;
@@ -38,101 +39,6 @@ use crate::core::mvcc::command::Refusal;
 use crate::core::raft::access::{AccessState, Authentication};
 use crate::core::transport::Failure;
 
-/// What a method requires of its caller.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rule {
-    /// Nothing. The token is not checked.
-    Unchecked,
-    /// Nothing, but a token that is sent must be valid.
-    ValidToken,
-    /// An authenticated user.
-    User,
-    /// A user with the role `root`.
-    Root,
-    /// Checked by the method itself: permission for keys, or for a user or role.
-    ByMethod,
-}
-
-/// Returns what `method` requires. The rules are etcd's. Setstone's own methods are about members, so they
-/// require what etcd's methods about members do.
-pub(super) fn rule(method: Unary) -> Rule {
-    match method {
-        Unary::Authenticate => Rule::Unchecked,
-        Unary::AuthStatus => Rule::ValidToken,
-        Unary::LeaseGrant
-        | Unary::LeaseRevoke
-        | Unary::LeaseTimeToLive
-        | Unary::LeaseLeases
-        | Unary::MemberList
-        | Unary::Alarm
-        | Unary::Status
-        | Unary::Version => Rule::User,
-        Unary::Range
-        | Unary::Put
-        | Unary::DeleteRange
-        | Unary::Txn
-        | Unary::Lock
-        | Unary::Unlock
-        | Unary::Campaign
-        | Unary::Proclaim
-        | Unary::Leader
-        | Unary::Resign
-        | Unary::UserGet
-        | Unary::RoleGet => Rule::ByMethod,
-        Unary::Compact
-        | Unary::MemberAdd
-        | Unary::MemberRemove
-        | Unary::MemberUpdate
-        | Unary::MemberPromote
-        | Unary::Defragment
-        | Unary::Hash
-        | Unary::HashKv
-        | Unary::Downgrade
-        | Unary::MoveLeader
-        | Unary::Resize
-        | Unary::Events
-        | Unary::Follow
-        | Unary::AuthEnable
-        | Unary::AuthDisable
-        | Unary::UserAdd
-        | Unary::UserList
-        | Unary::UserDelete
-        | Unary::UserChangePassword
-        | Unary::UserGrantRole
-        | Unary::UserRevokeRole
-        | Unary::RoleAdd
-        | Unary::RoleList
-        | Unary::RoleDelete
-        | Unary::RoleGrantPermission
-        | Unary::RoleRevokePermission => Rule::Root,
-    }
-}
-
-/// Returns what a streaming method requires at its start.
-pub(super) fn rule_of_stream(method: Streaming) -> Rule {
-    match method {
-        Streaming::Watch | Streaming::KeepAlive | Streaming::RangeStream | Streaming::Observe => {
-            Rule::ByMethod
-        }
-        Streaming::Snapshot | Streaming::Restore => Rule::Root,
-    }
-}
-
-/// Returns whether `method` only shows something, without a check of its own. Its rule must then also hold after it
-/// has read.
-pub(super) fn only_shows(method: Unary) -> bool {
-    matches!(
-        method,
-        Unary::LeaseTimeToLive
-            | Unary::MemberList
-            | Unary::Status
-            | Unary::Version
-            | Unary::Events
-            | Unary::Hash
-            | Unary::HashKv
-    )
-}
-
 /// Common name of the client's certificate, if certificates name users. The server of a TLS connection adds
 /// it to the extensions of each request.
 #[derive(Clone, Debug)]
@@ -140,15 +46,21 @@ pub struct CommonName(pub String);
 
 /// Credentials of a caller, from the headers of its call. Created for each call, and kept for as long as a
 /// stream lasts.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct Caller {
     token: Option<String>,
     common_name: Option<String>,
+    pub(super) account: Arc<Account>,
 }
 
 impl Caller {
     /// Reads the credentials of a call, whether or not authentication is enabled.
-    pub(super) fn of(headers: &HeaderMap, extensions: &Extensions) -> Self {
+    pub(super) fn of<B>(request: &http::Request<B>, account: Arc<Account>) -> Self {
+        let (token, common_name) = Self::credentials(request.headers(), request.extensions());
+        Self { token, common_name, account }
+    }
+
+    fn credentials(headers: &HeaderMap, extensions: &Extensions) -> (Option<String>, Option<String>) {
         let token = headers.get("token").or_else(|| headers.get("authorization"));
         let token = token.map(|value| match String::from_utf8_lossy(value.as_bytes()) {
             Cow::Borrowed(text) => text.strip_prefix("Bearer ").unwrap_or(text).to_owned(),
@@ -158,7 +70,7 @@ impl Caller {
         // The certificate of a gateway does not name the user who calls through it.
         let is_gateway = headers.contains_key("grpcgateway-accept");
         let common_name = extensions.get::<CommonName>().filter(|_| !is_gateway);
-        Self { token, common_name: common_name.map(|CommonName(name)| name.clone()) }
+        (token, common_name.map(|CommonName(name)| name.clone()))
     }
 
     /// Returns the authenticated user, or [`Principal::ANONYMOUS`] if authentication is disabled or the call has
@@ -173,7 +85,10 @@ impl Caller {
     async fn claim(&self, api: &Context) -> Result<Claim, Failure> {
         let access = match api.store.authentication() {
             Authentication::Unknown => return Err(users_unknown()),
-            Authentication::Disabled => return Ok(Claim::ANONYMOUS),
+            Authentication::Disabled => {
+                self.account.note_user(None);
+                return Ok(Claim::ANONYMOUS);
+            }
             Authentication::Enabled(access) => access,
         };
         // Read before the token is checked: if users change in between, the result counts as outdated.
@@ -190,6 +105,7 @@ impl Caller {
             (None, Some(name)) if !name.is_empty() => Principal { user: name.clone(), revision },
             (None, _) => return Ok(Claim::ANONYMOUS),
         };
+        self.account.note_user(Some(&identity.user));
         Ok(Claim { is_outdated: identity.revision < revision, identity })
     }
 }
@@ -381,8 +297,7 @@ mod tests {
             if let Some(name) = name {
                 extensions.insert(CommonName(name.into()));
             }
-            let Caller { token, common_name } = Caller::of(&map, &extensions);
-            (token, common_name)
+            Caller::credentials(&map, &extensions)
         };
         let token = |text: &str| (Some(text.to_owned()), None);
         assert_eq!(of(&[], None), (None, None));
@@ -396,23 +311,5 @@ mod tests {
         assert_eq!(of(&[("token", "a.1")], Some("alice")), (Some("a.1".into()), Some("alice".into())));
         // The certificate is the gateway's.
         assert_eq!(of(&[("grpcgateway-accept", "*/*")], Some("gateway")), (None, None));
-    }
-
-    #[test]
-    fn nothing_that_changes_the_cluster_or_its_users_is_left_to_all() {
-        for method in [
-            Unary::AuthEnable,
-            Unary::AuthDisable,
-            Unary::UserAdd,
-            Unary::RoleGrantPermission,
-            Unary::MemberRemove,
-            Unary::MoveLeader,
-            Unary::Compact,
-            Unary::Resize,
-            Unary::Follow,
-        ] {
-            assert_eq!(rule(method), Rule::Root, "{method:?}");
-        }
-        assert_eq!(rule(Unary::Authenticate), Rule::Unchecked);
     }
 }

@@ -15,6 +15,7 @@ use tonic::Code;
 use super::context::Context;
 use super::permission::{self, Caller};
 use super::{convert, texts};
+use crate::core::audit::Operation;
 use crate::core::budget::Read;
 use crate::core::limits;
 use crate::core::mvcc;
@@ -74,6 +75,7 @@ impl RestOfRange {
         let serializable = request.serializable;
         let mut range = convert::range(request)?;
         check(&range)?;
+        caller.account.note_keys(Operation::Get, &range.key, &range.range_end);
         // Without a sort order, pairs come by key whatever the target: parts cannot be sorted in another way.
         range.sort_target = SortTarget::Key;
         range.revision = range.revision.max(0);

@@ -15,6 +15,17 @@ pub(super) fn count(api: &Context, failure: &Failure, is_unread: bool) {
     }
 }
 
+/// Returns whether a call failed for want of a user or a permission. The text decides, because the services of locks and
+/// elections change the code.
+pub(super) fn is_denial(failure: &Failure) -> bool {
+    use texts::{
+        AUTH_FAILED, AUTH_OLD_REVISION, INVALID_AUTH_TOKEN, PERMISSION_DENIED, USER_EMPTY, USER_NOT_FOUND,
+    };
+    let denials =
+        [PERMISSION_DENIED, INVALID_AUTH_TOKEN, AUTH_FAILED, USER_EMPTY, USER_NOT_FOUND, AUTH_OLD_REVISION];
+    denials.iter().any(|denial| denial.text == failure.text)
+}
+
 /// Returns why a call was refused, or `None` if it failed for another reason.
 fn reason(failure: &Failure, is_unread: bool) -> Option<RefusedRequest> {
     let text = failure.text.as_ref();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use tonic::Code;
 
+use super::account::Accounted;
 use super::context::Context;
 use super::permission::{self, Caller, Rule};
 use super::texts;
@@ -28,11 +29,13 @@ pub(super) async fn restore(
 ) -> http::Response<AnswerBody> {
     api.counters.restore.started();
     let counted = Counted { api: Arc::clone(api), code: Code::Cancelled };
+    let mut accounted = Accounted::new(api, &caller.account);
     let result = tokio::select! {
         result = receive(api, &caller, Messages::with_values(request.into_body(), answers.share())) => result,
         // The restore is abandoned, unless its last step is on its way: the client counts the outcome as unknown.
         () = api.dismissal.token().cancelled_owned() => Err(texts::STOPPED.into()),
     };
+    accounted.ends_with(result.as_ref().map(|_| 0), || Some(result.as_ref().ok()?.header?.revision));
     counted.finish(result.as_ref().map_or_else(|failure| failure.code, |_| Code::Ok));
     match result {
         Ok(response) => grpc::success(grpc::encode(&response).into()),

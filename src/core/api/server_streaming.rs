@@ -11,6 +11,7 @@ use prost::Message;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
+use super::account::Account;
 use super::context::Context;
 use super::leader::{self, LeaderCheck};
 use super::{refusals, texts};
@@ -26,6 +27,7 @@ type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Failure>> + Send>>;
 pub(super) async fn call<M, B, S>(
     api: &Arc<Context>,
     answers: &Answers,
+    account: Arc<Account>,
     metrics: &MethodMetrics,
     request: Request<B>,
     answer: impl FnOnce(M) -> S,
@@ -45,6 +47,7 @@ where
         match grpc::receive(request.into_body(), &api.inbound, Some(answers.share())).await {
             Ok((message, size)) => {
                 metrics.received();
+                account.note_received(size);
                 api.metrics.client_bytes_received.inc_by(size as u64);
                 Box::pin(answer(message))
             }
@@ -53,6 +56,8 @@ where
     let stream = ServerStream {
         api: Arc::clone(api),
         counted,
+        account,
+        uncounted_calls: 1,
         messages,
         leader: LeaderCheck::new(requires_leader),
         dismissed: api.dismissal.token(),
@@ -69,6 +74,9 @@ where
 struct ServerStream {
     api: Arc<Context>,
     counted: Call,
+    account: Arc<Account>,
+    /// 1 until the first message, by which the user is known.
+    uncounted_calls: u64,
     messages: Messages,
     leader: LeaderCheck,
     dismissed: CancellationToken,
@@ -81,6 +89,7 @@ impl ServerStream {
             return None;
         }
         let Self { api, messages, leader, dismissed, .. } = self;
+        let asked = tokio::time::Instant::now();
         let message = tokio::select! {
             biased;
             // First, because a call that always has something to send must end too.
@@ -88,6 +97,8 @@ impl ServerStream {
             () = leader.lost(api) => Some(Err(texts::NO_LEADER.into())),
             message = messages.next() => message,
         };
+        let sent = message.iter().flatten().map(Bytes::len).sum();
+        self.account.count(&self.api, std::mem::take(&mut self.uncounted_calls), sent, Some(asked));
         Some(match message {
             Some(Ok(bytes)) => {
                 self.counted.sent();
@@ -96,6 +107,7 @@ impl ServerStream {
             }
             Some(Err(failure)) => {
                 refusals::count(&self.api, &failure, false);
+                self.account.log(&self.api, Err(&failure), || None);
                 self.end(failure.code, status::trailers(&failure))
             }
             None => self.end(Code::Ok, status::ok()),

@@ -15,6 +15,7 @@ use super::loggable;
 use super::method_list::Unary;
 use super::response::Answer;
 use crate::config::SlowRequests;
+use crate::core::budget::User;
 use crate::core::env::Clock;
 use crate::core::limits;
 use crate::core::metrics::running::{self, Running, Stage, Stages};
@@ -33,7 +34,11 @@ pub(super) struct SlowLog {
 pub(super) struct Watched<'a> {
     log: Option<&'a SlowLog>,
     method: Unary,
+    user: UserOf<'a>,
 }
+
+/// Returns the user of a call, as far as it is known.
+type UserOf<'a> = &'a (dyn Fn() -> Option<Arc<User>> + Sync);
 
 impl SlowLog {
     /// Ends with `stopping`.
@@ -87,6 +92,7 @@ impl SlowLog {
             "start time" = came.to_rfc3339_opts(SecondsFormat::Millis, true),
             "time spent" = ?short(took),
             remote = %running.client,
+            user = (call.user)().as_ref().map(|user| user.name.as_str()),
             "response type" = call.path(),
             "request count" = counts.request,
             "request size" = counts.request_bytes,
@@ -133,6 +139,7 @@ fn apply_took_too_long(running: &Running, call: &Ended<'_>, took: Duration, expe
         prefix,
         request,
         response,
+        user = (call.user)().as_ref().map(|user| user.name.as_str()),
         error = (call.code != Code::Ok).then(|| debug(call.code)),
         "apply request took too long"
     );
@@ -158,15 +165,15 @@ fn shown(time: Duration) -> Option<DebugValue<Duration>> {
 
 impl<'a> Watched<'a> {
     /// Watches a call. Locks and elections wait for other clients, so these calls are never slow.
-    pub(super) fn new(log: &'a SlowLog, method: Unary) -> Self {
-        Self { log: (!matches!(method, Unary::Lock | Unary::Campaign)).then_some(log), method }
+    pub(super) fn new(log: &'a SlowLog, method: Unary, user: UserOf<'a>) -> Self {
+        Self { log: (!matches!(method, Unary::Lock | Unary::Campaign)).then_some(log), method, user }
     }
 
     /// Ends the call with its response, or with a failure and none.
     pub(super) fn ends(&mut self, code: Code, response: Option<&Answer>) {
         if let Some(log) = self.log.take() {
-            let method = self.method;
-            running::look(|running| log.look(running, &Ended { method, code, response }));
+            let (method, user) = (self.method, self.user);
+            running::look(|running| log.look(running, &Ended { method, user, code, response }));
         }
     }
 }
@@ -180,6 +187,7 @@ impl Drop for Watched<'_> {
 /// A call and its response.
 struct Ended<'a> {
     method: Unary,
+    user: UserOf<'a>,
     code: Code,
     response: Option<&'a Answer>,
 }
@@ -320,7 +328,7 @@ mod tests {
     fn responses_are_counted_as_in_etcd() {
         let counts = |method, response: Option<Bytes>| {
             let response = response.map(Answer::from);
-            let ended = Ended { method, code: Code::Ok, response: response.as_ref() };
+            let ended = Ended { method, user: &|| None, code: Code::Ok, response: response.as_ref() };
             let Counts { request, response, .. } = ended.counts(9);
             (request, response)
         };

@@ -11,6 +11,7 @@ use tonic::codec::CompressionEncoding;
 use tonic::server::ServerStreamingService;
 use tonic::{Code, Status};
 
+use super::account::Accounted;
 use super::context::Context;
 use super::permission::{self, Caller, Rule};
 use super::version::STORAGE_VERSION;
@@ -69,7 +70,14 @@ impl ServerStreamingService<pb::SnapshotRequest> for Snapshot {
         Box::pin(async move {
             let mut counted = counted.ok_or_else(|| Status::internal("a call is answered once"))?;
             api.counters.snapshot.received();
-            let backup = permitted_backup(&api, &caller).await.map_err(|Failure { code, text }| {
+            let backup = {
+                let mut accounted = Accounted::new(&api, &caller.account);
+                let backup = permitted_backup(&api, &caller).await;
+                let size = backup.as_ref().map(|backup| backup.padded() as usize);
+                accounted.ends_with(size, || backup.as_ref().ok().map(Backup::revision));
+                backup
+            };
+            let backup = backup.map_err(|Failure { code, text }| {
                 counted.ends(code as i32);
                 Status::new(code, text)
             })?;

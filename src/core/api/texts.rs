@@ -255,6 +255,7 @@ pub fn failure(error: &Error) -> Failure {
     match error {
         Error::Refused(refused) => refusal(*refused),
         Error::Invalid(what) => Failure::new(Code::InvalidArgument, format!("etcdserver: {what}")),
+        Error::LimitExceeded(_) => Failure::new(Code::ResourceExhausted, format!("etcdserver: {error}")),
         Error::NoLeader | Error::NotServing(_) => NO_LEADER.into(),
         Error::TooManyRequests => TOO_MANY_REQUESTS.into(),
         Error::TimedOut | Error::OutcomeUnknown(_) => TIMED_OUT.into(),

@@ -16,6 +16,7 @@ use super::leader::{self, LeaderCheck};
 use super::permission::{self, Caller};
 use super::watch_encoding::Sending;
 use super::{refusals, texts};
+use crate::core::audit::Operation;
 use crate::core::metrics::Call;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::By;
@@ -35,6 +36,7 @@ const NO_WATCHER: i64 = -1;
 /// Answers a call of `Watch`.
 pub(super) fn watch(
     api: &Arc<Context>,
+    caller: Caller,
     answers: &Answers,
     request: Request<RequestBody>,
 ) -> Response<AnswerBody> {
@@ -42,7 +44,6 @@ pub(super) fn watch(
         Ok(is_required) => is_required,
         Err(failure) => return grpc::failure(&failure),
     };
-    let caller = Caller::of(request.headers(), request.extensions());
     // Taken before any permission is checked, so that every later change leads to another check.
     let auth_changes = api.store.access().map(AccessState::changes);
     let Some(session) = api.hub.open_for(answers.share()).map(Session::leaving_unread) else {
@@ -150,6 +151,7 @@ impl WatchCall {
 
     fn data(&self, chunk: Bytes) -> Frame<Bytes> {
         self.api.metrics.client_bytes_sent.inc_by(chunk.len() as u64);
+        self.caller.account.count(&self.api, 0, chunk.len(), None);
         Frame::data(self.answers.count(chunk))
     }
 
@@ -160,7 +162,7 @@ impl WatchCall {
     }
 
     async fn wait(&mut self) -> Next {
-        let Self { session, requests, leader, api, auth_changes, dismissed, .. } = self;
+        let Self { session, requests, leader, api, caller, auth_changes, dismissed, .. } = self;
         // At most one response waits, so a client that sends requests and does not read is not read from
         // either.
         let may_receive = requests.is_some() && !session.has_answers();
@@ -170,6 +172,7 @@ impl WatchCall {
                     Ok(Some((request, size))) => {
                         api.counters.watch.received();
                         api.metrics.client_bytes_received.inc_by(size as u64);
+                        caller.account.note_received(size);
                         Next::Request(Ok(Some(request)))
                     }
                     Ok(None) => Next::Request(Ok(None)),
@@ -204,7 +207,10 @@ impl WatchCall {
         let may_read = |state: &State, by: By<'_>| state.auth().may_read(by, key, &create.range_end);
         // As in etcd, an invalid start revision is reported before a missing permission.
         if create.start_revision >= 0 {
-            match permission::check(&self.api, &self.caller, may_read).await {
+            self.caller.account.note_keys(Operation::Get, &create.key, &create.range_end);
+            let checked = permission::check(&self.api, &self.caller, may_read).await;
+            self.caller.account.settle(&self.api, checked.as_ref().map(drop), None);
+            match checked {
                 Ok(identity) => self.user = identity.user,
                 Err(failure) => {
                     refusals::count(&self.api, &failure, false);
@@ -218,7 +224,9 @@ impl WatchCall {
     /// Cancels the watchers that have lost their permission, if users or roles have changed. etcd lets them
     /// continue. Returns their ids.
     fn recheck_watchers(&mut self) -> Vec<i64> {
-        let Self { api, session, user, auth_changes: Some(changes), .. } = self else { return Vec::new() };
+        let Self { api, session, caller, user, auth_changes: Some(changes), .. } = self else {
+            return Vec::new();
+        };
         if matches!(changes.has_changed(), Ok(false)) {
             return Vec::new();
         }
@@ -231,6 +239,9 @@ impl WatchCall {
                 let refusal = state.auth().may_go_on_reading(user, key, range_end).err()?;
                 let failure = texts::refusal(refusal);
                 refusals::count(api, &failure, false);
+                let [key, range_end] = [key, range_end].map(Bytes::copy_from_slice);
+                caller.account.describe(|subject| subject.add(Operation::Get, &key, &range_end));
+                caller.account.log(api, Err(&failure), || None);
                 Some((watch_id, texts::watch_denied(&failure)))
             }));
         });

@@ -7,6 +7,7 @@
 //! | `bolt` | the database files of bbolt |
 //! | `etcd` | etcd's data in such a file |
 //! | `snapshot` | Setstone's snapshots |
+//! | `limit_items` | the limits of prefixes as items |
 //! | `root` | a content with the user `root`, for a new cluster |
 //! | `live` | the existing keys of a backup, for a restore into a running cluster |
 //! | `stream` | reading in portions, on a thread for blocking work |
@@ -18,6 +19,7 @@ pub mod bolt;
 pub mod etcd;
 mod fit;
 pub(crate) mod folder;
+mod limit_items;
 mod live;
 pub mod place;
 mod root;
@@ -32,6 +34,7 @@ use std::io;
 use std::path::Path;
 
 pub(crate) use self::fit::{check_fit, check_quota, counted_bytes};
+pub(crate) use self::limit_items::item_of_limit;
 pub use self::live::{Survey, survey};
 pub use self::root::{Empty, with_root};
 pub use self::stream::stream;

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use super::{BackupError, Content};
+use super::{BackupError, Content, item_of_limit};
 use crate::core::env::Files;
 use crate::core::mvcc::auth::{Auth, Permission, User};
 use crate::core::mvcc::layout::{HISTORY, SMALL};
-use crate::core::mvcc::{Entry, HistoryReader, SavedState, SavedStateReader};
+use crate::core::mvcc::{Damage, Entry, HistoryReader, SavedState, SavedStateReader};
 use crate::core::proto::authpb;
 use crate::core::proto::content::{Change, Head, Item, Lease, item};
 use crate::core::storage::snapshot::{SnapshotReader, open_backup, open_verified};
@@ -30,7 +30,7 @@ pub fn head(saved: &SavedState, revision: i64, bytes: u64) -> Head {
     }
 }
 
-/// The items before the changes: leases, roles and users.
+/// The items before the changes: leases, limits, roles and users.
 #[derive(Debug)]
 pub struct SmallItems {
     leases: std::vec::IntoIter<(i64, i64)>,
@@ -45,6 +45,16 @@ impl SmallItems {
         let users = auth.users().filter_map(|name| Some(item::Item::User(user(name, auth.user(name)?))));
         let others = roles.chain(users).collect::<Vec<_>>().into_iter();
         Self { leases: saved.leases.into_iter(), others }
+    }
+
+    /// Returns the state that a reader has read, and its items with the limits of prefixes.
+    pub(crate) fn of_reader(mut reader: SavedStateReader) -> Result<(SavedState, Self), Damage> {
+        let limits = std::mem::take(&mut reader.limits);
+        let saved = reader.finish()?;
+        let Self { leases, others } = Self::new(saved.clone());
+        let others: Vec<_> =
+            limits.iter().filter_map(|limit| item_of_limit(limit).item).chain(others).collect();
+        Ok((saved, Self { leases, others: others.into_iter() }))
     }
 }
 
@@ -121,11 +131,11 @@ impl Reader {
             }
         }
         let verified = file.into_verified()?;
-        let saved = saved.finish().map_err(damaged)?;
+        let (saved, small) = SmallItems::of_reader(saved).map_err(damaged)?;
         Ok(Self {
             head: head(&saved, verified.header.revision, verified.length),
             file: open_verified(files, path)?,
-            small: SmallItems::new(saved),
+            small,
             history: HistoryReader::default(),
             ready: VecDeque::new(),
         })

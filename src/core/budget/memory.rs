@@ -1,5 +1,6 @@
 //! The memory budget. A client may hold, in each of its accounts, as much as is still free. So one client gets at most
-//! half, and however many take all they can, memory remains for a client that holds little.
+//! half, and however many take all they can, memory remains for a client that holds little. Among several users, the
+//! connections of one count as one client.
 
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
@@ -8,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
+use super::users::{ACCOUNTS, User};
 use crate::core::limits;
 
 /// What a client holds memory for.
@@ -18,6 +20,15 @@ pub(crate) enum Use {
     /// The data of calls.
     Passing(Window),
 }
+
+impl Use {
+    /// Returns the position of its account: that of lasting memory, then one for each window.
+    fn account(self) -> usize {
+        if let Self::Passing(window) = self { window as usize + 1 } else { 0 }
+    }
+}
+
+const _: () = assert!(ACCOUNTS == Window::Answers as usize + 2);
 
 /// Where the data of a call is. A call holds memory in one window while it waits for the next, so each has an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,8 +101,9 @@ impl Memory {
 #[derive(Debug)]
 pub(super) struct Accounts {
     memory: Arc<Memory>,
-    /// That of lasting memory, then one for each window.
-    each: [Account; Window::Answers as usize + 2],
+    each: [Account; ACCOUNTS],
+    /// The user of the last call.
+    pub(super) user: Mutex<Option<Arc<User>>>,
     /// For each kind of [`Read`]: alive while the client has any.
     reads: [Mutex<Weak<()>>; 2],
 }
@@ -114,12 +126,12 @@ impl Drop for CountedWait<'_> {
 
 impl Accounts {
     pub(super) fn new(memory: Arc<Memory>) -> Self {
-        Self { memory, each: Default::default(), reads: Default::default() }
+        Self { memory, each: Default::default(), user: Mutex::default(), reads: Default::default() }
     }
 
     #[allow(clippy::indexing_slicing)] // There is an account for each window.
     fn of(&self, usage: Use) -> &Account {
-        &self.each[if let Use::Passing(window) = usage { window as usize + 1 } else { 0 }]
+        &self.each[usage.account()]
     }
 
     pub(super) fn held(&self, usage: Use) -> usize {
@@ -128,7 +140,15 @@ impl Accounts {
 
     pub(super) fn admits(&self, usage: Use, bytes: usize) -> bool {
         let Memory { capacity, used, lasting, .. } = &*self.memory;
-        admits(usage, self.held(usage), bytes, [capacity, used, lasting].map(|bytes| bytes.load(SeqCst)))
+        let [capacity, used, lasting] = [capacity, used, lasting].map(|bytes| bytes.load(SeqCst));
+        let of_user = |user: &Arc<User>| Some(user.held.get(usage.account())?.load(SeqCst));
+        let of_user = self.user.lock().as_ref().filter(|user| !user.is_alone()).and_then(of_user);
+        // What the user's other connections hold is taken from this one's part.
+        let held = self.held(usage);
+        let others = of_user.unwrap_or(0).saturating_sub(held);
+        let (used, lasting) =
+            if usage == Use::Lasting { (used + others, lasting + others) } else { (used + others, lasting) };
+        admits(usage, held, bytes, [capacity, used, lasting])
     }
 
     /// Takes memory for a read, if there is enough. Otherwise a client that has no such read, and reads its answers, may
@@ -171,6 +191,8 @@ impl Accounts {
 #[must_use]
 pub(crate) struct Charge {
     accounts: Arc<Accounts>,
+    /// The user for whom it counts too, from its first byte on.
+    user: Option<Arc<User>>,
     usage: Use,
     bytes: usize,
     /// Shows that the client has a [`Read`].
@@ -180,7 +202,7 @@ pub(crate) struct Charge {
 
 impl Charge {
     pub(super) fn new(accounts: Arc<Accounts>, usage: Use, bytes: usize) -> Self {
-        let mut held = Self { accounts, usage, bytes: 0, read: None, is_overdraft: false };
+        let mut held = Self { accounts, user: None, usage, bytes: 0, read: None, is_overdraft: false };
         held.resize(bytes);
         held
     }
@@ -200,7 +222,12 @@ impl Charge {
     pub(crate) fn resize(&mut self, bytes: usize) {
         let (memory, before) = (&self.accounts.memory, std::mem::replace(&mut self.bytes, bytes));
         let lasting = (self.usage == Use::Lasting).then_some(&memory.lasting);
-        let counts = [&self.accounts.of(self.usage).held, &memory.used].into_iter().chain(lasting);
+        if before == 0 && bytes > 0 {
+            self.user.clone_from(&self.accounts.user.lock());
+        }
+        let of_user = self.user.as_ref().and_then(|user| user.held.get(self.usage.account()));
+        let counts =
+            [&self.accounts.of(self.usage).held, &memory.used].into_iter().chain(lasting).chain(of_user);
         for count in counts.filter(|_| bytes != before) {
             count.fetch_add(bytes.wrapping_sub(before), SeqCst);
         }

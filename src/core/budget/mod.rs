@@ -3,18 +3,22 @@
 //!
 //! * `memory`: who may take how much memory (pure), and the count of it
 //! * `fair_queue`: turns in the order of what each client has had
+//! * `users`: the users to which connections belong
 
 mod fair_queue;
 mod memory;
+mod users;
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use self::fair_queue::FairQueue;
 pub(crate) use self::fair_queue::Turn;
+use self::fair_queue::{Asker, FairQueue};
 use self::memory::{Accounts, Memory};
 pub(crate) use self::memory::{Charge, Read, Use, Window};
+pub(crate) use self::users::User;
+use self::users::Users;
 use crate::core::limits;
 
 /// The resources of one member. Cheap to clone.
@@ -26,7 +30,8 @@ struct Resources {
     memory: Arc<Memory>,
     steps: FairQueue,
     writes: FairQueue,
-    /// Number of shares that were made.
+    users: Users,
+    /// Number of shares and users that were made.
     clients: AtomicU64,
 }
 
@@ -53,6 +58,7 @@ impl Budget {
             memory: Arc::default(),
             steps: FairQueue::new(workers * limits::STEPS_PER_WORKER * limits::STEP_PAIRS),
             writes: FairQueue::new(limits::WRITE_WINDOW_BYTES),
+            users: Users::default(),
             clients: AtomicU64::new(0),
         }));
         budget.resize(memory_bytes);
@@ -102,6 +108,20 @@ impl Share {
         &self.budget
     }
 
+    /// Counts what this client takes from now on for the user of this name too, and returns that user.
+    pub(crate) fn assign(&self, name: &str) -> Arc<User> {
+        let (Resources { users, clients, .. }, mut own) = (&*self.budget.0, self.accounts.user.lock());
+        match own.as_ref().filter(|user| user.name == name) {
+            Some(user) => user.clone(),
+            None => own.insert(users.named(name, || clients.fetch_add(1, Ordering::Relaxed))).clone(),
+        }
+    }
+
+    fn asker(&self) -> Asker {
+        let user = self.accounts.user.lock().as_ref().map_or(self.client, |user| user.id);
+        Asker { user, connection: self.client }
+    }
+
     /// Returns the memory that this client holds in a window, in bytes.
     pub(crate) fn held(&self, window: Window) -> usize {
         self.accounts.held(Use::Passing(window))
@@ -141,7 +161,7 @@ impl Share {
     /// are ready run first, so the steps of all clients together delay them only a little.
     pub(crate) async fn step(&self, cost: usize) -> Turn {
         let cost = cost.clamp(1, limits::STEP_PAIRS);
-        let turn = self.budget.0.steps.take(self.client, cost, limits::STEP_PATIENCE).await;
+        let turn = self.budget.0.steps.take(self.asker(), cost, limits::STEP_PATIENCE).await;
         tokio::task::yield_now().await;
         turn
     }
@@ -149,13 +169,35 @@ impl Share {
     /// Waits for this client's turn to send a write of this cost, in bytes, to the log.
     pub(crate) async fn write(&self, cost: usize) -> Turn {
         let cost = cost.clamp(limits::WRITE_COST_MIN_BYTES, limits::WRITE_WINDOW_BYTES);
-        self.budget.0.writes.take(self.client, cost, 2 * limits::REQUEST_TIMEOUT).await
+        self.budget.0.writes.take(self.asker(), cost, 2 * limits::REQUEST_TIMEOUT).await
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn beside_another_user_the_connections_of_one_hold_half_of_the_budget() {
+        let flood = |others: &[&str]| {
+            let budget = Budget::new(1 << 30);
+            let _others: Vec<_> = others.iter().map(|name| budget.share().assign(name)).collect();
+            let fill = |share: Share| {
+                share.assign("flood");
+                let take = || {
+                    share
+                        .has_memory(Window::Answers)
+                        .then(|| share.charge(Use::Passing(Window::Answers), 256 << 10))
+                };
+                std::iter::from_fn(take).collect::<Vec<_>>()
+            };
+            let _held: Vec<_> = (0..300).map(|_| fill(budget.share())).collect();
+            budget.used_bytes() >> 20
+        };
+        assert!(flood(&[]) >= 1 << 10, "a user that is alone may take all");
+        // Each connection keeps its minimum.
+        assert!(flood(&["modest"]) <= 512 + 300 / 4);
+    }
 
     #[test]
     fn the_budget_is_a_part_of_the_memory_limit() {

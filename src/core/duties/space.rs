@@ -315,8 +315,15 @@ impl Monitor {
     async fn set_alarm_of(&self, member: NodeId, raised: bool) {
         let alarm = Alarm { kind: AlarmKind::NoSpace, member };
         let command = AlarmCommand { alarm, cause: Cause::Disk, raised };
-        if let Err(error) = self.consensus.set_alarm(command).await {
-            tracing::debug!(%error, %member, "the NOSPACE alarm could not be changed; this will be retried");
+        match self.consensus.set_alarm(command).await {
+            Ok(_) if raised => {
+                let text = "the volume is nearly full; the alarm NOSPACE is raised until there is space";
+                self.consensus.tell_no_space(text.into());
+            }
+            Ok(_) => {}
+            Err(error) => {
+                tracing::debug!(%error, %member, "the NOSPACE alarm could not be changed; this will be retried");
+            }
         }
     }
 

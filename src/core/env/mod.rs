@@ -11,13 +11,14 @@
 //! * `sockets`: sockets; `network` and `unix_sockets` implement them
 //! * `names`: DNS; `real_names` queries name servers, `system_names` also reads the system's files
 //! * `tasks`: blocking work; `slices`: scheduler time slices of its threads; `workers`: waits in async tasks
-//! * `log_filter`: the filter of the process's log
+//! * `log_filter`: the filter of the process's log; `log_file`: the file of the audit log
 //! * `process`: what the operating system counts for this process; `cgroup`: its memory limit; `heap`: its freed memory
 //! * `owner`: the `StatefulSet` that a pod belongs to
 //! * `simulated`: hooks through which a simulation observes a node; no-ops without the feature `simulation`
 
 pub(crate) mod cgroup;
 pub(crate) mod heap;
+pub(crate) mod log_file;
 pub mod log_filter;
 pub mod network;
 pub mod process;

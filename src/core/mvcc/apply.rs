@@ -15,6 +15,8 @@ use super::entry_run::EntryRun;
 use super::frames::Frames;
 use super::history::History;
 use super::lease::{Granted, LeaseCommand, TouchedLeases};
+use super::net_effect::NetEffect;
+use super::prefix_limits::{Limit, LimitCommand, TouchedLimits};
 use super::record;
 use super::refusal::Refusal;
 use super::reply::{Outcome, Rejection, Reply};
@@ -51,19 +53,9 @@ impl EntryResult {
 
 impl State {
     /// Applies the commands of the log entry `at`. `history` must contain the changes that all earlier calls
-    /// returned. A request without a treatment gets [`Treatment::Whole`].
+    /// returned. A request without a treatment gets [`Treatment::Whole`]. The values that are in `frames` are stored
+    /// compressed.
     pub(crate) fn apply_entry(
-        &mut self,
-        history: &dyn History,
-        at: LogPosition,
-        requests: &[Request],
-        treatments: &[Treatment],
-    ) -> EntryResult {
-        self.apply_with_frames(history, at, requests, treatments, &Frames::default())
-    }
-
-    /// Like [`Self::apply_entry`]. Stores the values that are in `frames` compressed.
-    pub(crate) fn apply_with_frames(
         &mut self,
         history: &dyn History,
         at: LogPosition,
@@ -84,6 +76,7 @@ impl State {
             following: self.following,
             touched: Touched::default(),
             leases: TouchedLeases::new(),
+            limits: TouchedLimits::new(),
             auth: TouchedAuth::default(),
             auth_events: Vec::new(),
             restored: Restored::new(self),
@@ -99,8 +92,18 @@ impl State {
             batch.position = batch.position.saturating_add(1);
         }
         applied.deferred = std::mem::take(&mut batch.answering.deferred);
-        let EntryRun { pending, compacted, following, touched, leases, auth, auth_events, restored, .. } =
-            batch;
+        let EntryRun {
+            pending,
+            compacted,
+            following,
+            touched,
+            leases,
+            limits,
+            auth,
+            auth_events,
+            restored,
+            ..
+        } = batch;
         applied.auth = auth_events;
         if applied.is_unreadable() {
             return applied;
@@ -117,6 +120,7 @@ impl State {
             applied.changes.deletes.push(layout::FOLLOWING.into());
         }
         self.write_leases(&leases, &mut applied.changes);
+        self.write_limits(&limits, &mut applied.changes);
         self.auth.write(&auth, &mut applied.changes);
         self.area.place(&mut applied.changes);
         self.write_cluster(&touched, &mut applied.changes);
@@ -149,6 +153,9 @@ impl EntryRun<'_> {
         let outcome = match &request.command {
             Command::Put(put) => {
                 self.view().check_put(put)?;
+                let mut effect = NetEffect::new(&self.state.index);
+                effect.put(put);
+                effect.check()?;
                 Outcome::Put(self.put(put)?)
             }
             Command::DeleteRange(delete) => Outcome::DeleteRange(self.delete_range(delete)?),
@@ -160,6 +167,7 @@ impl EntryRun<'_> {
             Command::Lease(command) => self.lease(command)?,
             Command::Auth(command) => self.auth(command)?,
             Command::Restore(command) => self.restore(command)?,
+            Command::Limit(command) => self.limit(command).map_err(Rejection::Invalid)?,
             Command::Cluster(ClusterCommand::RaiseRevision(by)) => {
                 self.state.revision = self.state.revision.saturating_add(i64::from(*by));
                 self.state.compacted = self.state.revision;
@@ -196,6 +204,23 @@ impl EntryRun<'_> {
         Ok(done.outcome)
     }
 
+    fn limit(&mut self, command: &LimitCommand) -> Result<Outcome, String> {
+        let (LimitCommand::Set(Limit { prefix, .. }) | LimitCommand::Remove(prefix)) = command;
+        // A slice would keep all of the log entry in memory.
+        let (prefix, index) = (Bytes::copy_from_slice(prefix), &mut self.state.index);
+        let was_there = index.limits().get(&prefix).is_some();
+        match command {
+            LimitCommand::Set(limit) => {
+                index.limits().check_new(limit)?;
+                index.set_limit(Limit { prefix: prefix.clone(), most: limit.most });
+            }
+            LimitCommand::Remove(_) if index.remove_limit(&prefix) => {}
+            LimitCommand::Remove(_) => return Err("the prefix has no limit".into()),
+        }
+        self.limits.entry(prefix).or_insert(was_there);
+        Ok(Outcome::Cluster)
+    }
+
     fn restore(&mut self, command: &RestoreCommand) -> Result<Outcome, Refusal> {
         if let RestoreCommand::Repeat(repeat) = command {
             self.repeat(repeat)?;
@@ -209,6 +234,7 @@ impl EntryRun<'_> {
             // Drop what earlier commands of this entry did to the former content. No reader will see it.
             self.pending.clear();
             self.leases.clear();
+            self.limits.clear();
             self.auth = TouchedAuth::of_status();
             self.auth_events = vec![AuthEvent::ForgetAll];
             self.compacted = self.state.compacted;

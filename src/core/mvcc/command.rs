@@ -8,6 +8,7 @@ pub(crate) use setstone_client::mvcc::command::*;
 use super::auth::{AuthCommand, By, Principal};
 use super::cluster::ClusterCommand;
 use super::lease::LeaseCommand;
+use super::prefix_limits::LimitCommand;
 pub(crate) use super::reply::{OperationResult, Outcome, Rejection, Reply};
 use super::restore::RestoreCommand;
 
@@ -69,4 +70,6 @@ pub(crate) enum Command {
     Auth(AuthCommand),
     /// Replaces the content of the store by that of a backup, step by step.
     Restore(RestoreCommand),
+    /// Sets or removes the limit of a prefix.
+    Limit(LimitCommand),
 }

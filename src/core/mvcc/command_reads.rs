@@ -4,11 +4,13 @@
 //! scan, which sees the state at the operation's place in its transaction.
 
 use bytes::Bytes;
+use setstone_client::client::prefix_end;
 
 use super::command::{Command, Range, Txn, TxnOp};
 use super::entry_run::EntryRun;
 use super::index::Span;
 use super::lease::LeaseCommand;
+use super::prefix_limits::LimitCommand;
 use super::refusal::Refusal;
 use super::reply::{Deleted, OperationResult, Outcome, RangeResult, TxnResult};
 use super::treatment::{Deferred, Treatment};
@@ -138,7 +140,11 @@ impl State {
             }
             // Its end builds the leases of a whole content.
             Command::Restore(super::restore::RestoreCommand::End { .. }) => most,
+            Command::Limit(LimitCommand::Set(limit)) => {
+                self.visits(Span::new(&limit.prefix, &prefix_end(&limit.prefix)), most)
+            }
             Command::Put(_)
+            | Command::Limit(LimitCommand::Remove(_))
             | Command::Compact(_)
             | Command::Lease(LeaseCommand::Grant { .. } | LeaseCommand::Checkpoint { .. })
             | Command::Cluster(_)
@@ -185,7 +191,12 @@ impl Command {
             Self::Put(put) => put.prev_kv,
             Self::DeleteRange(delete) => delete.prev_kv,
             Self::Txn(txn) => returns_pairs(txn),
-            Self::Compact(_) | Self::Lease(_) | Self::Cluster(_) | Self::Auth(_) | Self::Restore(_) => false,
+            Self::Compact(_)
+            | Self::Lease(_)
+            | Self::Cluster(_)
+            | Self::Auth(_)
+            | Self::Restore(_)
+            | Self::Limit(_) => false,
         }
     }
 
@@ -198,6 +209,7 @@ impl Command {
             | Self::Txn(_)
             | Self::Compact(_)
             | Self::Lease(_)
+            | Self::Limit(_)
             | Self::Auth(_) => false,
         }
     }
@@ -207,7 +219,9 @@ impl Command {
         match self {
             Self::DeleteRange(delete) => !delete.range_end.is_empty(),
             Self::Txn(txn) => has_spans(txn),
-            Self::Lease(LeaseCommand::Revoke { .. } | LeaseCommand::Expire { .. }) | Self::Restore(_) => true,
+            Self::Lease(LeaseCommand::Revoke { .. } | LeaseCommand::Expire { .. })
+            | Self::Restore(_)
+            | Self::Limit(_) => true,
             Self::Put(_) | Self::Compact(_) | Self::Lease(_) | Self::Cluster(_) | Self::Auth(_) => false,
         }
     }

@@ -23,6 +23,7 @@ impl Command {
             | Self::Lease(_)
             | Self::Cluster(_)
             | Self::Auth(_)
+            | Self::Limit(_)
             // The member that takes the backup compares its size with the quota.
             | Self::Restore(_) => 0,
         }

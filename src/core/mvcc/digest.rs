@@ -36,7 +36,7 @@ pub(crate) struct Digest {
 pub(super) struct SmallDigest {
     compacted: i64,
     leases: Tally,
-    /// Users, roles, and the status of authentication.
+    /// Users, roles, the status of authentication, and the limits of prefixes.
     auth: Tally,
 }
 
@@ -132,6 +132,7 @@ impl State {
     pub(crate) fn digest(&self) -> Digest {
         let mut auth = self.auth_tally;
         auth += self.auth.status_tally();
+        auth += self.limits().tally();
         Digest {
             keys: self.index.live() as u64,
             history: self.history_tally,
@@ -177,6 +178,7 @@ impl State {
 pub(super) struct SmallReader {
     compacted: Option<i64>,
     leases: Tally,
+    limits: Tally,
     auth: Pieces,
 }
 
@@ -185,6 +187,7 @@ impl SmallReader {
         match item {
             Item::Compacted(revision) => self.compacted = Some(revision),
             Item::Lease(id, lease) => self.leases += Tally::of_lease(id, lease.ttl),
+            Item::Limit(limit) => self.limits += limit.tally(),
             Item::Auth(item) => self.auth.add(item),
             _ => {}
         }
@@ -194,6 +197,7 @@ impl SmallReader {
         let found: Auth = self.auth.finish().map_err(|(_, damage)| damage)?;
         let mut auth = found.tally();
         auth += found.status_tally();
+        auth += self.limits;
         Ok(SmallDigest { compacted: self.compacted.unwrap_or(NEVER), leases: self.leases, auth })
     }
 }

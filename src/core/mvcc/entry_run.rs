@@ -10,6 +10,7 @@ use super::frames::Frames;
 use super::history::History;
 use super::index::Span;
 use super::lease::TouchedLeases;
+use super::prefix_limits::TouchedLimits;
 use super::record::Entry;
 use super::refusal::Refusal;
 use super::reply::Deleted;
@@ -42,6 +43,7 @@ pub(super) struct EntryRun<'a> {
     pub(super) following: Option<Source>,
     pub(super) touched: Touched,
     pub(super) leases: TouchedLeases,
+    pub(super) limits: TouchedLimits,
     pub(super) auth: TouchedAuth,
     pub(super) auth_events: Vec<AuthEvent>,
     pub(super) restored: Restored,
@@ -75,7 +77,7 @@ impl EntryRun<'_> {
             }
         }
         entry.revision = self.next_revision();
-        (entry.create, entry.version) = self.state.index.put(&entry.key, entry.revision);
+        (entry.create, entry.version) = self.state.index.put(&entry.key, entry.revision, entry.value.len());
         self.state.leases.attach(&entry.key, entry.lease);
         self.pending.push(entry);
         Ok(previous)

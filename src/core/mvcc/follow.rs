@@ -89,7 +89,7 @@ impl EntryRun<'_> {
         if change.tombstone {
             self.state.index.delete(key, revision);
         } else {
-            self.state.index.put(key, revision);
+            self.state.index.put(key, revision, change.value.len());
         }
         self.state.leases.attach(key, change.lease);
         self.state.revision = revision.main;

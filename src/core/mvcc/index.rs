@@ -1,8 +1,15 @@
 //! The key index: every key with its revisions, in memory. It is rebuilt from the history at start.
 
+use std::ops::{Bound, RangeBounds};
+
+use setstone_client::client::prefix_end;
+
 use super::Revision;
 use super::blocks::Blocks;
+use super::prefix_limits::{Amount, Limit, PrefixLimits};
 use super::versions::{Found, Versions};
+
+type KeyBounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 /// Keys that a request addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +34,28 @@ impl<'a> Span<'a> {
             _ => Self::Empty,
         }
     }
+
+    /// Returns the lowest key; `None` if there is none.
+    pub(super) fn first(self) -> Option<&'a [u8]> {
+        match self {
+            Self::One(key) | Self::From(key) | Self::Between(key, _) => Some(key),
+            Self::Empty => None,
+        }
+    }
+
+    /// Returns the bounds of the keys; `None` if there is no key.
+    pub(super) fn bounds(self) -> Option<KeyBounds<'a>> {
+        let end = match self {
+            Self::One(key) => Bound::Included(key),
+            Self::Between(_, to) => Bound::Excluded(to),
+            Self::From(_) | Self::Empty => Bound::Unbounded,
+        };
+        Some((Bound::Included(self.first()?), end))
+    }
+
+    pub(super) fn contains(self, key: &[u8]) -> bool {
+        self.bounds().is_some_and(|bounds| RangeBounds::<[u8]>::contains(&bounds, key))
+    }
 }
 
 /// Map from keys to their revisions.
@@ -35,12 +64,38 @@ pub(super) struct Index {
     map: Blocks<Versions>,
     /// Number of keys whose newest revision is not a tombstone.
     live: usize,
+    /// The limits of prefixes. Every change of a key is counted here, also while the state is loaded.
+    limits: PrefixLimits,
 }
 
 impl Index {
     /// Returns the number of existing keys.
     pub(super) fn live(&self) -> usize {
         self.live
+    }
+
+    pub(super) fn limits(&self) -> &PrefixLimits {
+        &self.limits
+    }
+
+    /// Sets a limit that passes [`PrefixLimits::check_new`]. Counts the keys of a prefix that had none.
+    pub(super) fn set_limit(&mut self, limit: Limit) {
+        let end = prefix_end(&limit.prefix);
+        let used = self.limits.remove(&limit.prefix).unwrap_or_else(|| {
+            let entries = self.entries(Span::new(&limit.prefix, &end));
+            entries.map(|(key, versions)| Amount::of(key, versions.live_size())).sum()
+        });
+        self.limits.insert(limit, used);
+    }
+
+    /// Removes the limit of a prefix. Returns whether there was one.
+    pub(super) fn remove_limit(&mut self, prefix: &[u8]) -> bool {
+        self.limits.remove(prefix).is_some()
+    }
+
+    /// Returns the size of the present value of `key` in bytes; `None` if the key does not exist.
+    pub(super) fn live_size(&self, key: &[u8]) -> Option<usize> {
+        self.map.get(key)?.live_size()
     }
 
     /// Returns the version of `key` at `revision`.
@@ -96,29 +151,35 @@ impl Index {
     }
 
     /// Records a write of `key` at a revision above all that it has. Returns its create revision and version.
-    pub(super) fn put(&mut self, key: &[u8], revision: Revision) -> (i64, i64) {
-        if let Some((create, version, was_there)) = self.map.update(key, |versions| versions.put(revision)) {
-            self.live += usize::from(!was_there);
-            return (create, version);
-        }
-        self.map.insert(key, Versions::live(revision, revision.main, 1));
-        self.live += 1;
-        (revision.main, 1)
+    pub(super) fn put(&mut self, key: &[u8], revision: Revision, size: usize) -> (i64, i64) {
+        let updated = self.map.update(key, |versions| (versions.live_size(), versions.put(revision, size)));
+        let (before, written) = updated.unwrap_or_else(|| {
+            self.map.insert(key, Versions::live(revision, size, revision.main, 1));
+            (None, (revision.main, 1))
+        });
+        self.count_change(key, before, Some(size));
+        written
+    }
+
+    /// Counts a change of `key` from a value of one size to one of another; `None` stands for no value.
+    fn count_change(&mut self, key: &[u8], before: Option<usize>, after: Option<usize>) {
+        self.live = self.live + usize::from(after.is_some()) - usize::from(before.is_some());
+        self.limits.count_change(key, before, after);
     }
 
     /// Records a deletion of `key` at a revision above all that it has. Returns whether the key existed; if
     /// not, nothing changes.
     pub(super) fn delete(&mut self, key: &[u8], revision: Revision) -> bool {
-        let was_there = self.map.update(key, |versions| versions.delete(revision)).unwrap_or(false);
-        self.live -= usize::from(was_there);
-        was_there
+        let before = self.map.update(key, |versions| versions.delete(revision)).flatten();
+        self.count_change(key, before, None);
+        before.is_some()
     }
 
     /// Records the deletion of all keys of `span` that exist, in order. `deleted` returns the revision of each.
     pub(super) fn delete_all(&mut self, span: Span<'_>, mut deleted: impl FnMut(&[u8]) -> Revision) {
         let mut delete = |key: &[u8], versions: &mut Versions| {
             if versions.is_live() {
-                versions.delete(deleted(key));
+                self.limits.count_change(key, versions.delete(deleted(key)), None);
                 self.live -= 1;
             }
         };
@@ -132,18 +193,17 @@ impl Index {
 
     /// Replaces everything that is known of `key`; `None` removes the key. Used while loading.
     pub(super) fn set(&mut self, key: &[u8], versions: Option<Versions>) {
-        let now = versions.as_ref().is_some_and(Versions::is_live);
+        let now = versions.as_ref().and_then(Versions::live_size);
         let before = match versions {
             Some(versions) => self.map.insert(key, versions),
             None => self.map.remove(key),
         };
-        self.live += usize::from(now);
-        self.live -= usize::from(before.as_ref().is_some_and(Versions::is_live));
+        self.count_change(key, before.as_ref().and_then(Versions::live_size), now);
     }
 
     /// Adds a key above all others. Returns false if there is a higher one.
     pub(super) fn append(&mut self, key: &[u8], versions: Versions) -> bool {
-        self.live += usize::from(versions.is_live());
+        self.count_change(key, None, versions.live_size());
         self.map.append(key, versions)
     }
 

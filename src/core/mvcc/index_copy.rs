@@ -1,7 +1,7 @@
 //! Copy of the key index at one revision, as items that a file can hold. With it, [`State::load_after`] reads only the
 //! history after that revision.
 //!
-//! The first item has an empty key, and names the area of the content. The others are the keys in order, each with its
+//! The first item has an empty key, and names the area of the content and the form of the copy. The others are the keys in order, each with its
 //! lease (a varint) and its revisions ([`super::versions`]).
 //!
 //! Compaction removes deletions from the history. Once it has removed changes after the revision of a copy, the copy
@@ -39,9 +39,13 @@ pub struct CopiedItems {
     pub next: Option<Bytes>,
 }
 
+/// Form of the items. Copies without it lack the sizes of values. A version reads the whole history instead of a copy
+/// in another form.
+const FORM: u8 = 2;
+
 /// Returns the first item of a copy of the content in `area`.
 fn head(area: Area) -> (Bytes, Bytes) {
-    (Bytes::new(), Bytes::copy_from_slice(&area.0.to_be_bytes()))
+    (Bytes::new(), [&area.0.to_be_bytes()[..], &[FORM]].concat().into())
 }
 
 impl State {

@@ -19,6 +19,7 @@
 //! | `sm` node id (8) | the mark of one member |
 //! | `sn` | the area of the present content |
 //! | `sp` | progress of physical compaction |
+//! | `sq` prefix | the limit of a prefix |
 //! | `sr` part (2) name | a role with its permissions, split into parts |
 //! | `st` | whether authentication is enabled, and the auth revision |
 //! | `su` part (2) name | a user with the names of its roles, split into parts |
@@ -66,6 +67,8 @@ pub(super) const ALARM: &[u8] = b"sk";
 pub(super) const BY_HAND: &[u8] = b"sh";
 /// Prefix of the key of a lease.
 pub(super) const LEASE: &[u8] = b"sl";
+/// Prefix of the key of a limit.
+pub(super) const LIMIT: &[u8] = b"sq";
 /// Prefix of the key of a mark.
 pub(super) const MARK: &[u8] = b"sm";
 
@@ -96,7 +99,7 @@ pub fn history_span(revision: i64) -> (Vec<u8>, Vec<u8>) {
 
 /// Returns the spans `[from, to)` of the small state that belongs to the content, and not to the cluster.
 pub(super) fn content_spans() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-    [COMPACTED, FOLLOWING, LEASE, PROGRESS, ROLE, AUTH, USER].into_iter().map(|begin| {
+    [COMPACTED, FOLLOWING, LEASE, PROGRESS, LIMIT, ROLE, AUTH, USER].into_iter().map(|begin| {
         let mut end = begin.to_vec();
         if let Some(last) = end.last_mut() {
             *last += 1;
@@ -117,7 +120,7 @@ pub fn is_content(key: &[u8]) -> bool {
         return is_content(key);
     }
     matches!(key.first(), Some(&(HISTORY | AREA_HISTORY)))
-        || [COMPACTED, LEASE, ALARM, AUTH, ROLE, USER].iter().any(|content| key.starts_with(content))
+        || [COMPACTED, LEASE, LIMIT, ALARM, AUTH, ROLE, USER].iter().any(|content| key.starts_with(content))
 }
 
 pub(super) fn record_key(revision: Revision) -> [u8; RECORD_KEY] {
@@ -161,6 +164,10 @@ pub(super) fn alarm(key: &[u8]) -> Option<StoredAlarm> {
 
 pub(super) fn lease_key(id: i64) -> Vec<u8> {
     [LEASE, &id.to_be_bytes()].concat()
+}
+
+pub(super) fn limit_key(prefix: &[u8]) -> Vec<u8> {
+    [LIMIT, prefix].concat()
 }
 
 pub(super) fn lease_id(key: &[u8]) -> Option<i64> {

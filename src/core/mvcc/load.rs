@@ -158,7 +158,7 @@ impl State {
 /// The small state, as far as it was read.
 #[derive(Default)]
 struct Small {
-    /// The compacted revision, the progress of compaction and the leases.
+    /// The compacted revision, the progress of compaction, the leases and the limits.
     content: State,
     auth: auth::Pieces,
     cluster: Cluster,
@@ -180,6 +180,7 @@ impl Small {
             Item::Compacted(_) => return Err(Damage::Number),
             Item::Progress(progress) => content.progress = progress,
             Item::Lease(id, lease) => content.leases.load(id, lease),
+            Item::Limit(limit) => content.index.set_limit(limit),
             Item::Auth(item) => self.auth.add(item),
             Item::Mark(node, mark) => {
                 cluster.marks.insert(node, mark);
@@ -386,14 +387,14 @@ impl Loader {
         let last = std::mem::replace(&mut self.last, entry.revision);
         self.key_leases.set(&entry.key, entry.lease);
         self.state.history_tally += Tally::of_stored(stored);
-        self.state.learn(last, entry)
+        self.state.learn(last, entry, stored.value_length())
     }
 }
 
 impl State {
     /// Adds a change to the index, if it is plausible after the earlier ones. `last` is the revision of the last
-    /// change, or the default if there is none.
-    pub(super) fn learn(&mut self, last: Revision, entry: &Entry) -> Result<(), Reason> {
+    /// change, or the default if there is none. `size` is that of the raw value in bytes.
+    pub(super) fn learn(&mut self, last: Revision, entry: &Entry, size: usize) -> Result<(), Reason> {
         let found = entry.revision;
         if found.main > self.compacted {
             let continued = Revision::new(last.main, last.sub + 1);
@@ -401,22 +402,22 @@ impl State {
             if found != continued && found != Revision::new(newest.saturating_add(1), 0) {
                 return Err(Reason::Order { last, found });
             }
-            return self.add_newer(entry);
+            return self.add_newer(entry, size);
         }
         if found <= last || found.main <= Revision::EMPTY_STORE {
             return Err(Reason::Order { last, found });
         }
-        self.add_compacted(entry)
+        self.add_compacted(entry, size)
     }
 
     /// Adds a change above the compacted revision. It must follow from the known changes of its key.
-    fn add_newer(&mut self, entry: &Entry) -> Result<(), Reason> {
+    fn add_newer(&mut self, entry: &Entry, size: usize) -> Result<(), Reason> {
         let Entry { revision: found, create, version, .. } = *entry;
         let index = &mut self.index;
         if entry.tombstone {
             return if index.delete(&entry.key, found) { Ok(()) } else { Err(Reason::Absent { found }) };
         }
-        if index.put(&entry.key, found) == (create, version) {
+        if index.put(&entry.key, found, size) == (create, version) {
             Ok(())
         } else {
             Err(Reason::Version { found, create, version })
@@ -425,7 +426,7 @@ impl State {
 
     /// Adds a change at or below the compacted revision. Only the last one of each key counts, because
     /// compaction may have removed any of the earlier ones.
-    fn add_compacted(&mut self, entry: &Entry) -> Result<(), Reason> {
+    fn add_compacted(&mut self, entry: &Entry, size: usize) -> Result<(), Reason> {
         let Entry { revision: found, create, version, .. } = *entry;
         let index = &mut self.index;
         if entry.tombstone {
@@ -443,7 +444,7 @@ impl State {
         if !follows || !plausible {
             return Err(Reason::Version { found, create, version });
         }
-        index.set(&entry.key, Some(Versions::live(found, create, version)));
+        index.set(&entry.key, Some(Versions::live(found, size, create, version)));
         Ok(())
     }
 }

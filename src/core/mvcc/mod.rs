@@ -19,6 +19,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `revision`, `key`, `versions`, `blocks`, `sections`, `index` | the key index |
+//! | `prefix_limits`, `net_effect` | limits of prefixes with their use, and what a command would add to it |
 //! | `refusal`, `alarm`, `reply` | reasons for refusals, raised alarms, and replies to commands |
 //! | `history` | port through which the state machine reads the engine, and the changes to write |
 //! | `layout`, `area` | keys in the engine; contents side by side, while one replaces the other |
@@ -44,6 +45,7 @@
 //! | `events`, `indexed_events` | events read back from the history, and found by the index |
 //! | `hash`, `compaction` | comparison of stores, and the removal of dead revisions, in bounded steps |
 //! | `survey` | how many bytes a compaction at each revision would free |
+//! | `usage` | keys, live bytes and history by prefix, in bounded steps |
 //! | `recount`, `salvage` | the proof that a damaged page holds only dead revisions; a state of what damage has left |
 //! | `permit` | whether permissions, alarms and the following of another store let a command run |
 //! | `staged` | execution of restores |
@@ -85,7 +87,9 @@ mod key;
 pub mod layout;
 pub mod lease;
 mod load;
+mod net_effect;
 mod permit;
+pub(crate) mod prefix_limits;
 mod range;
 mod range_rules;
 mod ranking;
@@ -115,6 +119,7 @@ pub(crate) mod tests;
 pub(crate) mod timeline;
 mod treatment;
 mod txn;
+pub(crate) mod usage;
 mod verify;
 mod versions;
 mod view;
@@ -143,6 +148,7 @@ pub use setstone_client::mvcc::{EventKind, KeyValue, next_part_pairs, queue};
 pub use state::State;
 pub use sums::KvHash;
 pub(crate) use survey::Survey;
+pub(crate) use tally::Tally;
 pub(crate) use treatment::{Deferred, Treatment};
 pub(crate) use txn::{holds_for, holds_without_keys};
 pub(crate) use verify::Verified;

@@ -65,6 +65,7 @@ impl State {
             Command::Compact(_)
             | Command::Cluster(ClusterCommand::Resize(_))
             | Command::Auth(_)
+            | Command::Limit(_)
             | Command::Restore(_) => auth.may_administer(by),
         }
     }
@@ -143,6 +144,7 @@ fn is_write(command: &Command) -> bool {
         | Command::Txn(_)
         | Command::Compact(_)
         | Command::Lease(_)
+        | Command::Limit(_)
         | Command::Auth(_) => true,
     }
 }
@@ -173,6 +175,7 @@ impl Alarms {
             Command::Lease(LeaseCommand::Checkpoint { .. })
             | Command::Cluster(_)
             | Command::Auth(_)
+            | Command::Limit(_)
             | Command::Restore(_) => false,
             Command::Put(_)
             | Command::DeleteRange(_)

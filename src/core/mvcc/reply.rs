@@ -34,7 +34,7 @@ pub(crate) enum Outcome {
     Lease,
     /// Remaining time of a lease. The leader answers this from memory, without the log.
     Lifetime(Lifetime),
-    /// Result of a cluster command that returns no value, or of a step of a restore.
+    /// Result of a cluster command that returns no value, of a step of a restore, or of a change of limits.
     Cluster,
     /// The alarm that was raised or disarmed. Empty if the alarm to disarm was not raised.
     Alarms(Vec<Alarm>),
@@ -56,6 +56,10 @@ pub enum Rejection {
     /// The command changed nothing, for a reason that clients know by name. That list is part of their API, so a new reason
     /// is a variant here.
     Refused(Refusal),
+    /// The write would exceed the limit of a prefix, and changed nothing.
+    OverLimit(String),
+    /// The command does not fit the state, and changed nothing.
+    Invalid(String),
     /// This member cannot tell. The member that sent the request finds the result in its own log.
     Unanswered,
 }
@@ -70,6 +74,8 @@ impl From<Rejection> for Error {
     fn from(rejection: Rejection) -> Self {
         match rejection {
             Rejection::Refused(refusal) => Self::Refused(refusal),
+            Rejection::OverLimit(why) => Self::LimitExceeded(why),
+            Rejection::Invalid(why) => Self::Invalid(why),
             Rejection::Unanswered => {
                 Self::OutcomeUnknown("only the member that took the request can tell".into())
             }

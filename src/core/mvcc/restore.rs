@@ -64,7 +64,7 @@ pub enum RestoreItem {
         /// Time to live in seconds.
         ttl: i64,
     },
-    /// A role with its permissions.
+    /// A role with its permissions. One without a name stands for the limit of a prefix.
     Role(String, Vec<Permission>),
     /// A user. Its roles come before it.
     User(String, User),

@@ -1,6 +1,7 @@
 //! The small state of a snapshot, read without the history. Backups in another format are made from it.
 
 use super::auth::{Auth, Pieces};
+use super::prefix_limits::Limit;
 use super::sealed::Damage;
 use super::small::{self, Item};
 
@@ -22,6 +23,8 @@ pub struct SavedState {
 pub struct SavedStateReader {
     saved: SavedState,
     auth: Pieces,
+    /// The limits of prefixes, for which the released [`SavedState`] has no field.
+    pub(crate) limits: Vec<Limit>,
 }
 
 impl SavedStateReader {
@@ -34,6 +37,7 @@ impl SavedStateReader {
             Item::Compacted(revision) => self.saved.compacted = revision,
             Item::Progress(progress) => self.saved.physically_compacted = progress.done,
             Item::Lease(id, lease) => self.saved.leases.push((id, lease.ttl)),
+            Item::Limit(limit) => self.limits.push(limit),
             Item::Auth(item) => self.auth.add(item),
             _ => {}
         }

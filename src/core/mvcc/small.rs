@@ -8,6 +8,7 @@ use super::area::Area;
 use super::cluster::{Added, Admission, ByHand, Mark, Standing};
 use super::event_log::ClusterEvent;
 use super::lease::{Granted, Lease};
+use super::prefix_limits::{Amount, Limit};
 use super::restore::{RestoreHead, RestoreMode, Source};
 use super::sealed::{self, Damage, Kind};
 use super::state::{Progress, Restoring};
@@ -44,6 +45,10 @@ pub(super) fn lease(id: i64, lease: &Lease) -> (Bytes, Bytes) {
     let Granted { index, position } = lease.granted;
     let numbers = [index, u64::from(position), lease.ttl as u64, lease.remaining as u64];
     item(&layout::lease_key(id), &numbers)
+}
+
+pub(super) fn limit(limit: &Limit) -> (Bytes, Bytes) {
+    item(&layout::limit_key(&limit.prefix), &[limit.most.keys, limit.most.bytes])
 }
 
 pub(super) fn desired(range: OrdinalRange) -> (Bytes, Bytes) {
@@ -124,6 +129,7 @@ pub(super) enum Item {
     Level(Level),
     Event(u64, ClusterEvent),
     Lease(i64, Lease),
+    Limit(Limit),
     Alarm(StoredAlarm),
     Auth(auth::Item),
     ByHand(Ordinal, ByHand),
@@ -180,6 +186,13 @@ pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Item, Damage> {
     }
     if let Some(id) = layout::lease_id(key) {
         return Ok(Item::Lease(id, read_lease(body)?));
+    }
+    if let Some(prefix) = key.strip_prefix(layout::LIMIT) {
+        let [keys, bytes] = numbers(body)?;
+        return Ok(Item::Limit(Limit {
+            prefix: Bytes::copy_from_slice(prefix),
+            most: Amount { keys, bytes },
+        }));
     }
     if let Some(kept) = layout::alarm(key) {
         let [] = numbers::<0>(body)?;

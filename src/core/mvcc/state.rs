@@ -10,6 +10,7 @@ use super::auth::Auth;
 use super::cluster::{Cluster, Touched};
 use super::index::Index;
 use super::lease::Leases;
+use super::prefix_limits::PrefixLimits;
 use super::refusal::Refusal;
 use super::restore::{RestoreHead, RestoreMode, Source};
 use super::revision::Revision;
@@ -253,6 +254,11 @@ impl State {
     /// Returns the leases.
     pub fn leases(&self) -> &Leases {
         &self.leases
+    }
+
+    /// Returns the limits of prefixes.
+    pub(crate) fn limits(&self) -> &PrefixLimits {
+        self.index.limits()
     }
 
     /// Returns users, roles and permissions.

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::area::Area;
 use super::cluster::Touched;
 use super::lease::TouchedLeases;
+use super::prefix_limits::TouchedLimits;
 use super::state::{NEVER, Progress, State};
 use super::{Changes, Revision, layout, record_reader, small};
 use crate::core::identity::Level;
@@ -68,6 +69,7 @@ impl State {
             items.push(small::compacted(self.compacted));
         }
         items.extend(self.leases.iter().map(|(id, lease)| small::lease(id, lease)));
+        items.extend(self.limits().iter().map(|(limit, _)| small::limit(limit)));
         items.extend(self.auth.items());
         if self.progress != Progress::default() {
             items.push(small::progress(&self.progress));
@@ -126,6 +128,16 @@ impl State {
         changes.puts.extend(self.cluster.desired.filter(|_| touched.desired).map(small::desired));
         changes.puts.extend(self.timeline.filter(|_| touched.timeline).map(small::timeline));
         changes.puts.extend(touched.level.then(|| small::level(self.cluster.level)));
+    }
+
+    /// Adds the limits that have changed.
+    pub(super) fn write_limits(&self, touched: &TouchedLimits, changes: &mut Changes) {
+        for (prefix, was_there) in touched {
+            match self.limits().get(prefix) {
+                Some(limit) => changes.puts.push(small::limit(limit)),
+                None => changes.deletes.extend(was_there.then(|| layout::limit_key(prefix).into())),
+            }
+        }
     }
 
     /// Adds the leases that have changed.

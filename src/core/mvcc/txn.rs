@@ -8,9 +8,10 @@ use super::command::{Compare, CompareResult, Operand, Range, Txn, TxnOp};
 use super::entry_run::EntryRun;
 use super::history::History;
 use super::index::Span;
+use super::net_effect::NetEffect;
 use super::range_rules::key_only;
 use super::refusal::Refusal;
-use super::reply::{OperationResult, RangeResult, TxnResult};
+use super::reply::{OperationResult, RangeResult, Rejection, TxnResult};
 use super::scan::Scan;
 use super::versions::Found;
 use super::view::View;
@@ -123,12 +124,29 @@ fn branch(txn: &Txn, succeeded: bool) -> &[TxnOp] {
     if succeeded { &txn.success } else { &txn.failure }
 }
 
+/// Adds the writes of the branches that run.
+fn add_writes<'a>(txn: &'a Txn, path: &mut impl Iterator<Item = bool>, effect: &mut NetEffect<'a>) {
+    for op in branch(txn, path.next().unwrap_or_default()) {
+        match op {
+            TxnOp::Range(_) => {}
+            TxnOp::Put(put) => effect.put(put),
+            TxnOp::DeleteRange(delete) => effect.delete(delete),
+            TxnOp::Txn(nested) => add_writes(nested, path, effect),
+        }
+    }
+}
+
 impl EntryRun<'_> {
-    pub(super) fn txn(&mut self, txn: &Txn) -> Result<TxnResult, Refusal> {
+    pub(super) fn txn(&mut self, txn: &Txn) -> Result<TxnResult, Rejection> {
         let mut path = Vec::with_capacity(1);
         let mut view = self.view();
         view.path(txn, &mut path)?;
         view.check(txn, &mut path.iter().copied())?;
+        if !self.state.limits().is_empty() {
+            let mut effect = NetEffect::new(&self.state.index);
+            add_writes(txn, &mut path.iter().copied(), &mut effect);
+            effect.check()?;
+        }
         let mut result = self.execute(txn, &mut path.iter().copied())?;
         set_revision(&mut result, self.newest());
         Ok(result)

@@ -2,7 +2,8 @@
 //! a tombstone.
 //!
 //! In a large store most keys were written once. That case takes two words and no allocation. The version and
-//! the create revision follow from the position in the generation, so nothing is stored twice.
+//! the create revision follow from the position in the generation, so nothing is stored twice. The size of each raw
+//! value fits into the padding, so limits and usage need no record.
 
 mod copied;
 
@@ -22,11 +23,19 @@ pub(super) struct Found {
 struct Slot {
     main: i64,
     sub: u32,
+    /// Size of the raw value in bytes.
+    size: u32,
 }
 
 impl Slot {
-    fn new(revision: Revision) -> Self {
-        Self { main: revision.main, sub: u32::try_from(revision.sub).unwrap_or(u32::MAX) }
+    fn new(revision: Revision, size: usize) -> Self {
+        let sub = u32::try_from(revision.sub).unwrap_or(u32::MAX);
+        Self { main: revision.main, sub, size: u32::try_from(size).unwrap_or(u32::MAX) }
+    }
+
+    /// Returns the slot of a [`Versions::Once`].
+    fn of_once(main: i64, sub: u32, [low, middle, high]: [u8; 3]) -> Self {
+        Self { main, sub, size: u32::from_le_bytes([low, middle, high, 0]) }
     }
 
     fn revision(self) -> Revision {
@@ -102,8 +111,8 @@ impl Generations {
 /// All revisions of one key that compaction has kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Versions {
-    /// The key was created and never changed since.
-    Once { main: i64, sub: u32 },
+    /// The key was created and never changed since, and its value has less than 16 MiB.
+    Once { main: i64, sub: u32, size: [u8; 3] },
     /// The key has several revisions, or was deleted. `ended` says whether the current generation has ended.
     /// It is stored here so that counting keys follows no pointer.
     Many { ended: bool, generations: Box<Generations> },
@@ -112,17 +121,22 @@ pub(super) enum Versions {
 impl Versions {
     /// Returns the versions of a key that was created at `create` and last written at `modified`. Revisions
     /// in between are unknown.
-    pub(super) fn live(modified: Revision, create: i64, version: i64) -> Self {
-        let slot = Slot::new(modified);
-        if (create, version) == (slot.main, 1) {
-            return Self::Once { main: slot.main, sub: slot.sub };
-        }
-        Self::many(false, Generation { create, first_version: version, revisions: vec![slot] })
+    pub(super) fn live(modified: Revision, size: usize, create: i64, version: i64) -> Self {
+        let slot = Slot::new(modified, size);
+        Self::once(slot, create, version).unwrap_or_else(|| {
+            Self::many(false, Generation { create, first_version: version, revisions: vec![slot] })
+        })
+    }
+
+    /// Returns the short form of a key with one revision, if it has one.
+    fn once(Slot { main, sub, size }: Slot, create: i64, version: i64) -> Option<Self> {
+        let [size @ .., 0] = size.to_le_bytes() else { return None };
+        ((create, version) == (main, 1)).then_some(Self::Once { main, sub, size })
     }
 
     /// Returns the versions of a key of which only the deletion is known.
     pub(super) fn deleted(at: Revision) -> Self {
-        Self::many(true, Generation { create: 0, first_version: 0, revisions: vec![Slot::new(at)] })
+        Self::many(true, Generation { create: 0, first_version: 0, revisions: vec![Slot::new(at, 0)] })
     }
 
     fn many(ended: bool, current: Generation) -> Self {
@@ -134,10 +148,28 @@ impl Versions {
         !matches!(self, Self::Many { ended: true, .. })
     }
 
+    /// Returns the size of the present value in bytes; `None` if the key does not exist.
+    pub(super) fn live_size(&self) -> Option<usize> {
+        let slot = match self {
+            Self::Once { main, sub, size } => Slot::of_once(*main, *sub, *size),
+            Self::Many { ended, generations } => *generations.current.revisions.last().filter(|_| !ended)?,
+        };
+        Some(slot.size as usize)
+    }
+
+    /// Returns the size of the value of each change above `compacted`, and of the value at that revision. The result does
+    /// not depend on the progress of physical compaction.
+    pub(super) fn kept_sizes(&self, compacted: i64) -> impl Iterator<Item = usize> {
+        let first = self.at(compacted).map_or(Revision::new(compacted + 1, 0), |found| found.modified);
+        self.slots_from(first.main)
+            .skip_while(move |slot| slot.revision() < first)
+            .map(|slot| slot.size as usize)
+    }
+
     /// Returns the version of the key at `revision`, or `None` if the key did not exist then.
     pub(super) fn at(&self, revision: i64) -> Option<Found> {
         match self {
-            Self::Once { main, sub } => (*main <= revision).then_some(Found {
+            Self::Once { main, sub, .. } => (*main <= revision).then_some(Found {
                 modified: Revision::new(*main, i64::from(*sub)),
                 create: *main,
                 version: 1,
@@ -198,8 +230,14 @@ impl Versions {
 
     /// Returns the revisions of the key from the main revision `from` on, in order.
     pub(super) fn revisions_from(&self, from: i64) -> impl Iterator<Item = Revision> {
+        self.slots_from(from).map(Slot::revision)
+    }
+
+    fn slots_from(&self, from: i64) -> impl Iterator<Item = Slot> {
         let (once, generations) = match self {
-            Self::Once { main, sub } => ((*main >= from).then_some(Slot { main: *main, sub: *sub }), None),
+            Self::Once { main, sub, size } => {
+                ((*main >= from).then(|| Slot::of_once(*main, *sub, *size)), None)
+            }
             Self::Many { generations, .. } => (None, Some(generations)),
         };
         let is_earlier = move |slot: &Slot| slot.main < from;
@@ -210,19 +248,18 @@ impl Versions {
         let slots = generations.flat_map(move |one| {
             one.revisions.iter().skip(one.revisions.partition_point(is_earlier)).copied()
         });
-        once.into_iter().chain(slots).map(Slot::revision)
+        once.into_iter().chain(slots)
     }
 
-    /// Adds a write at a revision above all others. Returns the create revision, the version, and whether the
-    /// key existed before.
-    pub(super) fn put(&mut self, revision: Revision) -> (i64, i64, bool) {
-        let slot = Slot::new(revision);
+    /// Adds a write at a revision above all others. Returns the create revision and the version.
+    pub(super) fn put(&mut self, revision: Revision, size: usize) -> (i64, i64) {
+        let slot = Slot::new(revision, size);
         match self {
-            Self::Once { main, sub } => {
+            Self::Once { main, sub, size } => {
                 let create = *main;
-                let revisions = vec![Slot { main: create, sub: *sub }, slot];
+                let revisions = vec![Slot::of_once(create, *sub, *size), slot];
                 *self = Self::many(false, Generation { create, first_version: 1, revisions });
-                (create, 2, true)
+                (create, 2)
             }
             Self::Many { ended, generations } if *ended => {
                 let create = revision.main;
@@ -230,26 +267,24 @@ impl Versions {
                 let old = std::mem::replace(&mut generations.current, new);
                 generations.older.push(old);
                 *ended = false;
-                (create, 1, false)
+                (create, 1)
             }
             Self::Many { generations, .. } => {
                 let current = &mut generations.current;
                 current.revisions.push(slot);
-                (current.create, current.first_version + current.revisions.len() as i64 - 1, true)
+                (current.create, current.first_version + current.revisions.len() as i64 - 1)
             }
         }
     }
 
-    /// Adds a deletion at a revision above all others. Returns whether the key existed.
-    pub(super) fn delete(&mut self, revision: Revision) -> bool {
-        if !self.is_live() {
-            return false;
-        }
-        self.put(revision);
+    /// Adds a deletion at a revision above all others. Returns the size of the value; `None` if the key did not exist.
+    pub(super) fn delete(&mut self, revision: Revision) -> Option<usize> {
+        let size = self.live_size()?;
+        self.put(revision, 0);
         if let Self::Many { ended, .. } = self {
             *ended = true;
         }
-        true
+        Some(size)
     }
 
     /// Removes the revisions that are dead after compaction at `compacted` (see [`super::compaction`]).
@@ -288,9 +323,9 @@ impl Versions {
         if let Self::Many { ended: false, generations } = self
             && let Generations { older, current } = &**generations
             && let (true, [slot]) = (older.is_empty(), current.revisions.as_slice())
-            && (current.create, current.first_version) == (slot.main, 1)
+            && let Some(once) = Self::once(*slot, current.create, current.first_version)
         {
-            *self = Self::Once { main: slot.main, sub: slot.sub };
+            *self = once;
         }
     }
 }
@@ -307,6 +342,18 @@ mod tests {
 
     #[test]
     fn a_key_that_was_written_once_takes_two_words() {
-        assert_eq!(size_of::<Versions>(), 16);
+        assert_eq!((size_of::<Versions>(), size_of::<Slot>()), (16, 16));
+    }
+
+    #[test]
+    fn sizes_on_both_sides_of_the_short_form_survive_a_copy_and_a_write() {
+        for size in [0, (1 << 24) - 1, 1 << 24, 64 << 20] {
+            let mut copy = bytes::BytesMut::new();
+            assert!(Versions::live(Revision::new(2, 7), size, 2, 1).encode(2, &mut copy));
+            let mut versions = Versions::decode(&copy).unwrap();
+            assert_eq!(versions.live_size(), Some(size));
+            versions.put(Revision::new(3, 0), 5);
+            assert!(versions.kept_sizes(2).eq([size, 5]));
+        }
     }
 }

@@ -19,7 +19,7 @@
 //! * `disk`: this node's own disk; `data_dir`: what an operator does with it from outside
 //! * `auth`: password hashing and tokens, from the configuration
 //! * `dial`: connections to peers, for consensus
-//! * `initial`: the place of this process in an initial cluster
+//! * `neighbourhood`: the place of this process among its peers; `initial`: in an initial cluster
 //! * `lead`: consensus, as `membership` needs it on the leader
 //! * `members`: changes of the members, and password hashes, for the embedded client
 //! * `memory`: the size of the memory budget
@@ -27,7 +27,7 @@
 //! * `health`: readiness and liveness, with reasons
 //! * `pods`: the reports of all pods, for the web page
 //! * `ports`: the ports that the member listens on
-//! * `traces`: traces of calls, for OpenTelemetry
+//! * `traces`: traces of calls, for OpenTelemetry; `audit`: the audit log
 //! * `watched`: the applied state, for watchers
 //! * `seed`: the backup that a new cluster starts from
 //! * `run`: the task that carries out the decisions of the starter
@@ -35,6 +35,7 @@
 
 mod api_objects;
 mod api_server;
+mod audit;
 mod auth;
 mod builder;
 pub(crate) mod data_dir;
@@ -47,6 +48,7 @@ mod lead;
 mod life;
 mod members;
 mod memory;
+mod neighbourhood;
 mod pods;
 mod ports;
 mod quiet;
@@ -70,7 +72,6 @@ pub use handle::Node;
 pub use service::AdminService;
 pub(crate) use world::real as real_world;
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -82,18 +83,20 @@ use tokio_util::task::TaskTracker;
 
 use self::disk::LocalDisk;
 use self::health::Health;
+use self::neighbourhood::Neighbourhood;
 use self::ports::Ports;
 use self::tls::Secure;
 use crate::client::{Local, Starting};
-use crate::config::{Cluster, Data, MemberConfig, RequestLimits, SizeFrom, reachable};
+use crate::config::{Cluster, Data, MemberConfig, RequestLimits, SizeFrom};
 use crate::core::api::{self, Api, Authenticator};
-use crate::core::discovery::{AddressBook, Directory, PeerChannels};
+use crate::core::audit::Audit;
+use crate::core::discovery::PeerChannels;
 use crate::core::env::{Env, run_blocking, simulated};
 use crate::core::error::Error;
 use crate::core::identity::Ordinal;
 use crate::core::limits;
 use crate::core::membership::{
-    self, Journal, MembershipService, Operator, Outlook, Own, Reconciler, SizeKeeper, SizeSource, Starter,
+    self, Journal, MembershipService, Operator, Outlook, Reconciler, SizeKeeper, SizeSource, Starter,
     StarterConfig,
 };
 use crate::core::metrics::Metrics;
@@ -101,7 +104,6 @@ use crate::core::proto::peer::membership_server::MembershipServer;
 use crate::core::raft::{Gate, Service};
 use crate::core::storage::DataDirectory;
 use crate::core::storage::directory::DirectoryError;
-use crate::core::transport::tls::Connector;
 use crate::core::watch::Hub;
 
 /// One run of a member, from the opening of its disk to its closing. A restart inside the process makes a new one.
@@ -134,6 +136,7 @@ struct Instance {
     /// Set when consensus starts, if the member makes backups.
     uploads: Arc<OnceLock<crate::core::duties::Uploading>>,
     env: Env,
+    audit: Option<Audit>,
 }
 
 /// What all instances of a member share.
@@ -154,16 +157,6 @@ pub struct Addresses {
     pub admin: Option<SocketAddr>,
 }
 
-/// The position of this node among its peers, and its connections to them.
-struct Neighbourhood {
-    ordinal: Ordinal,
-    own: Own,
-    expected: u16,
-    /// Ordinals of the peers in this process's configuration.
-    named: BTreeSet<Ordinal>,
-    channels: Option<PeerChannels>,
-}
-
 impl Instance {
     async fn start(config: MemberConfig, env: Env, lasting: Lasting) -> Result<Self, Error> {
         let Lasting { metrics, watches } = lasting;
@@ -174,11 +167,13 @@ impl Instance {
         let ports = Ports::bind(&config, &env).await?.within(config.max_open_files, &metrics);
         let addresses = ports.addresses()?;
         let authenticator = auth::authenticator(&config.auth, &env).await?;
+        let auditing = audit::Auditing::start(&config, &env, &metrics).await?;
+        let audit = auditing.as_ref().map(|auditing| auditing.audit.clone());
         let place = match &config.cluster {
             Cluster::Initial(cluster) => {
                 initial::place(&config, cluster, &env, secure.connector(), &directory, addresses).await?
             }
-            _ => place(&config, &env, secure.connector(), addresses.client)?,
+            _ => neighbourhood::place(&config, &env, secure.connector(), addresses.client)?,
         };
         let gate = Gate::new("the disk is being opened");
         let disk = open_disk(&config, &env, directory, &place, &metrics, &gate).await?;
@@ -230,6 +225,7 @@ impl Instance {
             uploads: Arc::default(),
             compact_near_quota: config.compact_near_quota,
             compresses: config.compresses,
+            audit: audit.clone(),
             token_ttl: config.auth.token_ttl,
             root: auth::RootPassword::read(&config, &env).await?,
             metrics: metrics.clone(),
@@ -265,7 +261,11 @@ impl Instance {
             operator: operator.clone(),
             uploads: runner.uploads.clone(),
             env: env.clone(),
+            audit,
         };
+        if let Some(auditing) = auditing {
+            node.tasks.spawn(auditing.run(node.closing.clone()));
+        }
         secure.keep(&env, &node.tasks, &node.closing);
         node.serve(
             ports,
@@ -348,6 +348,7 @@ impl Instance {
             authenticator,
             clock: self.env.clock.clone(),
             tracer: self.tracer(),
+            audit: self.audit.clone(),
             stopping: self.refusing.clone(),
         };
         let api = Api::new(parts, &self.config);
@@ -417,6 +418,7 @@ impl Instance {
             limits: limits::PerRequest { txn_operations, request_bytes },
             calls: self.calls.clone(),
             refusing: self.refusing.clone(),
+            audit: self.audit.clone(),
             ..Local::new(Arc::new(self.gate.clone()), self.hub.clone())
         }
     }
@@ -489,68 +491,6 @@ fn size_source(config: &MemberConfig, env: &Env) -> Result<SizeSource, Error> {
                 "the desired size comes from the StatefulSet, but this process is not in one".into(),
             ));
         }
-    })
-}
-
-fn place(
-    config: &MemberConfig,
-    env: &Env,
-    tls: Option<Connector>,
-    client: SocketAddr,
-) -> Result<Neighbourhood, Error> {
-    let client_urls = config.client_urls(client);
-    let directory = match &config.cluster {
-        Cluster::Single => {
-            let own = Own {
-                ordinal: 0,
-                name: config.name.clone(),
-                member_name: config.name.clone(),
-                peer_address: reachable(config.listen_peer),
-                client_urls,
-                ..Own::default()
-            };
-            return Ok(Neighbourhood {
-                ordinal: 0,
-                own,
-                expected: 1,
-                named: BTreeSet::new(),
-                channels: None,
-            });
-        }
-        Cluster::Initial(_) => {
-            return Err(Error::Start("the place in an initial cluster is determined elsewhere".into()));
-        }
-        Cluster::StatefulSet { pod, .. } => Directory::Pods(pod.clone()),
-        Cluster::Fixed { ordinal, peers } => {
-            Directory::fixed(*ordinal, peers).map_err(|error| Error::Start(error.to_string()))?
-        }
-    };
-    let expected = match &config.cluster {
-        Cluster::StatefulSet { expected, .. } => *expected,
-        Cluster::Fixed { peers, .. } => peers.len() as u16,
-        Cluster::Single | Cluster::Initial(_) => 1,
-    };
-    let peer = directory.own();
-    let reachable_at = match &config.cluster {
-        Cluster::StatefulSet { pod, .. } => pod.pod_ip.map(|ip| SocketAddr::new(ip, peer.port)),
-        _ => None,
-    };
-    let own = Own {
-        ordinal: peer.ordinal,
-        name: directory.name_of(&peer),
-        member_name: config.name.clone(),
-        peer_address: peer.to_string(),
-        client_urls,
-        reachable_at,
-        token: String::new(),
-    };
-    let channels = PeerChannels::new(AddressBook::over(env, directory, tls));
-    Ok(Neighbourhood {
-        ordinal: peer.ordinal,
-        own,
-        expected,
-        named: BTreeSet::new(),
-        channels: Some(channels),
     })
 }
 

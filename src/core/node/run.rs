@@ -21,6 +21,7 @@ use super::pods::Reporter;
 use super::tls::Peers;
 use super::watched;
 use crate::config::{Keeping, Tuning};
+use crate::core::audit::Audit;
 use crate::core::backups::place::Places;
 use crate::core::discovery::{AddressBook, PeerChannels, Speaker};
 use crate::core::duties;
@@ -53,6 +54,7 @@ pub(super) struct Runner {
     pub(super) uploads: Arc<OnceLock<duties::Uploading>>,
     pub(super) compact_near_quota: bool,
     pub(super) compresses: bool,
+    pub(super) audit: Option<Audit>,
     pub(super) token_ttl: Duration,
     /// Password of the user `root`, if a new cluster begins with one.
     pub(super) root: Option<RootPassword>,
@@ -167,6 +169,9 @@ impl Runner {
         .await?;
         if self.compresses {
             consensus.allow_compression();
+        }
+        if let Some(audit) = &self.audit {
+            consensus.bind_audit(audit.clone());
         }
         let surroundings = duties::Surroundings {
             places: Places::real(),

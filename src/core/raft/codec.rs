@@ -33,6 +33,7 @@ use crate::core::mvcc::command::{
     SortTarget, Txn, TxnOp,
 };
 use crate::core::mvcc::lease::{Granted, LeaseCommand};
+use crate::core::mvcc::prefix_limits::{Amount, Limit, LimitCommand};
 use crate::core::mvcc::timeline::Timeline;
 use crate::core::proto::log;
 
@@ -124,6 +125,7 @@ fn request_to_log(request: Request) -> log::Request {
         Command::Lease(command) => Log::Lease(lease_to_log(command)),
         Command::Auth(command) => Log::Auth(auth_to_log(command)),
         Command::Restore(command) => Log::Restore(restore_to_log(command)),
+        Command::Limit(command) => Log::Limit(limit_to_log(command)),
     };
     let Request { user, auth_revision, .. } = request;
     log::Request { user, auth_revision, command: Some(command), level, ..log::Request::default() }
@@ -146,8 +148,26 @@ fn request_from_log(request: log::Request) -> Result<Request, CodecError> {
         Log::Lease(lease) => Command::Lease(lease_from_log(lease)?),
         Log::Auth(auth) => Command::Auth(auth_from_log(auth)?),
         Log::Restore(restore) => Command::Restore(restore_from_log(restore)?),
+        Log::Limit(limit) => Command::Limit(limit_from_log(limit)),
     };
     Ok(Request { user: request.user, auth_revision: request.auth_revision, command })
+}
+
+fn limit_to_log(command: LimitCommand) -> log::LimitCommand {
+    match command {
+        LimitCommand::Set(Limit { prefix, most: Amount { keys, bytes } }) => {
+            log::LimitCommand { prefix, remove: false, keys, bytes }
+        }
+        LimitCommand::Remove(prefix) => log::LimitCommand { prefix, remove: true, keys: 0, bytes: 0 },
+    }
+}
+
+fn limit_from_log(log::LimitCommand { prefix, remove, keys, bytes }: log::LimitCommand) -> LimitCommand {
+    if remove {
+        LimitCommand::Remove(prefix)
+    } else {
+        LimitCommand::Set(Limit { prefix, most: Amount { keys, bytes } })
+    }
 }
 
 fn lease_to_log(command: LeaseCommand) -> log::LeaseCommand {

@@ -29,6 +29,7 @@ use super::snapshot;
 use super::space::room::Room;
 use super::types::{self, Raft};
 use crate::config::Tuning;
+use crate::core::audit::Audit;
 use crate::core::compression::COMPRESSION_LEVEL;
 use crate::core::env::{Clock, Random, simulated};
 use crate::core::error::Error;
@@ -95,6 +96,8 @@ pub(super) struct Inner {
     pub(super) claims_repair: AtomicBool,
     /// Whether the settings let this member compress values.
     pub(super) may_compress: AtomicBool,
+    /// Gets a line for each lease that expires.
+    pub(super) audit: std::sync::OnceLock<Audit>,
     pub(super) queues: Queues,
     /// Id for the next stamped write. It starts at a number that no other process has.
     pub(super) next_write: AtomicU64,
@@ -225,6 +228,11 @@ impl Consensus {
     /// Lets this member compress the values that it proposes or uploads, once all members can read them.
     pub(crate) fn allow_compression(&self) {
         self.inner.may_compress.store(true, Ordering::Relaxed);
+    }
+
+    /// Sets the audit log. Call it once.
+    pub(crate) fn bind_audit(&self, audit: Audit) {
+        self.inner.audit.get_or_init(|| audit);
     }
 
     /// Whether this member compresses values now.

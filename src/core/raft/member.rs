@@ -220,6 +220,7 @@ impl Consensus {
             changing: Arc::default(),
             claims_repair: false.into(),
             may_compress: false.into(),
+            audit: std::sync::OnceLock::new(),
             queues,
             next_write: AtomicU64::new(simulated::mix(
                 simulated::mix(parts.mine.node.0) ^ parts.mine.boot_random,

@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod partial;
+pub(crate) mod usage;
 
 use std::sync::Arc;
 

@@ -44,7 +44,7 @@ pub(crate) fn apply(
 ) -> Result<Draft, String> {
     for setting in all() {
         let Some(Given { text, source }) = given(setting) else { continue };
-        let is_path = matches!(setting.value, "DIR" | "FILE" | "WHERE");
+        let is_path = matches!(setting.value, "DIR" | "FILE" | "FILE|stdout" | "WHERE");
         let text = if is_path { crate::core::env::real_files::in_home(&text) } else { text };
         setting.apply(&mut draft, &text).map_err(|reason| {
             format!("{source}={:?}: {reason}", crate::core::error::urls_without_passwords(&text))

@@ -45,7 +45,7 @@ pub(super) fn positive(text: &str) -> Result<u16, String> {
 }
 
 /// Parses a number of bytes such as `1048576`, `1.5 MiB`, `2Gi` or `8GB`.
-pub(super) fn bytes<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
+pub(crate) fn bytes<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
     let size = number(text).or_else(|_| text.trim().parse().map(|size: bytesize::ByteSize| size.0));
     let size =
         size.map_err(|_| "not a number of bytes; use a value such as 1048576, 64KiB, 1.5MiB or 8GB")?;

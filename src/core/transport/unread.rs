@@ -5,6 +5,9 @@
 //! written to the socket. While a connection has no memory, its further responses with values wait. Long lists are counted
 //! apart: a client that reads one can write and read single keys beside it.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::core::budget::{Charge, Share, Use, Window};
@@ -15,6 +18,17 @@ use crate::core::limits;
 pub struct Answers {
     share: Share,
     window: Window,
+    visitor: Option<Arc<Visitor>>,
+}
+
+/// What a connection tells about its client.
+#[derive(Debug)]
+pub(crate) struct Visitor {
+    /// Its address with the port, and without it.
+    pub(crate) address: String,
+    pub(crate) host: String,
+    /// The name in its certificate, if certificates name users.
+    pub(crate) certified: Option<String>,
 }
 
 /// Bytes that count until they are dropped.
@@ -38,12 +52,25 @@ pub(crate) fn counted(bytes: Bytes, mut held: Charge) -> Bytes {
 impl Answers {
     /// Counts the answers of the client that has `share`.
     pub(crate) fn of(share: Share) -> Self {
-        Self { share, window: Window::Answers }
+        Self { share, window: Window::Answers, visitor: None }
+    }
+
+    /// Counts the answers of a client that has connected from `address`.
+    pub(crate) fn of_visitor(share: Share, address: SocketAddr, certified: Option<String>) -> Self {
+        // A port of both families reports IPv4 addresses in the form of IPv6.
+        let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+        let visitor = Visitor { address: address.to_string(), host: address.ip().to_string(), certified };
+        Self { visitor: Some(Arc::new(visitor)), ..Self::of(share) }
+    }
+
+    /// Returns the client, if it has a connection.
+    pub(crate) fn visitor(&self) -> Option<&Visitor> {
+        self.visitor.as_deref()
     }
 
     /// Returns the count of the same connection in another window.
     pub(crate) fn in_window(&self, window: Window) -> Self {
-        Self { share: self.share.clone(), window }
+        Self { window, ..self.clone() }
     }
 
     /// Returns the connection's share of the budget.

@@ -155,7 +155,8 @@ impl World {
         let (mut state, mut store) = (self.state.lock(), self.store.lock());
         *self.index.lock() += 1;
         let at = LogPosition { term: 1, index: *self.index.lock() };
-        let applied = state.apply_entry(&Store(&store), at, &requests, &[]);
+        let applied =
+            state.apply_entry(&Store(&store), at, &requests, &[], &crate::core::mvcc::Frames::default());
         assert!(!applied.is_unreadable());
         for key in &applied.changes.deletes {
             store.remove(key);

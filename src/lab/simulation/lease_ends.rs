@@ -82,7 +82,9 @@ mod tests {
             let requests: Vec<_> = commands.into_iter().map(Request::anonymous).collect();
             let at = LogPosition { term: 2, index };
             let before = Before::of(&state);
-            let replies = state.apply_entry(&Memory::default(), at, &requests, &[]).replies;
+            let replies = state
+                .apply_entry(&Memory::default(), at, &requests, &[], &crate::core::mvcc::Frames::default())
+                .replies;
             before.tell_ended(&state, at, &requests, &replies);
             state.leases().newest()
         };

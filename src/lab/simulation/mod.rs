@@ -73,6 +73,7 @@ pub mod plan;
 pub(crate) mod planting;
 mod process;
 mod queue_jumper;
+mod recount;
 mod restoring;
 mod runtime;
 mod seeded;

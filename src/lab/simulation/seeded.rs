@@ -56,7 +56,7 @@ pub(super) fn prepare(shared: &Simulation) {
         });
     }
     shared.book.borrow_mut().starts_at(revision(&changes));
-    match file(&changes) {
+    match file(&changes, super::recount::limit_item(shared.plan.seed, "k")) {
         Ok(bytes) => shared.pods.iter().for_each(|pod| {
             if let Err(error) = write(&pod.files, &bytes) {
                 shared.complain(format!("the backup cannot be written: {error}"));
@@ -82,11 +82,12 @@ fn revision(changes: &[Change]) -> i64 {
     changes.last().map_or(1, |change| change.revision)
 }
 
-/// Returns these changes as a file of etcd's.
-fn file(changes: &[Change]) -> Result<Vec<u8>, BackupError> {
+/// Returns these changes and the limit as a file of etcd's.
+fn file(changes: &[Change], limit: Option<Item>) -> Result<Vec<u8>, BackupError> {
     let head = Head { revision: revision(changes), auth_revision: 1, ..Head::default() };
     let file = SimulatedFiles::new(1).open(Path::new("/new"), Open::Create)?;
     let mut writer = Writer::new(file, &head, Origin::default())?;
+    limit.map_or(Ok(()), |limit| writer.add(limit))?;
     for change in changes {
         writer.add(Item { item: Some(Kind::Change(change.clone())) })?;
     }

@@ -275,6 +275,7 @@ fn digest_of(machine: &Machine) -> Option<u64> {
     let membership = machine.membership();
     machine.with_state(|state| {
         let hash = state.hash(&EngineHistory(machine.engine().clone()), 0).ok()?;
+        assert_eq!(super::recount::miscounted(state, &EngineHistory(machine.engine().clone())), None);
         let rest = (state.cluster(), state.leases(), state.auth(), &membership);
         Some(simulated::digest(format!("{hash:?} {rest:?}").as_bytes()))
     })

@@ -271,6 +271,20 @@ const scenarios = {
     await close(page, 'keys-many');
   },
 
+  async usage_opens_folder_by_folder() {
+    await put('full/<b>large</b>/1', 'x'.repeat(2000));
+    await put('full/<b>large</b>/1', 'x');
+    const page = await openKeys();
+    const usage = page.locator('#usage');
+    await usage.getByText('What fills the store').click();
+    await usage.getByText('full/', { exact: true }).click();
+    const row = usage.locator('summary', { hasText: '<b>large</' });
+    await row.getByText(/^1 key, .* live, 2.* history$/).waitFor();
+    const [live, history] = await Promise.all(['.live', '.history'].map((part) => row.locator(part).boundingBox()));
+    assert(history.width > 10 * live.width, `${history.width} and ${live.width}`);
+    await close(page, 'keys-usage');
+  },
+
   async users_log_in() {
     await call('auth/user/add', { name: 'root', password: 'r' });
     await call('auth/user/add', { name: 'ann', password: 'a' });

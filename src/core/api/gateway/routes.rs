@@ -23,7 +23,7 @@ const LOCK: &str = "v3lockpb.Lock";
 const ELECTION: &str = "v3electionpb.Election";
 
 /// Path after `/v3/`, service and method.
-const ROUTES: [(&str, &str, &str); 51] = [
+const ROUTES: [(&str, &str, &str); 52] = [
     ("kv/range", KV, "Range"),
     ("kv/put", KV, "Put"),
     ("kv/deleterange", KV, "DeleteRange"),
@@ -75,6 +75,8 @@ const ROUTES: [(&str, &str, &str); 51] = [
     ("election/leader", ELECTION, "Leader"),
     ("election/observe", ELECTION, "Observe"),
     ("election/resign", ELECTION, "Resign"),
+    // Our own, for the page of keys.
+    ("setstone/usage", "setstone.sharing.v1.Sharing", "Usage"),
 ];
 
 /// Returns all routes with their names.

@@ -40,6 +40,7 @@ static KEYS: LazyLock<Page> = LazyLock::new(|| {
             include_str!("keys/places.js"),
             include_str!("keys/tree.js"),
             include_str!("keys/entry.js"),
+            include_str!("keys/usage.js"),
             include_str!("keys/main.js"),
         ],
     )

@@ -8,6 +8,8 @@ pub(super) const ROLES: &[u8] = b"authRoles";
 pub(super) const USERS: &[u8] = b"authUsers";
 pub(super) const AUTH: &[u8] = b"auth";
 pub(super) const META: &[u8] = b"meta";
+/// The limits of prefixes, if there are any. The bucket is our own: etcd keeps it, and does not read it.
+pub(super) const LIMITS: &[u8] = b"setstoneLimits";
 /// Buckets that hold the content. Every etcd since 3.0 creates them at its first start (`mvcc.NewStore`,
 /// `lease.NewLessor`, `auth.NewAuthStore`), also if they stay empty.
 pub(super) const OF_CONTENT: [&[u8]; 6] = [KEY, META, LEASE, AUTH, USERS, ROLES];

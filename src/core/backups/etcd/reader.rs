@@ -9,9 +9,10 @@ use prost::Message;
 use super::keys::{self, RevisionKey, StoredLease};
 use super::permissions::with_same_effect;
 use crate::core::backups::bolt::{Cursor, Database};
-use crate::core::backups::{BackupError, Content, wire};
+use crate::core::backups::{BackupError, Content, item_of_limit, wire};
 use crate::core::env::Files;
 use crate::core::env::files::{Lock, Open};
+use crate::core::mvcc::prefix_limits::Limit;
 use crate::core::proto::content::{Change, Head, Item, Lease, item};
 use crate::core::proto::mvccpb::KeyValue;
 use crate::core::proto::{authpb, content};
@@ -34,6 +35,7 @@ fn damaged(text: impl std::fmt::Display) -> BackupError {
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Lease,
+    Limit,
     Role,
     User,
     Change,
@@ -196,6 +198,9 @@ impl Reader {
         ] {
             parts.push_back((kind, required(database, bucket)?));
         }
+        if let Some(limits) = database.read(keys::LIMITS)? {
+            parts.insert(1, (Kind::Limit, limits));
+        }
         Ok(Self { head, parts, _lock: lock })
     }
 }
@@ -232,6 +237,11 @@ fn read(kind: Kind, key: &Bytes, value: Bytes, newest: i64) -> Result<Option<ite
         Kind::Lease => {
             let StoredLease { id, ttl } = StoredLease::decode(value).map_err(damaged)?;
             item::Item::Lease(Lease { id, ttl })
+        }
+        Kind::Limit => {
+            let limit =
+                Limit::from_permission(key, &value).ok_or_else(|| damaged("a limit has the wrong length"))?;
+            return Ok(item_of_limit(&limit).item);
         }
         Kind::Role => {
             let authpb::Role { name, key_permission } = authpb::Role::decode(value).map_err(damaged)?;

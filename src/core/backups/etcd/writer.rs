@@ -6,6 +6,7 @@ use prost::Message;
 use super::keys::{self, RevisionKey, StoredLease};
 use crate::core::backups::BackupError;
 use crate::core::backups::bolt;
+use crate::core::backups::limit_items::limit_of_item;
 use crate::core::env::files::File;
 use crate::core::proto::content::{Change, Head, Item, item};
 use crate::core::proto::mvccpb::KeyValue;
@@ -74,6 +75,9 @@ impl Writer {
     /// # Errors
     /// Returns an error if the item is out of order, or if the file cannot be written.
     pub fn add(&mut self, item: Item) -> Result<()> {
+        if let Some(limit) = limit_of_item(&item) {
+            return self.put(keys::LIMITS, &limit.prefix, &limit.to_permission().range_end);
+        }
         match item.item {
             Some(item::Item::Lease(lease)) => {
                 let stored = StoredLease { id: lease.id, ttl: lease.ttl };

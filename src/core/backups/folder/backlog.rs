@@ -192,7 +192,7 @@ impl Backlog {
         self.looks.front().is_some_and(|look| look.number <= number)
     }
 
-    /// Returns the oldest looks. Users have no moments, so a change of them ends a batch.
+    /// Returns the oldest looks. Users and limits have no moments, so a change of them ends a batch.
     pub(crate) fn batch(&self) -> Option<Batch> {
         let first = self.looks.front()?;
         let since = first.before.map(|(millis, _)| millis);
@@ -201,7 +201,10 @@ impl Backlog {
         let (mut granted, mut ended) = (BTreeMap::new(), BTreeSet::new());
         for look in &self.looks {
             if look.number != first.number
-                && (since.is_none() || look.before.is_none() || batch.rest.users.is_some())
+                && (since.is_none()
+                    || look.before.is_none()
+                    || batch.rest.users.is_some()
+                    || batch.rest.limits.is_some())
             {
                 break;
             }
@@ -218,6 +221,7 @@ impl Backlog {
             }
             batch.moments.push(Moment { millis: look.sight.millis, revision: look.sight.revision });
             batch.rest.users.clone_from(&look.rest.users);
+            batch.rest.limits.clone_from(&look.rest.limits);
             (batch.sight, batch.number) = (look.sight, look.number);
         }
         (batch.rest.granted, batch.rest.ended) =

@@ -10,7 +10,8 @@ use prost::Message as _;
 
 use super::names::PieceName;
 use crate::core::backups::wire::{self, Field};
-use crate::core::proto::changes::{Moment, Piece, Rest, Users};
+use crate::core::mvcc::prefix_limits::{Amount, Limit};
+use crate::core::proto::changes::{Limits, Moment, Piece, Rest, Users};
 use crate::core::proto::content::{Change, Item};
 use crate::core::{compression, limits};
 
@@ -29,6 +30,7 @@ enum Within {
     /// The packed numbers of `Rest::ended`.
     Ended,
     Users,
+    Limits,
 }
 
 impl Within {
@@ -38,6 +40,7 @@ impl Within {
             (Self::Piece, 7, true) => Some(Self::Rest),
             (Self::Rest, 3, true) => Some(Self::Ended),
             (Self::Rest, 4, true) => Some(Self::Users),
+            (Self::Rest, 5, true) => Some(Self::Limits),
             _ => None,
         }
     }
@@ -52,7 +55,7 @@ pub(super) struct EncodedUsers {
     pub(super) items: Vec<u8>,
 }
 
-/// The leases and users of a piece.
+/// The leases, users and limits of a piece.
 #[derive(Debug, Default)]
 pub(super) struct Small {
     /// Times to live by id.
@@ -61,6 +64,7 @@ pub(super) struct Small {
     pub(super) granted: BTreeMap<i64, i64>,
     pub(super) ended: BTreeSet<i64>,
     pub(super) users: Option<EncodedUsers>,
+    pub(super) limits: Option<Vec<Limit>>,
 }
 
 /// What was read of a piece. None of it may be used unless [`Decoder::verify`] succeeds.
@@ -167,6 +171,8 @@ impl Decoder {
             self.open.push((inner, self.end_after(field.body_bytes, end)?));
             if inner == Within::Users {
                 self.small.users.get_or_insert_default();
+            } else if inner == Within::Limits {
+                self.small.limits.get_or_insert_default();
             }
             return Ok(true);
         }
@@ -183,6 +189,7 @@ impl Decoder {
             Within::Piece => self.of_piece(&bytes),
             Within::Rest | Within::Ended => self.of_rest(bytes),
             Within::Users => self.of_users(field, bytes),
+            Within::Limits => self.of_limits(bytes),
         }
         .map(|()| true)
     }
@@ -243,6 +250,18 @@ impl Decoder {
         self.small.granted.extend(granted.iter().map(|lease| (lease.id, lease.ttl)));
         self.small.ended.extend(ended);
         Ok(())
+    }
+
+    fn of_limits(&mut self, field: Bytes) -> Result<(), String> {
+        let all = self.small.limits.get_or_insert_default();
+        for read in Limits::decode(field).map_err(|error| error.to_string())?.limits {
+            let most = Amount { keys: read.keys, bytes: read.bytes };
+            let limit = Limit { prefix: Bytes::copy_from_slice(&read.prefix), most };
+            limit.check()?;
+            all.push(limit);
+        }
+        let most = limits::LIMITED_PREFIXES;
+        if all.len() > most { Err(format!("it has more than {most} limits of prefixes")) } else { Ok(()) }
     }
 
     fn of_users(&mut self, field: Field, bytes: Bytes) -> Result<(), String> {

@@ -1,11 +1,11 @@
-//! Finds the changes of leases and users, which the history does not have. Pure.
+//! Finds the changes of leases, users and limits, which the history does not have. Pure.
 
 use std::collections::BTreeMap;
 
 use crate::core::backups::snapshot::SmallItems;
 use crate::core::mvcc::lease::Granted;
-use crate::core::mvcc::{SavedState, State};
-use crate::core::proto::changes::{Rest, Users};
+use crate::core::mvcc::{SavedState, State, Tally};
+use crate::core::proto::changes::{Limit, Limits, Rest, Users};
 use crate::core::proto::content::Lease;
 
 /// Leases and users at the last look.
@@ -16,6 +16,7 @@ pub(super) struct Ledger {
     newest: Granted,
     /// Auth revision and whether authentication is enabled; `None` before the first look.
     users: Option<(u64, bool)>,
+    limits: Tally,
 }
 
 impl Ledger {
@@ -46,7 +47,18 @@ impl Ledger {
             revision: auth.revision(),
             items: SmallItems::new(SavedState { auth: auth.clone(), ..SavedState::default() }).collect(),
         });
-        (Rest { is_whole, granted, ended: ended.iter().map(|lease| lease.id).collect(), users }, ended)
+        let known = std::mem::replace(&mut self.limits, state.limits().tally());
+        let has_changed = if is_whole { !state.limits().is_empty() } else { known != self.limits };
+        let limits = state.limits().iter().map(|(limit, _)| Limit {
+            prefix: limit.prefix.clone(),
+            keys: limit.most.keys,
+            bytes: limit.most.bytes,
+        });
+        let limits = has_changed.then(|| Limits { limits: limits.collect() });
+        (
+            Rest { is_whole, granted, ended: ended.iter().map(|lease| lease.id).collect(), users, limits },
+            ended,
+        )
     }
 
     /// Makes the next look return everything.

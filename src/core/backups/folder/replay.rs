@@ -12,8 +12,10 @@ use prost::Message as _;
 use super::decoder::{Decoder, EncodedUsers, Small, add_to_mark};
 use super::names::PieceName;
 use super::piece::differ;
-use crate::core::backups::{BackupError, Content};
+use crate::core::backups::limit_items::limit_of_item;
+use crate::core::backups::{BackupError, Content, item_of_limit};
 use crate::core::env::files::File;
+use crate::core::mvcc::prefix_limits::Limit;
 use crate::core::proto::changes::Piece;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Change, Head, Item, Lease};
@@ -35,6 +37,8 @@ pub(super) struct Sum {
     /// Leases that exist, with the time to live to use if no other is known.
     named: BTreeMap<i64, i64>,
     users: Option<EncodedUsers>,
+    /// The limits that replace those of the full backup.
+    limits: Option<Vec<Limit>>,
     /// Whether the store followed no other one at the last piece.
     pub(super) is_open: bool,
 }
@@ -51,6 +55,7 @@ impl Sum {
             leases,
             named,
             users: None,
+            limits: None,
             is_open: false,
         }
     }
@@ -67,7 +72,7 @@ impl Sum {
             let mark = if name.from == self.from { before } else { read.mark };
             self.joint = mark.map(|mark| (mark, *name)).or(self.joint);
         }
-        let Small { named, is_whole, granted, ended, users } = read.small;
+        let Small { named, is_whole, granted, ended, users, limits } = read.small;
         self.named.extend(named);
         if name.to <= self.to {
             if is_whole {
@@ -79,6 +84,7 @@ impl Sum {
                 self.leases.insert(id, None);
             }
             self.users = users.or(self.users.take());
+            self.limits = limits.or(is_whole.then(Vec::new)).or(self.limits.take());
         }
         Ok(())
     }
@@ -121,6 +127,10 @@ impl Later {
                 None => break None,
             }
         };
+        let mut limits: Vec<_> = users.extract_if(.., |item| limit_of_item(item).is_some()).collect();
+        if let Some(newer) = &self.sum.limits {
+            limits = newer.iter().map(item_of_limit).collect();
+        }
         let (file, mut head, mut newer_users) = (self.file.clone(), *backup.head(), Bytes::new());
         // Pieces of the backup's revision may be older than the backup. Only enabling keeps the auth revision.
         let is_newer =
@@ -133,7 +143,7 @@ impl Later {
         (head.revision, head.bytes) = (self.sum.to, head.bytes.saturating_add(file.length()?));
         Ok(Box::new(Replayed {
             head,
-            small: self.sum.leases(leases).chain(users).collect::<Vec<_>>().into_iter(),
+            small: self.sum.leases(leases).chain(limits).chain(users).collect::<Vec<_>>().into_iter(),
             newer_users,
             backup: Some(Backup { content: backup, first, revision: self.sum.from, mark: None }),
             joint: self.sum.joint.filter(|_| has_mark),
@@ -172,7 +182,7 @@ impl Backup {
 #[derive(Debug)]
 struct Replayed {
     head: Head,
-    /// Leases, roles and users.
+    /// Leases, limits, roles and users.
     small: IntoIter<Item>,
     /// The roles and users that replace those of the backup, encoded.
     newer_users: Bytes,

@@ -59,6 +59,7 @@ impl Store {
             LogPosition { term: 1, index: self.entries },
             &requests,
             &[],
+            &crate::core::mvcc::Frames::default(),
         );
         self.engine.write(&applied.changes);
         applied
@@ -407,7 +408,13 @@ fn what_was_permitted_when_it_was_asked_is_refused_when_it_is_applied() {
         Request::of(root, change),
         Request::of(alice, Command::Put(put("w"))),
     ];
-    let applied = store.state.apply_entry(&store.engine, LogPosition { term: 1, index: 99 }, &requests, &[]);
+    let applied = store.state.apply_entry(
+        &store.engine,
+        LogPosition { term: 1, index: 99 },
+        &requests,
+        &[],
+        &crate::core::mvcc::Frames::default(),
+    );
     assert!(applied.replies[0].is_ok() && applied.replies[1].is_ok());
     assert_eq!(applied.replies[2], Err(Refusal::AuthRevisionOld.into()));
 }

@@ -17,6 +17,7 @@ use bytes::Bytes;
 pub(super) use self::run::Restored;
 use super::auth::{AuthCommand, Permission, TouchedAuth, User};
 use super::lease::{Granted, Lease, MAX_TTL};
+use super::prefix_limits::Limit;
 use super::refusal::Refusal;
 use super::restore::{Change, RestoreHead, RestoreItem, RestoreMode, Source, digest};
 use super::state::{NEVER, Progress, Restoring, Staged};
@@ -76,7 +77,10 @@ impl Staged {
             self.restoring.digest = digest(self.restoring.digest, item);
             match item {
                 RestoreItem::Lease { id, ttl } => small.push(self.add_lease(*id, *ttl, index)?),
-                RestoreItem::Role(name, permissions) => self.add_role(name, permissions, &mut auth)?,
+                RestoreItem::Role(name, permissions) => match Limit::from_role(name, permissions) {
+                    Some(limit) => small.push(self.add_limit(limit)?),
+                    None => self.add_role(name, permissions, &mut auth)?,
+                },
                 RestoreItem::User(name, user) => self.add_user(name, user, &mut auth)?,
                 RestoreItem::Change(change) => entries.push(self.add_change(change)?),
             }
@@ -107,6 +111,16 @@ impl Staged {
         let lease = Lease::new(Granted { index, position }, ttl.max(1), 0);
         let item = small::lease(id, &lease);
         leases.load(id, lease);
+        Ok(item)
+    }
+
+    fn add_limit(&mut self, limit: Limit) -> Result<(Bytes, Bytes), Refusal> {
+        let index = &mut self.content.index;
+        if index.limits().get(&limit.prefix).is_some() || index.limits().check_new(&limit).is_err() {
+            return Err(Refusal::RestoreDamaged);
+        }
+        let item = small::limit(&limit);
+        index.set_limit(limit);
         Ok(item)
     }
 
@@ -155,7 +169,7 @@ impl Staged {
             entry.revision = Revision::new(target, sub);
             entry.version += 1;
         }
-        self.content.learn(self.last, &entry).map_err(|_| Refusal::RestoreDamaged)?;
+        self.content.learn(self.last, &entry, entry.value.len()).map_err(|_| Refusal::RestoreDamaged)?;
         self.last = entry.revision;
         let leases = &mut self.content.leases;
         leases.attach(&entry.key, 0);

@@ -76,15 +76,18 @@ impl State {
 
     /// Returns whether nothing was ever written.
     pub fn is_unused(&self) -> bool {
-        self.revision == Revision::EMPTY_STORE && self.leases.is_empty() && self.auth == Auth::default()
+        self.has_only_users() && self.auth == Auth::default()
+    }
+
+    fn has_only_users(&self) -> bool {
+        self.revision == Revision::EMPTY_STORE && self.leases.is_empty() && self.limits().is_empty()
     }
 
     /// Returns whether nothing was written but the user and the role `root`, as in a cluster that began with
     /// authentication.
     fn has_only_root(&self) -> bool {
         self.cluster.level >= FOLLOW_WITH_ROOT
-            && self.revision == Revision::EMPTY_STORE
-            && self.leases.is_empty()
+            && self.has_only_users()
             && self.auth.users().chain(self.auth.roles()).all(|name| name == ROOT)
     }
 

@@ -71,6 +71,17 @@ proptest! {
 }
 
 #[test]
+fn limits_are_counted_after_a_copy() {
+    let mut store = Store::default();
+    store.apply([put("a1", "12345"), put("a2", "1"), super::sharing::limit("a", 9, 0)]);
+    let (revision, items) = copy(&mut store, Vec::new());
+    store.apply([put("a3", "123"), delete("a2", "")]);
+    let loaded = load_after(&store, revision, &items).unwrap();
+    let used: Vec<_> = loaded.limits().iter().map(|(_, used)| (used.keys, used.bytes)).collect();
+    assert_eq!(used, [(2, 12)]);
+}
+
+#[test]
 fn a_copy_is_not_used_after_compaction_has_passed_it() {
     let mut store = Store::default();
     store.put("a", "1");

@@ -17,6 +17,7 @@ mod random;
 mod reads;
 mod restores;
 mod scans;
+mod sharing;
 mod surveys;
 mod treatments;
 mod txns;
@@ -115,7 +116,8 @@ impl Store {
         let requests: Vec<_> = commands.into_iter().map(Request::anonymous).collect();
         self.entries += 1;
         let at = LogPosition { index: self.entries, ..AT };
-        let applied = self.state.apply_entry(&self.engine, at, &requests, &[]);
+        let applied =
+            self.state.apply_entry(&self.engine, at, &requests, &[], &crate::core::mvcc::Frames::default());
         self.engine.write(&applied.changes);
         applied
     }

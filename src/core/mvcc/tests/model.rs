@@ -158,7 +158,7 @@ impl Model {
             }
             Command::Cluster(_) => Ok(Outcome::Cluster),
             Command::Auth(_) => Ok(Outcome::Auth),
-            Command::Restore(_) => panic!("restores have tests of their own"),
+            Command::Restore(_) | Command::Limit(_) => panic!("restores and limits have tests of their own"),
             Command::Lease(command) => self.lease(command, at),
         };
         let new = &self.changes[before..];

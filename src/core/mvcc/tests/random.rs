@@ -356,7 +356,7 @@ proptest! {
         for (commands, later) in after.into_iter().zip(1..) {
             let at = LogPosition { term: 1, index: store.entries + later };
             let requests: Vec<_> = commands.into_iter().map(Request::anonymous).collect();
-            let applied = store.state.apply_entry(&store.engine, at, &requests, &[]);
+            let applied = store.state.apply_entry(&store.engine, at, &requests, &[], &crate::core::mvcc::Frames::default());
             store.engine.write(&applied.changes);
         }
         let (from, to) = crate::core::mvcc::layout::history_span(revision);

@@ -36,7 +36,9 @@ fn saved(store: &Store, mode: RestoreMode) -> (RestoreHead, Vec<RestoreItem>) {
         mode != RestoreMode::Rewrite || found.is_some_and(|found| found.modified == change.revision)
     };
     let changes = changes.filter(is_newest).map(RestoreItem::Change);
-    (head, leases.chain(roles).chain(users).chain(changes).collect())
+    let limits =
+        state.limits().iter().map(|(limit, _)| RestoreItem::Role(String::new(), vec![limit.to_permission()]));
+    (head, leases.chain(limits).chain(roles).chain(users).chain(changes).collect())
 }
 
 fn steps(mode: RestoreMode, head: RestoreHead, items: &[RestoreItem], size: usize) -> Vec<RestoreCommand> {
@@ -80,7 +82,7 @@ fn sweep(store: &mut Store) {
 }
 
 /// The snapshot that a new member installs.
-fn copied(store: &Store) -> Store {
+pub(super) fn copied(store: &Store) -> Store {
     let mut engine = Memory(store.state.small_state().into_iter().collect());
     for (from, to) in store.state.history_spans() {
         let span = store.engine.0.range(from..to);
@@ -279,7 +281,13 @@ fn users_and_their_status_come_from_the_backup_and_old_tokens_end() {
     for (user, refusal) in [("alice", Refusal::PermissionDenied), ("", Refusal::UserEmpty)] {
         let by = Principal { user: user.into(), revision: restored.revision() };
         let request = Request::of(by, Command::Restore(steps[0].clone()));
-        let applied = State::load(&store.engine).unwrap().apply_entry(&store.engine, AT, &[request], &[]);
+        let applied = State::load(&store.engine).unwrap().apply_entry(
+            &store.engine,
+            AT,
+            &[request],
+            &[],
+            &crate::core::mvcc::Frames::default(),
+        );
         assert_eq!(applied.replies, [Err(refusal.into())]);
     }
 }

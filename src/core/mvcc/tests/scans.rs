@@ -137,7 +137,13 @@ fn what_apply_leaves_to_scans_is_what_it_would_have_read() {
     let expected = lived().one(txn.clone()).unwrap();
     for (treatment, scans) in [(Treatment::Silent, 0), (Treatment::Bounded, 4)] {
         let (mut store, requests) = (lived(), [Request::anonymous(txn.clone())]);
-        let mut applied = store.state.apply_entry(&store.engine, AT, &requests, &[treatment]);
+        let mut applied = store.state.apply_entry(
+            &store.engine,
+            AT,
+            &requests,
+            &[treatment],
+            &crate::core::mvcc::Frames::default(),
+        );
         store.engine.write(&applied.changes);
         assert_eq!(applied.deferred.len(), scans);
         store.delete("k", "l");

@@ -25,7 +25,13 @@ fn apply(store: &mut Store, commands: &[Command], treatments: &[Treatment]) -> E
     let requests: Vec<_> = commands.iter().cloned().map(Request::anonymous).collect();
     store.entries += 1;
     let at = LogPosition { index: store.entries, ..AT };
-    let applied = store.state.apply_entry(&store.engine, at, &requests, treatments);
+    let applied = store.state.apply_entry(
+        &store.engine,
+        at,
+        &requests,
+        treatments,
+        &crate::core::mvcc::Frames::default(),
+    );
     store.engine.write(&applied.changes);
     applied
 }

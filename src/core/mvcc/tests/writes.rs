@@ -392,7 +392,7 @@ fn an_engine_that_cannot_be_read_yields_nothing_to_write() {
     let mut store = Store::default();
     store.put("k", "v");
     let requests = [put("a", "1"), with(|put| put.prev_kv = true)].map(Request::anonymous);
-    let applied = store.state.apply_entry(&Broken, AT, &requests, &[]);
+    let applied = store.state.apply_entry(&Broken, AT, &requests, &[], &crate::core::mvcc::Frames::default());
     assert_eq!(applied.replies[1], Err(Refusal::Unreadable.into()));
     assert!(applied.is_unreadable() && applied.changes.is_empty() && applied.events.is_empty());
     store.state.compacted = 2;

@@ -2,7 +2,7 @@
 //!
 //! All numbers are varints. A key that was written once has the form 0 and its revision. Any other key has the form 1,
 //! or 2 if its last generation has ended. Then follow its generations, each with the create revision, the version of
-//! the first revision, the number of revisions, and the revisions. A revision consists of two numbers.
+//! the first revision, the number of revisions, and the revisions. A revision consists of two numbers and the size of its value.
 
 use bytes::BytesMut;
 use prost::encoding::encode_varint;
@@ -20,8 +20,9 @@ impl Versions {
         let mut put = |number: i64| encode_varint(number as u64, out);
         let (ended, generations) = match self {
             Self::Once { main, .. } if *main > through => return false,
-            Self::Once { main, sub } => {
-                [ONCE as i64, *main, i64::from(*sub)].into_iter().for_each(put);
+            Self::Once { main, sub, size } => {
+                let Slot { main, sub, size } = Slot::of_once(*main, *sub, *size);
+                [ONCE as i64, main, sub.into(), size.into()].into_iter().for_each(put);
                 return true;
             }
             Self::Many { ended, generations } => (*ended, generations),
@@ -39,9 +40,10 @@ impl Versions {
             [generation.create, generation.first_version, revisions.len() as i64]
                 .into_iter()
                 .for_each(&mut put);
-            for Slot { main, sub } in revisions {
+            for Slot { main, sub, size } in revisions {
                 put(*main);
                 put(i64::from(*sub));
+                put(i64::from(*size));
             }
         }
         true
@@ -52,8 +54,8 @@ impl Versions {
         let rest = &mut bytes;
         let form = take_varint(rest).ok()?;
         if form == ONCE {
-            let Slot { main, sub } = slot(rest)?;
-            return rest.is_empty().then_some(Self::Once { main, sub });
+            let slot = slot(rest)?;
+            return Self::once(slot, slot.main, 1).filter(|_| rest.is_empty());
         }
         let mut older = Vec::new();
         while !rest.is_empty() {
@@ -75,5 +77,7 @@ fn number(rest: &mut &[u8]) -> Option<i64> {
 }
 
 fn slot(rest: &mut &[u8]) -> Option<Slot> {
-    Some(Slot { main: number(rest)?, sub: u32::try_from(take_varint(rest).ok()?).ok()? })
+    let main = number(rest)?;
+    let mut small = || u32::try_from(take_varint(rest).ok()?).ok();
+    Some(Slot { main, sub: small()?, size: small()? })
 }

@@ -36,7 +36,7 @@ pub(in crate::core::raft) fn write(
 ) -> Result<RawSnapshot, MachineError> {
     // Small changes take more space in the file. The check is therefore repeated while it grows.
     snapshots.check_room(pin.bytes)?;
-    let saved = small_state(pin)?;
+    let (saved, small) = small_state(pin)?;
     let applied =
         pin.applied.as_ref().map(types::stored_log_id).ok_or_else(|| invalid("nothing was applied yet"))?;
     let origin = etcd::Origin {
@@ -47,7 +47,7 @@ pub(in crate::core::raft) fn write(
     };
     let head = snapshot::head(&saved, pin.revision, pin.bytes);
     let mut writer = etcd::Writer::new(snapshots.unnamed()?, &head, origin).map_err(unwritten)?;
-    for item in snapshot::SmallItems::new(saved) {
+    for item in small {
         writer.add(item).map_err(unwritten)?;
     }
     let mut history = HistoryReader::default();
@@ -76,10 +76,10 @@ pub(in crate::core::raft) fn write(
     Ok(RawSnapshot::new(file, length))
 }
 
-fn small_state(pin: &Pin) -> Result<SavedState, SnapshotError> {
+fn small_state(pin: &Pin) -> Result<(SavedState, snapshot::SmallItems), SnapshotError> {
     let mut saved = SavedStateReader::default();
     for (key, value) in pin.small().iter().filter(|(key, _)| key.first() == Some(&SMALL)) {
         saved.read(key, value).map_err(damaged)?;
     }
-    saved.finish().map_err(damaged)
+    snapshot::SmallItems::of_reader(saved).map_err(damaged)
 }

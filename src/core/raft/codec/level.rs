@@ -9,7 +9,8 @@ use crate::core::mvcc::check;
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::Command;
 use crate::core::mvcc::lease::LeaseCommand;
-use crate::core::mvcc::restore::RestoreCommand;
+use crate::core::mvcc::prefix_limits::{LIMITS_LEVEL, Limit};
+use crate::core::mvcc::restore::{RestoreCommand, RestoreItem};
 use crate::core::mvcc::timeline::TIMELINE_LEVEL;
 
 /// Returns the lowest level whose members can apply `command`.
@@ -29,6 +30,8 @@ pub(crate) fn of(command: &Command) -> Level {
         ) => Level::FIRST,
         Command::Cluster(command) => of_cluster(command),
         Command::Auth(command) => of_auth(command),
+        Command::Limit(_) => LIMITS_LEVEL,
+        Command::Restore(RestoreCommand::Piece { items, .. }) if items.iter().any(is_limit) => LIMITS_LEVEL,
         Command::Restore(
             RestoreCommand::Begin { .. }
             | RestoreCommand::Piece { .. }
@@ -38,6 +41,10 @@ pub(crate) fn of(command: &Command) -> Level {
             | RestoreCommand::Open { .. },
         ) => Level::RESTORE,
     }
+}
+
+fn is_limit(item: &RestoreItem) -> bool {
+    matches!(item, RestoreItem::Role(name, permissions) if Limit::from_role(name, permissions).is_some())
 }
 
 /// Members of the first level take `RaiseLevel` for an ordinary event.

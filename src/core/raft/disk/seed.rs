@@ -186,10 +186,15 @@ impl Build {
     }
 
     fn restore(&mut self, command: RestoreCommand) -> Result<(), SeedError> {
-        let replies = self.apply(batch_of(Command::Restore(command), self.compresses))?;
+        let command = Command::Restore(command);
+        if codec::level_of(&command) > self.machine.level().max(Level::RESTORE) {
+            let why = "the backup has limits of prefixes, which a founder cannot read; run this version on all of them";
+            return Err(SeedError::Content(why.into()));
+        }
+        let replies = self.apply(batch_of(command, self.compresses))?;
         replies.into_iter().try_for_each(|reply| reply.map(drop)).map_err(|rejection| match rejection {
             Rejection::Refused(refusal) => SeedError::Refused(refusal),
-            other @ Rejection::Unanswered => {
+            other @ (Rejection::OverLimit(_) | Rejection::Invalid(_) | Rejection::Unanswered) => {
                 SeedError::Content(crate::core::error::Error::from(other).to_string())
             }
         })

@@ -350,6 +350,7 @@ mod tests {
                 at,
                 &[Request::anonymous(Command::Lease(command))],
                 &[],
+                &crate::core::mvcc::Frames::default(),
             );
             assert!(applied.replies.iter().all(Result::is_ok), "{:?}", applied.replies);
         }
@@ -515,7 +516,13 @@ mod tests {
             Request::anonymous(Command::Put(Put { key, lease: 1, ..Put::default() }))
         };
         let requests: Vec<_> = (0..limits::EXPIRE_KEYS).map(put).collect();
-        world.state.apply_entry(&Memory::default(), LogPosition { term: 1, index: 99 }, &requests, &[]);
+        world.state.apply_entry(
+            &Memory::default(),
+            LogPosition { term: 1, index: 99 },
+            &requests,
+            &[],
+            &crate::core::mvcc::Frames::default(),
+        );
         assert_eq!(world.due(2_000), [1]);
         assert_eq!(world.due(2_000), [2]);
     }

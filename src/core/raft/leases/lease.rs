@@ -10,10 +10,13 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::core::audit::{Action, Subject};
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::limits;
+use crate::core::mvcc::State;
 use crate::core::mvcc::command::{Command, Lifetime, Outcome, Refusal, Request};
+use crate::core::mvcc::lease::Granted;
 use crate::core::mvcc::lease::{LeaseCommand, MAX_TTL};
 use crate::core::raft::adapters::state_machine::wait_applied;
 use crate::core::raft::handle::{Consensus, full_or_closed};
@@ -167,10 +170,40 @@ impl Consensus {
 
     /// Proposes a decision of the keeper.
     pub(crate) async fn commit_leases(&self, command: LeaseCommand) -> Result<(), Error> {
-        let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
+        let (deadline, expiring) =
+            (Instant::now() + limits::REQUEST_TIMEOUT, self.audited_expiries(&command));
         let request = Request::anonymous(Command::Lease(command));
-        self.propose_until(request, deadline).await?.reply.map(drop).map_err(Error::from)
+        let reply = self.propose_until(request, deadline).await.and_then(|applied| Ok(applied.reply?));
+        if let Some(audit) = self.inner.audit.get() {
+            let failure = reply.as_ref().err().map(ToString::to_string);
+            let result = failure.as_deref().map_or(Ok(reply.as_ref().ok().map(|reply| reply.revision)), Err);
+            for (lease, subject) in expiring {
+                // The command of a deposed leader ends no lease.
+                let has_ended = || !self.machine().with_state(|state| exists(state, lease));
+                if reply.as_ref().map_or_else(Error::is_outcome_unknown, |_| has_ended()) {
+                    audit.log(Action { user: "", address: "", method: "LeaseExpire", result }, &subject);
+                }
+            }
+        }
+        reply.map(drop)
     }
+
+    /// Returns the leases that a command ends, each with its keys, if there is an audit log.
+    fn audited_expiries(&self, command: &LeaseCommand) -> Vec<((i64, Granted), Subject)> {
+        let (Some(audit), LeaseCommand::Expire { leases, .. }) = (self.inner.audit.get(), command) else {
+            return Vec::new();
+        };
+        let describe = |state: &State, lease: (i64, Granted)| {
+            let mut subject = Subject::of_lease(lease.0);
+            audit.add_lease_keys(&mut subject, state, lease.0);
+            exists(state, lease).then_some((lease, subject))
+        };
+        self.machine().with_state(|state| leases.iter().filter_map(|lease| describe(state, *lease)).collect())
+    }
+}
+
+fn exists(state: &State, (id, granted): (i64, Granted)) -> bool {
+    state.leases().get(id).is_some_and(|lease| lease.granted == granted)
 }
 
 /// Shortest time to live that is granted, in seconds. It must outlast an election: a client cannot renew its

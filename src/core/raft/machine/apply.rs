@@ -172,7 +172,7 @@ impl Machine {
         let (compacted, area) = (state.compacted(), state.area());
         let at = LogPosition { term: id.leader_id.term, index: id.index };
         let (granted, leases) = (state.leases().newest(), state.leases().len());
-        let mut applied = state.apply_with_frames(&self.history, at, requests, treatments, frames);
+        let mut applied = state.apply_entry(&self.history, at, requests, treatments, frames);
         if applied.is_unreadable() {
             self.mark_damaged();
             return Err(MachineError::Unreadable);
@@ -206,6 +206,11 @@ impl Machine {
         drop(state);
         if let Some(metrics) = self.metrics() {
             operations::count(&metrics.store, requests, &applied.replies, leases, left);
+            let refused =
+                applied.replies.iter().filter(|reply| matches!(reply, Err(Rejection::OverLimit(_))));
+            refused.for_each(|_| {
+                metrics.sharing.limit_refusals.inc();
+            });
         }
         self.publish(if is_replaced {
             Published::Jumped(revision)

@@ -19,7 +19,10 @@ pub(in crate::core::raft) fn kind(command: &Command) -> Option<RequestKind> {
         Command::Lease(LeaseCommand::Revoke { .. } | LeaseCommand::Expire { .. }) => RequestKind::LeaseRevoke,
         Command::Lease(LeaseCommand::Checkpoint { .. }) => RequestKind::LeaseCheckpoint,
         Command::Cluster(ClusterCommand::Alarm(_)) => RequestKind::Alarm,
-        Command::Cluster(_) | Command::Restore(_) | Command::Auth(AuthCommand::Authenticate { .. }) => {
+        Command::Cluster(_)
+        | Command::Restore(_)
+        | Command::Limit(_)
+        | Command::Auth(AuthCommand::Authenticate { .. }) => {
             return None;
         }
         Command::Auth(AuthCommand::Enable) => RequestKind::AuthEnable,
@@ -91,6 +94,7 @@ impl Operations {
             | Command::Lease(_)
             | Command::Cluster(_)
             | Command::Auth(_)
+            | Command::Limit(_)
             | Command::Restore(_) => {}
         }
     }

@@ -226,6 +226,8 @@ pub(crate) fn proposed_to_wire(proposed: Proposed) -> peer::Reply {
             let (revision, outcome) = match reply {
                 Ok(reply) => (reply.revision, Wire::Done(outcome_to_wire(reply.outcome))),
                 Err(Rejection::Refused(refusal)) => (0, Wire::Refused(refusal as u32)),
+                Err(Rejection::OverLimit(why)) => (0, Wire::OverLimit(why)),
+                Err(Rejection::Invalid(why)) => (0, Wire::Invalid(why)),
                 Err(unanswered @ Rejection::Unanswered) => return proposed_to_wire(Err(unanswered.into())),
             };
             let times = times_to_wire(times);
@@ -265,6 +267,8 @@ pub(crate) fn proposed_from_wire(reply: peer::Reply) -> Result<Option<Applied>, 
             let refusal = Refusal::from_number(number).ok_or_else(|| lost("it is an unknown refusal"))?;
             Ok(Some(applied(Err(refusal.into()))))
         }
+        Wire::OverLimit(why) => Ok(Some(applied(Err(Rejection::OverLimit(why))))),
+        Wire::Invalid(why) => Ok(Some(applied(Err(Rejection::Invalid(why))))),
         Wire::NotProposed(text) if text == Error::TooManyRequests.to_string() => Err(Error::TooManyRequests),
         Wire::NotProposed(_) => Ok(None),
         Wire::Unknown(text) => Err(Error::OutcomeUnknown(text)),

@@ -12,6 +12,7 @@ use crate::core::mvcc::command::{Command, Outcome, Refusal, Request};
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::machine::quota_alarm;
 use crate::core::raft::space::headroom::Reservation;
+use crate::core::raft::store::Store;
 
 impl Consensus {
     /// Refuses a command that an alarm forbids, or for which this member has no room. A command that passes
@@ -157,9 +158,21 @@ impl Consensus {
         let was_full = self.inner.machine.is_full();
         match self.set_alarm(command).await {
             Ok(_) if was_full => {}
-            Ok(_) => drop(self.tell(&text)),
+            Ok(_) => self.tell_no_space(text),
             Err(error) => tracing::debug!(%error, "the alarm was not raised; the next write raises it"),
         }
+    }
+
+    /// Logs an event about a new NOSPACE alarm, and names the largest prefixes in it.
+    pub(crate) fn tell_no_space(&self, text: String) {
+        let consensus = self.clone();
+        self.spawn(async move {
+            let largest = <dyn Store>::largest_prefixes(&consensus, consensus.machine().own_share()).await;
+            if !largest.is_empty() {
+                tracing::warn!("the alarm NOSPACE is raised{largest}");
+            }
+            drop(consensus.tell(&(text + &largest)));
+        });
     }
 
     /// Raises or disarms an alarm. Returns it, unless there was none to disarm.

@@ -4,7 +4,9 @@ use crate::config::{Traces, duration};
 use crate::core::limits;
 use crate::core::settings::draft::Draft;
 use crate::core::settings::setting::Setting;
-use crate::core::settings::values::{boolean, bytes, choice, log_filter, number, put, some, time_or_never};
+use crate::core::settings::values::{
+    boolean, bytes, choice, list, log_filter, number, path, put, some, time_or_never,
+};
 
 const TRACING: &str = "use --enable-distributed-tracing and the flags --distributed-tracing-…";
 
@@ -58,6 +60,10 @@ pub(super) const REPORTS: &[Setting] = &[
         .help("Time for applying a request from which on the log names it, as etcd's does")
         .by_default("never")
         .in_etcd("warning-apply-duration", "100ms"),
+    Setting::new("audit-log", "FILE|stdout", |d, text| some(&mut d.config.audit_log, path(text)))
+        .help("Write a line of JSON for each write, login, denial and administrative call that this member gets. The file may be rotated at any time"),
+    Setting::new("audit-prefixes", "LIST", audit_prefixes)
+        .help("With --audit-log: log calls on keys only if a key has one of these prefixes, separated by commas"),
     Setting::new("trace-collector", "HOST:PORT", trace_collector)
         .help("OpenTelemetry collector that gets traces of calls, by OTLP over gRPC without TLS")
         .not_in_etcd(TRACING),
@@ -75,6 +81,13 @@ fn concurrent_streams(draft: &mut Draft, text: &str) -> Result<(), String> {
 fn memory_budget(text: &str) -> Result<usize, String> {
     let (size, least) = (bytes(text)?, limits::MEMORY_BUDGET_MIN_BYTES);
     if size < least { Err(format!("too small; use at least {}MiB", least >> 20)) } else { Ok(size) }
+}
+
+fn audit_prefixes(draft: &mut Draft, text: &str) -> Result<(), String> {
+    if draft.config.audit_log.is_none() {
+        draft.warnings.push("audit-prefixes has no effect without audit-log".into());
+    }
+    put(&mut draft.config.audit_prefixes, Ok(list(text)))
 }
 
 fn trace_collector(draft: &mut Draft, text: &str) -> Result<(), String> {

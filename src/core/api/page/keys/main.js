@@ -50,6 +50,9 @@ async function attempt(action) {
 
 function showLogin(reason) {
   token = null;
+  // The next user may see other keys.
+  byId("usage").removeAttribute("open");
+  byId("usage").lastElementChild.replaceChildren();
   watching.abort();
   byId("keys").hidden = byId("entry").hidden = true;
   byId("login").hidden = false;
@@ -207,5 +210,6 @@ byId("tree").addEventListener("click", (event) => {
   focusItem(item);
   attempt(() => activate(item));
 });
+followFolder(byId("usage"), "");
 attempt(start);
 keepChecking();

@@ -44,7 +44,13 @@ fn a_piece_is_the_same_however_its_bytes_arrive() {
         |revision| Change { revision, key: "k".into(), value: vec![7; 200].into(), ..Change::default() };
     let (changes, items) = ([11, 12, 12, 13].map(change), vec![role(2), role(0)]);
     let users = Some(Users { enabled: true, revision: 9, items: items.clone() });
-    let rest = Rest { is_whole: true, granted: vec![Lease { id: 5, ttl: 60 }], ended: vec![-1, 300], users };
+    let rest = Rest {
+        is_whole: true,
+        granted: vec![Lease { id: 5, ttl: 60 }],
+        ended: vec![-1, 300],
+        users,
+        limits: None,
+    };
     let named = vec![Lease { id: 6, ttl: 1 }];
     let head =
         Piece { name: name.to_string(), content: 8, before: Some(0), after: Some(2), ..Piece::default() };

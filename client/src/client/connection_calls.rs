@@ -1,0 +1,66 @@
+//! Calls by the path of their method, for messages that the generated clients do not know.
+
+use std::time::Duration;
+
+use prost::Message;
+use tonic::Status;
+
+use super::{Connection, attempt, timed};
+use crate::client::failure::Kind;
+use crate::client::{Remote, wire};
+use crate::error::Error;
+use crate::limits;
+
+impl Connection {
+    /// Makes one attempt.
+    pub(super) async fn call_within<Q, A>(
+        self,
+        path: &'static str,
+        kind: Kind,
+        request: Q,
+        limit: Duration,
+    ) -> Result<A, Error>
+    where
+        Q: Message + 'static,
+        A: Message + Default + 'static,
+    {
+        let mut grpc =
+            tonic::client::Grpc::new(self.channel).max_decoding_message_size(limits::CALLER_ANSWER_BYTES);
+        let call = async {
+            grpc.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
+            let path = http::uri::PathAndQuery::from_static(path);
+            grpc.unary(timed(request, limit), path, tonic_prost::ProstCodec::default()).await
+        };
+        attempt(kind, limit, &self.endpoint, call).await
+    }
+
+    /// Calls a method that only reads.
+    pub(crate) async fn read_by_path<Q, A>(&self, path: &'static str, request: Q) -> Result<A, Error>
+    where
+        Q: Message + Clone + 'static,
+        A: Message + Default + 'static,
+    {
+        self.with_token(self.timeout, |on, limit| on.call_within(path, Kind::Read, request.clone(), limit))
+            .await
+    }
+}
+
+impl Remote {
+    pub(crate) async fn call_by_path<Q, A>(
+        &self,
+        path: &'static str,
+        writes: bool,
+        request: Q,
+    ) -> Result<A, Error>
+    where
+        Q: Message + Clone + 'static,
+        A: Message + Default + 'static,
+    {
+        let kind = if writes { Kind::Write } else { Kind::Read };
+        let call = |on: Connection, limit| {
+            let answer = on.call_within(path, kind, request.clone(), limit);
+            async move { Ok(wire::answer(None, answer.await?)) }
+        };
+        Ok(self.run(kind, call).await?.value)
+    }
+}

@@ -1,0 +1,101 @@
+//! Lines of the audit log about the calls of the embedded client. They have no user, and the address `embedded`.
+
+use super::local::Local;
+use crate::core::audit::{Action, Audit, Subject};
+use crate::core::error::Error;
+use crate::core::mvcc::auth::AuthCommand;
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::{Command, Reply};
+use crate::core::mvcc::lease::LeaseCommand;
+
+/// The line about a call. It is logged when it is dropped, so also if the caller gives up.
+pub(super) struct AuditLine<'a> {
+    audit: &'a Audit,
+    method: &'static str,
+    command: Option<Command>,
+    subject: Subject,
+    result: Result<Option<i64>, String>,
+}
+
+impl Local {
+    fn line(&self, method: &'static str) -> Option<Box<AuditLine<'_>>> {
+        let (audit, result) = (self.audit.as_ref()?, Err(crate::core::audit::GIVEN_UP.into()));
+        Some(Box::new(AuditLine { audit, method, command: None, subject: Subject::default(), result }))
+    }
+
+    /// Begins the line about a command, if there is an audit log.
+    pub(super) fn audit_line(&self, command: &Command) -> Option<Box<AuditLine<'_>>> {
+        let mut line = self.line(method(command))?;
+        (line.subject, line.command) = (Subject::of(command), Some(command.clone()));
+        if let Command::Lease(LeaseCommand::Revoke { id }) = command {
+            let AuditLine { audit, subject, .. } = &mut *line;
+            self.store.look(&mut |state| audit.add_lease_keys(subject, state, *id));
+        }
+        Some(line)
+    }
+
+    /// Makes an administrative call, and logs it.
+    pub(super) async fn audited<T>(
+        &self,
+        method: &'static str,
+        call: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let line = self.line(method);
+        let result = call.await;
+        if let Some(mut line) = line {
+            line.result = result.as_ref().map(|_| None).map_err(ToString::to_string);
+        }
+        result
+    }
+}
+
+impl AuditLine<'_> {
+    /// Ends the line about a command with its reply and term, and returns these.
+    pub(super) fn written(
+        line: &mut Option<Box<Self>>,
+        result: Result<(Reply, u64), Error>,
+    ) -> Result<(Reply, u64), Error> {
+        if let Some(mut line) = line.take() {
+            if let (Some(command), Ok((reply, _))) = (line.command.take(), &result) {
+                line.subject.complete(&command, &reply.outcome);
+            }
+            line.result = result.as_ref().map(|(reply, _)| Some(reply.revision)).map_err(ToString::to_string);
+        }
+        result
+    }
+}
+
+impl Drop for AuditLine<'_> {
+    fn drop(&mut self) {
+        let result = self.result.as_ref().copied().map_err(String::as_str);
+        self.audit.log(Action { user: "", address: "embedded", method: self.method, result }, &self.subject);
+    }
+}
+
+/// Returns the name of the remote method that proposes a command.
+fn method(command: &Command) -> &'static str {
+    match command {
+        Command::Put(_) => "Put",
+        Command::DeleteRange(_) => "DeleteRange",
+        Command::Txn(_) => "Txn",
+        Command::Compact(_) => "Compact",
+        Command::Lease(LeaseCommand::Grant { .. }) => "LeaseGrant",
+        Command::Lease(_) => "LeaseRevoke",
+        Command::Cluster(ClusterCommand::Alarm(_)) => "Alarm",
+        Command::Cluster(_) => "Resize",
+        Command::Restore(_) => "Restore",
+        Command::Limit(_) => "SetLimit",
+        Command::Auth(AuthCommand::Enable) => "AuthEnable",
+        Command::Auth(AuthCommand::Disable) => "AuthDisable",
+        Command::Auth(AuthCommand::Authenticate { .. }) => "Authenticate",
+        Command::Auth(AuthCommand::UserAdd { .. }) => "UserAdd",
+        Command::Auth(AuthCommand::UserDelete { .. }) => "UserDelete",
+        Command::Auth(AuthCommand::UserChangePassword { .. }) => "UserChangePassword",
+        Command::Auth(AuthCommand::UserGrantRole { .. }) => "UserGrantRole",
+        Command::Auth(AuthCommand::UserRevokeRole { .. }) => "UserRevokeRole",
+        Command::Auth(AuthCommand::RoleAdd { .. }) => "RoleAdd",
+        Command::Auth(AuthCommand::RoleDelete { .. }) => "RoleDelete",
+        Command::Auth(AuthCommand::RoleGrantPermission { .. }) => "RoleGrantPermission",
+        Command::Auth(AuthCommand::RoleRevokePermission { .. }) => "RoleRevokePermission",
+    }
+}

@@ -1,0 +1,157 @@
+//! The way of lines to their sink. A full or blocked sink loses lines, and delays no caller.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::{Action, Subject};
+use crate::core::env::{Clock, Work};
+use crate::core::limits;
+
+/// The lines that wait.
+#[derive(Debug)]
+pub(super) struct Queue {
+    pub(super) clock: Arc<dyn Clock>,
+    waiting: Mutex<Waiting>,
+    changed: Notify,
+    all_lost: Counter,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    lines: Vec<u8>,
+    /// Number of lines that were lost since the last note about it in the sink.
+    lost: u64,
+    warned: Option<Instant>,
+    is_closed: bool,
+}
+
+impl Queue {
+    pub(super) fn new(clock: Arc<dyn Clock>, all_lost: Counter) -> Self {
+        Self { clock, waiting: Mutex::default(), changed: Notify::new(), all_lost }
+    }
+
+    pub(super) fn push(&self, line: &[u8]) {
+        let mut waiting = self.waiting.lock();
+        if waiting.is_closed || waiting.lines.len() + line.len() > limits::AUDIT_QUEUE_BYTES {
+            drop(waiting);
+            return self.lose(1, &"the sink is too slow");
+        }
+        let was_empty = waiting.lines.is_empty();
+        waiting.lines.extend_from_slice(line);
+        drop(waiting);
+        if was_empty {
+            self.changed.notify_one();
+        }
+    }
+
+    fn lose(&self, lines: u64, reason: &dyn std::fmt::Display) {
+        self.all_lost.inc_by(lines);
+        let mut waiting = self.waiting.lock();
+        waiting.lost += lines;
+        if waiting.warned.is_none_or(|at| at.elapsed() >= limits::AUDIT_WARNING_INTERVAL) {
+            waiting.warned = Some(Instant::now());
+            let lost = waiting.lost;
+            drop(waiting);
+            tracing::warn!(lost, %reason, "lines of the audit log are being lost; check its file or its reader");
+        }
+    }
+
+    pub(super) fn close(&self) {
+        self.waiting.lock().is_closed = true;
+        self.changed.notify_one();
+    }
+}
+
+/// Writes the lines of a queue.
+pub(super) struct Writer {
+    queue: Arc<Queue>,
+    sink: Box<dyn Write + Send>,
+    /// The rest of a line of which the sink has taken only the start. It comes first, so that every line stays valid.
+    rest: Vec<u8>,
+}
+
+impl Writer {
+    pub(super) fn new(queue: Arc<Queue>, sink: Box<dyn Write + Send>) -> Self {
+        Self { queue, sink, rest: Vec::new() }
+    }
+
+    /// Writes whole lines. After an error, returns how many are lost.
+    fn write(&mut self, lines: &[u8]) -> Result<(), (u64, io::Error)> {
+        let count = |lines: &[u8]| lines.split_inclusive(|byte| *byte == b'\n').count() as u64;
+        let rest = std::mem::take(&mut self.rest);
+        if let Err((written, error)) = write_all(&mut self.sink, &rest) {
+            self.rest = rest.split_at(written).1.to_vec();
+            return Err((count(lines), error));
+        }
+        write_all(&mut self.sink, lines).map_err(|(written, error)| {
+            let (done, left) = lines.split_at(written);
+            if done.last().is_some_and(|last| *last != b'\n') {
+                self.rest = left.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default().to_vec();
+            }
+            (count(left.split_at(self.rest.len()).1), error)
+        })
+    }
+
+    /// Says in the sink, and in the member's log, how many lines were lost.
+    fn note_loss(&mut self, lost: u64) {
+        let action = Action { user: "", address: "", method: "LinesLost", result: Ok(None) };
+        let line = super::line(&*self.queue.clock, action, &Subject::default().with("lines", lost));
+        if !matches!(self.write(&line), Err((1, _))) {
+            self.queue.waiting.lock().lost -= lost;
+            tracing::warn!(lost, "the audit log is written again, and lacks some lines");
+        }
+    }
+}
+
+/// Like [`Write::write_all`]. An error comes with the number of bytes that were written.
+fn write_all(sink: &mut dyn Write, bytes: &[u8]) -> Result<(), (usize, io::Error)> {
+    let mut written = 0;
+    while let Some(left) = bytes.get(written..).filter(|left| !left.is_empty()) {
+        match sink.write(left) {
+            Ok(0) => return Err((written, io::ErrorKind::WriteZero.into())),
+            Ok(count) => written += count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err((written, error)),
+        }
+    }
+    Ok(())
+}
+
+impl Work for Writer {
+    fn wait(&mut self) -> BoxFuture<'_, bool> {
+        let queue = &self.queue;
+        Box::pin(async move {
+            loop {
+                let (has_lines, is_closed) = {
+                    let waiting = queue.waiting.lock();
+                    (!waiting.lines.is_empty(), waiting.is_closed)
+                };
+                if has_lines || is_closed {
+                    return has_lines;
+                }
+                queue.changed.notified().await;
+            }
+        })
+    }
+
+    fn step(&mut self) {
+        let lines = std::mem::take(&mut self.queue.waiting.lock().lines);
+        match self.write(&lines) {
+            Ok(()) => {
+                let lost = self.queue.waiting.lock().lost;
+                if lost > 0 {
+                    self.note_loss(lost);
+                }
+            }
+            Err((lost, error)) => self.queue.lose(lost, &error),
+        }
+        // A sink has no buffer, so no line is lost by this.
+        let _ = self.sink.flush();
+    }
+}

@@ -1,0 +1,63 @@
+//! The users that have connections. All connections of one share its turns and its memory.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+
+/// Number of accounts of memory that a connection or a user has.
+pub(super) const ACCOUNTS: usize = 5;
+
+/// A user, or the name in a certificate.
+#[derive(Debug)]
+pub(crate) struct User {
+    pub(crate) name: String,
+    /// Its number in the fair queues.
+    pub(super) id: u64,
+    /// The memory of all its connections in each account, in bytes.
+    pub(super) held: [AtomicUsize; ACCOUNTS],
+    /// Number of all users.
+    count: Arc<AtomicUsize>,
+}
+
+impl User {
+    /// Whether no other user has a connection.
+    pub(super) fn is_alone(&self) -> bool {
+        self.count.load(SeqCst) == 1
+    }
+}
+
+impl Drop for User {
+    fn drop(&mut self) {
+        self.count.fetch_sub(1, SeqCst);
+    }
+}
+
+/// The users by their names.
+#[derive(Debug, Default)]
+pub(super) struct Users {
+    known: Mutex<BTreeMap<String, Weak<User>>>,
+    count: Arc<AtomicUsize>,
+}
+
+impl Users {
+    /// Returns the user of this name. A new one gets the number that `id` returns.
+    pub(super) fn named(&self, name: &str, id: impl FnOnce() -> u64) -> Arc<User> {
+        let mut known = self.known.lock();
+        if let Some(user) = known.get(name).and_then(Weak::upgrade) {
+            return user;
+        }
+        if known.len() > 2 * self.count.fetch_add(1, SeqCst) + 64 {
+            known.retain(|_, user| user.strong_count() > 0);
+        }
+        let user = Arc::new(User {
+            name: name.into(),
+            id: id(),
+            held: Default::default(),
+            count: self.count.clone(),
+        });
+        known.insert(name.into(), Arc::downgrade(&user));
+        user
+    }
+}

@@ -1,0 +1,85 @@
+//! Where a member stands among its peers, by its configuration.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use crate::config::{Cluster, MemberConfig, reachable};
+use crate::core::discovery::{AddressBook, Directory, PeerChannels};
+use crate::core::env::Env;
+use crate::core::error::Error;
+use crate::core::identity::Ordinal;
+use crate::core::membership::Own;
+use crate::core::transport::tls::Connector;
+
+/// The position of this node among its peers, and its connections to them.
+pub(super) struct Neighbourhood {
+    pub(super) ordinal: Ordinal,
+    pub(super) own: Own,
+    pub(super) expected: u16,
+    /// Ordinals of the peers in this process's configuration.
+    pub(super) named: BTreeSet<Ordinal>,
+    pub(super) channels: Option<PeerChannels>,
+}
+
+/// Returns the position of a member that does not start from an initial cluster.
+pub(super) fn place(
+    config: &MemberConfig,
+    env: &Env,
+    tls: Option<Connector>,
+    client: SocketAddr,
+) -> Result<Neighbourhood, Error> {
+    let client_urls = config.client_urls(client);
+    let directory = match &config.cluster {
+        Cluster::Single => {
+            let own = Own {
+                ordinal: 0,
+                name: config.name.clone(),
+                member_name: config.name.clone(),
+                peer_address: reachable(config.listen_peer),
+                client_urls,
+                ..Own::default()
+            };
+            return Ok(Neighbourhood {
+                ordinal: 0,
+                own,
+                expected: 1,
+                named: BTreeSet::new(),
+                channels: None,
+            });
+        }
+        Cluster::Initial(_) => {
+            return Err(Error::Start("the place in an initial cluster is determined elsewhere".into()));
+        }
+        Cluster::StatefulSet { pod, .. } => Directory::Pods(pod.clone()),
+        Cluster::Fixed { ordinal, peers } => {
+            Directory::fixed(*ordinal, peers).map_err(|error| Error::Start(error.to_string()))?
+        }
+    };
+    let expected = match &config.cluster {
+        Cluster::StatefulSet { expected, .. } => *expected,
+        Cluster::Fixed { peers, .. } => peers.len() as u16,
+        Cluster::Single | Cluster::Initial(_) => 1,
+    };
+    let peer = directory.own();
+    let reachable_at = match &config.cluster {
+        Cluster::StatefulSet { pod, .. } => pod.pod_ip.map(|ip| SocketAddr::new(ip, peer.port)),
+        _ => None,
+    };
+    let own = Own {
+        ordinal: peer.ordinal,
+        name: directory.name_of(&peer),
+        member_name: config.name.clone(),
+        peer_address: peer.to_string(),
+        client_urls,
+        reachable_at,
+        token: String::new(),
+    };
+    let channels = PeerChannels::new(AddressBook::over(env, directory, tls));
+    Ok(Neighbourhood {
+        ordinal: peer.ordinal,
+        own,
+        expected,
+        named: BTreeSet::new(),
+        channels: Some(channels),
+    })
+}

@@ -1,0 +1,185 @@
+//! `du`, `top --by`, `limit` and `history`.
+
+use serde_json::{Value, json};
+
+use super::changes::{Folder, write};
+use super::*;
+
+impl Member {
+    /// Runs a command of words without spaces.
+    pub(super) fn line(&self, line: &str) -> Output {
+        self.run(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    fn document(&self, line: &str) -> Value {
+        json(&self.line(&format!("{line} --json")))
+    }
+
+    /// Enables authentication with `root:pw`, and `ann:s3cret`, who may use `/ann/`.
+    pub(super) fn add_ann(&self) {
+        for line in [
+            "user add root:pw",
+            "user grant-role root root",
+            "user add ann:s3cret",
+            "role add own",
+            "role grant-permission own readwrite /ann/ --prefix",
+            "user grant-role ann own",
+            "auth enable",
+        ] {
+            self.must(line);
+        }
+    }
+}
+
+#[test]
+fn du_tells_history_from_live_data_and_shows_a_user_only_its_keys() {
+    let member = Member::start(&["--memory", "--bcrypt-cost", "4"]);
+    for line in ["put /ann/a 1234", "put /bob/a 1234", "put /bob/a 12345678", "put /bob/b 1", "del /bob/b"] {
+        member.must(line);
+    }
+    let bob = json!({ "prefix": "/bob/", "keys": 1, "live_bytes": 14, "history_bytes": 23, "revisions": 4 });
+    let ann = json!({ "prefix": "/ann/", "keys": 1, "live_bytes": 10, "history_bytes": 0, "revisions": 1 });
+    assert_eq!(member.document("du")["rows"], json!([bob, ann]));
+    assert_eq!(member.document("du --keys")["rows"][0]["key"], "/bob/a");
+    assert_eq!(member.document("du --separator o")["rows"][0]["prefix"], "/bo");
+    let table = member.must("du --rows 1");
+    assert!(table.contains("/bob/") && table.contains("(1 more)") && !table.contains("/ann/"), "{table}");
+    member.must(&format!("compact {}", write(&member, "put other 1")));
+    assert_eq!(member.document("du /bob/")["total"]["history_bytes"], 0);
+
+    member.must("limit set /bob/ --keys 5");
+    member.add_ann();
+    let seen = member.document("du --user ann:s3cret");
+    assert_eq!(
+        (&seen["rows"], &seen["total"]["keys"], &seen["limits"]),
+        (&json!([ann]), &json!(1), &json!([]))
+    );
+    assert_eq!(member.document("du --user root:pw")["limits"][0]["prefix"], "/bob/");
+    assert_fails(&member.line("du"), 1, "user name is empty");
+    for line in ["limit list", "limit set /ann/ --keys 9", "limit remove /bob/", "top --by user"] {
+        assert_fails(&member.line(&format!("{line} --user ann:s3cret")), 1, "permission denied");
+    }
+}
+
+#[test]
+fn top_and_the_lines_about_slow_requests_name_the_user() {
+    let member = Member::start(&["--memory", "--bcrypt-cost", "4", "--warning-unary-request-duration", "0"]);
+    member.add_ann();
+    let put = format!("put /ann/jobs/1 {} --user ann:s3cret", "x".repeat(100_000));
+    (0..5).for_each(|_| drop(member.must(&put)));
+    for (by, name) in [("user", "ann"), ("prefix", "/ann/jobs/"), ("client", "127.0.0.1")] {
+        let periods = member.document(&format!("top --by {by} --user root:pw"))["periods"].take();
+        assert_eq!((&periods[0]["seconds"], &periods[1]["seconds"]), (&json!(60), &json!(900)));
+        let first = &periods[1]["rows"][0];
+        assert!(first["name"] == name && first["bytes_in"].as_u64() > Some(500_000), "{periods}");
+    }
+    assert!(member.must("top --by user --user root:pw").contains("Last 15 minutes:"));
+    assert!(!member.process.http("/metrics").body.contains("ann/"));
+    // Only ten lines are logged in a second.
+    until("a slow request of the user", || {
+        member.must(&put);
+        member
+            .process
+            .log()
+            .lines()
+            .any(|line| line.contains("request stats") && line.contains("user=\"ann\""))
+            .then_some(())
+    });
+}
+
+#[test]
+fn a_limit_refuses_growth_of_its_prefix_alone() {
+    let member = Member::start(&["--memory"]);
+    member.must("put /a/1 x");
+    assert!(stderr(&member.line("limit set /a/ --keys 2 --bytes 1KiB")).contains("--compact-near-quota"));
+    member.must("put /a/2 x");
+    assert_fails(&member.line("put /a/3 x"), 1, r#""/a/" may have 2 keys and has 2"#);
+    let body = r#"{"key": "L2EvMw=="}"#;
+    let answer = block_on(harness::web::ask(member.process.client, "POST /v3/kv/put", body));
+    assert_eq!(serde_json::from_str::<Value>(&answer.body).unwrap()["code"], 8, "ResourceExhausted");
+    member.must("put /b/1 x");
+    assert!(!member.must("alarm list").contains("NOSPACE"));
+    let expected = json!([{ "prefix": "/a/", "keys": 2, "bytes": 10, "max_keys": 2, "max_bytes": 1024 }]);
+    assert_eq!(member.document("limit list")["limits"], expected);
+    assert_eq!(member.process.metric("setstone_prefix_limit_refusals_total"), 2.0);
+    until("the metric", || (member.process.metric("setstone_prefix_limit_used_ratio") == 1.0).then_some(()));
+    for nested in ["/", "/a/b/"] {
+        assert_fails(&member.line(&format!("limit set {nested} --keys 1")), 1, "limits do not nest");
+    }
+    assert_eq!(code(&member.line("limit set /c/")), 2);
+    member.must("limit remove /a/");
+    assert_fails(&member.line("limit remove /a/"), 1, "has no limit");
+    member.must("put /a/3 x");
+}
+
+#[test]
+fn limits_survive_restarts_backups_restores_and_seeds() {
+    let folder = Folder::new();
+    let (data, file) = (folder.beside("data"), folder.beside("saved.db"));
+    let flags = ["--data-dir", &data, "--backup-to", &folder.path, "--backup-changes"];
+    let member = Member::start(&flags);
+    folder.reaches(write(&member, "put /a/1 x"));
+    member.must("limit set /a/ --keys 1");
+    folder.reaches(write(&member, "put /a/1 y"));
+    member.must(&format!("snapshot save {file}"));
+    member.stop();
+    let is_limited = |member: &Member| {
+        assert_fails(&member.line("put /a/2 x"), 1, "may have 1 keys and has 1");
+        assert_eq!(member.document("limit list")["limits"].as_array().unwrap().len(), 1);
+        assert_eq!(member.must("role list").trim(), "");
+    };
+    for source in [&file, &folder.path] {
+        is_limited(&Member::start(&["--memory", "--seed", source]));
+        let other = Member::start(&["--memory"]);
+        other.must("limit set /other/ --keys 1");
+        other.must(&format!("snapshot restore {source} --yes"));
+        is_limited(&other);
+    }
+    is_limited(&Member::start(&flags));
+}
+
+#[test]
+fn history_lists_what_compaction_has_kept() {
+    let member = Member::start(&["--memory"]);
+    for value in ["one\ntwo\n", "one\nthree\n"] {
+        assert_eq!(code(&member.run(&["put", "k", value])), 0);
+    }
+    for line in ["put other 1", "del k", "put k new"] {
+        member.must(line);
+    }
+    let changes = |more: &str| {
+        let all = member.document(&format!("history k{more}"))["revisions"].take();
+        all.as_array()
+            .unwrap()
+            .iter()
+            .map(|one| format!("{} {}", one["revision"], one["change"].as_str().unwrap()))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(changes(""), ["2 created", "3 changed", "5 deleted", "6 created"]);
+    assert_eq!(changes(" --last 1"), ["6 created"]);
+    assert!(member.must("history k --diff").contains(" one\n-two\n+three\n"));
+    member.must("compact 4");
+    assert_eq!(changes(""), ["3 changed", "5 deleted", "6 created"]);
+    member.must("compact 6");
+    assert_eq!(changes(""), ["6 created"]);
+    assert_eq!(code(&member.line("history absent")), 3);
+}
+
+#[test]
+fn nospace_names_the_largest_prefixes_but_not_on_the_admin_port() {
+    let member = Member::start(&["--memory", "--quota-backend-bytes", "1MiB"]);
+    for line in ["put /r/second/1 123456789", "put /r/third/1 1234", "put /r/fourth/1 1"] {
+        member.must(line);
+    }
+    let put = format!("put /r/first/1 {}", "x".repeat(100_000));
+    until("NOSPACE", || stderr(&member.line(&put)).contains("space exceeded").then_some(()));
+    let names_three = |text: &str| {
+        ["first", "second", "third", "fourth"].map(|name| text.contains(&format!("/r/{name}/")))
+            == [true, true, true, false]
+    };
+    until("the event", || names_three(&member.must("events")).then_some(()));
+    until("the log", || member.process.log().lines().any(names_three).then_some(()));
+    for path in ["/events", "/status", "/pods"] {
+        assert!(!member.process.http(path).body.contains("/r/"), "{path}");
+    }
+}
