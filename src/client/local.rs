@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::local_audit::AuditLine;
+use super::local_audit::{AuditLine, audited};
 use super::{
     Alarm, Answer, Consistency, EventInfo, Header, LeaseGranted, LeaseLife, MemberChange, MemberInfo, Pages,
     Short, Snapshot, Starting, Status, StoreHash, local_pages,
@@ -106,7 +106,7 @@ impl Local {
     pub(super) async fn propose(&self, command: Command) -> Result<Answer<Outcome>, Error> {
         check_size(&command, self.limits.request_bytes)?;
         self.opened().await;
-        let mut line = self.audit_line(&command);
+        let mut line = AuditLine::of(self.audit.as_ref(), &*self.store, &command);
         let written =
             async { self.store.write(Request::of(Principal::member(), command), None).await?.whole().await };
         let (reply, term) = AuditLine::written(&mut line, written.await)?;
@@ -184,7 +184,11 @@ impl Local {
 
     pub(super) async fn grant(&self, id: i64, ttl: i64) -> Result<Answer<LeaseGranted>, Error> {
         self.opened().await;
-        let mut line = self.audit_line(&Command::Lease(LeaseCommand::Grant { id, ttl }));
+        let mut line = AuditLine::of(
+            self.audit.as_ref(),
+            &*self.store,
+            &Command::Lease(LeaseCommand::Grant { id, ttl }),
+        );
         let (reply, term) =
             AuditLine::written(&mut line, self.store.grant(Principal::member(), id, ttl).await)?;
         match reply.outcome {
@@ -257,7 +261,7 @@ impl Local {
             MemberChange::Promote(_) => "MemberPromote",
             _ => "MemberRemove",
         };
-        self.audited(method, self.node()?.change_members(change)).await?;
+        audited(self.audit.as_ref(), method, self.node()?.change_members(change)).await?;
         self.members().await
     }
 
@@ -294,13 +298,13 @@ impl Local {
     }
 
     pub(super) async fn defragment(&self) -> Result<Answer<()>, Error> {
-        self.audited("Defragment", self.store.defragment()).await?;
+        audited(self.audit.as_ref(), "Defragment", self.store.defragment()).await?;
         Ok(self.local_answer(()))
     }
 
     pub(super) async fn snapshot(&self) -> Result<Answer<Snapshot>, Error> {
         self.opened().await;
-        let backup = self.audited("Snapshot", self.store.backup()).await?;
+        let backup = audited(self.audit.as_ref(), "Snapshot", self.store.backup()).await?;
         let header = self.header(backup.revision(), self.store.position().term);
         Ok(Answer { header, value: super::local_snapshot::open(backup) })
     }

@@ -1,12 +1,12 @@
 //! Lines of the audit log about the calls of the embedded client. They have no user, and the address `embedded`.
 
-use super::local::Local;
 use crate::core::audit::{Action, Audit, Subject};
 use crate::core::error::Error;
 use crate::core::mvcc::auth::AuthCommand;
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Reply};
 use crate::core::mvcc::lease::LeaseCommand;
+use crate::core::raft::store::Store;
 
 /// The line about a call. It is logged when it is dropped, so also if the caller gives up.
 pub(super) struct AuditLine<'a> {
@@ -17,39 +17,38 @@ pub(super) struct AuditLine<'a> {
     result: Result<Option<i64>, String>,
 }
 
-impl Local {
-    fn line(&self, method: &'static str) -> Option<Box<AuditLine<'_>>> {
-        let (audit, result) = (self.audit.as_ref()?, Err(crate::core::audit::GIVEN_UP.into()));
-        Some(Box::new(AuditLine { audit, method, command: None, subject: Subject::default(), result }))
+/// Makes an administrative call, and logs it.
+pub(super) async fn audited<T>(
+    audit: Option<&Audit>,
+    method: &'static str,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let line = audit.map(|audit| AuditLine::new(audit, method));
+    let result = call.await;
+    if let Some(mut line) = line {
+        line.result = result.as_ref().map(|_| None).map_err(ToString::to_string);
+    }
+    result
+}
+
+impl<'a> AuditLine<'a> {
+    #[allow(clippy::unnecessary_box_returns)] // It keeps the future of a call small.
+    fn new(audit: &'a Audit, method: &'static str) -> Box<Self> {
+        let result = Err(crate::core::audit::GIVEN_UP.into());
+        Box::new(Self { audit, method, command: None, subject: Subject::default(), result })
     }
 
     /// Begins the line about a command, if there is an audit log.
-    pub(super) fn audit_line(&self, command: &Command) -> Option<Box<AuditLine<'_>>> {
-        let mut line = self.line(method(command))?;
+    pub(super) fn of(audit: Option<&'a Audit>, store: &dyn Store, command: &Command) -> Option<Box<Self>> {
+        let mut line = Self::new(audit?, method(command));
         (line.subject, line.command) = (Subject::of(command), Some(command.clone()));
         if let Command::Lease(LeaseCommand::Revoke { id }) = command {
-            let AuditLine { audit, subject, .. } = &mut *line;
-            self.store.look(&mut |state| audit.add_lease_keys(subject, state, *id));
+            let Self { audit, subject, .. } = &mut *line;
+            store.look(&mut |state| audit.add_lease_keys(subject, state, *id));
         }
         Some(line)
     }
 
-    /// Makes an administrative call, and logs it.
-    pub(super) async fn audited<T>(
-        &self,
-        method: &'static str,
-        call: impl Future<Output = Result<T, Error>>,
-    ) -> Result<T, Error> {
-        let line = self.line(method);
-        let result = call.await;
-        if let Some(mut line) = line {
-            line.result = result.as_ref().map(|_| None).map_err(ToString::to_string);
-        }
-        result
-    }
-}
-
-impl AuditLine<'_> {
     /// Ends the line about a command with its reply and term, and returns these.
     pub(super) fn written(
         line: &mut Option<Box<Self>>,

@@ -84,21 +84,14 @@ async fn a_client_that_rewrites_one_key_without_end_stops_no_other_and_is_in_the
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_below_level_4_takes_no_limit_also_not_from_a_backup() {
-    let (members, folder) = (Members::new(1).started().await, tempfile::tempdir().unwrap());
-    let (source, file) = (members.node(0).addresses().client, folder.path().join("limited.db"));
-    cli(source, "limit set a/ --keys 1").await.unwrap();
-    cli(source, &format!("snapshot save {}", file.display())).await.unwrap();
-
+async fn a_cluster_below_level_4_takes_no_limit() {
     let volume = tempfile::tempdir().unwrap();
     first_level_volume(volume.path()).await;
     let config = Config { data: Data::Directory(volume.path().into()), ..Config::in_memory("alone") };
     let builder = Node::builder().config(config).set("level-delay", "1h").set("listen-client", "127.0.0.1:0");
     let old = builder.start().await.unwrap();
     old.ready(Instant::now() + DEADLINE).await.unwrap();
-    for line in ["limit set a/ --keys 1".into(), format!("snapshot restore {} --yes", file.display())] {
-        let refusal = cli(old.addresses().client, &line).await.unwrap_err();
-        assert!(refusal.contains("level"), "{refusal}");
-    }
+    let refusal = cli(old.addresses().client, "limit set a/ --keys 1").await.unwrap_err();
+    assert!(refusal.contains("limits need level 4"), "{refusal}");
     old.shutdown().await;
 }

@@ -109,7 +109,7 @@ pub(crate) mod wire;
 use futures::future::BoxFuture;
 
 pub use crate::mvcc::alarm::{Alarm, AlarmKind};
-pub use crate::mvcc::{EventKind, KeyValue};
+pub use crate::mvcc::{EventKind, KeyValue, prefix_end};
 pub use crate::proto::content;
 pub use crate::transport::tls::{ClientTls, Connector, KeyPair, TlsError};
 pub use auth::{Access, AuthStatus, Permission};
@@ -339,27 +339,6 @@ pub trait Client: Send + Sync {
     fn layer(&self) -> Layer<'_> {
         Layer::Other
     }
-}
-
-/// Returns the `range_end` of the range that holds all keys with a prefix. The range starts at `prefix`.
-///
-/// The result is the first key after them: the last byte that is not `0xff` is incremented, and the bytes
-/// after it are removed. For an empty prefix, or one of `0xff` bytes only, no such key exists. The result is
-/// then `"\0"`, which means "to the end".
-///
-/// ```
-/// # use setstone_client as setstone;
-/// assert_eq!(setstone::client::prefix_end(b"jobs/"), "jobs0");
-/// ```
-pub fn prefix_end(prefix: &[u8]) -> bytes::Bytes {
-    let mut end = prefix.to_vec();
-    while let Some(last) = end.pop() {
-        if last < u8::MAX {
-            end.push(last + 1);
-            return end.into();
-        }
-    }
-    bytes::Bytes::from_static(b"\0")
 }
 
 /// Returns the range of all keys with a prefix.

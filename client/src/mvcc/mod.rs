@@ -68,6 +68,27 @@ pub fn next_part_pairs(pairs: i64, bytes: usize) -> i64 {
     next.clamp(1, limits::RANGE_PART_PAIRS)
 }
 
+/// Returns the `range_end` of the range that holds all keys with a prefix. The range starts at `prefix`.
+///
+/// The result is the first key after them: the last byte that is not `0xff` is incremented, and the bytes
+/// after it are removed. For an empty prefix, or one of `0xff` bytes only, no such key exists. The result is
+/// then `"\0"`, which means "to the end".
+///
+/// ```
+/// # use setstone_client as setstone;
+/// assert_eq!(setstone::client::prefix_end(b"jobs/"), "jobs0");
+/// ```
+pub fn prefix_end(prefix: &[u8]) -> Bytes {
+    let mut end = prefix.to_vec();
+    while let Some(last) = end.pop() {
+        if last < u8::MAX {
+            end.push(last + 1);
+            return end.into();
+        }
+    }
+    Bytes::from_static(b"\0")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,7 @@
 //! Setstone's own calls about clients that share a cluster: usage, load, and the limits of prefixes.
 
 use bytes::Bytes;
-use setstone_client::client::prefix_end;
+use setstone_client::mvcc::prefix_end;
 
 use super::context::Context;
 use super::permission::{self, Caller};

@@ -4,7 +4,7 @@
 //! scan, which sees the state at the operation's place in its transaction.
 
 use bytes::Bytes;
-use setstone_client::client::prefix_end;
+use setstone_client::mvcc::prefix_end;
 
 use super::command::{Command, Range, Txn, TxnOp};
 use super::entry_run::EntryRun;

@@ -2,7 +2,7 @@
 
 use std::ops::{Bound, RangeBounds};
 
-use setstone_client::client::prefix_end;
+use setstone_client::mvcc::prefix_end;
 
 use super::Revision;
 use super::blocks::Blocks;

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use setstone_client::client::prefix_end;
+use setstone_client::mvcc::prefix_end;
 
 use super::State;
 use super::index::Span;

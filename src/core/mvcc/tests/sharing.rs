@@ -114,7 +114,15 @@ impl Pair {
                 .find(|change| (change.kv.mod_revision, change.sub) == (*revision, *sub));
             (key.len() + change.unwrap().kv.value.len()) as u64
         };
-        let kept = self.model.kept();
+        // A deletion at the compacted revision stays only for watchers, and is no history.
+        let mut kept = self.model.kept();
+        let existing = self
+            .model
+            .range(&Range { revision: self.model.compacted, ..range("\0", "\0") }, self.model.revision);
+        let existing = existing.unwrap().kvs;
+        kept.retain(|(revision, _, key)| {
+            *revision > self.model.compacted || existing.iter().any(|kv| kv.key == key)
+        });
         let recount = |is_counted: &dyn Fn(&[u8]) -> bool| {
             let all = self.model.range(&range("\0", "\0"), self.model.revision).unwrap().kvs;
             let live =

@@ -83,3 +83,19 @@ fn of_auth(command: &AuthCommand) -> Level {
         | AuthCommand::RoleRevokePermission { .. } => Level::FIRST,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::mvcc::prefix_limits::Amount;
+
+    #[test]
+    fn a_piece_needs_the_level_of_limits_only_if_it_has_one() {
+        let limit = Limit { prefix: "a/".into(), most: Amount { keys: 1, bytes: 0 } };
+        let level = |name: &str| {
+            let items = vec![RestoreItem::Role(name.into(), vec![limit.to_permission()])];
+            of(&Command::Restore(RestoreCommand::Piece { id: 1, number: 0, items }))
+        };
+        assert_eq!([level(""), level("reader")], [LIMITS_LEVEL, Level::RESTORE]);
+    }
+}
