@@ -37,6 +37,8 @@ type access struct {
 	Authority string
 	// Empty without authentication.
 	User, Password string
+	// Takes the place of the password, so that many connections need only one login.
+	Token string
 	// Whether requests and answers are compressed.
 	Gzip bool
 }
@@ -44,7 +46,8 @@ type access struct {
 // connect returns a client with one connection to each of the endpoints.
 func (a access) connect(endpoints ...string) (*clientv3.Client, error) {
 	config := clientv3.Config{
-		Endpoints: endpoints, Username: a.User, Password: a.Password, DialTimeout: callTimeout, Logger: zap.NewNop(),
+		Endpoints: endpoints, Username: a.User, Password: a.Password, Token: a.Token,
+		DialTimeout: callTimeout, Logger: zap.NewNop(),
 	}
 	if a.Gzip {
 		// The package encoding/gzip would add a header to the calls of all clients. These older options do not.

@@ -67,7 +67,14 @@ func (b *benchmark) addBadDayRows(rows *rowList) {
 	add("flood", small, flood, fmt.Sprintf("%d callers of one client put values of 64 KiB", flood.callers))
 	flood.connections = b.scaled(300)
 	add("spread-flood", small, flood, fmt.Sprintf("the flood, over %d connections", flood.connections))
+	users := small
+	users.secure = true
+	add("users-spread", users, flood, fmt.Sprintf("the flood of another user, over %d connections", flood.connections))
+	flood.connections = allMembers
+	add("users-one", users, flood, "the flood of another user, through one client")
 
+	add("usage", stage{keys: 1_000_000, valueBytes: smallValueBytes}, scenario{callers: 1, work: sumUp},
+		"one caller asks again and again what fills the store")
 	many := stage{keys: 500_000, valueBytes: smallValueBytes}
 	add("delete", many, scenario{callers: 1, work: removeAll, calls: 1}, "one call deletes all keys")
 	many.leased = true
@@ -120,6 +127,14 @@ func (b *benchmark) measureBadDay(ctx context.Context, s *store, bad scenario) (
 func (b *benchmark) runHeavy(ctx context.Context, s *store, bad scenario) (result figures, err error) {
 	to := s.access
 	to.Gzip = bad.gzip
+	if to.User != "" {
+		// The heavy client is not the modest one's user.
+		login, err := s.admin.Authenticate(ctx, "root", to.Password)
+		if err != nil {
+			return result, err
+		}
+		to.User, to.Password, to.Token = "", "", login.Token
+	}
 	heavy, err := connectCallers(ctx, to, bad.callers, bad.connections, bad.work(s))
 	if err != nil {
 		return result, err
@@ -212,6 +227,16 @@ func jsonLists(s *store) call {
 			return fmt.Errorf("the gateway has answered %s with only %d bytes", answer.Status, length)
 		}
 		return err
+	}
+}
+
+// sumUp runs `setstone du`. etcd has no such call, so its client lists the keys.
+func sumUp(s *store) call {
+	return func(ctx context.Context, client *clientv3.Client, _ int) error {
+		if s.system == etcdSystem {
+			return errorOf(client.Get(ctx, objectPrefix, clientv3.WithPrefix(), clientv3.WithKeysOnly()))
+		}
+		return s.runCommand(ctx, "du", objectPrefix)
 	}
 }
 

@@ -207,6 +207,18 @@ func newCommand(program string, arguments ...string) *exec.Cmd {
 	return command
 }
 
+// runCommand runs a client command of Setstone's binary at the leader.
+func (c *cluster) runCommand(ctx context.Context, arguments ...string) error {
+	arguments = append(arguments, "--endpoints", c.access.Endpoints[0])
+	if c.secure {
+		arguments = append(arguments, "--cacert", c.access.Authority)
+	}
+	if output, err := exec.CommandContext(ctx, c.binary, arguments...).CombinedOutput(); err != nil {
+		return fmt.Errorf("setstone %s: %w: %s", arguments[0], err, output)
+	}
+	return nil
+}
+
 // end signals the member and waits for its end. It kills a member that does not end in time.
 func (m *member) end(signal syscall.Signal) {
 	if m.process == nil {

@@ -23,7 +23,7 @@ const (
 type benchmark struct {
 	setup
 	etcd, rustLoad, cgroup, backupTo       string
-	quick, floor                           bool
+	quick, floor, limited                  bool
 	duration                               time.Duration
 	modestRate, largeKeys, largeValueBytes int
 	podMegabytes, nodes, heldCandidate     int
@@ -40,6 +40,7 @@ func compare(ctx context.Context, arguments []string) error {
 	flags.StringVar(&b.cgroup, "cgroup", "", "`folder` of a cgroup whose children can have a memory limit (default: the caller's)")
 	flags.BoolVar(&b.quick, "quick", false, "use tiny stores, short rows and one round, to test the benchmark")
 	flags.BoolVar(&b.floor, "floor", false, "give Setstone one member, to measure what a call costs without replication")
+	flags.BoolVar(&b.limited, "limited", false, "give the keys of Setstone a limit, which they never reach")
 	flags.IntVar(&b.modestRate, "modest-rate", 400, "`calls` per second of the client that measures latency")
 	flags.IntVar(&b.largeKeys, "large-keys", 1_000_000, "`number` of keys in the large store")
 	flags.IntVar(&b.largeValueBytes, "large-value", smallValueBytes, "`bytes` of each value in the large store")
@@ -220,6 +221,9 @@ func (b *benchmark) withStore(ctx context.Context, system system, on stage, use 
 	}
 	defer c.close()
 	s, err := fill(ctx, c, on)
+	if err == nil && b.limited && system == setstoneSystem {
+		err = c.runCommand(ctx, "limit", "set", "/", "--bytes", "1000GiB")
+	}
 	switch {
 	case err != nil:
 	case on.secure:

@@ -100,7 +100,7 @@ func TestRowsAreChosenByID(t *testing.T) {
 }
 
 func TestABadDayRunsOnlyByName(t *testing.T) {
-	for text, want := range map[string]int{"": 0, "watch": 0, "bad-day": 14, "bad-day/lists,bad-day/flood": 2} {
+	for text, want := range map[string]int{"": 0, "watch": 0, "bad-day": 17, "bad-day/lists,bad-day/flood": 2} {
 		chosen, err := choose((&benchmark{}).rows(), text)
 		if got := len(slices.DeleteFunc(chosen, func(r row) bool { return r.kind != badDayRow })); err != nil || got != want {
 			t.Errorf("%q chooses %d scenarios: %v", text, got, err)

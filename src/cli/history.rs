@@ -55,6 +55,8 @@ struct Change {
     version: i64,
     lease: i64,
     bytes: usize,
+    /// Whether no earlier change is kept.
+    is_oldest: bool,
     /// The value, and the one before; empty without `--diff`.
     values: [Bytes; 2],
 }
@@ -72,6 +74,7 @@ impl Changes<'_> {
         if last.is_some_and(|last| last.revision == pair.mod_revision && last.version == pair.version) {
             return;
         }
+        let is_oldest = last.is_none();
         let before = last.map(|Change { values: [value, _], .. }| value.clone()).unwrap_or_default();
         let value = if self.arguments.diff { pair.value.clone() } else { Bytes::new() };
         let KeyValue { mod_revision: revision, version, lease, .. } = *pair;
@@ -80,6 +83,7 @@ impl Changes<'_> {
             version,
             lease,
             bytes: pair.value.len(),
+            is_oldest,
             values: [value, before],
         });
         if self.arguments.last.is_some_and(|last| self.kept.len() > last as usize) {
@@ -202,6 +206,9 @@ impl Change {
 
     fn diff(&self) -> String {
         let [value, before] = &self.values;
+        if self.is_oldest && self.version != 1 {
+            return "the value before is compacted\n".into();
+        }
         match (std::str::from_utf8(before), std::str::from_utf8(value)) {
             _ if value == before => String::new(),
             (Ok(before), Ok(value)) => {

@@ -184,11 +184,13 @@ pub(super) async fn leader(connections: &[Connection]) -> Result<Connection, Err
 /// Asks whether the content may be replaced.
 async fn confirm(survey: &Survey, connection: &Connection) -> Result<bool, Failure> {
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage("a restore replaces all keys, leases and users; confirm it with --yes"));
+        return Err(Failure::usage(
+            "a restore replaces all keys, leases, users and limits; confirm it with --yes",
+        ));
     }
     let revision = connection.status().await?.header.revision;
     let warning = format!(
-        "This replaces all keys, leases and users of the cluster at {}, which is at revision {revision}, \
+        "This replaces all keys, leases, users and limits of the cluster at {}, which is at revision {revision}, \
          by the {} of a backup of revision {}.",
         connection.endpoint().authority(),
         output::counted(i64::try_from(survey.keys).unwrap_or(i64::MAX), "key"),

@@ -36,6 +36,17 @@ fn writes_logins_denials_and_expiries_are_logged_without_secrets() {
     ] {
         member.line(line);
     }
+    let mut large =
+        setstone(&["put", "/ann/large", "-", "--user", "ann:s3cret", "--endpoints", &member.endpoint]);
+    assert_fails(&run_with_input(&mut large, vec![b'x'; 1_600_000]), 1, "too large");
+    line_with(&path, json!({ "user": "ann", "keys": [{ "op": "put", "key": "/ann/large" }] }));
+    let roots = member.must("lease grant 600 --user root:pw").split_whitespace().nth(1).unwrap().to_owned();
+    member.must(&format!("put /root x --lease {roots} --user root:pw"));
+    assert_fails(&member.line(&format!("lease revoke {roots} --user ann:s3cret")), 1, "permission denied");
+    line_with(
+        &path,
+        json!({ "method": "LeaseRevoke", "user": "ann", "keys": [{ "op": "delete", "key": "/root" }] }),
+    );
     let keys = json!([{ "op": "put", "key": "/ann/a" }]);
     let put = line_with(
         &path,
@@ -87,4 +98,29 @@ fn a_sink_without_a_reader_delays_neither_calls_nor_the_stop() {
     (0..26).for_each(|_| drop(member.must(&put)));
     assert!(member.process.metric("setstone_audit_lost_lines_total") > 0.0);
     assert!(member.stop().contains("lines of the audit log are being lost"));
+}
+
+#[test]
+fn neither_a_crash_nor_a_full_file_spoils_a_later_line() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, old) = (folder.path().join("audit.log"), folder.path().join("audit.log.1"));
+    std::fs::write(&path, r#"{"time":"20"#).unwrap();
+    // A file is full at 1 or 2 MiB, depending on the shell.
+    let script =
+        r#"trap '' XFSZ; ulimit -f 2048; exec "$0" serve --exit-with-stdin --memory --audit-log "$@""#;
+    let arguments = ["-c", script, env!("CARGO_BIN_EXE_setstone"), path.to_str().unwrap()];
+    let member = Member::start_as(&mut harness::command::command("sh", &arguments));
+    let put = format!("put {} x", "\x01".repeat(100_000));
+    until("a lost line", || {
+        member.must(&put);
+        (member.process.metric("setstone_audit_lost_lines_total") > 0.0).then_some(())
+    });
+    std::fs::rename(&path, &old).unwrap();
+    line_with(&path, json!({ "revision": write(&member, "put last x") }));
+    line_with(&path, json!({ "method": "LinesLost" }));
+    let full = std::fs::read_to_string(old).unwrap();
+    assert!(
+        full.lines().count() > 1
+            && full.lines().skip(1).all(|line| serde_json::from_str::<Value>(line).is_ok())
+    );
 }

@@ -97,11 +97,14 @@ fn a_limit_refuses_growth_of_its_prefix_alone() {
     let body = r#"{"key": "L2EvMw=="}"#;
     let answer = block_on(harness::web::ask(member.process.client, "POST /v3/kv/put", body));
     assert_eq!(serde_json::from_str::<Value>(&answer.body).unwrap()["code"], 8, "ResourceExhausted");
+    let answer =
+        block_on(harness::web::ask(member.process.client, "POST /v3/lock/lock", r#"{"name": "L2E="}"#));
+    assert_eq!(serde_json::from_str::<Value>(&answer.body).unwrap()["code"], 8, "of a lock too");
     member.must("put /b/1 x");
     assert!(!member.must("alarm list").contains("NOSPACE"));
     let expected = json!([{ "prefix": "/a/", "keys": 2, "bytes": 10, "max_keys": 2, "max_bytes": 1024 }]);
     assert_eq!(member.document("limit list")["limits"], expected);
-    assert_eq!(member.process.metric("setstone_prefix_limit_refusals_total"), 2.0);
+    assert_eq!(member.process.metric("setstone_prefix_limit_refusals_total"), 3.0);
     until("the metric", || (member.process.metric("setstone_prefix_limit_used_ratio") == 1.0).then_some(()));
     for nested in ["/", "/a/b/"] {
         assert_fails(&member.line(&format!("limit set {nested} --keys 1")), 1, "limits do not nest");
@@ -160,6 +163,9 @@ fn history_lists_what_compaction_has_kept() {
     assert!(member.must("history k --diff").contains(" one\n-two\n+three\n"));
     member.must("compact 4");
     assert_eq!(changes(""), ["3 changed", "5 deleted", "6 created"]);
+    assert!(
+        member.must("history k --diff").starts_with("revision 3: changed\nthe value before is compacted")
+    );
     member.must("compact 6");
     assert_eq!(changes(""), ["6 created"]);
     assert_eq!(code(&member.line("history absent")), 3);
@@ -182,4 +188,21 @@ fn nospace_names_the_largest_prefixes_but_not_on_the_admin_port() {
     for path in ["/events", "/status", "/pods"] {
         assert!(!member.process.http(path).body.contains("/r/"), "{path}");
     }
+}
+
+#[test]
+fn without_authentication_the_name_in_a_certificate_is_the_user() {
+    use harness::certificates::{Authority, Wanted};
+    let (folder, authority) = (tempfile::tempdir().unwrap(), Authority::new("ca"));
+    let (cert, key) =
+        authority.sign(&Wanted { common_name: "kube", hosts: &["127.0.0.1"], ..Wanted::default() });
+    let [cert, key, ca] = [("cert", cert), ("key", key), ("ca", authority.pem)].map(|(name, content)| {
+        std::fs::write(folder.path().join(name), content).unwrap();
+        folder.path().join(name).display().to_string()
+    });
+    let member =
+        Member::start(&["--memory", "--cert-file", &cert, "--key-file", &key, "--trusted-ca-file", &ca]);
+    let tls = format!("--cacert {ca} --cert {cert} --key {key}");
+    member.must(&format!("put k v {tls}"));
+    assert_eq!(member.document(&format!("top --by user {tls}"))["periods"][1]["rows"][0]["name"], "kube");
 }

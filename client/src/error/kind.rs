@@ -53,7 +53,7 @@ impl Error {
 }
 
 fn of_status(code: Code, text: &str) -> ErrorKind {
-    // First, because the text quotes a prefix. The services of locks and elections give it another code.
+    // First, because the text quotes a prefix.
     if text.strip_prefix("etcdserver: ").is_some_and(|reason| reason.starts_with(LIMIT_EXCEEDED)) {
         return ErrorKind::LimitExceeded;
     }

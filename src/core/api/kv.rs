@@ -76,8 +76,7 @@ pub(super) async fn put(
     size: usize,
 ) -> Result<Answer, Failure> {
     let put = convert::put(request)?;
-    convert::check_size(size, api.requests.request_bytes)?;
-    write(api, caller, answers, Command::Put(put)).await
+    write(api, caller, answers, Command::Put(put), size).await
 }
 
 /// Deletes the keys of a range.
@@ -89,8 +88,7 @@ pub(super) async fn delete_range(
     size: usize,
 ) -> Result<Answer, Failure> {
     let delete = convert::delete_range(request)?;
-    convert::check_size(size, api.requests.request_bytes)?;
-    write(api, caller, answers, Command::DeleteRange(delete)).await
+    write(api, caller, answers, Command::DeleteRange(delete), size).await
 }
 
 /// Runs a transaction. As in etcd, a read-only one does not go through the log.
@@ -110,8 +108,7 @@ pub(super) async fn txn(
         timed.ends(answer.is_ok());
         return answer;
     }
-    convert::check_size(size, api.requests.request_bytes)?;
-    write(api, caller, answers, Command::Txn(txn)).await
+    write(api, caller, answers, Command::Txn(txn), size).await
 }
 
 /// Runs a read-only transaction.
@@ -154,13 +151,16 @@ pub(super) async fn compact(
     Ok(grpc::encode(&pb::CompactionResponse { header }))
 }
 
-/// Runs a put, a delete or a transaction.
+/// Runs a put, a delete or a transaction, whose request had `size` bytes.
 async fn write(
     api: &Context,
     caller: &Caller,
     answers: &Answers,
     command: Command,
+    size: usize,
 ) -> Result<Answer, Failure> {
+    convert::check_size(size, api.requests.request_bytes)
+        .inspect_err(|_| caller.account.note_command(&command))?;
     if command.returns_pairs() {
         wait_for_memory(answers).await?;
     }
@@ -182,13 +182,13 @@ pub(super) async fn propose(
     command: Command,
 ) -> Result<(pb::ResponseHeader, Outcome, Option<Lists>), Failure> {
     caller.account.note_command(&command);
-    let by = permission::check(api, caller, |state, by| state.may_apply(by, &command)).await?;
+    let by = permission::check(api, caller, |state, by| state.may_apply(by, &command)).await;
     if let (Some(audit), Command::Lease(LeaseCommand::Revoke { id })) = (&api.audit, &command) {
         api.store
             .look(&mut |state| caller.account.describe(|subject| audit.add_lease_keys(subject, state, *id)));
     }
     let audited = api.audit.is_some().then(|| Box::new(command.clone()));
-    let proposed = api.store.write(Request::of(by, command), Some(answers.share())).await;
+    let proposed = api.store.write(Request::of(by?, command), Some(answers.share())).await;
     let Written { reply, term, lists } = proposed.map_err(|error| texts::failure(&error))?;
     if let Some(command) = audited {
         caller.account.describe(|subject| subject.complete(&command, &reply.outcome));

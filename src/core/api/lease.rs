@@ -67,7 +67,7 @@ pub(super) async fn time_to_live(
     let pb::LeaseTimeToLiveRequest { id, keys } = request;
     // Only a caller that asks for the keys needs permission to read them.
     let may_see = |state: &State, by: By<'_>| if keys { state.may_see_lease(by, id) } else { Ok(()) };
-    let by = permission::check(api, caller, may_see).await?;
+    let by = permission::check(api, caller, may_see).await.inspect_err(|_| note_lease(caller, id))?;
     let question = LeaseQuestion { id, renew: false };
     let Lifetime { ttl, granted } =
         api.store.lifetime(question).await.map_err(|error| texts::failure(&error))?;
@@ -87,6 +87,10 @@ pub(super) async fn time_to_live(
         Ok(grpc::encode(&response))
     })
     .await
+}
+
+fn note_lease(caller: &Caller, id: i64) {
+    caller.account.note_text("lease", format_args!("{id:016x}"));
 }
 
 /// Makes an answer with at most `items` items, in the client's turn.
@@ -202,7 +206,8 @@ async fn renew(api: &Context, caller: &Caller, id: i64) -> Result<pb::LeaseKeepA
     };
     permission::check(api, caller, may_keep)
         .await
-        .inspect_err(|failure| refusals::count(api, failure, false))?;
+        .inspect_err(|failure| refusals::count(api, failure, false))
+        .inspect_err(|_| note_lease(caller, id))?;
     // Taken before the renewal, as in etcd: a client may rely on the lease having existed at this revision.
     let header = Some(api.header_now());
     let lifetime = api.store.lifetime(LeaseQuestion { id, renew: true }).await;

@@ -106,6 +106,9 @@ pub(super) async fn call(
         // Boxed, because it holds the future twice.
         limit => Box::pin(deadline::within(limit, answered)).await,
     };
+    if answered.is_err() {
+        caller.identify(api);
+    }
     accounted.ends(answered.as_ref());
     let (response, code) = match answered {
         Ok(answer) => {

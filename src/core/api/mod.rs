@@ -303,10 +303,9 @@ impl Api {
         let api = if is_checked { self.clone() } else { Self { hosts: Hosts::default(), ..self.clone() } };
         let own = listener.local_address().ok().map(|own| own.ip());
         let open = move |Arrival { from, visit, certificate, afterwards }, Client { share, is_dismissed }| {
-            let certificate = certificate.filter(|_| names_users);
-            let common_name = certificate.map(|certificate| CommonName(certificate.common_name()));
-            let certified =
-                common_name.as_ref().map(|CommonName(name)| name.clone()).filter(|name| !name.is_empty());
+            let name = certificate.map(|certificate| certificate.common_name());
+            let certified = name.clone().filter(|name| !name.is_empty());
+            let common_name = name.filter(|_| names_users).map(CommonName);
             let answers = Answers::of_visitor(share, from, certified);
             let api = api.clone();
             let is_local = log_level::is_local(from.ip(), own);

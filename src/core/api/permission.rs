@@ -25,6 +25,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use futures::FutureExt as _;
 use http::{Extensions, HeaderMap};
 
 use super::account::Account;
@@ -80,6 +81,13 @@ impl Caller {
     /// If the token is invalid or outdated, or this member does not know the users yet.
     pub(super) async fn identity(&self, api: &Context) -> Result<Principal, Failure> {
         self.claim(api).await?.accept()
+    }
+
+    /// Notes the user of a call that has failed before its check, if that takes no wait.
+    pub(super) fn identify(&self, api: &Context) {
+        if self.account.user().is_none() {
+            drop(self.claim(api).now_or_never());
+        }
     }
 
     async fn claim(&self, api: &Context) -> Result<Claim, Failure> {

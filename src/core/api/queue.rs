@@ -338,7 +338,9 @@ pub(super) async fn transact(
 /// Converts an error as etcd's Lock and Election services do: with the text of the KV or Lease service behind
 /// them, but without its code. Only "server stopped" keeps its code, so that the client tries another member.
 pub(super) fn failed(error: &Error) -> Failure {
-    without_code(texts::failure(error))
+    let failure = texts::failure(error);
+    // etcd has no limits of prefixes, so there is no code of its to keep.
+    if matches!(error, Error::LimitExceeded(_)) { failure } else { without_code(failure) }
 }
 
 /// Removes the code of a failure; see [`failed`].

@@ -58,7 +58,7 @@ struct Line<'a> {
 }
 
 impl Audit {
-    /// Returns a log, and the work that writes its lines to `sink`. That work ends after [`Audit::close`].
+    /// Returns a log, and the work that writes its lines to `sink`, which takes only whole ones. That work ends after [`Audit::close`].
     pub(crate) fn new(
         sink: Box<dyn Write + Send>,
         prefixes: &[String],
@@ -73,7 +73,8 @@ impl Audit {
     /// Adds a line, unless it is about keys outside of the prefixes. Never waits for the sink.
     pub(crate) fn log(&self, action: Action<'_>, subject: &Subject) {
         if self.prefixes.is_empty() || self.prefixes.iter().any(|prefix| subject.concerns(prefix)) {
-            self.queue.push(&line(&*self.queue.clock, action, subject));
+            let shortened = action.result.err().and_then(|_| subject.shortened());
+            self.queue.push(&line(&*self.queue.clock, action, shortened.as_ref().unwrap_or(subject)));
         }
     }
 

@@ -72,55 +72,35 @@ impl Queue {
 pub(super) struct Writer {
     queue: Arc<Queue>,
     sink: Box<dyn Write + Send>,
-    /// The rest of a line of which the sink has taken only the start. It comes first, so that every line stays valid.
-    rest: Vec<u8>,
 }
 
 impl Writer {
     pub(super) fn new(queue: Arc<Queue>, sink: Box<dyn Write + Send>) -> Self {
-        Self { queue, sink, rest: Vec::new() }
+        Self { queue, sink }
     }
 
     /// Writes whole lines. After an error, returns how many are lost.
-    fn write(&mut self, lines: &[u8]) -> Result<(), (u64, io::Error)> {
-        let count = |lines: &[u8]| lines.split_inclusive(|byte| *byte == b'\n').count() as u64;
-        let rest = std::mem::take(&mut self.rest);
-        if let Err((written, error)) = write_all(&mut self.sink, &rest) {
-            self.rest = rest.split_at(written).1.to_vec();
-            return Err((count(lines), error));
-        }
-        write_all(&mut self.sink, lines).map_err(|(written, error)| {
-            let (done, left) = lines.split_at(written);
-            if done.last().is_some_and(|last| *last != b'\n') {
-                self.rest = left.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default().to_vec();
+    fn write(&mut self, mut lines: &[u8]) -> Result<(), (u64, io::Error)> {
+        while !lines.is_empty() {
+            match self.sink.write(lines) {
+                Ok(count) => lines = lines.split_at(count).1,
+                Err(error) => {
+                    return Err((lines.split_inclusive(|byte| *byte == b'\n').count() as u64, error));
+                }
             }
-            (count(left.split_at(self.rest.len()).1), error)
-        })
+        }
+        Ok(())
     }
 
     /// Says in the sink, and in the member's log, how many lines were lost.
     fn note_loss(&mut self, lost: u64) {
         let action = Action { user: "", address: "", method: "LinesLost", result: Ok(None) };
         let line = super::line(&*self.queue.clock, action, &Subject::default().with("lines", lost));
-        if !matches!(self.write(&line), Err((1, _))) {
+        if self.write(&line).is_ok() {
             self.queue.waiting.lock().lost -= lost;
             tracing::warn!(lost, "the audit log is written again, and lacks some lines");
         }
     }
-}
-
-/// Like [`Write::write_all`]. An error comes with the number of bytes that were written.
-fn write_all(sink: &mut dyn Write, bytes: &[u8]) -> Result<(), (usize, io::Error)> {
-    let mut written = 0;
-    while let Some(left) = bytes.get(written..).filter(|left| !left.is_empty()) {
-        match sink.write(left) {
-            Ok(0) => return Err((written, io::ErrorKind::WriteZero.into())),
-            Ok(count) => written += count,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err((written, error)),
-        }
-    }
-    Ok(())
 }
 
 impl Work for Writer {

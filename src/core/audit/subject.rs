@@ -171,6 +171,22 @@ impl Subject {
         }
     }
 
+    /// Returns the subject with only its first keys, if they exceed [`limits::AUDIT_FAILED_KEY_BYTES`].
+    pub(super) fn shortened(&self) -> Option<Self> {
+        // What the JSON around a key takes.
+        const FRAME_BYTES: usize = 24;
+        let (mut keys, mut left) = (Vec::new(), limits::AUDIT_FAILED_KEY_BYTES);
+        for Keys { operation, key, range_end } in &self.keys {
+            let cut = |bytes: &Bytes| bytes.slice(..bytes.len().min(left));
+            keys.push(Keys { operation: *operation, key: cut(key), range_end: cut(range_end) });
+            let Some(rest) = left.checked_sub(FRAME_BYTES + key.len() + range_end.len()) else {
+                return Some(Self { keys, details: self.details.clone(), ..*self }.with("cut", true));
+            };
+            left = rest;
+        }
+        None
+    }
+
     /// Returns whether a log that is narrowed to `prefix` has the line.
     pub(super) fn concerns(&self, prefix: &[u8]) -> bool {
         let overlaps = |Keys { key, range_end, .. }: &Keys| {

@@ -37,5 +37,8 @@ pub(crate) const AUDIT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const AUDIT_STOP: Duration = Duration::from_millis(500);
 /// Maximum number of keys that the line about the end of a lease lists. It counts the others.
 pub(crate) const AUDIT_LEASE_KEYS: usize = 1_000;
+/// Size of the keys that the line about a failed call lists, in bytes. A client without a user may invent them. It fits
+/// 128 ordinary keys.
+pub(crate) const AUDIT_FAILED_KEY_BYTES: usize = 8 << 10;
 /// Length to which names and results are cut in a line, in bytes. A client without a user may invent them.
 pub(crate) const AUDIT_TEXT_BYTES: usize = 1_024;

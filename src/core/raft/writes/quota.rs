@@ -9,6 +9,7 @@ use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Outcome, Refusal, Request};
+use crate::core::mvcc::prefix_limits::LIMITS_LEVEL;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::machine::quota_alarm;
 use crate::core::raft::space::headroom::Reservation;
@@ -171,7 +172,8 @@ impl Consensus {
             if !largest.is_empty() {
                 tracing::warn!("the alarm NOSPACE is raised{largest}");
             }
-            drop(consensus.tell(&(text + &largest)));
+            // Older members would show the prefixes on their admin port.
+            drop(consensus.tell(&if consensus.level() >= LIMITS_LEVEL { text + &largest } else { text }));
         });
     }
 

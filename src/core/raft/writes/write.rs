@@ -182,7 +182,10 @@ impl Consensus {
 
     fn check_level(&self, needed: Level) -> Result<(), Error> {
         if needed > Level::FIRST && needed > self.level() {
-            let text = format!("not every member can read this request; the cluster is at {}", self.level());
+            let text = format!(
+                "not every member can read this request, which needs {needed}; the cluster is at {}",
+                self.level()
+            );
             return Err(Error::Invalid(text));
         }
         Ok(())
