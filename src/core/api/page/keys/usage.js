@@ -25,9 +25,10 @@ function usageItem(prefix, whole, { name = "", is_prefix, keys = 0, live_bytes =
 }
 
 function limitItem({ prefix, max_keys = 0, max_bytes = 0, keys = 0, bytes = 0 }) {
-  const numbers = [[keys, max_keys, (number) => count(number, "key")], [bytes, max_bytes, size]]
-    .map(([used, most, show]) => ({ used: Number(used), most: Number(most), show }))
-    .filter(({ most }) => most > 0);
+  const numbers = [
+    { used: Number(keys), most: Number(max_keys), show: (number) => count(number, "key") },
+    { used: Number(bytes), most: Number(max_bytes), show: size },
+  ].filter(({ most }) => most > 0);
   const text = numbers.map(({ used, most, show }) => `${show(used)} of ${show(most)}`).join(", ");
   const limit = Math.max(...numbers.map(({ used, most }) => used / most));
   return make("li", {}, ...labelled("Limit of " + nameOf(atob(prefix)), text, bar(1, { limit })));
