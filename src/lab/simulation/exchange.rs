@@ -70,7 +70,7 @@ pub(super) async fn run(shared: &Shared, place: &Pod) {
     let mut caller = Caller::new("backup", shared.clone(), place, super::AUDIT);
     shared.waiting_for.replace("a backup".into());
     let (head, mut items) = act.save(&mut caller).await;
-    items.splice(..0, super::recount::limit_item(shared.plan.seed, PREFIX));
+    items.splice(..0, super::recount::limit_item(&shared.plan, PREFIX));
     let backup: State = items.iter().filter_map(pair).collect();
     shared.treat(Treatment::Trouble);
     let until = shared.now.millis() + exchange.millis;

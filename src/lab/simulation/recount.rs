@@ -1,19 +1,23 @@
-//! Half of the backups have a limit, which no client reaches. Its counter and the usage must equal a recount.
+//! Some backups have a limit, which no client reaches. Its counter and the usage must equal a recount.
 
 use bytes::Bytes;
 
+use super::consensus::founding_level;
+use super::plan::Plan;
 use crate::client::prefix_end;
 use crate::core::backups::item_of_limit;
+use crate::core::identity::Level;
 use crate::core::mvcc::command::Range;
-use crate::core::mvcc::prefix_limits::{Amount, Limit};
+use crate::core::mvcc::prefix_limits::{Amount, LIMITS_LEVEL, Limit};
 use crate::core::mvcc::usage::{UsageQuery, UsageWalk};
 use crate::core::mvcc::{History, State};
 use crate::core::proto::content::Item;
 
-/// Returns the limit that the backup of a seed has on a prefix. The remainder by 8 already decides the kind of plan.
-pub(super) fn limit_item(seed: u64, prefix: &'static str) -> Option<Item> {
+/// Returns the limit that the backup of a plan has on a prefix. The remainder by 8 already decides the kind of plan.
+pub(super) fn limit_item(plan: &Plan, prefix: &'static str) -> Option<Item> {
     let limit = Limit { prefix: prefix.into(), most: Amount { keys: 1 << 20, bytes: 1 << 40 } };
-    (seed / 8).is_multiple_of(2).then(|| item_of_limit(&limit))
+    let has_level = founding_level(Level::NEWEST, &plan.tuning) >= LIMITS_LEVEL;
+    (has_level && (plan.seed / 8).is_multiple_of(2)).then(|| item_of_limit(&limit))
 }
 
 /// Returns the first limit whose counter or usage differs from its values. An unreadable state has none.

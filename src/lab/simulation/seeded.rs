@@ -56,7 +56,7 @@ pub(super) fn prepare(shared: &Simulation) {
         });
     }
     shared.book.borrow_mut().starts_at(revision(&changes));
-    match file(&changes, super::recount::limit_item(shared.plan.seed, "k")) {
+    match file(&changes, super::recount::limit_item(&shared.plan, "k")) {
         Ok(bytes) => shared.pods.iter().for_each(|pod| {
             if let Err(error) = write(&pod.files, &bytes) {
                 shared.complain(format!("the backup cannot be written: {error}"));
