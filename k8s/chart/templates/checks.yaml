@@ -58,6 +58,8 @@
     "certManager.enabled and auth.peer.secureTransport, with no auth.peer.existingSecret" (dict "certManager.peerIssuerRef" dict))
   (list (or $set.retention $mayHaveVariables (contains "AUTO_COMPACTION_RETENTION" $variables))
     "autoCompactionRetention" (dict "autoCompactionMode" ""))
+  (list (or (dig "to" "" ($v.auditLog | default dict)) $mayHaveVariables (contains "SETSTONE_AUDIT_LOG" $variables))
+    "auditLog.to" (dict "auditLog.prefixes" list))
   (list (or $set.backup $mayHaveVariables (contains "SETSTONE_BACKUP_TO" $variables))
     "backup.to" (dict "backup.every" "" "backup.changes" false "backup.keep" nil "backup.keepFor" "" "backup.check.schedule" ""))
   (list $set.check "backup.check.schedule" (dict "backup.check.maxAge" ""))

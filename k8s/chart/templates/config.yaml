@@ -34,11 +34,11 @@ data:
   SETSTONE_COMPACT_NEAR_QUOTA: "true"
   {{- end }}
   {{- with .Values.auditLog }}
-  {{- if .to }}
-  SETSTONE_AUDIT_LOG: {{ .to | quote }}
+  {{- with .to }}
+  SETSTONE_AUDIT_LOG: {{ . | quote }}
+  {{- end }}
   {{- with .prefixes }}
   SETSTONE_AUDIT_PREFIXES: {{ join "," . | quote }}
-  {{- end }}
   {{- end }}
   {{- end }}
   {{- with .Values.seed }}
