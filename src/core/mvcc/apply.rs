@@ -92,19 +92,8 @@ impl State {
             batch.position = batch.position.saturating_add(1);
         }
         applied.deferred = std::mem::take(&mut batch.answering.deferred);
-        let EntryRun {
-            pending,
-            compacted,
-            following,
-            touched,
-            leases,
-            limits,
-            auth,
-            auth_events,
-            restored,
-            ..
-        } = batch;
-        applied.auth = auth_events;
+        applied.auth = std::mem::take(&mut batch.auth_events);
+        let EntryRun { pending, compacted, following, touched, leases, limits, auth, restored, .. } = batch;
         if applied.is_unreadable() {
             return applied;
         }
