@@ -128,6 +128,7 @@ impl Changes<'_> {
                 }
                 Watched::Progress(revision) if revision >= until => return Ok(None),
                 Watched::Compacted(revision) => return Ok(Some(revision)),
+                // The member lags, and answers at once. Without a pause, the loop would flood it with questions.
                 Watched::Progress(_) => tokio::time::sleep(PROGRESS_INTERVAL).await,
                 Watched::Began(_) => {}
             }

@@ -91,6 +91,7 @@ impl Write for LogFile {
     }
 
     fn flush(&mut self) -> io::Result<()> {
+        // Lines gather meanwhile, so a busy member wakes this thread once for many calls. No call waits for it.
         std::thread::sleep(self.pause);
         Ok(())
     }

@@ -27,7 +27,7 @@ pub(crate) struct Visitor {
     /// Its address with the port, and without it.
     pub(crate) address: String,
     pub(crate) host: String,
-    /// The name in its certificate, if certificates name users.
+    /// The name in its verified certificate, also where certificates do not name users.
     pub(crate) certified: Option<String>,
 }
 
