@@ -356,10 +356,14 @@ fn after_a_rollback_of_the_volume_both_histories_stay_until_one_is_abandoned() {
     std::fs::rename(&copy, &data).unwrap();
     write(&start(&[]), "put a other");
     let member = start(&uploads);
-    folder.reaches(write(&member, "put b 1"));
+    let last = write(&member, "put b 1");
+    folder.reaches(last);
     let list = json(&output(&["snapshot", "list", &folder.path, "--json"]));
     assert!(refusal_of_seed(&["--seed", &folder.path]).contains("do not descend"));
-    let lost = list["reachable"].as_array().unwrap().first();
+    // The list is ordered by time, and the time of a full backup is up to a second later than its content.
+    let all = list["reachable"].as_array().unwrap();
+    let other = all.iter().find(|reach| reach["to_revision"] == last).unwrap();
+    let lost = all.iter().find(|reach| reach["history"] != other["history"]);
     member.must(&format!("snapshot abandon {} {}", folder.path, lost.unwrap()["history"].as_str().unwrap()));
     assert_eq!(newest(), "other");
 }
