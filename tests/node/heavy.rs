@@ -6,7 +6,8 @@ use futures::stream;
 use harness::frames::{DATA, GOAWAY, call, frame, greeting, read_frame};
 use harness::waiting::{DEADLINE, eventually, until};
 use harness::{metrics, web};
-use setstone::client::Kv;
+use setstone::client::{Kv, Options, Remote};
+use setstone::proto::etcdserverpb::auth_client::AuthClient;
 use setstone::proto::etcdserverpb::kv_client::KvClient;
 use setstone::proto::etcdserverpb::watch_client::WatchClient;
 use setstone::proto::etcdserverpb::{self as pb, request_op, response_op, watch_request};
@@ -330,20 +331,62 @@ async fn assert_reads_are_served(node: &Node, keys: usize) {
     tokio::time::timeout(DEADLINE, reads).await.expect("the reads are starved");
 }
 
+/// Asks for 600 watchers of a long key. Returns their stream, and for each why it was refused.
+async fn idle_watchers(channel: Channel, token: Option<&str>) -> (Streaming<pb::WatchResponse>, Vec<String>) {
+    let one = create(pb::WatchCreateRequest { key: vec![b'i'; 16 << 10].into(), ..Default::default() });
+    let mut request = tonic::Request::new(stream::iter(vec![one; 600]));
+    if let Some(token) = token {
+        request.metadata_mut().insert("token", token.parse().unwrap());
+    }
+    let mut responses = WatchClient::new(channel).watch(request).await.unwrap().into_inner();
+    let mut reasons = Vec::new();
+    for _ in 0..600 {
+        reasons.push(responses.message().await.unwrap().unwrap().cancel_reason);
+    }
+    (responses, reasons)
+}
+
+/// Returns a new connection on which a user has logged in, and the token.
+async fn log_in(node: &Node, name: &str) -> (Channel, String) {
+    let channel = channel(node).await;
+    let login = pb::AuthenticateRequest { name: name.into(), password: "pw".into() };
+    let token = AuthClient::new(channel.clone()).authenticate(login).await.unwrap().into_inner().token;
+    (channel, token)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn more_connections_of_one_user_take_no_more_from_another() {
+    let mut left = Vec::new();
+    for connections in [1, 8] {
+        let node = member(16 * MIB).await;
+        let store = Remote::new(&node.addresses().client.to_string(), &Options::default()).unwrap();
+        for name in ["root", "flood"] {
+            store.user_add(name, Some("pw")).await.unwrap();
+            store.user_grant_role(name, "root").await.unwrap();
+        }
+        store.auth_enable().await.unwrap();
+        let (modest, own) = log_in(&node, "root").await;
+        let (_, token) = log_in(&node, "flood").await;
+        let mut flood = Vec::new();
+        for _ in 0..connections {
+            flood.push(idle_watchers(channel(&node).await, Some(&token)).await);
+        }
+        let (_, reasons) = idle_watchers(modest, Some(&own)).await;
+        left.push(reasons.iter().filter(|reason| reason.is_empty()).count());
+        drop(flood);
+        node.shutdown().await;
+    }
+    // Each connection has a small minimum. If it had a share of its own, each would halve the rest.
+    assert!(left[0] > 50 && left[1] > left[0] * 2 / 3, "{left:?}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_watchers_are_refused_at_half_of_the_budget() {
     let node = member(16 * MIB).await;
     fill(&node, 64).await;
     let mut idle = Vec::new();
     for _ in 0..12 {
-        let request =
-            create(pb::WatchCreateRequest { key: vec![b'i'; 16 << 10].into(), ..Default::default() });
-        let mut client = WatchClient::new(channel(&node).await);
-        let mut responses = client.watch(stream::iter(vec![request; 600])).await.unwrap().into_inner();
-        let mut reasons = Vec::new();
-        for _ in 0..600 {
-            reasons.push(responses.message().await.unwrap().unwrap().cancel_reason);
-        }
+        let (responses, reasons) = idle_watchers(channel(&node).await, None).await;
         assert_eq!((&*reasons[0], &*reasons[599]), ("", "etcdserver: too many requests"));
         idle.push(responses);
     }
