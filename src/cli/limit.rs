@@ -10,6 +10,8 @@ use setstone_client::internal;
 use super::exit::{Exit, Failure};
 use super::text::Encoding;
 use super::{Global, output};
+use crate::client::Remote;
+use crate::core::error::Error;
 use crate::core::proto::sharing::{
     Limit, LimitsResponse, ListLimitsRequest, RemoveLimitRequest, SetLimitRequest,
 };
@@ -72,10 +74,7 @@ pub(super) async fn run(
             let request = SetLimitRequest { prefix: encoding.decode(prefix)?, max_keys, max_bytes };
             internal::call(&client, "/setstone.sharing.v1.Sharing/SetLimit", true, request).await?
         }
-        Command::List => {
-            internal::call(&client, "/setstone.sharing.v1.Sharing/ListLimits", false, ListLimitsRequest {})
-                .await?
-        }
+        Command::List => list(&client).await?,
         Command::Remove { prefix } => {
             let request = RemoveLimitRequest { prefix: encoding.decode(prefix)? };
             internal::call(&client, "/setstone.sharing.v1.Sharing/RemoveLimit", true, request).await?
@@ -95,6 +94,19 @@ pub(super) async fn run(
         output::print_table(out, &table(&answer.limits, encoding))?;
     }
     Ok(Exit::Ok)
+}
+
+async fn list(cluster: &Remote) -> Result<LimitsResponse, Error> {
+    internal::call(cluster, "/setstone.sharing.v1.Sharing/ListLimits", false, ListLimitsRequest {}).await
+}
+
+/// Returns the number of a cluster's limits.
+pub(super) async fn count(cluster: &Remote) -> Result<usize, Error> {
+    match list(cluster).await {
+        // While a member lacks the call, the cluster is below the level of limits.
+        Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => Ok(0),
+        answer => Ok(answer?.limits.len()),
+    }
 }
 
 /// Returns the table of limits with their use.

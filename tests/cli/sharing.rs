@@ -135,6 +135,9 @@ fn limits_survive_restarts_backups_restores_and_seeds() {
         is_limited(&Member::start(&["--memory", "--seed", source]));
         let other = Member::start(&["--memory"]);
         other.must("limit set /other/ --keys 1");
+        other.must("limit set /third/ --keys 1");
+        let preview = other.must(&format!("snapshot restore {source} --dry-run"));
+        assert!(preview.contains("Limits of prefixes: 1 instead of 2"), "{preview}");
         other.must(&format!("snapshot restore {source} --yes"));
         is_limited(&other);
     }

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::progress::Working;
 use crate::cli::text::Encoding;
-use crate::cli::{Global, output};
+use crate::cli::{Global, limit, output};
 use crate::client::content::item::Item as Kind;
 use crate::client::{Client as _, Range, Remote};
 use crate::core::backups::folder::Saved;
@@ -100,6 +100,7 @@ pub(super) async fn run(
     let [added, changed, removed] = differences(saved, content, &store, None).await?;
     let (leases, users) = (store.leases().await?.value.len(), store.user_list().await?.value.len());
     let (is_enabled, head) = (store.auth_status().await?.value.enabled, survey.head);
+    let limits = limit::count(&store).await?;
     if global.json {
         let document = json!({
             "dry_run": true,
@@ -109,11 +110,12 @@ pub(super) async fn run(
             "keys": survey.keys,
             "leases": survey.leases,
             "users": survey.users,
+            "limits": survey.limits,
             "auth_enabled": head.auth_enabled,
             "added": added.count,
             "changed": changed.count,
             "removed": removed.count,
-            "now": { "leases": leases, "users": users, "auth_enabled": is_enabled },
+            "now": { "leases": leases, "users": users, "limits": limits, "auth_enabled": is_enabled },
         });
         output::print_json(out, &document)?;
         return Ok(Exit::Ok);
@@ -133,6 +135,9 @@ pub(super) async fn run(
         "Leases: {} instead of {leases}\nUsers: {} instead of {users}",
         survey.leases, survey.users
     )?;
+    if survey.limits > 0 || limits > 0 {
+        writeln!(out, "Limits of prefixes: {} instead of {limits}", survey.limits)?;
+    }
     writeln!(out, "Authentication: {}, now {}", switch(head.auth_enabled), switch(is_enabled))?;
     Ok(Exit::Ok)
 }

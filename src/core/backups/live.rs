@@ -6,6 +6,7 @@ use std::vec::IntoIter;
 
 use bytes::Bytes;
 
+use super::limit_items::limit_of_item;
 use super::{BackupError, Content, counted_bytes};
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Head, Item};
@@ -21,6 +22,8 @@ pub struct Survey {
     pub leases: u64,
     /// Number of users.
     pub users: u64,
+    /// Number of limits of prefixes.
+    pub(crate) limits: u64,
     /// Positions of the last changes of existing keys among all changes, in order.
     live: Vec<u64>,
 }
@@ -35,6 +38,7 @@ pub fn survey(content: &mut dyn Content) -> Result<Survey, BackupError> {
     let mut changes = 0;
     while let Some(item) = content.next()? {
         let size = counted_bytes(&item);
+        survey.limits += u64::from(limit_of_item(&item).is_some());
         match item.item {
             Some(Kind::Change(change)) => {
                 if change.deleted {
