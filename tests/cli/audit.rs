@@ -24,7 +24,8 @@ fn writes_logins_denials_and_expiries_are_logged_without_secrets() {
     let member = Member::start(&["--memory", "--bcrypt-cost", "4", "--audit-log", path.to_str().unwrap()]);
     let lease = until("a key with a short lease", || {
         let lease = grant(&member, 2);
-        (code(&member.line(&format!("put leased s3cret --lease {lease}"))) == 0).then_some(lease)
+        (code(&member.line(&format!("put leased s3cret --lease {lease}"))) == 0)
+            .then(|| format!("{lease:0>16}"))
     });
     member.add_ann();
     let revision = write(&member, "put /ann/a s3cret --user ann:s3cret");
