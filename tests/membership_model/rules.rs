@@ -35,7 +35,8 @@ impl Rules {
             Mistake::SilenceIsEverybody => {
                 let mut answers = answers.clone();
                 answers.pods.retain(|_, asked| matches!(asked.answer, Answer::Described(_)));
-                decide(disk, &answers, &Facts { expected: 0, desired: Desired::NotUsed, ..facts.clone() })
+                let alone = Facts { expected: 1, may_found_alone: true, ..facts.clone() };
+                decide(disk, &answers, &Facts { desired: Desired::NotUsed, ..alone })
             }
             Mistake::IgnoreMarks => {
                 let mut answers = answers.clone();
