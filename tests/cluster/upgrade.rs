@@ -34,7 +34,7 @@ struct Release {
 const FIRST: Release = Release {
     commit: "ffebf6a",
     reads: Level::FIRST,
-    refusal: Some("format version 3; this version of setstone supports 1"),
+    refusal: Some("format version 4; this version of setstone supports 1"),
 };
 const SECOND: Release = Release {
     commit: "d0b9095",
