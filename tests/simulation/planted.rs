@@ -26,7 +26,7 @@ const FOUND: [(Bug, u64, &str); 51] = [
     (Bug::IgnoreMarks, 0, "a disk that is not its own"),
     (Bug::LeaveFileOpen, 0, "open files"),
     (Bug::KeepState, 0, "holders of its state"),
-    (Bug::ReadWithoutQuorum, 336, "TAKEN"),
+    (Bug::ReadWithoutQuorum, 23, "as gone, but it has not ended"),
     (Bug::ApplyTwice, 60, "nobody can have done that"),
     (Bug::UnequalApply, 0, "with digest"),
     (Bug::SkipApply, 6, "the state of"),
@@ -40,8 +40,8 @@ const FOUND: [(Bug, u64, &str); 51] = [
     // A write that was reported as refused takes effect, so no call explains its revision.
     (Bug::UnknownIsRefused, 0, "nobody can have done that"),
     (Bug::IgnoreOrdinal, 140, "a disk that is not its own"),
-    (Bug::AcceptForeignMessage, 40, "follower log reversion"),
-    (Bug::RemoveSilent, 4, "not damaged or replaced"),
+    (Bug::AcceptForeignMessage, 194, "follower log reversion"),
+    (Bug::RemoveSilent, 7, "not damaged or replaced"),
     (Bug::WatchForgetLost, 3, "WATCH: "),
     (Bug::WatchTellTwice, 4, "after everything up to"),
     (Bug::WatchSkipOldest, 0, "WATCH: "),
@@ -54,7 +54,7 @@ const FOUND: [(Bug, u64, &str); 51] = [
     (Bug::WatchQueueEndless, 3, "LIMIT: "),
     (Bug::LockAfterAnyEnd, 4, "TWICE"),
     (Bug::ReadersWrite, 120, "FORBIDDEN"),
-    (Bug::AskOnlyAtTheDoor, 3, "REVOKED"),
+    (Bug::AskOnlyAtTheDoor, 164, "REVOKED"),
     (Bug::CompactYoung, 203, "YOUNG"),
     (Bug::NeverCompact, 19, "owes automatic compaction"),
     (Bug::FillUnnoticed, 200, "owes a refusal"),
@@ -69,7 +69,7 @@ const FOUND: [(Bug, u64, &str); 51] = [
 
 /// The same for the cures.
 const REVERTED: [(&str, u64, &str); 5] = [
-    ("KnownUsers", 228, "NO USER"),
+    ("KnownUsers", 444, "NO USER"),
     ("WholeTree", 6035, "the state of"),
     ("SickDisks", 7079, "sound member"),
     ("SendAgain", 7023, "UNKNOWN"),

@@ -87,8 +87,10 @@ fn without(members: &[u16], one: u16) -> Vec<u16> {
     members.iter().copied().filter(|member| *member != one).collect()
 }
 
+/// Returns a put whose value does not compress, so that it loads links and logs with all of its bytes.
 fn filled(key: &str, bytes: u64) -> Put {
-    let value = vec![b'v'; usize::try_from(bytes).unwrap_or_default()];
+    let noise = (0..).flat_map(|number| mix(number).to_le_bytes());
+    let value: Vec<u8> = noise.take(usize::try_from(bytes).unwrap_or_default()).collect();
     Put { key: key.to_owned().into(), value: value.into(), ..Put::default() }
 }
 
