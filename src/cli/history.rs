@@ -213,9 +213,11 @@ impl Change {
         match (std::str::from_utf8(before), std::str::from_utf8(value)) {
             _ if value == before => String::new(),
             (Ok(before), Ok(value)) => {
+                // Most values have no final newline, so the hint is shown only if that changes.
+                let has_hint = !before.is_empty() && before.ends_with('\n') != value.ends_with('\n');
                 let (before, value) = (lines(before), lines(value));
                 let diff = TextDiff::configure().timeout(DIFF_TIME).diff_lines(&before, &value);
-                diff.unified_diff().missing_newline_hint(false).to_string()
+                diff.unified_diff().missing_newline_hint(has_hint).to_string()
             }
             _ => format!("binary values differ: {} bytes, then {}\n", before.len(), value.len()),
         }

@@ -137,7 +137,7 @@ fn limits_survive_restarts_backups_restores_and_seeds() {
         other.must("limit set /other/ --keys 1");
         other.must("limit set /third/ --keys 1");
         let preview = other.must(&format!("snapshot restore {source} --dry-run"));
-        assert!(preview.contains("Limits of prefixes: 1 instead of 2"), "{preview}");
+        assert!(preview.contains("Limits of prefixes: the backup's 1 instead of the present 2"), "{preview}");
         other.must(&format!("snapshot restore {source} --yes"));
         is_limited(&other);
     }
@@ -172,6 +172,11 @@ fn history_lists_what_compaction_has_kept() {
     member.must("compact 6");
     assert_eq!(changes(""), ["6 created"]);
     assert_eq!(code(&member.line("history absent")), 3);
+    for (value, has_hint) in [("a\n", false), ("a", true), ("b", false)] {
+        assert_eq!(code(&member.run(&["put", "end", value])), 0);
+        let shown = member.must("history end --diff --last 1");
+        assert_eq!(shown.contains("No newline at end"), has_hint, "{shown}");
+    }
 }
 
 #[test]

@@ -136,7 +136,7 @@ pub(super) async fn run(
         survey.leases, survey.users
     )?;
     if survey.limits > 0 || limits > 0 {
-        writeln!(out, "Limits of prefixes: {} instead of {limits}", survey.limits)?;
+        writeln!(out, "Limits of prefixes: the backup's {} instead of the present {limits}", survey.limits)?;
     }
     writeln!(out, "Authentication: {}, now {}", switch(head.auth_enabled), switch(is_enabled))?;
     Ok(Exit::Ok)
