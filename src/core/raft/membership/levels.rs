@@ -49,10 +49,12 @@ struct Reader {
 impl Reader {
     /// Says why this member keeps the cluster at `level`, if it does.
     fn obstacle(&self, level: Level) -> Option<String> {
-        let name = &self.name;
+        let (name, boot) = (&self.name, self.boot.unwrap_or_default());
         match self.reads {
             _ if !self.answers => Some(format!("{name} does not answer")),
-            None => Some(format!("{name} has not said which level it reads")),
+            // A member names its level only when it gets an entry. The boot makes this a new event after each restart,
+            // and so an entry, also in an idle cluster.
+            None => Some(format!("{name} (boot {boot}) has not said which level it reads")),
             Some(reads) if reads <= level => Some(format!("{name} reads only {reads}")),
             Some(_) => None,
         }
@@ -154,7 +156,7 @@ impl Consensus {
                 name: name.map_or_else(|| id.to_string(), String::clone),
                 answers: seen.answering.contains(&id),
                 boot,
-                reads: if id == self.id() { Some(self.reads()) } else { levels.of(id, boot) },
+                reads: if id == self.id() { Some(self.reads()) } else { levels.of(id, boot, level) },
             }
         };
         let members = seen.members.iter().map(|id| (*id, reader(*id))).collect();
@@ -258,10 +260,14 @@ mod tests {
         assert_eq!(readers(|b| b.reads = Some(Level(2))).next_level(), Ok(Level(2)));
         assert_eq!(readers(|b| b.reads = Some(Level(1))).next_level(), Err("b reads only level 1".into()));
         assert_eq!(readers(|b| b.answers = false).next_level(), Err("b does not answer".into()));
-        assert_eq!(
-            readers(|b| b.reads = None).next_level(),
-            Err("b has not said which level it reads".into())
-        );
+    }
+
+    #[test]
+    fn each_process_that_has_not_named_its_level_is_a_new_reason() {
+        for boot in [1, 2] {
+            let reason = readers(|b| (b.reads, b.boot) = (None, Some(boot))).next_level();
+            assert_eq!(reason, Err(format!("b (boot {boot}) has not said which level it reads")));
+        }
     }
 
     #[test]

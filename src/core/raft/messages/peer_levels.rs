@@ -68,17 +68,11 @@ impl PeerLevels {
         self.0.lock().insert(peer, Named { reads, boot: Some(boot) });
     }
 
-    /// Whether a peer reads the first level only.
-    #[cfg(test)]
-    pub(crate) fn is_too_old(&self, peer: NodeId) -> bool {
-        self.of(peer, None) == Some(Level::FIRST)
-    }
-
     /// The highest level that a peer reads in its newest `boot`; `None` before the first stream to that process.
-    pub(in crate::core::raft) fn of(&self, peer: NodeId, boot: Option<u64>) -> Option<Level> {
+    pub(in crate::core::raft) fn of(&self, peer: NodeId, boot: Option<u64>, cluster: Level) -> Option<Level> {
         let named = self.0.lock().get(&peer).copied()?;
-        // Every process reads the first level, also one whose answers name no boot.
-        (named.reads == Level::FIRST || named.boot.is_some() && named.boot == boot).then_some(named.reads)
+        // A peer that is too old answers no entry, and so names no boot. But each retry asks it again.
+        (named.reads < cluster || named.boot.is_some() && named.boot == boot).then_some(named.reads)
     }
 }
 
@@ -126,14 +120,22 @@ mod tests {
     #[test]
     fn a_level_counts_only_for_the_process_that_named_it() {
         let (levels, peer) = (PeerLevels::default(), NodeId::new(1, 1));
-        let check = |reads| levels.check(peer, Level(reads), Level(2)).unwrap();
-        check(3);
-        assert_eq!([levels.of(peer, None), levels.of(peer, Some(4))], [None, None]);
-        levels.confirm(peer, Level(3), 4);
-        check(3);
-        assert_eq!([levels.of(peer, Some(4)), levels.of(peer, Some(5))], [Some(Level(3)), None]);
-        check(2);
-        assert_eq!(levels.of(peer, Some(4)), None);
+        let check = |reads| levels.check(peer, reads, Level::FIRST).unwrap();
+        let of = |boot| levels.of(peer, boot, Level::FIRST);
+        for reads in [Level::FIRST, Level(3), Level(2)] {
+            check(reads);
+            assert_eq!([of(None), of(Some(4))], [None, None]);
+            levels.confirm(peer, reads, 4);
+            check(reads);
+            assert_eq!([of(Some(4)), of(Some(5))], [Some(reads), None]);
+        }
+    }
+
+    #[test]
+    fn the_level_of_a_refused_peer_is_known_without_its_boot() {
+        let (levels, peer) = (PeerLevels::default(), NodeId::new(1, 1));
+        levels.check(peer, Level(2), Level(3)).unwrap_err();
+        assert_eq!(levels.of(peer, Some(4), Level(3)), Some(Level(2)));
     }
 
     #[tokio::test]

@@ -11,12 +11,14 @@ use crate::config::Tuning;
 use crate::core::error::Error;
 use crate::core::identity::Level;
 use crate::core::limits;
+use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::OperationResult;
 use crate::core::mvcc::command::{Command, Outcome, Range, Request, Txn, TxnOp};
 use crate::core::proto::log;
-use crate::core::raft::level_held_back;
 use crate::core::raft::proposals::proposer::ReplyTo;
 use crate::core::raft::store::Store;
+use crate::core::raft::types::EntryPayload;
+use crate::core::raft::{Consensus, codec, level_held_back};
 
 /// The value of an entry that only members of the second level may receive.
 const PLANTED: &[u8] = b"of the second level";
@@ -85,16 +87,8 @@ async fn an_old_member_never_gets_an_entry_of_a_higher_level() {
     let leader = cluster.leader().await;
     assert_ne!(leader, old);
     plant(&cluster.members[leader]).await.unwrap();
-    wait_for("the leader to refuse it", || {
-        cluster.members[leader]
-            .consensus
-            .inner
-            .peer_state
-            .levels
-            .is_too_old(cluster.members[old].id)
-            .then_some(())
-    })
-    .await;
+    let levels = &cluster.members[leader].consensus.inner.peer_state.levels;
+    wait_for("the leader to refuse it", || levels.of(cluster.members[old].id, None, Level(2))).await;
     assert!(holds_planted(&cluster.members[leader]) && !holds_planted(&cluster.members[old]));
     cluster.members[old].restart_with(setup(Level(2))).await;
     cluster.converge().await;
@@ -102,14 +96,24 @@ async fn an_old_member_never_gets_an_entry_of_a_higher_level() {
     cluster.stop().await;
 }
 
-/// Waits until the leader gives this reason why the cluster is still at the first level.
+/// Waits until the leader gives this reason why the cluster is still at the first level. Takes leadership from members
+/// of the old version, which say nothing about the level.
 async fn wait_for_reason(cluster: &Cluster, reason: &str) {
     let says = |member: &Member| {
         assert_eq!(member.consensus.level(), Level::FIRST, "before: {reason}");
         let (events, term) = (member.consensus.events(), member.consensus.leader_and_term().1);
         level_held_back(events.iter().map(|event| &*event.text), term) == Some(reason)
     };
-    wait_for(reason, || cluster.members.iter().any(says).then_some(())).await;
+    let is_old_leader =
+        |member: &&Member| member.consensus.is_leader() && member.consensus.reads() == Level::FIRST;
+    let is_said = || cluster.members.iter().any(says);
+    while !is_said() {
+        let old_leader = || cluster.members.iter().find(is_old_leader);
+        wait_for(reason, || (is_said() || old_leader().is_some()).then_some(())).await;
+        if let Some(old) = old_leader() {
+            assert!(old.consensus.hand_over(Instant::now() + PATIENCE, |_| true).await);
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -118,7 +122,6 @@ async fn a_member_that_is_down_holds_the_level_back_and_can_return_with_the_old_
     for member in 0..4 {
         cluster.members[member].restart_with(setup(Level::NEWEST)).await;
     }
-    until_old_member_follows(&cluster, 4).await;
     wait_for_reason(&cluster, "test-4 reads only level 1").await;
     // The leader knows that this member reads the new level.
     let down = (cluster.leader().await + 1) % 4;
@@ -135,10 +138,37 @@ async fn a_member_that_is_down_holds_the_level_back_and_can_return_with_the_old_
     cluster.stop().await;
 }
 
-/// Takes leadership from a member of the old version, which would say nothing about the level.
-async fn until_old_member_follows(cluster: &Cluster, old: usize) {
-    cluster.leader().await;
-    assert!(cluster.members[old].consensus.hand_over(Instant::now() + PATIENCE, |_| true).await);
+/// Whether the last entry has this index and holds marks. Marks follow every other entry, and nothing follows them.
+fn ends_with_marks_at(leader: &Consensus, index: u64) -> bool {
+    let [entry] = &leader.log().read(index..u64::MAX, usize::MAX).unwrap()[..] else { return false };
+    let EntryPayload::Normal(batch) = codec::decode_payload(entry.payload.clone()).unwrap() else {
+        return false;
+    };
+    let requests = codec::decode_batch(&batch).unwrap().0;
+    requests.iter().any(|request| matches!(request.command, Command::Cluster(ClusterCommand::Marks(_))))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_level_rises_although_nothing_is_written_after_the_last_upgrade() {
+    let mut cluster = Cluster::with(3, setup(Level::FIRST)).await;
+    for member in 0..2 {
+        cluster.members[member].restart_with(setup(Level::NEWEST)).await;
+    }
+    wait_for_reason(&cluster, "test-2 reads only level 1").await;
+    let leader = cluster.members[cluster.leader().await].consensus.clone();
+    let last = &mut cluster.members[2];
+    wait_for("the last entry", || {
+        let applied = last.consensus.machine().applied()?.index;
+        ends_with_marks_at(&leader, applied).then_some(())
+    })
+    .await;
+    last.stop().await;
+    // By then, openraft has nothing left to send to it.
+    let is_missed = || leader.members_seen().is_none_or(|seen| !seen.answering.contains(&last.id));
+    wait_for("the leader to miss it", || is_missed().then_some(())).await;
+    last.start_with(setup(Level::NEWEST)).await;
+    wait_for("the level to rise", || (leader.level() == Level::NEWEST).then_some(())).await;
+    cluster.stop().await;
 }
 
 /// A transaction that reads the key `k` below this number of nested ones.
