@@ -59,18 +59,13 @@ pub(crate) mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
     use super::*;
-    use crate::core::env::simulated::mix;
+    use crate::core::env::simulated::{mix, noise};
 
     /// Returns `length` bytes that shrink to about a third. Different seeds give different bytes.
     pub(crate) fn text(seed: u64, length: usize) -> Bytes {
         let line =
             |number: u64| format!("name: team-{:06x}-ready\n", mix(mix(seed) ^ number) >> 40).into_bytes();
         (0..).flat_map(line).take(length).collect()
-    }
-
-    /// Returns `length` bytes that do not shrink.
-    pub(crate) fn noise(seed: u64, length: usize) -> Bytes {
-        (0..).flat_map(|number| mix(mix(seed) ^ number).to_le_bytes()).take(length).collect()
     }
 
     #[test]

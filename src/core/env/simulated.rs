@@ -285,6 +285,12 @@ pub const fn mix(number: u64) -> u64 {
     number ^ (number >> 31)
 }
 
+/// Returns `length` bytes that do not compress. Different seeds give different bytes.
+#[cfg(any(test, feature = "simulation"))]
+pub(crate) fn noise(seed: u64, length: usize) -> bytes::Bytes {
+    (0..).flat_map(|number| mix(mix(seed) ^ number).to_le_bytes()).take(length).collect()
+}
+
 /// Returns a digest of bytes (FNV-1a), for comparison only.
 pub fn digest(bytes: &[u8]) -> u64 {
     bytes

@@ -14,7 +14,7 @@ use super::upkeep::Treatment;
 use super::workload::Caller;
 use super::world::{Dice, Pod};
 use crate::client::{Client as _, Consistency};
-use crate::core::env::simulated::mix;
+use crate::core::env::simulated::{mix, noise};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::command::{Put, Range, Txn, TxnOp};
@@ -89,9 +89,8 @@ fn without(members: &[u16], one: u16) -> Vec<u16> {
 
 /// Returns a put whose value does not compress, so that it loads links and logs with all of its bytes.
 fn filled(key: &str, bytes: u64) -> Put {
-    let noise = (0..).flat_map(|number| mix(number).to_le_bytes());
-    let value: Vec<u8> = noise.take(usize::try_from(bytes).unwrap_or_default()).collect();
-    Put { key: key.to_owned().into(), value: value.into(), ..Put::default() }
+    let value = noise(0, usize::try_from(bytes).unwrap_or_default());
+    Put { key: key.to_owned().into(), value, ..Put::default() }
 }
 
 impl Calm<'_> {

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::harness::{Cluster, Setup, get, wait_for};
-use crate::core::compression::tests::{noise, text};
+use crate::core::compression::tests::text;
 use crate::core::compression::{COMPRESSION_LEVEL, compress};
+use crate::core::env::simulated::noise;
 use crate::core::identity::Level;
 use crate::core::limits;
 use crate::core::mvcc::command::{Command, Compact, Put, Request, Txn, TxnOp};

@@ -127,7 +127,8 @@ fn a_piece_that_is_damaged_renamed_or_of_another_history_is_refused() {
 
 #[test]
 fn compressed_changes_are_read_in_bounded_portions() {
-    use crate::core::compression::tests::{noise, text};
+    use crate::core::compression::tests::text;
+    use crate::core::env::simulated::noise;
     let name = pieces(chain(A, 100, 10), 1, 0, &[10, 14])[0];
     let value = |number| if number < 30 { noise(number, 12_000) } else { text(number, 12_000) };
     let change =
