@@ -54,7 +54,7 @@ impl Reader {
             _ if !self.answers => Some(format!("{name} does not answer")),
             // A member names its level only when it gets an entry. The boot makes this a new event after each restart,
             // and so an entry, also in an idle cluster.
-            None => Some(format!("{name} (boot {boot}) has not said which level it reads")),
+            None => Some(format!("{name} (start {boot}) has not said which level it reads")),
             Some(reads) if reads <= level => Some(format!("{name} reads only {reads}")),
             Some(_) => None,
         }
@@ -266,7 +266,7 @@ mod tests {
     fn each_process_that_has_not_named_its_level_is_a_new_reason() {
         for boot in [1, 2] {
             let reason = readers(|b| (b.reads, b.boot) = (None, Some(boot))).next_level();
-            assert_eq!(reason, Err(format!("b (boot {boot}) has not said which level it reads")));
+            assert_eq!(reason, Err(format!("b (start {boot}) has not said which level it reads")));
         }
     }
 
