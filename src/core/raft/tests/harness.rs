@@ -28,7 +28,8 @@ use crate::core::metrics::Metrics;
 use crate::core::mvcc::command::{Command, Put, Range, Request};
 use crate::core::raft::messages::boots::Boots;
 use crate::core::raft::store::Store;
-use crate::core::raft::{Consensus, Dial, Lane, Opened, Parts, PeerNode, Sender, Service};
+use crate::core::raft::types::EntryPayload;
+use crate::core::raft::{Consensus, Dial, Lane, Opened, Parts, PeerNode, Sender, Service, codec};
 use crate::core::storage::engine::state::EngineKind;
 use crate::core::storage::{DataDirectory, Log, log::Options};
 
@@ -546,6 +547,18 @@ pub fn put(key: &str, value: &str) -> Request {
 
 pub fn get(key: &str) -> Range {
     Range { key: Bytes::copy_from_slice(key.as_bytes()), ..Range::default() }
+}
+
+/// Returns the commands in a member's log, each with the index of its entry.
+pub fn logged(consensus: &Consensus) -> Vec<(u64, Command)> {
+    let mut commands = Vec::new();
+    for entry in consensus.log().read(0..u64::MAX, usize::MAX).unwrap() {
+        if let EntryPayload::Normal(batch) = codec::decode_payload(entry.payload).unwrap() {
+            let requests = codec::decode_batch(&batch).unwrap().0;
+            commands.extend(requests.into_iter().map(|request| (entry.id.index, request.command)));
+        }
+    }
+    commands
 }
 
 /// Returns the value of a key in the local state of a member.

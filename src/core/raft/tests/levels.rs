@@ -17,8 +17,7 @@ use crate::core::mvcc::command::{Command, Outcome, Range, Request, Txn, TxnOp};
 use crate::core::proto::log;
 use crate::core::raft::proposals::proposer::ReplyTo;
 use crate::core::raft::store::Store;
-use crate::core::raft::types::EntryPayload;
-use crate::core::raft::{Consensus, codec, level_held_back};
+use crate::core::raft::{Consensus, level_held_back};
 
 /// The value of an entry that only members of the second level may receive.
 const PLANTED: &[u8] = b"of the second level";
@@ -140,12 +139,9 @@ async fn a_member_that_is_down_holds_the_level_back_and_can_return_with_the_old_
 
 /// Whether the last entry has this index and holds marks. Marks follow every other entry, and nothing follows them.
 fn ends_with_marks_at(leader: &Consensus, index: u64) -> bool {
-    let [entry] = &leader.log().read(index..u64::MAX, usize::MAX).unwrap()[..] else { return false };
-    let EntryPayload::Normal(batch) = codec::decode_payload(entry.payload.clone()).unwrap() else {
-        return false;
-    };
-    let requests = codec::decode_batch(&batch).unwrap().0;
-    requests.iter().any(|request| matches!(request.command, Command::Cluster(ClusterCommand::Marks(_))))
+    let is_marks = |command: &Command| matches!(command, Command::Cluster(ClusterCommand::Marks(_)));
+    leader.log().last().is_some_and(|last| last.index == index)
+        && logged(leader).iter().any(|(at, command)| *at == index && is_marks(command))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -167,7 +163,7 @@ async fn the_level_rises_although_nothing_is_written_after_the_last_upgrade() {
     let is_missed = || leader.members_seen().is_none_or(|seen| !seen.answering.contains(&last.id));
     wait_for("the leader to miss it", || is_missed().then_some(())).await;
     last.start_with(setup(Level::NEWEST)).await;
-    wait_for("the level to rise", || (leader.level() == Level::NEWEST).then_some(())).await;
+    wait_for("the level to rise", || (last.consensus.level() == Level::NEWEST).then_some(())).await;
     cluster.stop().await;
 }
 

@@ -70,10 +70,10 @@ async fn the_largest_batches_pass_between_members() {
     // A batch that is nearly full takes one more request of any size, also from a follower.
     for member in [leader, (leader + 1) % 3] {
         let consensus = &cluster.members[member].consensus;
-        let writes =
-            [&nearly, &large, &nearly, &large, &large].map(|value| consensus.propose(put("k", value)));
+        let writes = [&nearly, &large, &nearly, &large, &large]
+            .map(|value| consensus.propose_until(put("k", value), deadline()));
         for answer in futures::future::join_all(writes).await {
-            answer.unwrap();
+            answer.unwrap().reply.unwrap();
         }
     }
     cluster.converge().await;
@@ -132,14 +132,17 @@ async fn alarms_do_not_wait_behind_other_requests() {
     assert_eq!(order, [&alarms[..], &others].concat());
 }
 
+/// The end of the log would not do, because the leader adds marks at any time.
+fn puts_in_log(consensus: &Consensus) -> usize {
+    logged(consensus).iter().filter(|(_, command)| matches!(command, Command::Put(_))).count()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn what_waits_to_grow_is_not_proposed_where_there_is_no_room() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let leads = &cluster.members[leader].consensus;
     let follows = &cluster.members[(leader + 1) % 3].consensus;
-    // Asks the log itself, because openraft's metrics are updated after the answers.
-    let last = || leads.log().last();
     // Skips `Store::propose`: these writes have already passed the check for free space.
     let write = |at: &Consensus| {
         let at = at.clone();
@@ -149,21 +152,21 @@ async fn what_waits_to_grow_is_not_proposed_where_there_is_no_room() {
     let full = Error::Refused(Refusal::NoSpace);
     for low in [leads, follows] {
         low.room().set_low(true);
-        let before = last();
+        let before = puts_in_log(leads);
         for _ in 0..3 {
             assert_eq!(write(follows).await.unwrap_err(), full);
         }
-        assert_eq!(last(), before, "nothing reached the log");
+        assert_eq!(puts_in_log(leads), before, "nothing reached the log");
         follows.propose_until(delete("k"), deadline()).await.unwrap().reply.unwrap();
         low.room().set_low(false);
         write(follows).await.unwrap();
     }
     follows.set_alarm(alarm(true)).await.unwrap();
-    let before = last();
+    let before = puts_in_log(leads);
     for member in [leads, follows] {
         assert_eq!(write(member).await.unwrap_err(), full);
     }
-    assert_eq!(last(), before, "all would refuse it when it is applied");
+    assert_eq!(puts_in_log(leads), before, "all would refuse it when it is applied");
     follows.set_alarm(alarm(false)).await.unwrap();
     write(follows).await.unwrap();
     cluster.converge().await;
@@ -176,11 +179,10 @@ async fn what_may_take_more_than_was_free_is_proposed_after_a_look_at_the_volume
     let consensus = cluster.members[0].consensus.clone();
     let room = consensus.room();
     room.note_check(room.proposed());
-    let last = consensus.log().last();
     let writer = consensus.clone();
     let written = tokio::spawn(async move { writer.propose_until(put("k", "v"), deadline()).await });
     tokio::time::timeout(Duration::from_secs(10), room.check_requested()).await.unwrap();
-    assert_eq!(consensus.log().last(), last, "it waits");
+    assert_eq!(puts_in_log(&consensus), 0, "it waits");
     room.note_check(room.proposed());
     written.await.unwrap().unwrap().reply.unwrap();
     cluster.stop().await;

@@ -167,16 +167,20 @@ async fn a_read_does_not_wait_for_the_flush_of_a_later_write() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_lets_an_earlier_candidate_go_first_but_not_for_ever() {
     let mut cluster = Cluster::start(3).await;
+    // A member votes only once it has the first entries.
+    write_eventually(&cluster.members[0]).await;
+    cluster.converge().await;
     let leader = cluster.leader().await;
     let [first, second] = [usize::from(leader == 0), 2 - usize::from(leader == 2)];
     for member in [first, leader] {
         cluster.members[member].stop().await;
     }
     let voter = &cluster.members[second].consensus;
+    // An entry of the stopped leader may still be on its way into the log.
     let request =
-        VoteRequest::new(Vote::new(99, cluster.members[first].id), voter.log().last().map(types::log_id));
+        || VoteRequest::new(Vote::new(99, cluster.members[first].id), voter.log().last().map(types::log_id));
     let is_due = || voter.until_campaign() == Some(Duration::ZERO);
-    let grants = || voter.answer_pre_vote(&request).vote_granted;
+    let grants = || voter.answer_pre_vote(&request()).vote_granted;
     wait_for("its turn", || is_due().then_some(())).await;
     wait_for("it to yield", || (is_due() && grants() && !is_due()).then_some(())).await;
     wait_for("its turn, although the other still asks", || (grants() && is_due()).then_some(())).await;
