@@ -51,7 +51,7 @@ async fn a_stuck_disk_does_not_hold_requests_for_ever() {
             Ok(_) => panic!("acknowledged without a disk"),
         }
     }
-    assert!(started.elapsed() < limits::REQUEST_TIMEOUT + Duration::from_secs(3), "{:?}", started.elapsed());
+    assert!(started.elapsed() < PATIENCE, "{:?}", started.elapsed());
     assert!(refused >= 200 - (limits::PROPOSER_BYTES >> 20), "only {refused} were refused");
     stuck.send_replace(false);
     // The queue stays full until the disk has written the backlog.

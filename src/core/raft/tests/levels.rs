@@ -56,7 +56,8 @@ async fn large_requests_pass_between_members_of_the_second_level() {
     // More than a member of the first level receives in one message.
     let large = "x".repeat(limits::PEER_MESSAGE_BYTES + 1);
     for member in [leader, (leader + 1) % 3] {
-        cluster.members[member].consensus.propose(put("k", &large)).await.unwrap();
+        let consensus = &cluster.members[member].consensus;
+        consensus.propose_until(put("k", &large), Instant::now() + PATIENCE).await.unwrap().reply.unwrap();
     }
     cluster.converge().await;
     cluster.stop().await;
