@@ -1,5 +1,7 @@
 //! Connections that lead to the wrong member, or that carry no data. Every kind of call must notice that.
 
+use tokio::time::Instant;
+
 use super::harness::*;
 use super::snapshots::{outgrow, small_logs};
 use crate::core::raft::Lane;
@@ -10,10 +12,23 @@ async fn roles(cluster: &Cluster) -> (usize, usize, usize) {
     (leader, (leader + 1) % 3, (leader + 2) % 3)
 }
 
-/// Waits until the member `by` has refused a message that `from` sent to `to`.
-async fn refused(cluster: &Cluster, from: usize, to: usize, by: usize) {
+/// Whether the member `by` has refused a message that `from` sent to `to`.
+fn is_refused(cluster: &Cluster, from: usize, to: usize, by: usize) -> bool {
     let [from, to, by] = [from, to, by].map(|member| cluster.members[member].id);
-    wait_for("the refusal", || cluster.net.refusals.lock().contains(&(from, to, by)).then_some(())).await;
+    cluster.net.refusals.lock().contains(&(from, to, by))
+}
+
+/// Repeats a call that must fail, until it is refused. Several calls may still meet a connection that has ended.
+async fn fails_until(is_refused: impl Fn() -> bool, fails: impl AsyncFn() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        assert!(fails().await, "another member has served the call");
+        if is_refused() {
+            return;
+        }
+        assert!(Instant::now() < deadline, "the refusal did not come");
+        tokio::task::yield_now().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -25,17 +40,13 @@ async fn forwarded_requests_and_read_indexes_tell_who_refused_them() {
     cluster.isolate(follower, true);
     cluster.isolate(follower, false);
     let consensus = &cluster.members[follower].consensus;
-    assert!(consensus.propose(put("k", "v")).await.is_err(), "another took the request");
-    refused(&cluster, follower, leader, third).await;
+    let is_refused = || is_refused(&cluster, follower, leader, third);
+    fails_until(is_refused, async || consensus.propose(put("k", "v")).await.is_err()).await;
     cluster.net.refusals.lock().clear();
     cluster.net.misdirect(ids[1], ids[0], Lane::Heartbeat, &cluster.members[third]);
     cluster.net.cut_to(ids[0], [ids[1]], true);
     cluster.net.cut_to(ids[0], [ids[1]], false);
-    // The first call may still meet the connection that has ended.
-    for _ in 0..2 {
-        assert!(consensus.read_index().await.is_err(), "another gave its read index");
-    }
-    refused(&cluster, follower, leader, third).await;
+    fails_until(is_refused, async || consensus.read_index().await.is_err()).await;
     cluster.stop().await;
 }
 
@@ -48,7 +59,7 @@ async fn snapshots_tell_who_refused_them() {
     let ids = [leader, away].map(|member| cluster.members[member].id);
     cluster.net.misdirect(ids[0], ids[1], Lane::Snapshot, &cluster.members[third]);
     cluster.isolate(away, false);
-    refused(&cluster, leader, away, third).await;
+    wait_for("the refusal", || is_refused(&cluster, leader, away, third).then_some(())).await;
     cluster.stop().await;
 }
 
