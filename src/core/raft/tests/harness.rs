@@ -448,6 +448,9 @@ impl Cluster {
         members[0].consensus.initialise(nodes).await.unwrap();
         let cluster = Self { members, net };
         cluster.leader().await;
+        // A majority is enough for a leader. But a member without the first entries does not even know that it votes.
+        let has_entries = |member: &Member| member.consensus.log().last().is_some_and(|last| last.index > 0);
+        wait_for("the first entries", || cluster.members.iter().all(has_entries).then_some(())).await;
         cluster
     }
 

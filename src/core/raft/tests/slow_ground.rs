@@ -167,9 +167,6 @@ async fn a_read_does_not_wait_for_the_flush_of_a_later_write() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_lets_an_earlier_candidate_go_first_but_not_for_ever() {
     let mut cluster = Cluster::start(3).await;
-    // A member votes only once it has the first entries.
-    write_eventually(&cluster.members[0]).await;
-    cluster.converge().await;
     let leader = cluster.leader().await;
     let [first, second] = [usize::from(leader == 0), 2 - usize::from(leader == 2)];
     for member in [first, leader] {
