@@ -11,6 +11,8 @@ mod _14cec6d_client;
 mod _14cec6d_client_items;
 #[path = "releases/14cec6d_items.rs"]
 mod _14cec6d_items;
+#[path = "releases/6e9ef0e.rs"]
+mod _6e9ef0e;
 #[path = "releases/d0b9095.rs"]
 mod d0b9095;
 #[path = "releases/d0b9095_client.rs"]

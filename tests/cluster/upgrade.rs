@@ -41,11 +41,12 @@ const SECOND: Release = Release {
     reads: Level(2),
     refusal: Some("which reads up to level 2. Nothing was changed"),
 };
-const LATEST: Release = Release {
+const THIRD: Release = Release {
     commit: "14cec6d",
     reads: Level(3),
     refusal: Some("which reads up to level 3. Nothing was changed"),
 };
+const LATEST: Release = Release { commit: "6e9ef0e", reads: Level(4), refusal: None };
 
 fn decompress(archive: &Path) -> Vec<u8> {
     let output = Command::new("xz").arg("-dc").arg(archive).output().expect("xz must be on the PATH");
@@ -144,6 +145,12 @@ async fn a_rollout_from_the_release_can_be_taken_back_at_any_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binaries"]
 async fn a_rollout_from_the_release_before_can_be_taken_back_until_the_level_rises() {
+    roll(THIRD, &Programs::unpack(THIRD)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binaries, and is slow"]
+async fn a_rollout_from_the_second_release_can_be_taken_back_too() {
     roll(SECOND, &Programs::unpack(SECOND)).await;
 }
 
@@ -151,7 +158,7 @@ async fn a_rollout_from_the_release_before_can_be_taken_back_until_the_level_ris
 #[test]
 #[ignore = "needs the released binaries"]
 fn the_help_tells_the_two_releases_of_one_version_apart() {
-    for (release, has_flag) in [(SECOND, false), (LATEST, true)] {
+    for (release, has_flag) in [(SECOND, false), (THIRD, true)] {
         let programs = Programs::unpack(release);
         let help = succeeds(&mut command(&programs.released, &["serve", "--help"]));
         assert_eq!(help.contains("--backup-changes"), has_flag);
@@ -168,10 +175,11 @@ async fn a_rollout_from_the_first_release_can_be_taken_back_too() {
 #[ignore = "needs the released binaries"]
 async fn founders_of_two_versions_start_at_the_level_that_both_read() {
     let new = Path::new(SETSTONE);
-    // A release before the latest that coordinates the founders starts the cluster at the first level.
+    // A release before the third that coordinates the founders starts the cluster at the first level.
     for (release, old, level) in [
         (LATEST, 0, LATEST.reads),
-        (LATEST, 1, LATEST.reads),
+        (THIRD, 0, THIRD.reads),
+        (THIRD, 1, THIRD.reads),
         (SECOND, 1, SECOND.reads),
         (FIRST, 2, FIRST.reads),
         (SECOND, 0, Level::FIRST),
@@ -252,7 +260,7 @@ fn identity_of(world: &World, ordinal: Ordinal) -> PathBuf {
 #[test]
 #[ignore = "needs xz"]
 fn what_a_release_saved_is_read() {
-    [FIRST, SECOND, LATEST].into_iter().for_each(read_backup_of);
+    [FIRST, SECOND, THIRD, LATEST].into_iter().for_each(read_backup_of);
 }
 
 fn read_backup_of(release: Release) {
@@ -283,7 +291,7 @@ fn text(value: &serde_json::Value) -> String {
 }
 
 #[test]
-#[ignore = "needs xz, curl and Python"]
+#[ignore = "needs xz, curl, jq and Python"]
 fn what_a_release_stored_is_whole() {
     let check = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/releases/check-store");
     println!("{}", succeeds(&mut command(check, &[SETSTONE])));
