@@ -2,6 +2,7 @@
 
 mod certificates;
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -18,6 +19,7 @@ use super::{Global, admin, advice, text};
 use crate::client::{Answer, Client, Connection, Remote, Status, Version};
 use crate::core::backups::folder::Uploads;
 use crate::core::error::Error;
+use crate::core::identity::ClusterId;
 use crate::core::raft::level_held_back;
 use crate::core::settings::ADMIN_PORT;
 
@@ -32,8 +34,8 @@ Examples:
 
 With --json, also shows the endpoint, the id and the last log index of each member.
 
-Exits with 1 if a member does not respond. With --admin, or in a pod, exits with 1 if the member is not
-ready.")]
+Exits with 1 if a member does not respond, or if the endpoints belong to different clusters. With
+--admin, or in a pod, exits with 1 if the member is not ready.")]
 pub(super) struct Arguments {
     /// Admin address (host:port) of one member. Shows that member's own report
     #[arg(long, value_name = "ADDRESS", env = "SETSTONE_ADMIN")]
@@ -97,7 +99,27 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         rows.iter().zip(&used).try_for_each(|(row, used)| used.print(&format!("{}:", row.endpoint), out))?;
         print_open_events(&remote, &rows, out).await?;
     }
-    Ok(if rows.iter().all(|row| row.status.is_ok()) { Exit::Ok } else { Exit::Failed })
+    let clusters =
+        rows.iter().filter_map(|row| Some((&*row.endpoint, row.status.as_ref().ok()?.header.cluster)));
+    let is_split = report_different_clusters(clusters);
+    Ok(if !is_split && rows.iter().all(|row| row.status.is_ok()) { Exit::Ok } else { Exit::Failed })
+}
+
+/// Returns whether the endpoints belong to different clusters, and says so on standard error.
+pub(super) fn report_different_clusters<'a>(endpoints: impl Iterator<Item = (&'a str, ClusterId)>) -> bool {
+    let mut clusters: BTreeMap<ClusterId, Vec<String>> = BTreeMap::new();
+    // A member that is starting has no cluster yet.
+    for (endpoint, cluster) in endpoints.filter(|(_, cluster)| cluster.0 != 0) {
+        clusters.entry(cluster).or_default().push(text::name(endpoint));
+    }
+    if clusters.len() < 2 {
+        return false;
+    }
+    eprintln!("The endpoints belong to different clusters, which do not share their data:");
+    for (cluster, endpoints) in clusters {
+        eprintln!("  cluster {cluster}: {}", endpoints.join(", "));
+    }
+    true
 }
 
 /// Prints why automatic backups fail, and why the level does not rise. Neither is among a member's errors, which

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use futures::future::join_all;
 
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::status::report_different_clusters;
 use crate::cli::write_out::Format;
 use crate::cli::write_out::answers::{Shown, with_header};
 use crate::cli::write_out::document::{Field, Value, field, gap, kept};
@@ -141,15 +142,23 @@ async fn health(places: &[NamedConnection]) -> (Answers, bool) {
         let read = Range { key: "health".into(), ..Range::default() };
         let answer = connection.get(read, Consistency::Linearizable).await;
         let took = started.elapsed();
+        let header = match &answer {
+            Ok(answer) => Some(answer.header),
+            Err(error) if is_denied(error) => connection.members().await.ok().map(|answer| answer.header),
+            Err(_) => None,
+        };
         let problem = match answer {
             Err(error) if !is_denied(&error) => Some(advice::explain(&error)),
             _ => alarms(connection).await,
         };
-        (place.clone(), took, problem)
+        (place.clone(), took, problem, header)
     };
     let checked = join_all(places.iter().map(check)).await;
-    let is_well = checked.iter().all(|(_, _, problem)| problem.is_none());
-    let rows = checked.into_iter().map(|(place, took, problem)| health_row(place, took, problem));
+    report_different_clusters(
+        checked.iter().filter_map(|(place, .., header)| Some((&**place, header.as_ref()?.cluster))),
+    );
+    let is_well = checked.iter().all(|(_, _, problem, _)| problem.is_none());
+    let rows = checked.into_iter().map(|(place, took, problem, _)| health_row(place, took, problem));
     (Answers { head: vec!["ENDPOINT", "HEALTH", "TOOK", "ERROR"], rows: rows.collect() }, is_well)
 }
 
@@ -214,6 +223,7 @@ async fn status(places: &[NamedConnection]) -> (Answers, bool) {
     let ask =
         async |(place, connection): &NamedConnection| (place.clone(), connection.status_and_quota().await);
     let (answers, is_well) = answered(join_all(places.iter().map(ask)).await, "status");
+    report_different_clusters(answers.iter().map(|(place, (answer, _))| (&**place, answer.header.cluster)));
     let head = vec![
         "ENDPOINT",
         "ID",
