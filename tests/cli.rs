@@ -27,6 +27,8 @@ mod audit;
 mod backups;
 #[path = "cli/changes.rs"]
 mod changes;
+#[path = "cli/clusters.rs"]
+mod clusters;
 #[path = "cli/etcdctl.rs"]
 mod etcdctl;
 #[path = "cli/expiry.rs"]

@@ -7,6 +7,7 @@
 //! * `cluster/pods.rs`: pods are deleted
 //! * `cluster/volumes.rs`, `cluster/restored.rs`: one volume, or all of them, are lost, restored or exchanged
 //! * `cluster/founding.rs`: first installs are disturbed
+//! * `cluster/second_day.rs`: the size, the ordinals, the namespace or TLS differ from those of the first install
 //! * `cluster/outside.rs`: DNS and the API server are unavailable
 //! * `cluster/listing.rs`: pods read more than the size from the API server, or have no token for it
 //! * `cluster/upgrade.rs`: pods roll from the release to this version and back
@@ -46,6 +47,8 @@ mod pods;
 mod restored;
 #[path = "cluster/scaling.rs"]
 mod scaling;
+#[path = "cluster/second_day.rs"]
+mod second_day;
 #[path = "cluster/steps.rs"]
 mod steps;
 mod support;

@@ -99,7 +99,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
             .find(|member| is_there(&member.id) && !member.name.is_empty())
             .map(|member| member.name.clone())
     };
-    let sections: [(&str, Vec<String>); 14] = [
+    let sections: [(&str, Vec<String>); 15] = [
         ("start", [&start.decided].into_iter().chain(&start.hint).cloned().collect()),
         ("request", status.request.iter().cloned().collect()),
         ("last stop", last_stop.collect()),
@@ -120,6 +120,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         ("alarm", status.alarms.clone()),
         ("backups", status.backup_failures.clone()),
         ("members", status.scale.iter().map(|line| super::named::with_names(line, pod_at)).collect()),
+        ("policy", status.pod_management.iter().cloned().collect()),
     ];
     for (title, lines) in sections {
         for (place, line) in lines.iter().filter(|line| !line.is_empty()).enumerate() {

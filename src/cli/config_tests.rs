@@ -318,6 +318,35 @@ fn a_pod_with_an_ipv6_address_is_reached_at_the_unspecified_address_of_its_manif
 }
 
 #[test]
+fn a_pod_serves_both_families() {
+    let variables = [POD, &[("SETSTONE_POD_IPS", "10.1.2.3,fd00::7")]].concat();
+    let config =
+        config(&["--listen-client", "0.0.0.0:2379", "--listen-client-plain", "0.0.0.0:9"], &variables);
+    let ports = [config.listen_client, config.also_listen.client[0], config.plain_clients[0]];
+    assert_eq!(ports.map(|at| at.to_string()), ["[::]:2379", "[::]:9", "[::]:9"]);
+    assert_eq!(format!("{:?}", config.pod_ips), "[10.1.2.3, fd00::7]");
+    let error = with(&[], &[("SETSTONE_POD_IPS", "10.1.2.3,x")], None).unwrap_err();
+    assert!(error.contains("not a list of IP addresses"), "{error}");
+}
+
+#[test]
+fn settings_that_ask_for_peers_and_name_none_are_a_mistake() {
+    let (one, three) = (("SETSTONE_EXPECTED", "1"), ("SETSTONE_EXPECTED", "3"));
+    let service = ("SETSTONE_SERVICE_NAME", "peers");
+    for (variables, is_mistake) in [
+        (&[three][..], true),
+        (&[service], true),
+        (&[one, service, ("SETSTONE_POD_INDEX", "1")], true),
+        (&[three, ("SETSTONE_PEERS", "a:1"), ("SETSTONE_ORDINAL", "0")], true),
+        (&[one, service, ("SETSTONE_POD_INDEX", "0")], false),
+        (POD, false),
+        (&[], false),
+    ] {
+        assert_eq!(config(&[], variables).alone_by_mistake.is_some(), is_mistake, "{variables:?}");
+    }
+}
+
+#[test]
 fn tls_is_named_as_etcds() {
     assert!(config(&[], &[]).client_tls.is_none() && config(&[], &[]).peer_tls.is_none());
     let client = [

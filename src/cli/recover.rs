@@ -14,7 +14,7 @@ use serde_json::json;
 use super::Global;
 use super::exit::{Exit, Failure};
 use super::output;
-use crate::core::identity::{ClusterId, Request};
+use crate::core::identity::{ClusterId, DiskState, Request};
 use crate::core::node::data_dir;
 
 /// Continue with this pod alone, after a majority of the cluster's disks is gone for good
@@ -49,12 +49,13 @@ pub(super) struct RecoverArguments {
     yes: bool,
 }
 
-/// Let a single pod with an empty volume found a cluster, although the volume may replace a lost one
+/// Let pods with empty volumes found a cluster, although an earlier one may have existed
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-A single pod does not found a cluster on an empty volume if its StatefulSet was already in use, or cannot
-be read: the pod may have lost its previous volume, and with it all data. With this command, you confirm
-that there is no such data, or that it is gone for good.
+Pods with empty volumes found no cluster while their StatefulSet has volume claims of other ordinals,
+which may hold the data. Neither does a single pod whose StatefulSet was already in use, or cannot be
+read: it may have lost its previous volume. With this command, you confirm that there is no such data,
+or that you give it up. It deletes nothing. Run it in the pod with the lowest ordinal.
 
 Example:
   kubectl exec setstone-0 -- setstone bootstrap --yes")]
@@ -96,11 +97,14 @@ pub(super) fn bootstrap(
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     let root = &arguments.directory.path;
-    if let Some(identity) = data_dir::identity(root).map_err(Failure::of_directory)? {
+    let identity = data_dir::identity(root).map_err(Failure::of_directory)?;
+    // A first bootstrap that broke off leaves a prepared disk.
+    if let Some(identity) = identity.filter(|identity| !matches!(identity.state, DiskState::Prepared { .. }))
+    {
         let text = format!("{}: it already belongs to cluster {}", root.display(), identity.cluster);
         return Err(Failure::new(Exit::Disk, text));
     }
-    submit(root, &Request::Bootstrap {}, arguments.yes, "this pod founds a cluster alone", global, out)
+    submit(root, &Request::Bootstrap {}, arguments.yes, "this pod founds a new cluster", global, out)
 }
 
 fn submit(
@@ -135,7 +139,7 @@ mod tests {
 
     use super::*;
     use crate::core::env::real_files::RealFiles;
-    use crate::core::identity::{DiskIdentity, DiskState, IdentityFile, NodeId, REQUEST_FILE, Recovery};
+    use crate::core::identity::{DiskIdentity, IdentityFile, NodeId, REQUEST_FILE, Recovery};
 
     const X: ClusterId = ClusterId(0xabc);
 

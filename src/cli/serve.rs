@@ -38,10 +38,10 @@ use crate::core::settings::{self, Process, Resolved, values};
 Each setting comes from its flag, else from its environment variable, else from the file that --config
 names, else from its default.
 
-In a StatefulSet, the manifest sets SETSTONE_POD_NAME, SETSTONE_POD_NAMESPACE, SETSTONE_POD_INDEX,
-SETSTONE_SERVICE_NAME, SETSTONE_POD_IP and SETSTONE_ZONE. It also sets SETSTONE_CLUSTER_DOMAIN if
-/etc/resolv.conf does not contain the cluster domain. Without these variables and without --peers, the
-member is a cluster of its own.
+In a StatefulSet, the manifest sets SETSTONE_POD_NAME, SETSTONE_POD_NAMESPACE, SETSTONE_POD_IP and
+SETSTONE_SERVICE_NAME. It may set SETSTONE_POD_INDEX, SETSTONE_POD_IPS and SETSTONE_ZONE, and sets
+SETSTONE_CLUSTER_DOMAIN if /etc/resolv.conf does not contain the cluster domain. Without these variables
+and without --peers, the member is a cluster of its own.
 
 Examples:
   setstone serve                                one member, with its data in ./setstone-0.setstone

@@ -1,6 +1,6 @@
 //! The one configuration that a member runs on.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -67,6 +67,10 @@ pub(crate) struct MemberConfig {
     pub(crate) secure_admins: Vec<SocketAddr>,
     /// The hosts that HTTP requests to a client port without TLS may name. Empty allows all.
     pub(crate) hosts: Vec<String>,
+    /// The addresses of this pod, one of each family. A port at one of them is opened at all.
+    pub(crate) pod_ips: Vec<IpAddr>,
+    /// Why the member has no peers although its settings ask for some, with the cure.
+    pub(crate) alone_by_mistake: Option<String>,
 }
 
 impl From<Config> for MemberConfig {
@@ -114,6 +118,8 @@ impl From<Config> for MemberConfig {
             plain_sockets: Vec::new(),
             secure_admins: Vec::new(),
             hosts: Vec::new(),
+            pod_ips: Vec::new(),
+            alone_by_mistake: None,
         }
     }
 }

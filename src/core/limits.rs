@@ -448,7 +448,7 @@ pub const IDENTITY_BYTES: usize = 1 << 20;
 /// has answered. A slow member may hold the evidence that the disk was replaced.
 pub const RESUME_PATIENCE: Duration = Duration::from_secs(2);
 /// Time for which a disk without other voters waits for the silent pods of the first install, counted from
-/// when its pod was ready.
+/// when it first finds one of them absent.
 pub const LONE_VOTER_PATIENCE: Duration = Duration::from_mins(1);
 /// Time without a leader after which a pod reports ready because another pod is absent, even if the remaining
 /// pods form a quorum. `OrderedReady` then creates the absent pod. See `docs/design/ready.md`.
@@ -501,6 +501,9 @@ pub const OWNER_BYTES: usize = 4 << 20;
 pub const OWNER_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval at which a follower reads its `StatefulSet`.
 pub const OWNER_INTERVAL_FOLLOWER: Duration = Duration::from_secs(15);
+/// Time for which readiness relies on the last read of a `StatefulSet` while further reads fail. It outlasts the restart of an
+/// API server.
+pub(crate) const OWNER_MEMORY: Duration = Duration::from_secs(30);
 /// Default maximum number of voters. Five survive two failures, and more would slow down every write.
 pub const MAX_VOTERS: usize = 5;
 /// Number by which a recovery or a restore raises the revision. It is more than any client can have seen of the

@@ -30,6 +30,8 @@ parts! {
         pub last_stop: Option<StopDecision>,
         /// What the leader sees of the desired size, and its next step.
         pub scale: Vec<String>,
+        /// What the policy of the pod's `StatefulSet` means for a lost node, and how to change it.
+        pub pod_management: Option<String>,
         pub disk: DiskStatus,
         pub consensus: ConsensusStatus,
         /// `None` before consensus runs.

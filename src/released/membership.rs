@@ -6,17 +6,20 @@ pub use crate::core::membership::{
     Member, Membership, MembershipService, Needed, Operate, Operator, Outlook, Own, PrepareLock,
     PrepareRefusal, Prepared, Readiness, Reconciler, Retiring, Rules, Service, Size, SizeKeeper, SizeSource,
     StartState, Starter, StarterConfig, Step, Update, Verdict, Vote, What, Wish, WishRefusal, below_mark,
-    decide, leave, locate, may_join, needed, peers_to_ask, plan, publish, readiness, verdict,
+    decide, leave, locate, may_join, needed, peers_to_ask, plan, readiness, verdict,
 };
 
 pub mod ready {
     pub use crate::core::membership::ready::{Clause, Look, Readiness, readiness};
 }
 
+use std::sync::Arc;
+
 use super::proto::peer::membership_server::MembershipServer;
 use crate::core::env::owner::Seen;
 use crate::core::identity::OrdinalRange;
 use crate::core::limits;
+use crate::core::membership::Publisher;
 pub use crate::core::membership::{PrepareLock as Gate, peers_to_ask as whom_to_ask};
 
 impl Starter {
@@ -33,9 +36,7 @@ impl SizeSource {
     }
 }
 
-impl SizeKeeper {
-    /// Reads the source until `cancel`.
-    pub async fn run(self, cancel: tokio_util::sync::CancellationToken) {
-        self.keep_until(1, cancel).await;
-    }
+/// Publishes this process's name and client URLs, once.
+pub async fn publish(operator: Arc<dyn Operate>, local: Arc<dyn Local>, own: Own) {
+    Publisher { operator, local, own, moves_by_hand: true }.publish().await;
 }

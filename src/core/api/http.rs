@@ -325,7 +325,7 @@ fn refresh(api: &Context) {
     let report = api.probe.report();
     metrics.ready.set(report.ready.into());
     let hint = MemberStatus::of(&report.status).and_then(|status| status.start.hint);
-    metrics.needs_operator.set(i64::from(!report.ready && hint.is_some()));
+    metrics.needs_operator.set(i64::from(!report.serving && hint.is_some()));
     let mut view = ClusterView {
         id: position.member,
         members: api.store.members().iter().map(|member| (member.id, !member.is_learner)).collect(),

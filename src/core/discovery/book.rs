@@ -469,11 +469,12 @@ impl AddressBook {
         matches!(answer, Ok(Lookup::At(addresses)) if addresses.contains(&address))
     }
 
-    /// Returns the first of these addresses that is this pod's. If the environment does not state the pod's
-    /// address, that is the first one that can be bound.
+    /// Returns the first of these addresses that is this pod's. If the environment states no address of
+    /// their family, that is the first one that can be bound.
     async fn find_own(&self, addresses: &[IpAddr]) -> Option<IpAddr> {
         if let Directory::Pods(facts) = &self.directory
             && let Some(own) = facts.pod_ip
+            && addresses.iter().any(|address| address.is_ipv4() == own.is_ipv4())
         {
             return addresses.iter().copied().find(|address| *address == own);
         }

@@ -13,7 +13,7 @@
 //! * `tasks`: blocking work; `slices`: scheduler time slices of its threads; `workers`: waits in async tasks
 //! * `log_filter`: the filter of the process's log; `log_file`: the file of the audit log
 //! * `process`: what the operating system counts for this process; `cgroup`: its memory limit; `heap`: its freed memory
-//! * `owner`: the `StatefulSet` that a pod belongs to
+//! * `owner`: the `StatefulSet` that a pod belongs to; `set_details`: its volume claims and its policy for pods
 //! * `simulated`: hooks through which a simulation observes a node; no-ops without the feature `simulation`
 
 pub(crate) mod cgroup;
@@ -24,6 +24,7 @@ pub mod network;
 pub mod process;
 pub mod real_files;
 pub mod real_names;
+pub(crate) mod set_details;
 pub mod simulated;
 pub mod simulated_files;
 #[cfg(target_os = "linux")]

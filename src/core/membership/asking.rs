@@ -2,6 +2,7 @@
 //! go through `discovery`, which decides when a DNS name may be resolved.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -324,7 +325,9 @@ async fn hello(
 /// Asks every address behind the headless service for its pod. Succeeds only if all are pods of the set.
 async fn survey(own: Arc<Own>, local: Arc<dyn Local>, channels: PeerChannels) -> Result<Vec<Peer>, String> {
     let addresses = match channels.book().service().await {
-        ServiceAnswer::Listed(addresses) => addresses,
+        ServiceAnswer::Listed(addresses) => {
+            one_for_each_pod(addresses, own.reachable_at.is_some_and(|at| at.is_ipv6()))
+        }
         ServiceAnswer::Unknown(reason) => return Err(reason),
     };
     let port = channels.book().directory().own().port;
@@ -342,6 +345,16 @@ async fn survey(own: Arc<Own>, local: Arc<dyn Local>, channels: PeerChannels) ->
             .ok_or_else(|| format!("{address} is {pod}, which does not belong to this set"))
     });
     join_all(asked).await.into_iter().collect()
+}
+
+/// Returns the addresses to ask. A service with both families lists each pod twice, and its peer port may be open only at
+/// its first address. The second family counts too if it shows more pods.
+fn one_for_each_pod(mut addresses: Vec<IpAddr>, first_is_ipv6: bool) -> Vec<IpAddr> {
+    let is_first = |address: &IpAddr| address.is_ipv6() == first_is_ipv6;
+    if 2 * addresses.iter().copied().filter(is_first).count() >= addresses.len() {
+        addresses.retain(is_first);
+    }
+    addresses
 }
 
 #[cfg(test)]
@@ -378,6 +391,19 @@ mod tests {
         let answer = Answer::Described(Box::new(Described { consensus, ..Described::default() }));
         asking.take(Outcome::Pod { name: "b".into(), answer, reported: Vec::new() }, later);
         assert!(asking.has_seen_leader(began) && !asking.has_seen_leader(later));
+    }
+
+    #[test]
+    fn pods_with_two_addresses_are_asked_at_their_first_and_none_is_overlooked() {
+        let addresses = |text: &str| text.split(' ').flat_map(str::parse).collect::<Vec<IpAddr>>();
+        for (listed, first_is_ipv6, asked) in [
+            ("10.0.0.1 fd00::1 10.0.0.2 fd00::2", false, "10.0.0.1 10.0.0.2"),
+            ("10.0.0.1 fd00::1 10.0.0.2 fd00::2", true, "fd00::1 fd00::2"),
+            ("10.0.0.1 fd00::1 fd00::2", false, "10.0.0.1 fd00::1 fd00::2"),
+            ("fd00::1", false, "fd00::1"),
+        ] {
+            assert_eq!(one_for_each_pod(addresses(listed), first_is_ipv6), addresses(asked), "{listed}");
+        }
     }
 
     #[tokio::test]

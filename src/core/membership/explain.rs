@@ -27,7 +27,12 @@ pub(super) fn change(view: &Leading, change: &Change, ages: &Ages) -> String {
         Change::HandOver(_) => format!("{} handed leadership over: {}", view.id, removal(view, view.id)),
         Change::Dismiss(ordinal) => format!("a client requested the removal of ordinal {ordinal}"),
         Change::Describe(member) => {
-            format!("{} is {:?} at {}", member.node_id, member.name, member.peer_address)
+            let clients =
+                if member.client_urls.is_empty() { "no URL".into() } else { list(&member.client_urls) };
+            format!(
+                "{} is {:?} at {}, with {clients} for clients",
+                member.node_id, member.name, member.peer_address
+            )
         }
         Change::Expect(ordinal, urls) => format!("ordinal {ordinal} is expected at {}", urls.join(", ")),
     }

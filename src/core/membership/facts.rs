@@ -60,8 +60,8 @@ pub struct Facts {
     pub takes_part: bool,
     /// Ordinals of peers that the configuration of this process names.
     pub named: BTreeSet<Ordinal>,
-    /// Time since this pod was first ready. Where readiness does not control the creation of pods, time since
-    /// this pod began to ask its peers.
+    /// Time since this pod was first ready, or first found a pod absent that it cannot do without. Where readiness
+    /// does not control the creation of pods, time since this pod began to ask its peers.
     pub ready_for: Option<Duration>,
 }
 

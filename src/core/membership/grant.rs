@@ -74,7 +74,8 @@ fn expect(view: &Leading, update: &Update) -> Result<Granted, WishRefusal> {
 /// Changes the name and addresses of a member in the membership.
 fn describe(view: &Leading, update: &Update) -> Result<Granted, WishRefusal> {
     let is = view.described.get(&update.id).cloned().unwrap_or_default();
-    if view.rules.is_none() {
+    // Where the settings decide the addresses, only the member itself publishes them.
+    if view.rules.is_none() && update.published.is_none() {
         let text = format!("{} is reached at {}", is.name, is.peer_address);
         return Err(WishRefusal::Against(text));
     }
@@ -86,7 +87,8 @@ fn describe(view: &Leading, update: &Update) -> Result<Granted, WishRefusal> {
     }
     let mut shall = is.clone();
     if let Some(url) = update.peer_urls.first() {
-        if by_hand::is_url_taken(view, url, Some(update.id.ordinal())) {
+        // Two members of a fixed list may exchange their addresses.
+        if view.rules.is_some() && by_hand::is_url_taken(view, url, Some(update.id.ordinal())) {
             return Err(WishRefusal::UrlTaken);
         }
         by_hand::address(url).clone_into(&mut shall.peer_address);

@@ -141,3 +141,21 @@ fn a_removal_that_is_decided_is_never_refused() {
     view.answering = ids([0, 1, 2]);
     assert_eq!(granted(&view, &Wish::Remove(id(1))), Change::Voters(ids([0, 2])));
 }
+
+#[test]
+fn a_pod_publishes_its_addresses_and_a_client_cannot_change_them() {
+    use crate::core::identity::Member;
+    let at = |ordinal, address: &str| Member {
+        node_id: id(ordinal),
+        peer_address: address.into(),
+        ..Member::default()
+    };
+    let view =
+        Leading { described: [(id(0), at(0, "a:1")), (id(1), at(1, "b:1"))].into(), ..leading([0, 1], []) };
+    // The two members have exchanged their addresses.
+    let update = |published| Wish::Update(Update { id: id(1), peer_urls: vec!["a:1".into()], published });
+    assert!(matches!(grant(&view, &update(None)), Err(WishRefusal::Against(_))));
+    let (name, client_urls) = ("s-1".to_owned(), vec!["https://a:2".to_owned()]);
+    let published = update(Some((name.clone(), client_urls.clone())));
+    assert_eq!(granted(&view, &published), Change::Describe(Member { name, client_urls, ..at(1, "a:1") }));
+}

@@ -8,11 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::by_hand;
 use super::leading::Leading;
-use super::local::Local;
-use super::operator::Operate;
-use super::own::Own;
 use super::wire;
-use super::wish::{Update, Wish};
 use crate::core::discovery::{AddressBook, Directory, Path, Peer, PeerChannels};
 use crate::core::identity::{Membership, Ordinal};
 use crate::core::limits;
@@ -156,30 +152,6 @@ async fn ask(
         None => Outcome::Again("its answer is empty".into()),
     };
     Ok((outcome, members))
-}
-
-/// Publishes this process's name and client URLs to the membership if they differ. Does so once after the
-/// start, as etcd does.
-pub async fn publish(operator: Arc<dyn Operate>, local: Arc<dyn Local>, own: Own) {
-    let mut logged = String::new();
-    loop {
-        sleep(limits::HELLO_INTERVAL).await;
-        let disk = local.disk();
-        let led = local.consensus().is_some_and(|view| view.leader.is_some());
-        let Some(member) = disk.membership.member(disk.node_id).filter(|_| led) else { continue };
-        if member.name == own.member_name && member.client_urls == own.client_urls {
-            return;
-        }
-        let published = Some((own.member_name.clone(), own.client_urls.clone()));
-        let update = Update { id: disk.node_id, peer_urls: Vec::new(), published };
-        if let Err(error) = operator.fulfil(Wish::Update(update)).await {
-            let reason = error.to_string();
-            if logged != reason {
-                tracing::info!(reason, "the name and client URLs of this member are not published yet");
-                logged = reason;
-            }
-        }
-    }
 }
 
 #[cfg(test)]

@@ -7,19 +7,21 @@
 //! | Layer | Modules |
 //! |---|---|
 //! | Values | `text`, `disk`, `answers`, `facts`, `action`, `leading`, `wish`, `own` |
-//! | Start, probes and stop: pure | `marks`, `evidence`, `recovery`, `resume`, `wait`, `start`, `ready`, `stop` |
+//! | Start and stop: pure | `marks`, `evidence`, `recovery`, `resume`, `wait`, `start`, `claims`, `stop` |
 //! | Membership changes: pure | `by_hand`, `scale`, `plan`, `admission`, `grant`, `explain` |
 //! | Ports to the pod's disk and consensus | `local` |
 //! | Messages to peers | `wire`, `leader_client` |
 //! | Tasks on the leader | `journal`, `size`, `reconcile`, `operator` |
-//! | Service and requests between members | `locate`, `service`, `leave` |
-//! | Start of a pod | `asking`, `founding`, `joining`, `starter` |
+//! | Probes: pure | `needed`, `ready` |
+//! | Service and requests between members | `locate`, `publish`, `service`, `leave` |
+//! | Start of a pod | `asking`, `founding`, `joining`, `start_state`, `starter` |
 
 mod action;
 mod admission;
 mod answers;
 mod asking;
 mod by_hand;
+mod claims;
 mod disk;
 mod evidence;
 mod explain;
@@ -34,9 +36,11 @@ mod leave;
 mod local;
 mod locate;
 mod marks;
+mod needed;
 mod operator;
 mod own;
 mod plan;
+mod publish;
 pub mod ready;
 mod reconcile;
 mod recovery;
@@ -45,6 +49,7 @@ mod scale;
 mod service;
 mod size;
 mod start;
+mod start_state;
 mod starter;
 mod stop;
 mod text;
@@ -64,19 +69,21 @@ pub use journal::{Journal, JournalKeeper};
 pub use leading::{Change, Leading, Rules};
 pub use leave::leave;
 pub use local::{Admitted, Lead, Local, PrepareLock, PrepareRefusal, Prepared};
-pub use locate::{Located, locate, publish};
+pub use locate::{Located, locate};
 pub use marks::below_mark;
+pub use needed::{Needed, needed};
 pub use operator::{Operate, Operator};
 pub use own::Own;
 pub use plan::plan;
+pub(crate) use publish::Publisher;
 pub use ready::{Readiness, readiness};
 pub use reconcile::{Outlook, Reconciler, Retiring};
 pub use service::MembershipService;
 pub use size::{Size, SizeKeeper, SizeSource};
 pub use start::decide;
-pub use starter::{StartState, Starter, StarterConfig, Step};
+pub use start_state::{StartState, Step};
+pub use starter::{Starter, StarterConfig};
 pub use stop::{Verdict, verdict};
-pub use wait::{Needed, needed};
 pub use wish::{Update, Wish, WishRefusal};
 
 pub use crate::core::identity::{Member, Membership};

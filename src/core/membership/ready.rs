@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::wait::Needed;
+use super::needed::Needed;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 
@@ -145,7 +145,9 @@ fn may_need_next(look: &Look) -> bool {
 fn next_detail(look: &Look) -> String {
     let absent = look.needed.absent.join(", ");
     match (absent.is_empty(), may_need_next(look)) {
-        (true, _) => "no pod that is needed is absent in DNS".into(),
+        (true, _) => {
+            "no other pod is known to wait for this one, so it is ready only once it has a leader".into()
+        }
         (false, true) => format!("{absent} must be created before there can be a leader"),
         (false, false) => format!("{absent} is absent, but the pods that are there may do without"),
     }

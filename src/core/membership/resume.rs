@@ -43,7 +43,7 @@ pub(super) fn reason_to_hold(disk: &Disk, answers: &Answers, facts: &Facts) -> O
     }
     Some(format!(
         "an answer from the other pods of the first install, because this disk is the only voter it knows: ordinals {} (at most 60 s \
-         from when this pod was ready)",
+         from when one of them was found absent)",
         list(&silent)
     ))
 }

@@ -16,6 +16,7 @@ use super::operator;
 use super::own::Own;
 use super::reconcile::{Outlook, Retiring};
 use super::wire;
+use super::wish::{Update, Wish};
 use crate::core::discovery::{AddressBook, Peer, Speaker};
 use crate::core::identity::{NodeId, Ordinal};
 use crate::core::limits;
@@ -256,11 +257,15 @@ impl Membership for MembershipService {
         request: Request<peer::ChangeRequest>,
     ) -> Result<Response<peer::ChangeResponse>, Status> {
         self.loaded()?;
+        let speaker = Speaker::of(request.extensions());
         let peer::ChangeRequest { asked, cluster_id, wish } = request.into_inner();
         self.addressed(&asked).map_err(Status::failed_precondition)?;
         self.same_cluster(cluster_id)?;
         let wish = wish.ok_or_else(|| Status::invalid_argument("the request names no change"))?;
         let wish = wire::from_wish(wish).map_err(|reason| Status::invalid_argument(reason.to_owned()))?;
+        if let Wish::Update(Update { id, published: Some(_), .. }) = &wish {
+            speaks_for(&speaker, id.ordinal().into())?;
+        }
         let outcome = match self.outlook.of(self.lead.as_ref()) {
             Some(view) => {
                 wire::to_change_outcome(operator::step(self.lead.as_ref(), &self.journal, view, &wish).await)

@@ -39,6 +39,11 @@ pub struct Size {
 }
 
 impl Size {
+    /// Returns the size of a `StatefulSet` before its first read has ended.
+    pub(super) fn unread() -> Self {
+        Seen::Unknown("it was not asked yet".into()).into()
+    }
+
     /// Returns the pods that the `StatefulSet` requests now; `None` if it cannot be read.
     pub(super) fn requested(&self) -> Option<OrdinalRange> {
         self.generation.and(self.desired.range())
@@ -86,7 +91,7 @@ impl SizeSource {
     pub fn at_start(&self) -> Size {
         match self {
             Self::Fixed | Self::Setting => Size::default(),
-            Self::Owner(_) => Seen::Unknown("it was not asked yet".into()).into(),
+            Self::Owner(_) => Size::unread(),
         }
     }
 
@@ -120,12 +125,12 @@ pub struct SizeKeeper {
 }
 
 impl SizeKeeper {
-    /// Reads the source until `cancel`. `expected` is the number of founders; 0 if no setting names it.
-    pub(crate) async fn keep_until(self, expected: u16, cancel: CancellationToken) {
-        cancel.run_until_cancelled(self.keep(expected)).await;
+    /// Reads the source until `cancel`.
+    pub async fn run(self, cancel: CancellationToken) {
+        cancel.run_until_cancelled(self.keep()).await;
     }
 
-    async fn keep(&self, expected: u16) {
+    async fn keep(&self) {
         let mut logged = None;
         loop {
             let size = match &self.source {
@@ -139,8 +144,11 @@ impl SizeKeeper {
                     let look =
                         async || Size::from(self.source.look_within(None, limits::OWNER_PATIENCE).await);
                     let size = look().await;
-                    let needs_traces = size.requested().is_some_and(|range| range.size == 1 || expected == 0);
-                    if needs_traces && self.local.disk().is_fresh() {
+                    if size.requested().is_some() && self.local.disk().is_fresh() {
+                        // Readiness needs a new size at once, and the claims may take long.
+                        if self.size.borrow().requested() != size.requested() {
+                            self.size.send_replace(size.clone());
+                        }
                         let traces = traces(owner.as_ref(), &mut logged).await;
                         // Which volumes are those of other pods depends on the size.
                         let later = look().await;
@@ -168,13 +176,14 @@ impl SizeKeeper {
         }
     }
 
-    /// Waits until the next read. A follower waits longer, but reads soon after it becomes the leader.
+    /// Waits until the next read. A follower waits longer, but reads soon after it loses or becomes the leader.
     async fn pause(&self) {
         let SizeSource::Owner(_) = self.source else { return sleep(limits::RECONCILE_INTERVAL).await };
         let begin = Instant::now();
         loop {
             sleep(limits::OWNER_INTERVAL).await;
-            let follows = self.local.consensus().is_some() && self.lead.leading().is_none();
+            let is_led = self.local.consensus().is_some_and(|view| view.leader.is_some());
+            let follows = is_led && self.lead.leading().is_none();
             if !follows || begin.elapsed() >= limits::OWNER_INTERVAL_FOLLOWER {
                 return;
             }
@@ -259,7 +268,7 @@ mod tests {
         let ((size, mut sizes), fake) = (watch::channel(source.at_start()), Fake::blank());
         let keeper = SizeKeeper { source, local: fake.clone(), lead: fake, size, hurry: Arc::default() };
         let cancel = CancellationToken::new();
-        let running = tokio::spawn(keeper.keep_until(1, cancel.clone()));
+        let running = tokio::spawn(keeper.run(cancel.clone()));
         let may_found = sizes.wait_for(|size| size.requested().is_some() && size.shows_new_volume());
         let may_found = timeout(Duration::from_mins(10), may_found).await.is_ok();
         let stopping = Instant::now();

@@ -10,11 +10,14 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::super::answers::{Answer, Asked, ConsensusView};
+use super::super::claims::objection;
 use super::super::disk::{Held, LogId, Vote};
+use super::super::needed::needed;
 use super::super::recovery::{Site, advice};
 use super::super::transcripts::{self, id, ids, replay_all};
-use super::super::wait::needed;
+use super::super::wait::quorum_hint;
 use super::*;
+use crate::core::env::set_details::Claims;
 use crate::core::identity::{Boot, Member, Membership, OrdinalRange, Recovery};
 use crate::core::mvcc::cluster::Mark;
 
@@ -22,6 +25,7 @@ struct Scene {
     disk: Disk,
     answers: Answers,
     facts: Facts,
+    claims: Option<Claims>,
 }
 
 fn name(ordinal: Ordinal) -> String {
@@ -31,7 +35,7 @@ fn name(ordinal: Ordinal) -> String {
 impl Default for Scene {
     fn default() -> Self {
         let facts = Facts { name: name(0), expected: 3, may_found_alone: true, ..Facts::default() };
-        Self { disk: Disk::blank(1), answers: Answers::default(), facts }
+        Self { disk: Disk::blank(1), answers: Answers::default(), facts, claims: Some(Claims::new()) }
     }
 }
 
@@ -66,7 +70,12 @@ impl transcripts::Scene for Scene {
             // What the API server requests now. `desired` may be older.
             "requested" => {
                 let size = rest.parse().unwrap();
-                self.facts.requested = Some(OrdinalRange { start: 0, size });
+                self.facts.requested =
+                    Some(OrdinalRange { size, ..self.facts.desired.range().unwrap_or_default() });
+            }
+            "claims" => {
+                let claim = |ordinal: &str| (format!("data-s-{ordinal}"), ordinal.parse().unwrap());
+                self.claims = (rest != "unknown").then(|| rest.split(' ').map(claim).collect());
             }
             "service" => {
                 self.answers.service = match rest {
@@ -89,8 +98,12 @@ impl transcripts::Scene for Scene {
     }
 
     fn outcome(&self) -> String {
-        let action = decide(&self.disk, &self.answers, &self.facts);
+        let action = objection(&self.disk, &self.answers, &self.facts, self.claims.as_ref())
+            .unwrap_or_else(|| decide(&self.disk, &self.answers, &self.facts));
         let mut text = format!("=> {}\n", words(&action));
+        if let Some(hint) = quorum_hint(&self.disk, &self.answers, &self.facts) {
+            writeln!(text, "=>   advice: {hint}").unwrap();
+        }
         if let Some(advice) = advice(&self.disk, &self.answers, &self.facts, &Site::Pod) {
             writeln!(text, "=>   advice: {advice}").unwrap();
         }

@@ -17,23 +17,27 @@ use tokio_util::sync::CancellationToken;
 use super::action::{Action, Founder};
 use super::answers::Answers;
 use super::asking::{Asking, Outcome};
+use super::claims;
 use super::disk::{Disk, What};
 use super::facts::{Desired, Facts};
 use super::founding;
 use super::joining;
 use super::journal::Journal;
-use super::local::{Lead, Local, PrepareGuard, PrepareLock, Prepared};
+use super::local::{Lead, Local, PrepareGuard, PrepareLock};
+use super::needed::{KnownSet, Needed, missing};
 use super::own::Own;
 use super::reconcile::{Outlook, Retiring};
 use super::recovery::{self, Site};
 use super::service::MembershipService;
 use super::size::Size;
 use super::start::decide;
+use super::start_state::{StartState, Step, describe, log_state};
 use super::text::list;
-use super::wait::{Needed, needed};
+use super::wait::quorum_hint;
 use crate::core::discovery::{Directory, PeerChannels};
 use crate::core::env::Random;
-use crate::core::identity::{ClusterId, Member, NodeId, Request};
+use crate::core::env::set_details::SetDetails;
+use crate::core::identity::{ClusterId, NodeId, Request};
 use crate::core::limits;
 
 /// Configuration of the starter.
@@ -63,68 +67,6 @@ pub struct StarterConfig {
     pub random: Arc<dyn Random>,
 }
 
-/// What `node` must do now. `node` sees only the newest step and can miss earlier ones.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// Do not start consensus yet. If it runs, keep it held.
-    Wait,
-    /// As `Wait`, but an administrator must intervene. Do not change the disk.
-    Refuse,
-    /// Store durably that the disk is lost, and stop consensus if it runs. The starter decides again when
-    /// [`Local::disk`] reports the disk as lost.
-    BecomeLost,
-    /// End the process without changing the disk. The next process decides anew.
-    Stop,
-    /// Start consensus and initialise the cluster with these voters. All founders have stored their
-    /// identities.
-    Initialise(Prepared),
-    /// Make the disk the only member of a new cluster, with this name and address. Then end the process; the
-    /// next one resumes as that member.
-    Recover(Member),
-    /// Start consensus if it does not run, and hold it: it accepts no entry, grants no vote and does not
-    /// campaign.
-    Hold,
-    /// Start consensus if it does not run, and let it take part.
-    Release,
-}
-
-/// State of the start.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StartState {
-    /// What `node` must do.
-    pub step: Step,
-    /// Result of the start table.
-    pub action: Action,
-    /// The decision or what the pod waits for, for people.
-    pub text: String,
-    /// Command that would help.
-    pub hint: Option<String>,
-    /// Missing pods that the cluster needs; an input of readiness.
-    pub needed: Needed,
-    /// Whether a peer knows a leader; an input of readiness where consensus does not run.
-    pub leader_known: bool,
-    /// Whether a leader reports this pod's ordinal as outside the desired range.
-    pub outside: bool,
-    /// Answers of the peers.
-    pub answers: Answers,
-}
-
-impl StartState {
-    fn new() -> Self {
-        let waiting_for = "the first answers".to_owned();
-        Self {
-            step: Step::Wait,
-            text: format!("waiting for {waiting_for}"),
-            action: Action::Wait { waiting_for, hint: None, ask_service: false },
-            hint: None,
-            needed: Needed::default(),
-            leader_known: false,
-            outside: false,
-            answers: Answers::default(),
-        }
-    }
-}
-
 /// Additions to the text of a decision.
 #[derive(Default)]
 struct Remarks {
@@ -133,17 +75,6 @@ struct Remarks {
     advice: Option<String>,
     /// Why the requested recovery is refused.
     refused: Option<String>,
-}
-
-impl Remarks {
-    fn of(disk: &Disk, answers: &Answers, facts: &Facts, site: &Site, led: bool) -> Self {
-        let asked = facts.recovery.as_ref().filter(|asked| !recovery::is_done(asked, disk));
-        Self {
-            needed: needed(disk, answers, facts),
-            advice: if led { None } else { recovery::advice(disk, answers, facts, site) },
-            refused: asked.and_then(|asked| recovery::may_recover(asked, disk, answers).err()),
-        }
-    }
 }
 
 /// Task that decides what this pod does at its start.
@@ -156,7 +87,10 @@ pub struct Starter {
     prepare_lock: Arc<PrepareLock>,
     wake: Arc<Notify>,
     state: watch::Sender<StartState>,
+    details: watch::Receiver<SetDetails>,
+    set: KnownSet,
     takes_part: bool,
+    /// The beginning of [`Facts::ready_for`].
     first_ready: Option<Instant>,
     no_attempt_before: Instant,
     /// Why the disk was lost, kept until it is admitted again. A failed attempt can leave the disk blank.
@@ -193,6 +127,8 @@ impl Starter {
             prepare_lock: Arc::default(),
             wake: Arc::default(),
             state,
+            details: watch::Sender::default().subscribe(),
+            set: KnownSet::default(),
             takes_part: false,
             first_ready: None,
             no_attempt_before: Instant::now(),
@@ -203,6 +139,11 @@ impl Starter {
             config,
         };
         (starter, watched)
+    }
+
+    /// Lets the starter heed the volume claims and the policy of its `StatefulSet`.
+    pub(crate) fn with_details(self, details: watch::Receiver<SetDetails>) -> Self {
+        Self { details, ..self }
     }
 
     /// Returns the service that answers peers. The caller must serve it before [`Starter::run`] and for the
@@ -249,12 +190,11 @@ impl Starter {
     /// Decides once and carries out the decision. Returns the latest time for the next decision.
     async fn look(&mut self, asking: &mut Asking) -> Instant {
         let now = Instant::now();
-        if self.first_ready.is_none() && self.config.ready.as_ref().is_some_and(|ready| *ready.borrow()) {
-            self.first_ready = Some(now);
-        }
         let led = self.is_led();
         let request = self.request(led, asking, now);
-        let facts = self.facts(now, request.as_ref());
+        let size = self.config.outlook.size.borrow().clone();
+        self.set.update(&size, self.details.borrow().management, now);
+        let facts = self.facts(&size, now, request.as_ref());
         let prepare_lock = Arc::clone(&self.prepare_lock);
         // Held from reading the disk until the decision is published, so that the disk takes no identity in
         // between.
@@ -264,11 +204,23 @@ impl Starter {
         let answers = asking.answers(now);
         let action = match &self.removed {
             Some(reason) => Action::Stop { reason: reason.clone() },
-            None => decide(&disk, &answers, &facts),
+            // A process that has closed the lock founds no cluster.
+            None if guard.is_closed() || request == Some(Request::Bootstrap {}) => {
+                decide(&disk, &answers, &facts)
+            }
+            None => {
+                let details = self.details.borrow();
+                claims::objection(&disk, &answers, &facts, size.traces.map(|_| &details.claims))
+                    .unwrap_or_else(|| decide(&disk, &answers, &facts))
+            }
         };
+        let is_ready = self.config.ready.as_ref().is_some_and(|ready| *ready.borrow());
+        if self.first_ready.is_none() && (is_ready || missing(&disk, &answers, &facts).cannot_do_without) {
+            self.first_ready = Some(now);
+        }
         asking.ask_service(matches!(action, Action::Wait { ask_service: true, .. }));
         let step = self.step(&action, &disk, &mut guard);
-        let remarks = Remarks::of(&disk, &answers, &facts, &self.site, led);
+        let remarks = self.remarks(&disk, &answers, &facts, led);
         self.publish(step, action.clone(), remarks, answers.clone());
         drop(guard);
         if self.state.borrow().step == Step::Wait && now >= self.no_attempt_before {
@@ -438,8 +390,21 @@ impl Starter {
         Some(request)
     }
 
-    fn facts(&self, now: Instant, request: Option<&Request>) -> Facts {
-        let size = self.config.outlook.size.borrow().clone();
+    fn remarks(&self, disk: &Disk, answers: &Answers, facts: &Facts, led: bool) -> Remarks {
+        let asked = facts.recovery.as_ref().filter(|asked| !recovery::is_done(asked, disk));
+        let advice = || {
+            let cures =
+                [quorum_hint(disk, answers, facts), recovery::advice(disk, answers, facts, &self.site)];
+            cures.into_iter().flatten().reduce(|scale, recover| format!("{scale}. Until then, {recover}"))
+        };
+        Remarks {
+            needed: self.set.needed(disk, answers, facts),
+            advice: if led { None } else { advice() },
+            refused: asked.and_then(|asked| recovery::may_recover(asked, disk, answers).err()),
+        }
+    }
+
+    fn facts(&self, size: &Size, now: Instant, request: Option<&Request>) -> Facts {
         let (requested, shows_new_volume) = (size.requested(), size.shows_new_volume());
         let is_allowed = matches!(request, Some(Request::Bootstrap {}));
         let expected = match self.config.expected {
@@ -447,7 +412,7 @@ impl Starter {
             0 => size.founders().max(self.local.recorded().map_or(0, |range| range.size)),
             given => given,
         };
-        let Size { mut desired, .. } = size;
+        let mut desired = size.desired.clone();
         // If the size cannot be read, a disk with data uses the last recorded one.
         if let (Desired::Unknown(_), Some(recorded)) = (&desired, self.local.recorded()) {
             desired = Desired::Known(recorded);
@@ -499,50 +464,6 @@ impl Starter {
             *state = next;
             changed
         });
-    }
-}
-
-fn describe(step: &Step, action: &Action, own: u16) -> (String, Option<String>) {
-    if let Step::Initialise(prepared) = step {
-        return (format!("founded cluster {}", prepared.cluster), None);
-    }
-    match action {
-        Action::Refuse { reason } => (format!("refusing the disk: {reason}"), None),
-        Action::BecomeLost { reason } => (format!("the disk is lost: {reason}"), None),
-        Action::Stop { reason } => (format!("stopping: {reason}"), None),
-        Action::HoldResume { waiting_for } => (format!("held, waiting for {waiting_for}"), None),
-        Action::Release => ("taking part".into(), None),
-        Action::Recover { cluster } => (
-            format!(
-                "continuing alone, in a new cluster that replaces {cluster}, as an administrator requested"
-            ),
-            None,
-        ),
-        Action::Rejoin { cluster, leader } => {
-            (format!("waiting to be admitted again to cluster {cluster}, whose leader is {leader}"), None)
-        }
-        Action::Join { cluster, leader } => {
-            (format!("waiting to be admitted to cluster {cluster}, whose leader is {leader}"), None)
-        }
-        Action::Bootstrap { .. } if *step == Step::Stop => {
-            ("stopping: the bootstrap that this disk was prepared for was abandoned; restarting".into(), None)
-        }
-        Action::Bootstrap { coordinator, .. } if *coordinator == own => {
-            ("founding a cluster with all expected pods".into(), None)
-        }
-        Action::Bootstrap { coordinator, .. } => {
-            (format!("waiting for ordinal {coordinator}, the lowest, to found the cluster"), None)
-        }
-        Action::Wait { waiting_for, hint, .. } => (format!("waiting for {waiting_for}"), hint.clone()),
-    }
-}
-
-/// Logs a new state, once per change of its text.
-fn log_state(step: &Step, text: &str, hint: Option<&str>) {
-    match step {
-        Step::Refuse | Step::BecomeLost => tracing::error!(hint, "{text}"),
-        Step::Stop => tracing::warn!(hint, "{text}"),
-        _ => tracing::info!(hint, "{text}"),
     }
 }
 

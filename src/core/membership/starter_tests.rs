@@ -17,7 +17,7 @@ use super::super::admission::{AdmitRefusal, Applicant};
 use super::super::answers::ConsensusView;
 use super::super::disk::{Disk, Held, LogId, Vote, What};
 use super::super::leading::{Change, Leading};
-use super::super::local::{Admitted, PrepareRefusal};
+use super::super::local::{Admitted, PrepareRefusal, Prepared};
 use super::*;
 use crate::core::discovery::{AddressBook, Directory};
 use crate::core::env::clock::SystemClock;
@@ -78,8 +78,8 @@ fn urls(ordinal: u16) -> Vec<String> {
     vec![format!("http://s-{ordinal}:2379")]
 }
 
-fn launch(own: Own, expected: u16, book: Arc<AddressBook>, listener: TcpListener, local: Arc<Fake>) -> Pod {
-    let config = StarterConfig {
+fn config(own: Own, expected: u16, book: Arc<AddressBook>, local: &Arc<Fake>) -> StarterConfig {
+    StarterConfig {
         own,
         expected,
         named: std::collections::BTreeSet::new(),
@@ -89,9 +89,13 @@ fn launch(own: Own, expected: u16, book: Arc<AddressBook>, listener: TcpListener
         may_found_alone: true,
         ready: None,
         channels: Some(PeerChannels::new(book)),
-        journal: journal(&local),
+        journal: journal(local),
         random: Arc::new(crate::core::env::random::SystemRandom),
-    };
+    }
+}
+
+fn launch(own: Own, expected: u16, book: Arc<AddressBook>, listener: TcpListener, local: Arc<Fake>) -> Pod {
+    let config = config(own, expected, book, &local);
     let (starter, state) = Starter::new(config, Arc::clone(&local) as _, Arc::clone(&local) as _);
     let cancel = CancellationToken::new();
     let service = starter.answerer().into_server();
@@ -513,4 +517,33 @@ async fn a_pod_that_a_cache_calls_absent_is_found_by_its_hello() {
     // name is absent.
     let state = pods[0].until(|state| matches!(state.step, Step::Initialise(_))).await;
     assert_eq!(prepared_of(&state).voters.members.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_minute_of_a_lone_voter_also_runs_while_it_is_not_ready() {
+    let variable = |name: &str| match name {
+        "SETSTONE_POD_NAME" => Some("s-0".into()),
+        "SETSTONE_POD_NAMESPACE" => Some("shop".into()),
+        "SETSTONE_SERVICE_NAME" => Some("peers".into()),
+        "SETSTONE_POD_IP" => Some("127.0.0.1".into()),
+        _ => None,
+    };
+    let directory = Directory::Pods(PodFacts::from(variable, "").unwrap());
+    // Only DNS says that the other two pods of the first install are absent.
+    let names = Arc::new(Zone { pods: vec![[127, 0, 0, 1].into()], cached_absent: None });
+    let book = AddressBook::new(&Env { names, ..env() }, directory.clone());
+    let local = Fake::member(0, 7, &[0], 9);
+    let mut config = config(Own::new(&directory, urls(0)), 3, book, &local);
+    let one_pod = crate::core::env::owner::Seen::Wants { start: 0, size: 1, generation: 2 };
+    (config.outlook.size, config.ready) = (watch::channel(one_pod.into()).1, Some(watch::channel(false).1));
+    let (starter, mut state) = Starter::new(config, local.clone(), local);
+    let _running =
+        tokio_util::task::AbortOnDropHandle::new(tokio::spawn(starter.run(CancellationToken::new())));
+    let begin = Instant::now();
+    let released = state.wait_for(|state| {
+        assert_eq!(state.needed, Needed::default(), "Kubernetes creates no further pod");
+        state.step == Step::Release
+    });
+    timeout(limits::LONE_VOTER_PATIENCE + Duration::from_secs(10), released).await.unwrap().unwrap();
+    assert!(begin.elapsed() >= limits::LONE_VOTER_PATIENCE);
 }

@@ -1,59 +1,18 @@
-//! What a pod waits for, which command helps, and which missing pods are absent in DNS. Readiness depends on
-//! the last. Pure.
+//! What a pod waits for, and which command helps. Pure.
 
 use std::collections::BTreeSet;
 
 use super::action::Action;
 use super::answers::{Answer, Answers, Asked, Service};
 use super::disk::{Disk, What};
-use super::evidence::{all_are_fresh, answered_as, last_membership, peers_to_ask};
+use super::evidence::{all_are_fresh, last_membership, peers_to_ask};
 use super::facts::{Desired, Facts};
-use super::resume;
 use super::text::list;
-use crate::core::identity::Ordinal;
+use crate::core::identity::{NodeId, Ordinal};
 
 /// The hint while it is not known that a majority is lost.
 const RECOVER: &str = "first bring the missing members back. If a majority of the volumes is gone for good: setstone recover, \
                        which can lose acknowledged writes, on the survivor that `setstone status` names";
-
-/// Missing pods that a cluster without a leader needs.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Needed {
-    /// Names of needed pods that are absent in DNS.
-    pub absent: Vec<String>,
-    /// Whether the present pods cannot elect a leader or found a cluster without them.
-    pub cannot_do_without: bool,
-}
-
-/// Returns the missing pods that are needed while there is no leader. This holds for every disk, even a
-/// refused one: otherwise `OrderedReady` would not create the next pod.
-pub fn needed(disk: &Disk, answers: &Answers, facts: &Facts) -> Needed {
-    let everyone = peers_to_ask(disk, answers, facts);
-    let absent: Vec<_> = answers
-        .pods
-        .iter()
-        .filter(|(_, asked)| everyone.contains(&asked.ordinal) && asked.answer.is_absent())
-        .map(|(name, _)| name.clone())
-        .collect();
-    let cannot_do_without = match disk.what {
-        // A quorum suffices, unless this disk is the only voter that it knows.
-        What::Member => {
-            let membership = last_membership(disk, answers);
-            let present = |id| id == disk.node_id || answered_as(disk, answers, id);
-            !membership.has_quorum(present) || !resume::silent_peers(disk, answers, facts).is_empty()
-        }
-        // A first bootstrap needs every pod.
-        What::Blank | What::Prepared => true,
-        // These disks need a leader, which a quorum of the present members can elect.
-        What::Joining | What::Lost { .. } => !answers.described().any(|(_, _, described)| {
-            let peer = &described.disk;
-            let voters = &peer.membership;
-            peer.what == What::Member
-                && voters.has_quorum(|id| id == peer.node_id || answered_as(peer, answers, id))
-        }),
-    };
-    Needed { cannot_do_without: cannot_do_without && !absent.is_empty(), absent }
-}
 
 /// Returns the action of row 10: wait, with the reason.
 pub(super) fn action(disk: &Disk, answers: &Answers, facts: &Facts) -> Action {
@@ -64,6 +23,23 @@ pub(super) fn action(disk: &Disk, answers: &Answers, facts: &Facts) -> Action {
         _ => wait_for_peers(disk, answers, facts),
     };
     Action::Wait { waiting_for, hint, ask_service: false }
+}
+
+/// Returns a hint if the pods that the `StatefulSet` requests are too few for a quorum of the disk's cluster.
+pub(super) fn quorum_hint(disk: &Disk, answers: &Answers, facts: &Facts) -> Option<String> {
+    let range = facts.requested.filter(|range| range.size > 0 && disk.what == What::Member)?;
+    let membership = last_membership(disk, answers);
+    let may_run = |id: NodeId| {
+        range.contains(id.ordinal())
+            || !answers.of(id.ordinal()).is_some_and(|asked| asked.answer.is_absent())
+    };
+    let left_out: BTreeSet<_> = membership.voters().filter(|id| !may_run(*id)).map(NodeId::ordinal).collect();
+    (!left_out.is_empty() && !membership.has_quorum(may_run)).then(|| {
+        format!(
+            "the StatefulSet requests {range}, too few for a majority: scale it to include the ordinals {}",
+            list(&left_out)
+        )
+    })
 }
 
 /// All peers are blank or prepared, but another condition for the bootstrap is missing.
@@ -85,7 +61,8 @@ fn wait_for_condition(answers: &Answers, facts: &Facts) -> Action {
         return wait(format!("the number of founders: {why}"), Some(hint), true);
     }
     if let Desired::Unknown(reason) = &facts.desired {
-        return wait(format!("the desired size, which cannot be read: {reason}"), None, false);
+        let hint = "if this lasts, check the pod's Role, and that it reaches the API server";
+        return wait(format!("the desired size, which cannot be read: {reason}"), Some(hint), false);
     }
     match &answers.service {
         Service::NotAsked => wait("the addresses behind the headless service".into(), None, true),
@@ -97,9 +74,11 @@ fn wait_for_condition(answers: &Answers, facts: &Facts) -> Action {
             Some("if it is new, or its data is gone for good: setstone bootstrap"),
             false,
         ),
-        Service::NotUsed | Service::Listed => {
-            wait("every pod to have its own ordinal: two pods answer with the same one".into(), None, false)
-        }
+        Service::NotUsed | Service::Listed => wait(
+            "every pod to have its own ordinal: two pods answer with the same one".into(),
+            Some("stop the pod that does not belong to this set"),
+            false,
+        ),
     }
 }
 

@@ -18,7 +18,7 @@ pub enum Wish {
         /// Whether the member stays a learner until a client promotes it.
         learner: bool,
     },
-    /// Change the name or the addresses of a member, outside a `StatefulSet`.
+    /// Change the name or the addresses of a member.
     Update(Update),
 }
 

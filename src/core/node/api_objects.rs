@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::core::env::owner::{ListedPod, Seen, Traces};
+use crate::core::env::set_details::{Claims, PodManagement};
 use crate::core::identity::PodFacts;
 
 /// The fields of a `StatefulSet` that are needed here.
@@ -32,6 +33,7 @@ struct Metadata {
 struct Spec {
     replicas: Option<i32>,
     ordinals: Option<Ordinals>,
+    pod_management_policy: Option<PodManagement>,
     update_strategy: Option<UpdateStrategy>,
     volume_claim_templates: Option<Vec<Claim>>,
 }
@@ -190,27 +192,33 @@ impl StatefulSet {
     pub(super) fn is_unchanged(&self) -> bool {
         self.metadata.generation == Some(1)
     }
+
+    pub(super) fn management(&self) -> PodManagement {
+        self.spec.as_ref().and_then(|spec| spec.pod_management_policy).unwrap_or_default()
+    }
 }
 
-/// Returns the traces of earlier pods in a `StatefulSet`, and in one page of the volume claims of its namespace.
-pub(super) fn traces(set: &StatefulSet, claims: &List<Claim>, pod: &PodFacts) -> Traces {
+/// Returns the claims of a `StatefulSet` in one page of the volume claims of its namespace.
+pub(super) fn claims(set: &StatefulSet, page: &List<Claim>, pod: &PodFacts) -> Claims {
     let templates = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
     let prefixes: Vec<_> =
         templates.map(|template| format!("{}-{}-", template.metadata.name, pod.set_name())).collect();
+    let of_set = |claim: &Claim| {
+        let name = &claim.metadata.name;
+        let mut rests = prefixes.iter().filter_map(|prefix| name.strip_prefix(prefix.as_str()));
+        Some((name.clone(), rests.find_map(|rest| rest.parse().ok())?))
+    };
+    page.items.iter().flatten().filter_map(of_set).collect()
+}
+
+/// Returns the traces of earlier pods in a `StatefulSet` and its claims.
+pub(super) fn traces(set: &StatefulSet, claims: &Claims, pod: &PodFacts) -> Traces {
     let requested = match desired_size(set) {
         Seen::Wants { start, size, .. } => u32::from(start)..u32::from(start) + u32::from(size),
         _ => 0..0,
     };
-    let is_of_another = |claim: &Claim| {
-        let ordinals = prefixes.iter().filter_map(|prefix| claim.metadata.name.strip_prefix(prefix.as_str()));
-        ordinals
-            .filter_map(|ordinal| ordinal.parse::<u32>().ok())
-            .any(|other| other != u32::from(pod.ordinal) && !requested.contains(&other))
-    };
-    Traces {
-        other_volumes: claims.items.iter().flatten().any(is_of_another),
-        never_ready: is_rollout_open(set),
-    }
+    let is_another = |ordinal: &u32| *ordinal != u32::from(pod.ordinal) && !requested.contains(ordinal);
+    Traces { other_volumes: claims.values().any(is_another), never_ready: is_rollout_open(set) }
 }
 
 /// Returns whether the rollout of the present pod template is not complete. The `StatefulSet` controller
@@ -312,8 +320,21 @@ mod tests {
         let pod = PodFacts::from(variable, "").unwrap();
         let items: Vec<_> = claims.iter().map(|name| json!({ "metadata": { "name": name } })).collect();
         let (status, claims) = answer(&json!({ "items": items }));
-        let (_, set) = answer(set);
-        traces(&object(status, &set).unwrap(), &object(status, &claims).unwrap(), &pod)
+        let set = object(status, &answer(set).1).unwrap();
+        traces(&set, &super::claims(&set, &object(status, &claims).unwrap(), &pod), &pod)
+    }
+
+    #[test]
+    fn a_policy_of_a_later_kubernetes_is_unknown() {
+        for (policy, expected) in [
+            (json!("OrderedReady"), PodManagement::OrderedReady),
+            (json!("Parallel"), PodManagement::Parallel),
+            (json!("Later"), PodManagement::Unknown),
+            (json!(null), PodManagement::Unknown),
+        ] {
+            let (status, set) = answer(&json!({ "metadata": {}, "spec": { "podManagementPolicy": policy } }));
+            assert_eq!(object::<StatefulSet>(status, &set).unwrap().management(), expected);
+        }
     }
 
     #[test]

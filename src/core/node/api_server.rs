@@ -14,11 +14,13 @@ use http_body_util::LengthLimitError;
 use parking_lot::Mutex;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 
 use super::api_objects::{self, StatefulSet};
 use crate::client::Endpoint;
 use crate::core::env::owner::{ListedPod, Owner, Seen, Traces};
 use crate::core::env::real_files::RealFiles;
+use crate::core::env::set_details::{Claims, SetDetails};
 use crate::core::env::{Stream, files};
 use crate::core::identity::PodFacts;
 use crate::core::limits;
@@ -46,6 +48,7 @@ pub(super) struct ApiServer {
     /// The connection of the last response, for reuse.
     kept: Mutex<Option<Requests>>,
     claims: Mutex<ClaimsAccess>,
+    details: watch::Sender<SetDetails>,
 }
 
 /// What this process has learned about its permission to list the volume claims.
@@ -93,7 +96,13 @@ impl ApiServer {
             sends_token: server.is_none(),
             kept: Mutex::default(),
             claims: Mutex::default(),
+            details: watch::Sender::default(),
         }))
+    }
+
+    /// Returns the details that the calls of [`Owner`] read along with their results.
+    pub(super) fn details(&self) -> watch::Receiver<SetDetails> {
+        self.details.subscribe()
     }
 
     /// Sends one GET request, on the kept connection or on a new one. The caller sets the deadline.
@@ -131,13 +140,13 @@ impl ApiServer {
         format!("/apis/apps/v1/namespaces/{}/statefulsets/{}", self.pod.namespace, self.pod.set_name())
     }
 
-    /// Reads the volume claims in pages of `limit`, up to the end of the list or the first claim of another ordinal.
+    /// Reads the volume claims in pages of `limit`.
     ///
     /// No label can narrow this list: a `StatefulSet` also uses claims that it has not created, and does not label them.
     /// If a page fails, as it does when its token has expired, the earlier pages prove nothing.
     async fn traces_in_claims(&self, set: &StatefulSet, limit: usize) -> Result<Traces, Failure> {
         let first = format!("/api/v1/namespaces/{}/persistentvolumeclaims?limit={limit}", self.pod.namespace);
-        let mut path = first.clone();
+        let (mut path, mut claims) = (first.clone(), Claims::new());
         loop {
             let (status, body) = self.request(&path, METADATA).await?;
             if self.claims.lock().is_withheld_after(status, &body) {
@@ -145,13 +154,13 @@ impl ApiServer {
                 return Ok(Traces { other_volumes: !set.is_unchanged(), never_ready: false });
             }
             let page = api_objects::object(status, &body)?;
-            let traces = api_objects::traces(set, &page, &self.pod);
-            match page.next_page() {
-                Some(token) if !traces.other_volumes => {
-                    path = format!("{first}&continue={}", utf8_percent_encode(token, NON_ALPHANUMERIC));
-                }
-                _ => return Ok(traces),
-            }
+            claims.extend(api_objects::claims(set, &page, &self.pod));
+            let Some(token) = page.next_page() else {
+                let traces = api_objects::traces(set, &claims, &self.pod);
+                self.details.send_modify(|details| details.claims = claims);
+                return Ok(traces);
+            };
+            path = format!("{first}&continue={}", utf8_percent_encode(token, NON_ALPHANUMERIC));
         }
     }
 }
@@ -160,7 +169,12 @@ impl Owner for ApiServer {
     fn look(&self) -> BoxFuture<'_, Seen> {
         Box::pin(async move {
             match self.get(&self.path_of_set()).await {
-                Ok((status, body)) => api_objects::seen(status, &body),
+                Ok((status, body)) => {
+                    if let Ok(set) = api_objects::object::<StatefulSet>(status, &body) {
+                        self.details.send_modify(|details| details.management = set.management());
+                    }
+                    api_objects::seen(status, &body)
+                }
                 Err(reason) => Seen::Unknown(reason),
             }
         })

@@ -58,14 +58,18 @@ pub(super) async fn is_required(store: &dyn Store) -> Result<bool, Error> {
     }
 }
 
-/// Warns if authentication is disabled, once this member knows. For a member with a root password, whose operator
-/// expects the opposite.
+/// Says that a member's root password has no effect on a running cluster. That is a warning if authentication is
+/// disabled, because the operator expects the opposite.
 pub(super) async fn warn_of_unused_password(gate: Gate) {
     gate.catch_up().await;
     if is_required(&gate).await == Ok(false) {
         tracing::warn!(
             "authentication is disabled although this member has a root password, which only a new cluster uses: \
              every client can read and write all keys. Add the user root with the role root, and run `setstone auth enable`"
+        );
+    } else {
+        tracing::info!(
+            "only a new cluster uses --root-password-file; `setstone user passwd root` changes the password"
         );
     }
 }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use super::handle::Node;
 use super::life::Plan;
-use super::real_world;
 use super::threads::{self, Home};
+use super::world::real_with_details;
 use crate::config::{Config, Data, MemberConfig};
 use crate::core::env::{cgroup, process, real_files, run_blocking};
 use crate::core::error::Error;
@@ -185,9 +185,10 @@ impl Builder {
             tracing::warn!("{}", crate::core::error::without_passwords(&warning));
         }
         let config = within_process(config).map_err(Error::Start)?;
-        let env = real_world(&config)?;
+        let (env, set) = real_with_details(&config)?;
         let start = || async {
-            let plan = Plan { config: config.clone(), env: env.clone(), restarts: self.restarts };
+            let plan =
+                Plan { config: config.clone(), env: env.clone(), set: set.clone(), restarts: self.restarts };
             match self.workers {
                 Some(count) => Home::of_its_own(plan, count).await,
                 None => Home::of_caller(plan).await,
@@ -332,7 +333,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_missing_or_invalid_is_named() {
         let config = Node::builder().config(Config::in_memory("m"));
-        for (builder, named) in [
+        for (builder, named) in vec![
             (config.clone().worker_threads(0), "worker_threads is 0"),
             (config.clone().data_dir("d"), "keeps its data in memory"),
             (Node::builder().peers(2, ["a:1", "b:1"]), "ordinal 2 is not in the list"),

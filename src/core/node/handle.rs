@@ -40,7 +40,7 @@ impl Node {
     /// Starts a member in the given environment. Does not validate the configuration, because a simulated disk has
     /// smaller segments than that allows.
     pub(crate) async fn start_within(config: MemberConfig, env: Env) -> Result<Self, Error> {
-        let life = Life::begin(Plan { config, env, restarts: false }).await?;
+        let life = Life::begin(Plan { config, env, set: None, restarts: false }).await?;
         Ok(Self::new(life, None))
     }
 

@@ -10,13 +10,15 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::disk::LocalDisk;
+use super::leaderless;
 use super::pods::Pods;
 use crate::core::api::{Clause, Probe, Report};
 use crate::core::backups::folder::Uploads;
+use crate::core::env::set_details::{PodManagement, SetDetails};
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::membership::ready::{self, Look};
-use crate::core::membership::{Local as _, Readiness, StartState, Step, readiness};
+use crate::core::membership::{Action, Local as _, Readiness, StartState, Step, readiness};
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 use crate::core::raft::store::{MemberInfo, Store};
 use crate::core::raft::{Gate, level_held_back};
@@ -28,6 +30,11 @@ use crate::core::transport::dismissal::Dismissal;
 /// additional ones. Each evaluation wakes an idle member.
 const INTERVAL: Duration = Duration::from_millis(250);
 
+/// What `setstone status` says in a set with `OrderedReady`.
+const ORDERED_READY: &str = "OrderedReady: while one pod is down, as on a dead node, Kubernetes recreates none after it. To \
+    switch, delete the StatefulSet with --cascade=orphan, and create it with podManagementPolicy: Parallel \
+    (k8s/README.md, \"Switch to Parallel\")";
+
 /// The health of a member.
 pub(super) struct Health {
     gate: Gate,
@@ -35,6 +42,7 @@ pub(super) struct Health {
     start: watch::Receiver<StartState>,
     /// Observations and pending steps of the scale loop; empty unless this member is the leader.
     scale: watch::Receiver<Vec<String>>,
+    set: Option<watch::Receiver<SetDetails>>,
     pods: Pods,
     name: String,
     serving: watch::Sender<bool>,
@@ -100,6 +108,7 @@ impl Health {
             disk,
             start,
             scale,
+            set: None,
             pods,
             name,
             serving,
@@ -113,6 +122,11 @@ impl Health {
     /// See [`super::Builder::serve_when_slow`].
     pub(super) fn serving_when_slow(self, serves_when_slow: bool) -> Self {
         Self { serves_when_slow, ..self }
+    }
+
+    /// Lets the status report on the member's `StatefulSet`.
+    pub(super) fn with_details(self, set: watch::Receiver<SetDetails>) -> Self {
+        Self { set: Some(set), ..self }
     }
 
     /// Sets the switch by which a member lets its clients go.
@@ -142,7 +156,28 @@ impl Health {
     fn decision(&self, start: &StartState) -> (String, Option<String>) {
         match self.disk.awaited_repair().filter(|_| start.step == Step::Release) {
             Some(awaited) => (awaited.text, awaited.hint),
+            None if matches!(start.action, Action::Bootstrap { .. }) => {
+                (start.text.clone(), self.disk.seed().and_then(|seed| seed.hint()))
+            }
             None => (start.text.clone(), start.hint.clone()),
+        }
+    }
+
+    /// Warns if the member has waited long for a leader. Opening its disk and loading a seed do not count.
+    fn warn_without_leader(&self, warnings: &mut leaderless::Warnings) {
+        let is_founding =
+            matches!(self.start.borrow().step, Step::Initialise(_)) && self.gate.consensus().is_none();
+        let waited = self.leaderless_for();
+        if warnings.is_due(!waited.is_zero() && !is_founding && !self.disk.is_loading(), Instant::now()) {
+            let start = self.start.borrow().clone();
+            let (state, hint) = self.decision(&start);
+            tracing::warn!(
+                state,
+                unreached = self.connection_errors(&start).join("; "),
+                "this member has had no leader for {} s, and serves no writes: {}",
+                waited.as_secs(),
+                hint.as_deref().unwrap_or(leaderless::NEXT_STEP)
+            );
         }
     }
 
@@ -164,7 +199,7 @@ impl Health {
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut start = self.start.clone();
-        let mut leader = None;
+        let (mut leader, mut warnings) = (None, leaderless::Warnings::default());
         loop {
             tokio::select! {
                 _ = ticks.tick() => {}
@@ -178,6 +213,7 @@ impl Health {
                 self.gate.consensus().and_then(crate::core::raft::Consensus::leader),
             );
             self.evaluate();
+            self.warn_without_leader(&mut warnings);
             if leader != before {
                 self.discard_unreached_read_index();
             }
@@ -307,6 +343,8 @@ impl Health {
         let follows = self.gate.consensus().and_then(|consensus| consensus.machine().figures().follows);
         let folder_note =
             Some(self.inner.lock()).and_then(|inner| inner.leaderless_since.and(inner.folder_note.clone()));
+        let is_ordered =
+            self.set.as_ref().is_some_and(|set| set.borrow().management == PodManagement::OrderedReady);
         MemberStatus {
             name: self.name.clone(),
             version: env!("CARGO_PKG_VERSION").into(),
@@ -318,6 +356,7 @@ impl Health {
             unreached: self.connection_errors(&start),
             last_stop: last_stop.map(|stop| status::StopDecision { start: stop.boot, decided: stop.decided }),
             scale: self.scale.borrow().clone(),
+            pod_management: (is_ordered && !start.answers.pods.is_empty()).then(|| ORDERED_READY.into()),
             disk: self.disk_status(),
             times: self.gate.consensus().map(timing),
             alarms: self.gate.alarms().into_iter().map(|alarm| self.describe(alarm)).collect(),

@@ -87,7 +87,12 @@ pub(super) async fn place(
     let (ordinal, expected, peers) =
         match ordinal_source(&config.name, initial, identity.as_ref()).map_err(Error::Start)? {
             OrdinalSource::Founder(ordinal) => (ordinal, founders.len() as u16, founders),
-            OrdinalSource::Disk(ordinal) => (ordinal, 0, Vec::new()),
+            OrdinalSource::Disk(ordinal) => {
+                tracing::info!(
+                    "the data directory names the members, so the --initial-cluster flags have no effect"
+                );
+                (ordinal, 0, Vec::new())
+            }
             OrdinalSource::Cluster(own) => {
                 let named: Vec<String> = founders.iter().map(ToString::to_string).collect();
                 let located = membership::locate(

@@ -13,6 +13,7 @@ use super::{Addresses, Instance, Lasting};
 use crate::client::{Link, SingleTasks, Starting};
 use crate::config::{Cluster, MemberConfig};
 use crate::core::env::Env;
+use crate::core::env::set_details::SetDetails;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
@@ -21,6 +22,8 @@ use crate::core::metrics::Metrics;
 pub(super) struct Plan {
     pub(super) config: MemberConfig,
     pub(super) env: Env,
+    /// What the owner in `env` reads beside its results; `None` unless that is an API server.
+    pub(super) set: Option<watch::Receiver<SetDetails>>,
     pub(super) restarts: bool,
 }
 
@@ -48,7 +51,8 @@ pub(super) struct Life {
 impl Life {
     /// Starts the first instance. All instances run on the caller's runtime.
     pub(super) async fn begin(plan: Plan) -> Result<Arc<Self>, Error> {
-        let lasting = Lasting { metrics: Metrics::new(), watches: Starting::default() };
+        let set = plan.set.clone().unwrap_or_else(|| watch::Sender::default().subscribe());
+        let lasting = Lasting { metrics: Metrics::new(), watches: Starting::default(), set };
         let first = start(&plan, &lasting).await?;
         let life = Arc::new(Self {
             link: watch::Sender::new(Link::new(first.local(), plan.restarts)),

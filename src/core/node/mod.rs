@@ -22,9 +22,10 @@
 //! * `neighbourhood`: the place of this process among its peers; `initial`: in an initial cluster
 //! * `lead`: consensus, as `membership` needs it on the leader
 //! * `members`: changes of the members, and password hashes, for the embedded client
+//! * `member_list`: the members as clients see them, before each has published its addresses
 //! * `memory`: the size of the memory budget
 //! * `tls`: certificates of the ports
-//! * `health`: readiness and liveness, with reasons
+//! * `health`: readiness and liveness, with reasons; `leaderless`: when the log warns that there is no leader
 //! * `pods`: the reports of all pods, for the web page
 //! * `ports`: the ports that the member listens on
 //! * `traces`: traces of calls, for OpenTelemetry; `audit`: the audit log
@@ -45,7 +46,9 @@ mod handle;
 mod health;
 mod initial;
 mod lead;
+mod leaderless;
 mod life;
+mod member_list;
 mod members;
 mod memory;
 mod neighbourhood;
@@ -91,13 +94,14 @@ use crate::config::{Cluster, Data, MemberConfig, RequestLimits, SizeFrom};
 use crate::core::api::{self, Api, Authenticator};
 use crate::core::audit::Audit;
 use crate::core::discovery::PeerChannels;
+use crate::core::env::set_details::SetDetails;
 use crate::core::env::{Env, run_blocking, simulated};
 use crate::core::error::Error;
 use crate::core::identity::Ordinal;
 use crate::core::limits;
 use crate::core::membership::{
-    self, Journal, MembershipService, Operator, Outlook, Reconciler, SizeKeeper, SizeSource, Starter,
-    StarterConfig,
+    self, Journal, MembershipService, Operator, Outlook, Publisher, Reconciler, SizeKeeper, SizeSource,
+    Starter, StarterConfig,
 };
 use crate::core::metrics::Metrics;
 use crate::core::proto::peer::membership_server::MembershipServer;
@@ -144,6 +148,7 @@ struct Instance {
 struct Lasting {
     metrics: Metrics,
     watches: Starting,
+    set: watch::Receiver<SetDetails>,
 }
 
 /// The bound ports of a node. If several are bound for one purpose, this is the first.
@@ -159,7 +164,7 @@ pub struct Addresses {
 
 impl Instance {
     async fn start(config: MemberConfig, env: Env, lasting: Lasting) -> Result<Self, Error> {
-        let Lasting { metrics, watches } = lasting;
+        let Lasting { metrics, watches, set } = lasting;
         // Take the lock first, so that a second process on the same data directory gets an error about the
         // directory, not about a port.
         let directory = lock_directory(&config, &env).await?;
@@ -175,7 +180,7 @@ impl Instance {
             }
             _ => neighbourhood::place(&config, &env, secure.connector(), addresses.client)?,
         };
-        let gate = Gate::new("the disk is being opened");
+        let gate = closed_gate(&place);
         let disk = open_disk(&config, &env, directory, &place, &metrics, &gate).await?;
         let (ready, ready_watch) = watch::channel(false);
         let source = size_source(&config, &env)?;
@@ -203,11 +208,12 @@ impl Instance {
             random: env.random.clone(),
         };
         let (starter, state) = Starter::new(starter, disk.clone(), leader.clone());
+        let starter = starter.with_details(set.clone());
         let (name, started) = (config.name.clone(), state.clone());
         let (seen, scale) = watch::channel(Vec::new());
         let pods = pods::Pods::new(disk.clone(), started.clone(), place.channels.clone());
         let health = Health::new(gate.clone(), disk.clone(), started, scale, pods, name, ready);
-        let health = Arc::new(health.serving_when_slow(config.serve_when_slow));
+        let health = Arc::new(health.serving_when_slow(config.serve_when_slow).with_details(set));
         let (failure, failed) = watch::channel(None);
         let budget = memory::budget(&config);
         let hub = watched::hub(budget, &config.tuning, env.random.clone(), metrics.clone());
@@ -276,7 +282,8 @@ impl Instance {
             operator.clone(),
         );
         let disk = node.disk.clone();
-        if let Err(error) = blocking(&env, move || disk.load()).await {
+        let loaded = blocking(&env, move || disk.load()).await;
+        if let Err(error) = loaded.and_then(|()| node.check_alone()) {
             node.abandon().await;
             return Err(error);
         }
@@ -305,16 +312,10 @@ impl Instance {
         if let Some(limit) = node.config.memory_limit {
             node.tasks.spawn(memory::follow(node.hub.budget().clone(), limit, node.closing.clone()));
         }
-        if rules.is_some() {
-            let (publishing, closing) =
-                (membership::publish(operator, node.disk.clone(), place.own), node.closing.clone());
-            node.tasks.spawn(async move {
-                tokio::select! {
-                    () = publishing => {}
-                    () = closing.cancelled() => {}
-                }
-            });
-        }
+        let publisher =
+            Publisher { operator, local: node.disk.clone(), own: place.own, moves_by_hand: rules.is_some() };
+        node.tasks
+            .spawn(simulated::stoppable(node.closing.clone().run_until_cancelled_owned(publisher.run())));
         if let (Some(channels), Some(owner)) = (&node.channels, &env.owner) {
             let (book, owner, closing) = (channels.book().clone(), owner.clone(), node.closing.clone());
             let following = async move { book.follow(owner.as_ref(), closing).await };
@@ -322,7 +323,7 @@ impl Instance {
         }
         let local = node.disk.clone();
         let keeper = SizeKeeper { source, local: local.clone(), lead: leader.clone(), size, hurry };
-        node.tasks.spawn(simulated::stoppable(keeper.keep_until(place.expected, node.closing.clone())));
+        node.tasks.spawn(simulated::stoppable(keeper.run(node.closing.clone())));
         let metrics = node.metrics.clone();
         let reconciler = Reconciler { lead: leader, local, outlook, retiring, journal, seen, metrics };
         node.tasks.spawn(simulated::stoppable(reconciler.run(node.closing.clone())));
@@ -380,6 +381,19 @@ impl Instance {
             tasks.spawn(async move { api.serve_client(listener, tls, drain).await });
         }
         tasks.spawn(simulated::stoppable(self.health.clone().keep(closing.clone())));
+    }
+
+    /// Refuses to found a cluster of one with settings that ask for several members.
+    fn check_alone(&self) -> Result<(), Error> {
+        let Some(mistake) = &self.config.alone_by_mistake else { return Ok(()) };
+        if membership::Local::disk(&*self.disk).is_fresh() {
+            return Err(Error::Start(format!("this member would found a cluster of its own: {mistake}")));
+        }
+        tracing::warn!(
+            "this member runs alone, and other pods may hold separate stores; save a backup of each before you correct \
+             the settings: {mistake}"
+        );
+        Ok(())
     }
 
     /// Stops what a failed start has already started.
@@ -459,6 +473,14 @@ impl Drop for Instance {
             runtime.spawn(self.close());
         }
     }
+}
+
+/// Returns the store of a member whose disk is not open yet.
+fn closed_gate(place: &Neighbourhood) -> Gate {
+    let (gate, own) = (Gate::new("the disk is being opened"), place.own.clone());
+    let directory = place.channels.as_ref().map(|channels| channels.book().directory().clone());
+    gate.correct_members(move |member| member_list::correct(member, &own, directory.as_ref()));
+    gate
 }
 
 /// Deletes retired directories once this member serves. Only then is their successor complete.

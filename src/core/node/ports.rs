@@ -1,6 +1,6 @@
 //! The ports that a member listens on.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use super::Addresses;
@@ -28,11 +28,14 @@ impl Ports {
             let (mut bound, mut differs) = (Vec::new(), Vec::new());
             let others = if name == "admin" { &config.secure_admins } else { &config.plain_clients };
             let first = first.filter(|first| first.port() != 0 || sockets.is_empty());
-            for at in first.iter().chain(also) {
-                differs.push(others.contains(at));
-                bound.push(env.network.bind(*at).await.map_err(|error| {
-                    Error::Start(format!("cannot bind the {name} port to {at}: {error}"))
-                })?);
+            let given: Vec<SocketAddr> = first.iter().chain(also).copied().collect();
+            for wanted in &given {
+                for at in on_both_families(*wanted, &config.pod_ips, &given) {
+                    differs.push(others.contains(wanted));
+                    bound.push(env.network.bind(at).await.map_err(|error| {
+                        Error::Start(format!("cannot bind the {name} port to {at}: {error}"))
+                    })?);
+                }
             }
             for path in sockets {
                 differs.push(config.plain_sockets.contains(path));
@@ -78,6 +81,13 @@ impl Ports {
     }
 }
 
+/// Returns `wanted`. If that is an address of the pod, also returns the port at its other address, unless that is `given` too.
+fn on_both_families(wanted: SocketAddr, pod_ips: &[IpAddr], given: &[SocketAddr]) -> Vec<SocketAddr> {
+    let twins = pod_ips.iter().map(|ip| SocketAddr::new(*ip, wanted.port()));
+    let twins = twins.filter(|twin| pod_ips.contains(&wanted.ip()) && !given.contains(twin));
+    [wanted].into_iter().chain(twins).collect()
+}
+
 /// Returns the address of the peer port. The other members of a fixed list would never find a random port.
 fn peer_address(config: &MemberConfig) -> SocketAddr {
     let wanted = config.listen_peer;
@@ -85,4 +95,19 @@ fn peer_address(config: &MemberConfig) -> SocketAddr {
     // The loopback address is only the default of `Config`.
     let any = if wanted.ip().is_loopback() { Ipv4Addr::UNSPECIFIED.into() } else { wanted.ip() };
     config.cluster.own_peer_address(any).filter(|_| is_random).unwrap_or(wanted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_at_the_pods_address_is_opened_once_at_its_other_one() {
+        let pod: [IpAddr; 2] = [[10, 0, 0, 1].into(), [0xfd00, 0, 0, 0, 0, 0, 0, 1].into()];
+        let [first, second, local] =
+            [pod[0], pod[1], Ipv4Addr::LOCALHOST.into()].map(|ip| SocketAddr::new(ip, 9));
+        assert_eq!(on_both_families(first, &pod, &[first]), [first, second]);
+        assert_eq!(on_both_families(first, &pod, &[first, second]), [first]);
+        assert_eq!(on_both_families(local, &pod, &[local]), [local]);
+    }
 }

@@ -32,8 +32,10 @@ pub(super) struct Seed {
 }
 
 enum Progress {
-    /// Why the backup is not here.
-    Waits(String),
+    /// The first attempt has not ended.
+    Fetching,
+    /// Why the last attempt failed.
+    Failed(String),
     /// `None` if the folder is empty, and may be.
     Ready(Option<Box<Saved>>),
     /// The backup was opened. Its copy on the volume ends with the content.
@@ -65,7 +67,7 @@ impl Seed {
         quota: i64,
     ) -> Arc<Self> {
         Arc::new(Self {
-            progress: Mutex::new(Progress::Waits(format!("{place} is being fetched"))),
+            progress: Mutex::new(Progress::Fetching),
             place,
             settings: Seeding { wanted: settings.wanted.fixed(env.clock.unix_millis()), ..settings },
             // The backup of a member without a disk is on the disk of this machine.
@@ -88,12 +90,19 @@ impl Seed {
     /// Returns why the cluster cannot be founded yet. The first call begins to fetch the backup.
     pub(super) fn missing(&self) -> Option<String> {
         match &*self.progress.lock() {
-            Progress::Waits(why) => {
+            Progress::Fetching => {
                 self.wanted.notify_one();
-                Some(why.clone())
+                Some(format!("{} is being fetched", self.place))
             }
+            Progress::Failed(why) => Some(why.clone()),
             Progress::Ready(_) | Progress::Used => None,
         }
+    }
+
+    /// Returns what an operator can do, if the backup could not be fetched.
+    pub(super) fn hint(&self) -> Option<String> {
+        matches!(*self.progress.lock(), Progress::Failed(_))
+            .then(|| "correct --seed, or the access to it".into())
     }
 
     /// Opens the backup once. It must have been fetched. Blocks.
@@ -116,7 +125,7 @@ impl Seed {
             while let Err(reason) = self.fetch().await {
                 let why = format!("{reason}; trying again. Without --seed, the cluster starts empty");
                 tracing::error!("cannot start the cluster from a backup: {why}");
-                *self.progress.lock() = Progress::Waits(why);
+                *self.progress.lock() = Progress::Failed(why);
                 tokio::time::sleep(limits::SEED_RETRY).await;
             }
         };

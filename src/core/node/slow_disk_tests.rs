@@ -64,7 +64,7 @@ async fn members(serve_when_slow: bool) -> Vec<Node> {
         config.tuning.election_max = Duration::from_secs(5);
         let env = Env { network: network.clone(), ..real_world(&config).unwrap() };
         let env = if ordinal == 0 { Env { tasks: Arc::new(SlowDisk), ..env } } else { env };
-        let life = Life::begin(Plan { config, env, restarts: false }).await.unwrap();
+        let life = Life::begin(Plan { config, env, set: None, restarts: false }).await.unwrap();
         members.push(Node::new(life, None));
     }
     members

@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use tokio::sync::watch;
+
 use super::api_server::ApiServer;
 use crate::config::{Cluster, Data, MemberConfig, SizeFrom};
 use crate::core::env::clock::SystemClock;
@@ -10,6 +12,7 @@ use crate::core::env::network::Tcp;
 use crate::core::env::random::SystemRandom;
 use crate::core::env::real_files::RealFiles;
 use crate::core::env::real_names::{Dns, DnsSetupError};
+use crate::core::env::set_details::SetDetails;
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::env::system_names::SystemNames;
 use crate::core::env::tasks::Threads;
@@ -20,6 +23,13 @@ use crate::core::error::Error;
 /// Returns the environment for this configuration. A node that keeps its data in memory gets a file system in
 /// memory.
 pub(crate) fn real(config: &MemberConfig) -> Result<Env, Error> {
+    real_with_details(config).map(|(env, _)| env)
+}
+
+/// As [`real`], with the details that its owner reads about the `StatefulSet`.
+pub(super) fn real_with_details(
+    config: &MemberConfig,
+) -> Result<(Env, Option<watch::Receiver<SetDetails>>), Error> {
     let random = SystemRandom;
     let files: Arc<dyn Files> = match config.data {
         Data::Memory => Arc::new(SimulatedFiles::new(random.next_u64())),
@@ -38,7 +48,7 @@ pub(crate) fn real(config: &MemberConfig) -> Result<Env, Error> {
         (None, Cluster::StatefulSet { .. }) => dns(Dns::system())?,
         (None, _) => Arc::new(SystemNames::default()),
     };
-    let owner = match (config.size_from, &config.cluster) {
+    let server = match (config.size_from, &config.cluster) {
         (SizeFrom::StatefulSet, Cluster::StatefulSet { pod, .. }) => {
             let server = ApiServer::new(pod, config.api_server.as_deref()).map_err(Error::Start)?;
             if server.is_none() {
@@ -47,19 +57,21 @@ pub(crate) fn real(config: &MemberConfig) -> Result<Env, Error> {
                      before it. A single pod founds a cluster only after `setstone bootstrap`"
                 );
             }
-            server.map(|server| Arc::new(server) as _)
+            server
         }
         _ => None,
     };
-    Ok(Env {
+    let details = server.as_ref().map(ApiServer::details);
+    let env = Env {
         clock: Arc::new(SystemClock),
         random: Arc::new(random),
         files,
         network: Arc::new(Tcp { source: source(config) }),
         names,
         tasks: Arc::new(Threads),
-        owner,
-    })
+        owner: server.map(|server| Arc::new(server) as _),
+    };
+    Ok((env, details))
 }
 
 /// Returns the source address of outgoing connections: a pod uses its own address. Otherwise the system

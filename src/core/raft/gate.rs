@@ -46,7 +46,11 @@ struct Inner {
     /// Whether this process has applied a read index.
     caught_up: AtomicBool,
     why_closed: RwLock<String>,
+    correction: OnceLock<Correction>,
 }
+
+/// Corrects an entry of the membership before clients see it.
+type Correction = Box<dyn Fn(&mut MemberInfo) + Send + Sync>;
 
 impl Gate {
     /// Returns a closed gate. `why` is the reason for clients.
@@ -54,6 +58,11 @@ impl Gate {
         let gate = Self::default();
         gate.explain(why);
         gate
+    }
+
+    /// Sets the correction of the member list. Call it once.
+    pub(crate) fn correct_members(&self, correct: impl Fn(&mut MemberInfo) + Send + Sync + 'static) {
+        self.inner.correction.get_or_init(|| Box::new(correct));
     }
 
     /// Changes the reason why the gate is closed.
@@ -275,7 +284,11 @@ impl Store for Gate {
     }
 
     fn members(&self) -> Vec<MemberInfo> {
-        self.get().map_or_else(|_| Vec::new(), Store::members)
+        let mut members = self.get().map_or_else(|_| Vec::new(), Store::members);
+        if let Some(correct) = self.inner.correction.get() {
+            members.iter_mut().for_each(correct);
+        }
+        members
     }
 
     fn events(&self) -> Vec<EventInfo> {

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use super::draft::{Draft, Resolved};
+use super::draft::{Draft, Resolved, note_if_alone};
 use super::setting::Setting;
 use super::{Given, apply};
 use crate::config::{Cluster, Data, MemberConfig, SizeFrom};
@@ -49,13 +49,34 @@ pub(crate) fn resolve(
         let urls = config.unix_sockets.client.iter().map(|path| format!("{scheme}://{}", path.display()));
         config.advertise_client = urls.collect();
     }
-    if pod_ip.is_some_and(|ip| ip.is_ipv6()) {
-        // The same manifest serves clusters of both families.
-        let ports =
-            [&mut config.listen_client, &mut config.listen_peer].into_iter().chain(&mut config.listen_admin);
-        ports.filter(|at| at.ip().is_unspecified()).for_each(|at| at.set_ip(Ipv6Addr::UNSPECIFIED.into()));
+    if pod_ip.is_some_and(|ip| ip.is_ipv6()) || matches!(config.cluster, Cluster::StatefulSet { .. }) {
+        listen_on_both_families(config);
+    }
+    if let (Cluster::Single, Some(asked)) = (&config.cluster, sign_of_peers(first.expected, around)) {
+        note_if_alone(config, asked);
     }
     Ok(resolved)
+}
+
+/// Makes `0.0.0.0` cover IPv6 too, so that the same manifest serves clusters of either family, and of both.
+fn listen_on_both_families(config: &mut MemberConfig) {
+    let first =
+        [&mut config.listen_client, &mut config.listen_peer].into_iter().chain(&mut config.listen_admin);
+    let also = &mut config.also_listen;
+    let further = [&mut also.client, &mut also.admin, &mut config.plain_clients, &mut config.secure_admins];
+    let ports = first.chain(further.into_iter().flatten());
+    ports.filter(|at| at.ip().is_unspecified()).for_each(|at| at.set_ip(Ipv6Addr::UNSPECIFIED.into()));
+}
+
+/// Says which variable shows that this process is meant to be one of several pods.
+fn sign_of_peers(expected: Option<u16>, around: &Surroundings<'_>) -> Option<&'static str> {
+    let value = |name| (around.variables)(name).filter(|text| !text.is_empty());
+    if value("SETSTONE_POD_INDEX").is_some_and(|index| index != "0") {
+        return Some("SETSTONE_POD_INDEX shows that this is not the first pod");
+    }
+    // Without `expected`, the StatefulSet names the number of founders.
+    (expected.is_none() && value("SETSTONE_SERVICE_NAME").is_some())
+        .then_some("SETSTONE_SERVICE_NAME asks for peers")
 }
 
 /// Returns the defaults for a member with the settings of `given`.
@@ -85,6 +106,7 @@ fn defaults(
         },
         drain_delay: if is_pod { POD_DRAIN_DELAY } else { Duration::ZERO },
         grace_period: GRACE_PERIOD,
+        pod_ips: pod_ips(around)?,
         ..base
     })
 }
@@ -94,6 +116,13 @@ fn pod_ip(around: &Surroundings<'_>) -> Result<Option<IpAddr>, String> {
     value
         .map(|value| value.parse().map_err(|_| format!("SETSTONE_POD_IP={value:?}: not an IP address")))
         .transpose()
+}
+
+/// Reads the downward API's `status.podIPs`.
+fn pod_ips(around: &Surroundings<'_>) -> Result<Vec<IpAddr>, String> {
+    let value = (around.variables)("SETSTONE_POD_IPS").unwrap_or_default();
+    let addresses: Result<_, _> = super::values::list(&value).iter().map(|address| address.parse()).collect();
+    addresses.map_err(|_| format!("SETSTONE_POD_IPS={value:?}: not a list of IP addresses"))
 }
 
 /// Returns the name of a member that was given none.

@@ -82,6 +82,12 @@ impl Draft {
         if let (Cluster::StatefulSet { expected, .. }, Some(given)) = (&mut config.cluster, self.expected) {
             *expected = given;
         }
+        if let Some(expected) = self.expected.filter(|expected| *expected > 1) {
+            note_if_alone(
+                &mut config,
+                &format!("SETSTONE_EXPECTED (or --expected) asks for {expected} members"),
+            );
+        }
         self.tls.put_into(&mut config)?;
         let has_tls = config.client_tls.is_some();
         if !self.advertised.is_empty() {
@@ -95,4 +101,19 @@ impl Draft {
         config.validate()?;
         Ok(Resolved { config, process, warnings })
     }
+}
+
+/// Notes a mistake if the member has no peers. `asked` says which setting asks for some.
+pub(super) fn note_if_alone(config: &mut MemberConfig, asked: &str) {
+    let lacking = match &config.cluster {
+        Cluster::Single => {
+            "SETSTONE_POD_NAME is not set. In a StatefulSet, set SETSTONE_POD_NAME, SETSTONE_POD_NAMESPACE, \
+             SETSTONE_POD_IP and SETSTONE_SERVICE_NAME; elsewhere, set --peers and --ordinal"
+        }
+        Cluster::Fixed { peers, .. } if peers.len() == 1 => {
+            "--peers names only this one. List all members there"
+        }
+        Cluster::Fixed { .. } | Cluster::StatefulSet { .. } | Cluster::Initial(_) => return,
+    };
+    config.alone_by_mistake = Some(format!("{asked}, but {lacking}"));
 }

@@ -21,6 +21,7 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::accept;
+use super::controller::PodManagement;
 use super::naming::Naming;
 use super::status::ApiMode;
 use crate::core::identity::Ordinal;
@@ -34,6 +35,8 @@ pub(super) struct Object {
     pub(super) generation: i64,
     /// Whether the StatefulSet is being deleted.
     pub(super) deleted: bool,
+    /// Whether the `podManagementPolicy` is `Parallel`.
+    is_parallel: bool,
     /// Number of changes of the pod template.
     template: u32,
     /// The template with which all pods were last ready.
@@ -50,6 +53,10 @@ impl Object {
     /// Creates a StatefulSet that requests `replicas` pods.
     pub(super) fn new(replicas: Ordinal) -> Self {
         Self { replicas, generation: 1, ..Self::default() }
+    }
+
+    pub(super) fn managed(self, management: PodManagement) -> Self {
+        Self { is_parallel: management == PodManagement::Parallel, ..self }
     }
 
     /// Returns the page of the volume claims that `limit` and `continue` in a query select.
@@ -231,7 +238,7 @@ impl Served {
     }
 
     fn object(&self) -> Value {
-        let Object { replicas, generation, deleted, template, ready_template, .. } =
+        let Object { replicas, generation, deleted, is_parallel, template, ready_template, .. } =
             self.objects.borrow().clone();
         let metadata = json!({
             "name": self.name, "namespace": self.namespace, "generation": generation,
@@ -244,6 +251,7 @@ impl Served {
             "metadata": metadata,
             "spec": {
                 "replicas": replicas,
+                "podManagementPolicy": if is_parallel { "Parallel" } else { "OrderedReady" },
                 "serviceName": self.service,
                 "selector": { "matchLabels": { "app": self.name } },
                 "template": { "metadata": { "labels": { "app": self.name } } },

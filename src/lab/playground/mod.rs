@@ -228,8 +228,9 @@ impl Playground {
         let dns = NameServer::start(sockets, Zone::of(&naming, 0, subnet.service(), []), options.dns_cache)
             .map_err(serving("the name server"))?;
         let at = SocketAddr::from((subnet.service(), API_PORT));
-        let api = ApiServer::start(at, &naming, Object::new(options.replicas), options.lists_pods)
-            .map_err(serving("the API server"))?;
+        let set = Object::new(options.replicas).managed(options.management);
+        let api =
+            ApiServer::start(at, &naming, set, options.lists_pods).map_err(serving("the API server"))?;
         let spec = Spec {
             management: options.management,
             when_scaled: options.when_scaled,

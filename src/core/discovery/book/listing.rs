@@ -49,9 +49,10 @@ impl AddressBook {
     /// which began at `asked`, so it does not deny a pod that DNS has found since.
     fn learn(&self, pods: &[ListedPod], asked: Instant) {
         let Directory::Pods(facts) = &self.directory else { return };
-        let is_own = |pod: &ListedPod| {
-            pod.name == facts.pod_name && facts.pod_ip.is_none_or(|address| address == pod.address)
-        };
+        // A service may publish only the second family of its pods.
+        let own = facts.pod_ip.filter(|own| pods.iter().any(|pod| pod.address.is_ipv4() == own.is_ipv4()));
+        let is_own =
+            |pod: &ListedPod| pod.name == facts.pod_name && own.is_none_or(|address| address == pod.address);
         let (now, is_complete) = (Instant::now(), pods.iter().any(is_own));
         let mut state = self.state.lock();
         if is_complete {

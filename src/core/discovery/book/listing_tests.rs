@@ -106,3 +106,14 @@ async fn a_slow_list_does_not_deny_a_pod_that_was_found_meanwhile() {
     book.learn(&pods(&[("s-0", OWN_IP)]), Instant::now());
     assert_eq!(book.presence(&peer), Presence::Unlisted);
 }
+
+#[tokio::test]
+async fn a_service_may_list_only_the_second_family_of_its_pods() {
+    let (_zone, book, _listener, peer) = setup().await;
+    book.presence(&peer);
+    // The first family shows that this is the predecessor of the pod.
+    book.learn(&pods(&[("s-0", "127.0.0.7"), ("s-0", "::1")]), Instant::now());
+    assert!(matches!(book.presence(&peer), Presence::Unknown(_)));
+    book.learn(&pods(&[("s-0", "::1")]), Instant::now());
+    assert_eq!(book.presence(&peer), Presence::Unlisted);
+}

@@ -41,10 +41,13 @@ impl LocalDisk {
     /// Removes the operator's request. Logs the reason, unless the request was carried out.
     pub(super) fn end_request(&self, why: &str) {
         let replaced = self.inner.lock().identity.as_ref().map(|identity| identity.supersedes.clone());
-        let is_done = matches!(
-            (self.read_request(), replaced),
-            (Some(Request::Recover(asked)), Some(replaced)) if replaced.contains(&asked.cluster)
-        );
+        let is_done = match self.read_request() {
+            Some(Request::Recover(asked)) => {
+                replaced.is_some_and(|replaced| replaced.contains(&asked.cluster))
+            }
+            Some(Request::Bootstrap {}) => self.founders_level.get().is_some(),
+            None => false,
+        };
         if !is_done || self.directory.remove_request().is_err() {
             self.discard_request(why);
         }

@@ -1,0 +1,45 @@
+//! Members that are not the one cluster that their operator means.
+
+use super::*;
+
+#[test]
+fn a_pod_without_its_name_founds_no_cluster_but_keeps_one_that_it_has() {
+    let folder = tempfile::tempdir().unwrap();
+    let alone = ["--data-dir", folder.path().to_str().unwrap()];
+    let of_three = [&alone[..], &["--expected", "3"]].concat();
+    let mut refused = Member::from(harness::Member::spawn(&mut serve(&of_three)));
+    assert_eq!(refused.ended().code(), Some(10));
+    assert!(refused.process.log().contains("SETSTONE_POD_NAME is not set"));
+    assert!(!folder.path().join("identity").exists());
+
+    let founded = Member::start(&alone);
+    founded.must("put color blue");
+    founded.stop();
+    let kept = Member::start(&of_three);
+    assert_eq!(kept.must("get color --value-only"), "blue");
+    assert!(
+        kept.stop()
+            .lines()
+            .any(|line| line.contains("WARN") && line.contains("SETSTONE_POD_NAME is not set"))
+    );
+}
+
+#[test]
+fn endpoints_of_different_clusters_are_reported() {
+    let [one, other] = [(); 2].map(|()| Member::start(&["--memory"]));
+    for (command, exit) in [
+        (&["status"][..], 1),
+        (&["status", "--json"], 1),
+        (&["endpoint", "health"], 0),
+        (&["endpoint", "status"], 0),
+    ] {
+        let ask = |second: &Member| {
+            output(&[command, &["--endpoints", &format!("{},{}", one.endpoint, second.endpoint)]].concat())
+        };
+        let (split, same) = (ask(&other), ask(&one));
+        assert_eq!(code(&split), exit, "{command:?}");
+        let said = stderr(&split);
+        assert!(said.contains("different clusters") && said.contains(&other.endpoint), "{command:?}: {said}");
+        assert_eq!((code(&same), stderr(&same)), (0, ""), "{command:?}");
+    }
+}
