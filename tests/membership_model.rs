@@ -8,6 +8,7 @@
 //! * A node id names one disk, and a sound disk is never declared lost.
 //! * No member is removed while its ordinal is wanted and has no successor. No change starts that leaves
 //!   fewer live voters than a majority.
+//! * With a known size, the rollout of a template whose pods cannot reach their peers replaces one pod at most.
 //! * The world heals (see `heal`): if a majority of the volumes is intact and faults stop, the cluster
 //!   serves, every pod in the range is ready, and every pod outside is gone. "Eventually" here means that one
 //!   fair scheduler gets there from every world in a bounded number of steps. It does not mean every
@@ -27,7 +28,8 @@
 //! * Joining: an admission that changes nothing is not written again, and its requests are repeated instead
 //!   of kept.
 //! * Left out: more than three ordinals, another `ordinals.start`, `max_voters`, the size as recorded in the
-//!   state, `recover`, fixed lists of members, snapshots of the state, `MemberAdd` and `MemberRemove`.
+//!   state, `recover`, fixed lists of members, snapshots of the state, `MemberAdd` and `MemberRemove`,
+//!   volume claims. Pods do not know their policy, so with `Parallel` they are ready more often than real ones.
 //! * A rolled-back volume may take part although every pod was asked and none held any evidence. This cannot
 //!   be noticed (see `docs/design/identity.md`), so such worlds are skipped.
 //! * The volume of a zombie process is taken away from it, so that it can no longer write. Two processes that
@@ -153,6 +155,16 @@ fn scaled_up_and_down() {
 #[test]
 fn the_last_volume_of_a_small_cluster_is_lost() {
     explore(scenarios::scaled_down_and_lost());
+}
+
+#[test]
+fn a_bad_rollout_stops_after_any_scaling() {
+    for parallel in [true, false] {
+        finds(property::ROLLOUT_STOPS, scenarios::bad_rollout(parallel, 3, Mistake::ReadyForAnyPod));
+        for first in [1, 3] {
+            explore(scenarios::bad_rollout(parallel, first, Mistake::None));
+        }
+    }
 }
 
 #[test]

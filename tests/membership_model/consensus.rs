@@ -18,7 +18,7 @@ use super::state::{Broken, Durable, Lead, Members, Said, World, ZOMBIE, last_mem
 impl World {
     /// Returns whether the process takes part in consensus and is reachable.
     pub fn is_live(&self, at: usize) -> bool {
-        self.process(at).is_some_and(|process| process.part) && !self.is_cut(at)
+        self.process(at).is_some_and(|process| process.part) && !self.is_cut(at) && !self.is_isolated(at)
     }
 
     pub fn all(&self) -> impl Iterator<Item = usize> + use<> {

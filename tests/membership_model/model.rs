@@ -24,6 +24,7 @@ pub mod property {
     pub const MAJORITY_LIVES: &str = "a majority of the voters is live after a change";
     pub const NONE_REMOVED: &str = "nobody is removed without cause";
     pub const SOUND_STAYS: &str = "a sound disk is never declared lost";
+    pub const ROLLOUT_STOPS: &str = "a bad rollout replaces one pod at most";
     pub const HEALS: &str = "it heals";
     pub const ALL_IS_WELL: &str = "all is well";
 }
@@ -57,6 +58,8 @@ pub struct Model {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
     Scale(u16),
+    RollOut,
+    Replace(usize),
     Flip,
     Create(usize),
     Terminate(usize),
@@ -100,6 +103,10 @@ impl Model {
         match act {
             Act::Create(at) => world.create(*at),
             Act::Terminate(at) => world.terminate(*at),
+            Act::Replace(at) => {
+                world.replaced = world.replaced.map(|count| count + 1);
+                world.terminate(*at);
+            }
             Act::Start(at) => world.start(*at),
             Act::Ask(at, ordinal) => world.ask(*at, *ordinal, Ears::default()),
             Act::Decide(at, ears) => world.decide(self, *at, *ears),
@@ -129,6 +136,7 @@ impl Model {
             Act::Retire(at) => world.ask_to_retire(*at),
             Act::GraceOver(at) => world.end(*at),
             Act::Calm => {
+                world.undo_rollout();
                 (world.api, world.zombie, world.snapshot) = (true, None, None);
                 world.left = Budget { attempts: 1, ..Budget::default() };
                 let pending: Vec<u64> = world
@@ -148,6 +156,10 @@ impl Model {
             Act::Scale(size) => {
                 left.scalings -= 1;
                 (world.size, world.first_generation) = (*size, false);
+            }
+            Act::RollOut => {
+                (left.rollouts, left.scalings) = (0, 0);
+                (world.replaced, world.first_generation) = (Some(0), false);
             }
             Act::Flip => {
                 left.flips -= 1;
@@ -220,7 +232,7 @@ impl Model {
         let next = match waited {
             0 if !part => 1,
             0 | 1 if !look.leader_known => 2,
-            2 if !part && world.probes(self, at).0 => 3,
+            2 if !part && world.misses_pod(self, at) => 3,
             _ => waited,
         };
         if let Some(process) = world.process_mut(at) {
@@ -268,6 +280,9 @@ impl Model {
         }
         if left.scalings > 0 {
             acts.extend(self.sizes.iter().filter(|size| **size != world.size).map(|size| Act::Scale(*size)));
+        }
+        if left.rollouts > 0 {
+            acts.push(Act::RollOut);
         }
         if left.flips > 0 {
             acts.push(Act::Flip);
@@ -369,6 +384,7 @@ impl Explored for Model {
         let (missing, condemned) = world.controller(self);
         acts.extend(missing.into_iter().map(Act::Create));
         acts.extend(condemned.into_iter().map(Act::Terminate));
+        acts.extend(world.outdated(self).map(Act::Replace));
         let waiting = |at: &usize| world.pods[*at].as_ref().is_some_and(|pod| pod.process.is_none());
         acts.extend((0..PODS).filter(waiting).map(Act::Start));
         for at in 0..=ZOMBIE {
@@ -393,6 +409,7 @@ impl Explored for Model {
             Property::always(property::MAJORITY_LIVES, |_, world| is_not(world, &[Broken::TooFew])),
             Property::always(property::NONE_REMOVED, |_, world| is_not(world, &[Broken::Removed])),
             Property::always(property::SOUND_STAYS, |_, world| is_not(world, &[Broken::FalselyLost])),
+            Property::always(property::ROLLOUT_STOPS, |_, world: &World| world.replaced <= Some(1)),
             Property::always(property::HEALS, heal::heals),
             Property::sometimes(property::ALL_IS_WELL, heal::is_well),
         ]

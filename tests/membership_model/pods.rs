@@ -6,9 +6,10 @@ use setstone::env::owner::Seen;
 use setstone::identity::Ordinal;
 use setstone::limits;
 use setstone::membership::ready::Look;
-use setstone::membership::{Desired, Verdict, needed, readiness, verdict};
+use setstone::membership::{Desired, Verdict, readiness, verdict};
 
 use super::model::Model;
+use super::rules::missing;
 use super::start::{Ears, Hearing};
 use super::state::{Kept, PODS, Pod, World, keep, last_members};
 
@@ -47,7 +48,7 @@ impl World {
             applied_index: process.commit.into(),
             read_index: process.caught_up.then_some(process.commit.into()),
             retired: outside,
-            needed: needed(disk, answers, facts),
+            needed: model.rules.needed(disk, answers, facts),
         }
     }
 
@@ -86,8 +87,34 @@ impl World {
         (Vec::new(), goes.into_iter().collect())
     }
 
+    /// Returns the pod that a rollout replaces now: the highest with the old template, once all above it are ready. With
+    /// `OrderedReady`, exactly the requested pods must exist, and be ready.
+    pub fn outdated(&self, model: &Model) -> Option<usize> {
+        self.replaced?;
+        let size = usize::from(self.size);
+        let is_ready = |at: usize| self.probes(model, at).0;
+        let is_settled = || (0..size).all(is_ready) && self.pods[size..].iter().all(Option::is_none);
+        let next = (0..size).rev().find(|at| !self.is_isolated(*at) || !is_ready(*at))?;
+        let is_old = self.pods[next].as_ref().is_some_and(|pod| !pod.isolated && !pod.terminating);
+        (is_old && (model.parallel || is_settled())).then_some(next)
+    }
+
+    /// Takes a rollout back. An operator deletes the pods that it has created.
+    pub fn undo_rollout(&mut self) {
+        self.replaced = None;
+        for pod in &mut self.pods {
+            pod.take_if(|pod| pod.isolated);
+        }
+    }
+
+    /// Returns whether the minute of a lone voter runs.
+    pub fn misses_pod(&self, model: &Model, at: usize) -> bool {
+        let Hearing { facts, disk, answers } = &*self.hearing(model, at, Ears::default());
+        self.probes(model, at).0 || missing(disk, answers, facts).cannot_do_without
+    }
+
     pub fn create(&mut self, at: usize) {
-        self.pods[at] = Some(Pod::default());
+        self.pods[at] = Some(Pod { isolated: self.replaced.is_some(), ..Pod::default() });
     }
 
     pub fn terminate(&mut self, at: usize) {

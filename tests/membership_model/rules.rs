@@ -1,7 +1,9 @@
 //! The crate's pure functions as the model calls them, and mistakes that can replace them. The model must
 //! find each mistake.
 
-use setstone::membership::{Action, Answer, Answers, Change, Desired, Disk, Facts, Leading, decide, plan};
+use setstone::membership::{
+    Action, Answer, Answers, Change, Desired, Disk, Facts, Leading, Needed, decide, needed, plan,
+};
 
 /// A mistake.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,6 +25,8 @@ pub enum Mistake {
     SizeUnknownIsOne,
     /// A pod without a leader is never ready.
     NeverReadyWithoutLeader,
+    /// A pod without a leader is ready for any missing pod, even one that Kubernetes does not create, as in 0.3.0.
+    ReadyForAnyPod,
 }
 
 /// The functions, with at most one mistake.
@@ -77,9 +81,22 @@ impl Rules {
         plan(&view)
     }
 
+    pub fn needed(self, disk: &Disk, answers: &Answers, facts: &Facts) -> Needed {
+        if self.0 == Mistake::ReadyForAnyPod {
+            missing(disk, answers, facts)
+        } else {
+            needed(disk, answers, facts)
+        }
+    }
+
     pub fn ready_without_leader(self) -> bool {
         self.0 != Mistake::NeverReadyWithoutLeader
     }
+}
+
+/// Returns the pods that a cluster without a leader needs, whatever the StatefulSet requests.
+pub fn missing(disk: &Disk, answers: &Answers, facts: &Facts) -> Needed {
+    needed(disk, answers, &Facts { requested: None, ..facts.clone() })
 }
 
 fn described(answers: &mut Answers) -> impl Iterator<Item = &mut Disk> {

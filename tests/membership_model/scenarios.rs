@@ -172,3 +172,10 @@ pub fn scaled_down_and_lost() -> Model {
     let left = Budget { losses: 1, scalings: 1, attempts: 1, ..Budget::default() };
     Model { begin: with(world, left), sizes: vec![3], struck: vec![0], ..model(Mistake::None) }
 }
+
+/// A set of `first` pods is scaled. At any moment, a template is rolled out whose pods cannot reach their peers.
+pub fn bad_rollout(parallel: bool, first: u16, mistake: Mistake) -> Model {
+    let left = Budget { scalings: if parallel { 1 } else { 2 }, rollouts: 1, ..Budget::default() };
+    let begin = with(founded(first, first), left);
+    Model { begin, expected: first, parallel, sizes: vec![0, 1, 2, 3], ..model(mistake) }
+}

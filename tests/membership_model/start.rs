@@ -91,7 +91,8 @@ impl World {
         }
         let zombie = self.zombie.as_ref().is_some_and(|zombie| zombie.ordinal == ordinal && !zombie.cut);
         let from = if zombie && ears.zombie && by != ZOMBIE { ZOMBIE } else { at };
-        match (self.words(from), &self.pods[at]) {
+        let is_reached = !self.is_isolated(by) && !self.is_isolated(from);
+        match (self.words(from).filter(|_| is_reached), &self.pods[at]) {
             (Some(words), _) => Heard::Words(Arc::new(words)),
             (None, Some(_)) => Heard::Silent,
             (None, None) => Heard::Absent,

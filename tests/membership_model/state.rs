@@ -356,7 +356,7 @@ pub struct Process {
     pub part: bool,
     /// The process accepts no identity any more.
     pub closed: bool,
-    /// Number of expired timeouts: 1 after two seconds, 2 after fifteen, 3 after a minute since it was ready.
+    /// Number of expired timeouts: 1 after two seconds, 2 after fifteen, 3 after a minute without a pod that it needs.
     pub waited: u8,
     /// Term and leader of the last accepted message.
     pub follows: Option<(u8, NodeId)>,
@@ -378,6 +378,8 @@ pub struct Process {
 pub struct Pod {
     pub process: Option<Process>,
     pub terminating: bool,
+    /// The pod has a template with which it cannot reach its peers.
+    pub isolated: bool,
 }
 
 /// A process whose pod was deleted by force while its node was cut off.
@@ -415,6 +417,8 @@ pub struct Budget {
     pub foreign: u8,
     pub zombies: u8,
     pub scalings: u8,
+    /// Rollouts of a template whose pods cannot reach their peers.
+    pub rollouts: u8,
     pub writes: u8,
     pub marks: u8,
     pub attempts: u8,
@@ -467,6 +471,8 @@ pub struct World {
     pub first_generation: bool,
     /// The API server answers.
     pub api: bool,
+    /// During a rollout, the number of pods that it has replaced.
+    pub replaced: Option<u8>,
     pub pods: [Option<Pod>; PODS],
     pub volumes: [Volume; PODS],
     pub zombie: Option<Zombie>,
@@ -518,6 +524,10 @@ impl World {
 
     pub fn is_cut(&self, at: usize) -> bool {
         at == ZOMBIE && self.zombie.as_ref().is_some_and(|zombie| zombie.cut)
+    }
+
+    pub fn is_isolated(&self, at: usize) -> bool {
+        matches!(self.pods.get(at), Some(Some(Pod { isolated: true, .. })))
     }
 
     pub fn can_write(&self, at: usize) -> bool {
