@@ -36,7 +36,7 @@ use clap::Args;
 
 use super::exit::{Exit, Failure};
 use super::serve;
-use crate::core::env::names::{Lookup, Names as _};
+use crate::core::env::names::Lookup;
 use crate::core::env::real_files::RealFiles;
 use crate::core::env::real_names::Dns;
 use crate::core::env::system_names::SystemNames;
@@ -144,8 +144,8 @@ impl founders::World for Machine<'_> {
 
     async fn addresses(&self, name: &str) -> Vec<IpAddr> {
         let found = match self.dns_server.and_then(|_| self.dns().ok()) {
-            Some(dns) => dns.lookup(name).await,
-            None => SystemNames::default().lookup(name).await,
+            Some(dns) => dns.resolve(name).await,
+            None => SystemNames::default().resolve(name).await,
         };
         if let Lookup::At(addresses) = found { addresses } else { Vec::new() }
     }

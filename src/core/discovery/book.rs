@@ -410,6 +410,8 @@ impl AddressBook {
             Ok(answer) => answer,
             Err(_) => Lookup::Unknown("no answer in time".into()),
         };
+        // The name of a pod is absent until the pod runs.
+        let is_failure = fixed || answer != Lookup::Absent;
         if answer == Lookup::Absent {
             if fixed {
                 answer = Lookup::Unknown("the name does not exist".into());
@@ -418,6 +420,11 @@ impl AddressBook {
             {
                 answer = Lookup::Unknown(format!("absent, but this answer cannot be trusted yet: {reason}"));
             }
+        }
+        if let (Lookup::Unknown(reason), true) = (&answer, is_failure)
+            && self.with(peer, |entry| !matches!(entry.whereabouts.last_answer(), NameAnswer::Unknown(_)))
+        {
+            tracing::warn!(name = peer.fqdn, reason, "cannot resolve the name of a peer; trying again");
         }
         self.with(peer, |entry| entry.whereabouts.answered(Instant::now(), answer, peer.port));
         Ok(())

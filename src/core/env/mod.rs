@@ -9,7 +9,8 @@
 //! * `random`: random numbers
 //! * `files`: the file system; `real_files`, `unsynced_files` and `simulated_files` implement it
 //! * `sockets`: sockets; `network` and `unix_sockets` implement them
-//! * `names`: DNS; `real_names` queries name servers, `system_names` also reads the system's files
+//! * `names`: DNS; `real_names` queries name servers, `system_names` also reads the system's files; `late_answers`
+//!   lets both use a slow server
 //! * `tasks`: blocking work; `slices`: scheduler time slices of its threads; `workers`: waits in async tasks
 //! * `log_filter`: the filter of the process's log; `log_file`: the file of the audit log
 //! * `process`: what the operating system counts for this process; `cgroup`: its memory limit; `heap`: its freed memory
@@ -18,6 +19,7 @@
 
 pub(crate) mod cgroup;
 pub(crate) mod heap;
+mod late_answers;
 pub(crate) mod log_file;
 pub mod log_filter;
 pub mod network;

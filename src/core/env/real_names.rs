@@ -1,6 +1,6 @@
 //! DNS through hickory, which distinguishes NXDOMAIN from a failed query; the system's resolver does not.
 //!
-//! Nothing is cached here. `/etc/hosts` is not read: it contains the pod's own name, which would resolve long
+//! Each lookup asks anew. `/etc/hosts` is not read: it contains the pod's own name, which would resolve long
 //! before the name is published. Names are queried as given, without a search list. `system_names` adds both
 //! for processes that are no pods.
 //!
@@ -8,10 +8,11 @@
 //! several at once, and return the fastest answer.
 
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 
-use futures::StreamExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either, select};
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{
     ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
@@ -24,6 +25,7 @@ use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use tokio::time::timeout;
 
 use super::files::read_small;
+use super::late_answers::LateAnswers;
 use super::names::{Lookup, Names};
 use super::real_files::RealFiles;
 use crate::core::limits;
@@ -37,17 +39,34 @@ pub(crate) fn resolv_conf() -> std::io::Result<String> {
 /// Returns the system's settings for resolvers. hickory would read their file without a limit.
 pub(super) fn system_conf() -> Result<(ResolverConfig, ResolverOpts), String> {
     #[cfg(target_os = "linux")]
-    let found =
-        hickory_resolver::system_conf::parse_resolv_conf(resolv_conf().map_err(|error| error.to_string())?);
+    let found = hickory_resolver::system_conf::parse_resolv_conf(without_invalid_domains(
+        &resolv_conf().map_err(|error| error.to_string())?,
+    ));
     #[cfg(not(target_os = "linux"))]
     let found = hickory_resolver::system_conf::read_system_conf();
     found.map_err(|error| error.to_string())
+}
+
+/// Removes the invalid domains from the text of `/etc/resolv.conf`. hickory skips other mistakes, but refuses the whole
+/// file for this one.
+#[cfg(target_os = "linux")]
+fn without_invalid_domains(text: &str) -> String {
+    let mended = text.lines().map(|line| {
+        let words = line.split(['#', ';']).next().unwrap_or_default().split_whitespace();
+        let has_domains = matches!(words.clone().next(), Some("search" | "domain"));
+        words
+            .filter(|word| !has_domains || Name::from_str_relaxed(word).is_ok())
+            .collect::<Vec<_>>()
+            .join(" ")
+    });
+    mended.collect::<Vec<_>>().join("\n")
 }
 
 /// A resolver that queries name servers.
 pub struct Dns {
     /// One resolver for each server, in the order of preference.
     servers: Vec<TokioResolver>,
+    late: LateAnswers,
 }
 
 impl std::fmt::Debug for Dns {
@@ -101,8 +120,9 @@ impl Dns {
     ) -> Result<Self, DnsSetupError> {
         options.cache_size = 0;
         options.use_hosts_file = ResolveHosts::Never;
-        options.attempts = 1;
-        options.timeout = limits::DNS_TIMEOUT / 3;
+        // Within this time, hickory sends a query up to three times.
+        options.timeout = options.timeout.max(limits::DNS_SERVER_TIMEOUT);
+        options.attempts = 0;
         options.ndots = 0;
         let resolver = |server| {
             let config = ResolverConfig::from_parts(None, Vec::new(), vec![server]);
@@ -111,26 +131,62 @@ impl Dns {
                 .build()
                 .map_err(|error| DnsSetupError::Resolver(error.to_string()))
         };
-        Ok(Self { servers: servers.into_iter().map(resolver).collect::<Result<_, _>>()? })
+        Ok(Self {
+            servers: servers.into_iter().map(resolver).collect::<Result<_, _>>()?,
+            late: LateAnswers::default(),
+        })
     }
 
-    /// Asks the first server, and the next one when a server fails or takes longer than
-    /// [`limits::DNS_NEXT_SERVER`]. The first answer counts.
+    /// Looks a full name up, and waits for slow servers. For callers that ask only once.
+    pub(crate) fn resolve(&self, fqdn: &str) -> impl Future<Output = Lookup> + Send + use<> {
+        // The task of a lookup must not keep its owner alive.
+        let (dns, name) =
+            (Self { servers: self.servers.clone(), late: LateAnswers::default() }, parsed(fqdn));
+        in_time(async move {
+            let mut name = match name {
+                Ok(name) => name,
+                Err(wrong) => return wrong,
+            };
+            name.set_fqdn(true);
+            dns.find(&name).await
+        })
+    }
+
+    /// Asks the first server, and the next one when a server fails or takes longer than [`limits::DNS_NEXT_SERVER`]. The
+    /// first address counts. That the name is absent counts only when the earlier servers have failed: they may know more.
     pub(super) async fn find(&self, name: &Name) -> Lookup {
-        let mut servers = self.servers.iter();
+        let mut servers = self.servers.iter().enumerate();
         let mut asked = FuturesUnordered::new();
-        let mut reason = "there is no name server".to_owned();
+        let mut answers = vec![None; self.servers.len()];
         loop {
-            asked.extend(servers.next().map(|server| ask_both(server, name)));
-            let patience = if servers.len() > 0 { limits::DNS_NEXT_SERVER } else { limits::DNS_TIMEOUT };
-            match timeout(patience, asked.next()).await {
-                Ok(Some(Lookup::Unknown(why))) => reason = why,
-                Ok(Some(answer)) => return answer,
-                Ok(None) => return Lookup::Unknown(reason),
-                Err(_) => {}
+            if !answers.contains(&Some(Lookup::Absent))
+                && let Some((place, server)) = servers.next()
+            {
+                asked.push(ask_both(server, name).map(move |answer| (place, answer)));
+            }
+            let Ok(next) = timeout(limits::DNS_NEXT_SERVER, asked.next()).await else { continue };
+            let Some((place, answer)) = next else {
+                return answers.pop().flatten().unwrap_or(Lookup::Unknown("there is no name server".into()));
+            };
+            if let Lookup::At(_) = answer {
+                return answer;
+            }
+            if let Some(kept) = answers.get_mut(place) {
+                *kept = Some(answer);
+            }
+            if let Some(Some(first)) =
+                answers.iter().find(|answer| !matches!(answer, Some(Lookup::Unknown(_))))
+            {
+                return first.clone();
             }
         }
     }
+}
+
+/// Gives a whole lookup its deadline.
+pub(super) async fn in_time(lookup: impl Future<Output = Lookup>) -> Lookup {
+    let found = timeout(limits::DNS_LOOKUP_TIMEOUT, lookup).await;
+    found.unwrap_or_else(|_| Lookup::Unknown("no answer in time".into()))
 }
 
 #[cfg(feature = "cli")]
@@ -145,7 +201,7 @@ impl Dns {
         fqdn.set_fqdn(true);
         let mut reason = "there is no name server".to_owned();
         for server in &self.servers {
-            match timeout(limits::DNS_TIMEOUT, server.lookup(fqdn.clone(), RecordType::SRV)).await {
+            match timeout(limits::DNS_LOOKUP_TIMEOUT, server.lookup(fqdn.clone(), RecordType::SRV)).await {
                 Ok(Ok(answer)) if answer.message().truncation => reason = "the answer was truncated".into(),
                 Ok(Ok(answer)) => return Ok(targets(&answer)),
                 Ok(Err(error)) if is_absence(&error) => return Ok(Vec::new()),
@@ -177,8 +233,16 @@ fn is_absence(error: &NetError) -> bool {
 }
 
 async fn ask_both(server: &TokioResolver, name: &Name) -> Lookup {
-    let (four, six) = tokio::join!(ask(server, name, RecordType::A), ask(server, name, RecordType::AAAA));
-    merge(four, six)
+    let (four, six) = (pin!(ask(server, name, RecordType::A)), pin!(ask(server, name, RecordType::AAAA)));
+    let (first, other, is_four) = match select(four, six).await {
+        Either::Left((first, other)) => (first, other, true),
+        Either::Right((first, other)) => (first, other, false),
+    };
+    let other = match first {
+        Lookup::At(_) => timeout(limits::DNS_OTHER_FAMILY, other).await.unwrap_or(Lookup::Absent),
+        Lookup::Absent | Lookup::Unknown(_) => other.await,
+    };
+    if is_four { merge(first, other) } else { merge(other, first) }
 }
 
 async fn ask(server: &TokioResolver, name: &Name, of: RecordType) -> Lookup {
@@ -215,15 +279,7 @@ pub(super) fn parsed(name: &str) -> Result<Name, Lookup> {
 
 impl Names for Dns {
     fn lookup<'a>(&'a self, fqdn: &'a str) -> BoxFuture<'a, Lookup> {
-        Box::pin(async move {
-            let mut name = match parsed(fqdn) {
-                Ok(name) => name,
-                Err(wrong) => return wrong,
-            };
-            name.set_fqdn(true);
-            let found = timeout(limits::DNS_TIMEOUT, self.find(&name)).await;
-            found.unwrap_or_else(|_| Lookup::Unknown("no answer in time".into()))
-        })
+        Box::pin(self.late.ask(fqdn, self.resolve(fqdn)))
     }
 }
 

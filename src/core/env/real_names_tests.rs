@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hickory_resolver::proto::op::{Message, MessageType, OpCode, Query};
 use hickory_resolver::proto::rr::Record;
@@ -32,7 +33,11 @@ async fn serve(zone: Zone) -> Dns {
 
 /// Starts a name server.
 pub(crate) async fn name_server(zone: Zone) -> SocketAddr {
-    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    slow_name_server(zone, Duration::ZERO).await
+}
+
+async fn slow_name_server(zone: Zone, delay: Duration) -> SocketAddr {
+    let socket = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
     let address = socket.local_addr().unwrap();
     tokio::spawn(async move {
         let mut buffer = [0; 1500];
@@ -66,7 +71,11 @@ pub(crate) async fn name_server(zone: Zone) -> SocketAddr {
                 }
                 None => answer.metadata.response_code = ResponseCode::NXDomain,
             }
-            socket.send_to(&answer.to_vec().unwrap(), from).await.unwrap();
+            let socket = socket.clone();
+            tokio::spawn(async move {
+                tokio::time::sleep(delay).await;
+                socket.send_to(&answer.to_vec().unwrap(), from).await.unwrap();
+            });
         }
     });
     address
@@ -98,6 +107,7 @@ async fn an_address_of_either_kind_is_an_address() {
     assert_eq!(lookup(Say::Address(four()), EMPTY).await, Lookup::At(vec![four()]));
     assert_eq!(lookup(EMPTY, Say::Address(six())).await, Lookup::At(vec![six()]));
     assert_eq!(lookup(Say::Address(four()), FAILED).await, Lookup::At(vec![four()]));
+    assert_eq!(lookup(Say::Address(four()), Say::Nothing).await, Lookup::At(vec![four()]));
 }
 
 #[tokio::test]
@@ -123,7 +133,7 @@ async fn no_answer_is_unknown_in_time() {
     let started = tokio::time::Instant::now();
     let found = lookup(Say::Nothing, NO_SUCH).await;
     assert!(matches!(found, Lookup::Unknown(_)), "{found:?}");
-    assert!(started.elapsed() <= limits::DNS_TIMEOUT + std::time::Duration::from_secs(2));
+    assert!(started.elapsed() <= limits::DNS_TIMEOUT + Duration::from_secs(2));
 }
 
 #[tokio::test]
@@ -172,4 +182,24 @@ async fn a_failed_query_for_services_is_not_an_empty_list() {
     assert_eq!(dns.services("_a._tcp.example").await.unwrap(), ["a.example:1", "b.example:2"]);
     assert!(dns.services("_b._tcp.example").await.is_err());
     assert!(dns.services("_c._tcp.example").await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn a_slow_server_is_heard_although_the_next_one_denies_the_name_at_once() {
+    let zone = Zone::new(Mutex::new([((NAME, RecordType::A), Say::Address(four()))].into()));
+    let slow = slow_name_server(zone, limits::DNS_TIMEOUT).await;
+    let dns = Dns::at(&[slow, name_server(Zone::default()).await]).unwrap();
+    let definite =
+        async || Some(dns.lookup(ASKED).await).filter(|found| !matches!(found, Lookup::Unknown(_)));
+    assert_eq!(harness::waiting::until("an answer", definite).await, Lookup::At(vec![four()]));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_bad_line_of_the_settings_hides_no_other() {
+    let text = "nameserver x\n\u{fffd}\noptions what\nsearch a..b good.example # c\r\nnameserver 10.0.0.1\noptions ndots:3";
+    let (config, options) =
+        hickory_resolver::system_conf::parse_resolv_conf(without_invalid_domains(text)).unwrap();
+    let (_, search, servers) = config.into_parts();
+    assert_eq!((search, servers[0].ip, options.ndots), (vec![parsed("good.example").unwrap()], four(), 3));
 }

@@ -11,23 +11,24 @@ use hickory_resolver::Hosts;
 use hickory_resolver::config::{NameServerConfig, ResolverOpts};
 use hickory_resolver::proto::op::Query;
 use hickory_resolver::proto::rr::{Name, RecordType};
-use tokio::time::timeout;
 
 use super::files::read_small;
+use super::late_answers::LateAnswers;
 use super::names::{Lookup, Names};
 use super::real_files::RealFiles;
-use super::real_names::{Dns, addresses, parsed, system_conf};
+use super::real_names::{Dns, addresses, in_time, parsed, system_conf};
 use crate::core::limits;
 
 /// The system's names.
 #[derive(Clone, Debug)]
 pub struct SystemNames {
     hosts: PathBuf,
+    late: LateAnswers,
 }
 
 impl Default for SystemNames {
     fn default() -> Self {
-        Self { hosts: "/etc/hosts".into() }
+        Self { hosts: "/etc/hosts".into(), late: LateAnswers::default() }
     }
 }
 
@@ -110,30 +111,31 @@ impl SystemNames {
     fn in_hosts(&self, name: &Name) -> Vec<IpAddr> {
         let mut hosts = Hosts::default();
         let read = read_small(&RealFiles, &self.hosts, limits::HOSTS_FILE_BYTES);
-        // Without the file, or with one that is no text, the name servers decide.
-        if !read.is_ok_and(|text| hosts.read_hosts_conf(text.as_slice()).is_ok()) {
+        // Without the file, the name servers decide. hickory would stop at a line that is not UTF-8.
+        if !read.is_ok_and(|text| hosts.read_hosts_conf(String::from_utf8_lossy(&text).as_bytes()).is_ok()) {
             return Vec::new();
         }
         let kinds = [RecordType::A, RecordType::AAAA].into_iter();
         let found = kinds.filter_map(|kind| hosts.lookup_static_host(&Query::query(name.clone(), kind)));
         found.flat_map(|answer| addresses(&answer)).collect()
     }
+
+    /// Looks a name up, and waits for slow servers. For callers that ask only once.
+    pub(crate) fn resolve(&self, name: &str) -> impl Future<Output = Lookup> + Send + use<> {
+        let name = parsed(name).map(|name| (self.in_hosts(&name), name));
+        in_time(async move {
+            match name {
+                Ok((known, name)) if known.is_empty() => Settings::of_system().find(&name).await,
+                Ok((known, _)) => Lookup::At(known),
+                Err(wrong) => wrong,
+            }
+        })
+    }
 }
 
 impl Names for SystemNames {
     fn lookup<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Lookup> {
-        Box::pin(async move {
-            let name = match parsed(name) {
-                Ok(name) => name,
-                Err(wrong) => return wrong,
-            };
-            let known = self.in_hosts(&name);
-            if !known.is_empty() {
-                return Lookup::At(known);
-            }
-            let found = timeout(limits::DNS_TIMEOUT, Settings::of_system().find(&name)).await;
-            found.unwrap_or_else(|_| Lookup::Unknown("no answer in time".into()))
-        })
+        Box::pin(self.late.ask(name, self.resolve(name)))
     }
 }
 
@@ -170,9 +172,12 @@ mod tests {
     #[tokio::test]
     async fn the_hosts_file_comes_first_and_may_change() {
         let directory = tempfile::tempdir().unwrap();
-        let names = SystemNames { hosts: directory.path().join("hosts") };
+        let names = SystemNames { hosts: directory.path().join("hosts"), ..SystemNames::default() };
         for address in ["10.0.0.7", "fd00::7"] {
-            std::fs::write(&names.hosts, format!("# hosts\n{address} Etcd-1 other\n")).unwrap();
+            let line = format!("{address} a..b Etcd-1 other\n");
+            std::fs::write(&names.hosts, [b"# caf\xe9\nno-address x\n\xff\n", line.as_bytes()].concat())
+                .unwrap();
+            assert_eq!(names.in_hosts(&parsed("other").unwrap()).len(), 1, "a bad line hides no other");
             assert_eq!(names.lookup("etcd-1").await, Lookup::At(vec![address.parse().unwrap()]));
         }
     }

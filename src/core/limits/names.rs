@@ -24,8 +24,24 @@ pub const DNS_RETRY_MAX: Duration = Duration::from_secs(1);
 /// its address, its name is resolved every [`DNS_LOST`] during this time, because a query does not extend the
 /// life of a wrong answer. After that it is resolved at this interval.
 pub const DNS_CACHE: Duration = Duration::from_secs(30);
-/// Time for one query to the name servers.
+/// Time for which a member waits for a resolver.
 pub const DNS_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time after which our resolvers let their caller go on, while the lookup continues. It is below [`DNS_TIMEOUT`].
+pub(crate) const DNS_PATIENCE: Duration = Duration::from_secs(2);
+/// Minimum time for a name server to answer: the default of resolv.conf(5), whose option `timeout` can raise it.
+pub(crate) const DNS_SERVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for a whole lookup: slow answers for each domain of a search list.
+pub(crate) const DNS_LOOKUP_TIMEOUT: Duration = Duration::from_mins(1);
+/// Time for the addresses of the second family, once those of the first have come. Some firewalls drop queries for AAAA.
+pub(crate) const DNS_OTHER_FAMILY: Duration = Duration::from_secs(1);
+/// Time for which an answer stands in for a slow one. A caller that lacks an answer asks again within it.
+pub(crate) const DNS_LATE_ANSWER: Duration = Duration::from_secs(5);
+/// Maximum number of running lookups of one name. A caller starts one every few seconds, and each takes some sockets.
+pub(crate) const DNS_LOOKUPS_PER_NAME: usize = 4;
+/// Interval at which a member without data asks whether its peers run etcd. One may have been down at first.
+pub(crate) const ETCD_PEERS_INTERVAL: Duration = Duration::from_secs(3);
+/// Interval at which it repeats that they do, so that the end of its log says so.
+pub(crate) const ETCD_PEERS_LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// Time after which the next name server is asked too. A server answers from its cache within milliseconds.
 pub const DNS_NEXT_SERVER: Duration = Duration::from_millis(250);
 /// Interval at which a young pod lists the pods of its set while it seeks a peer. It is one small request.
