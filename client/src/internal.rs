@@ -12,6 +12,7 @@ pub use crate::client::key_queues::{KeyQueues, Layer};
 pub use crate::client::single_tasks::SingleTasks;
 pub use crate::client::snapshot::{SnapshotPieces, embedded_snapshot};
 use crate::client::{Answer, Connection, Credentials, Remote};
+pub use crate::env::inputs::read_input;
 use crate::error::Error;
 pub use crate::error::passwords::{urls_without_passwords, without_passwords};
 use crate::proto::etcdserverpb::downgrade_request::DowngradeAction;

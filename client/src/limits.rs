@@ -72,3 +72,5 @@ pub const RANGE_PART_FIRST_PAIRS: i64 = 10;
 pub const RANGE_PART_PAIRS: i64 = 16_384;
 /// Maximum number of peers whose addresses and connections are kept. The least recently used one is dropped.
 pub const PEERS: usize = 256;
+/// Maximum number of pipes whose content a process keeps. A member names fewer than twenty files.
+pub(crate) const REMEMBERED_PIPES: usize = 64;

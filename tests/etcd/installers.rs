@@ -2,6 +2,7 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
+use harness::certificates::{Authority, Wanted};
 use harness::command::{command, succeeds};
 use harness::ports::free_addresses;
 use harness::web::{Connection, get, request, try_get};
@@ -83,4 +84,50 @@ async fn the_unspecified_address_covers_both_families_and_the_settings_of_serve_
     assert!(member.put("k", "v").await.is_err());
     let put = ["put", "k", "v", "--user=root:correct horse", "--timeout=1 min"];
     succeeds(command(SETSTONE, &put).args(["--endpoints", &member.client_url()]));
+}
+
+#[tokio::test]
+async fn certificates_keys_and_passwords_may_come_from_pipes() {
+    let root = tempfile::tempdir().unwrap();
+    let authority = Authority::new("ca");
+    let (certificate, key) = authority.sign(&Wanted { hosts: &["127.0.0.1"], ..Wanted::default() });
+    let shell = |script: &str| {
+        // Each pipe is named twice, as a file is read again for each connection.
+        let pipes = r#"exec 5< <(echo "$CA") 6< <(echo "$CERT") 7< <(echo "$KEY") 8< <(echo secret)"#;
+        let mut shell = command("bash", &["-c", &format!("{pipes}; {script} \"$@\""), SETSTONE]);
+        shell.envs([("CA", &authority.pem), ("CERT", &certificate), ("KEY", &key)]);
+        shell
+    };
+    let mut member = Member::new(root.path(), "m");
+    member.scheme = "https";
+    let mut server = shell(
+        "exec $0 etcd --root-password-file /dev/fd/8 --auth-token jwt,sign-method=HS256,priv-key=/dev/fd/7",
+    );
+    for flag in ["trusted-ca-file=/dev/fd/5", "cert-file=/dev/fd/6", "key-file=/dev/fd/7"] {
+        server.args([format!("--{flag}"), format!("--peer-{flag}")]);
+    }
+    server.args(member.flags());
+    member.replace(&mut server);
+    member.process().says("ready to serve client requests").await;
+    for trust in ["$0 --cacert /dev/fd/5", "SSL_CERT_FILE=/dev/fd/5 $0"] {
+        let client =
+            format!("{trust} --cert /dev/fd/6 --key /dev/fd/7 --user root --password-file /dev/fd/8");
+        succeeds(shell(&client).args([
+            "endpoint",
+            "status",
+            "--cluster",
+            "--endpoints",
+            &member.client_url(),
+        ]));
+    }
+}
+
+#[tokio::test]
+async fn the_log_names_a_peer_whose_name_cannot_be_resolved() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut member, silent) =
+        (Member::new(root.path(), "m"), std::net::UdpSocket::bind("127.0.0.1:0").unwrap());
+    let cluster = format!("--initial-cluster=m={},n=http://n.peers.test:2380", member.peer_url());
+    member.spawn(&[&cluster, &format!("--dns-server={}", silent.local_addr().unwrap())]);
+    member.says(r#"cannot resolve the name of a peer; trying again","name":"n.peers.test""#).await;
 }

@@ -4,7 +4,7 @@
 //! [`Files::sync_dir`] on its directory.
 
 use std::fmt::Debug;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 
 /// How to open a file.
@@ -51,16 +51,6 @@ pub fn read_small(files: &dyn Files, path: &Path, limit: u64) -> io::Result<Vec<
     let read = file.read_at(&mut content, 0)?;
     // The file may have become shorter while it was read.
     content.truncate(read);
-    Ok(content)
-}
-
-/// Like [`read_small`], from the file system of the operating system.
-#[allow(clippy::disallowed_methods)] // The one place where a client opens a file.
-pub(crate) fn read_small_of_system(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
-    let file = std::fs::File::open(path)?;
-    let length = within_limit(file.metadata()?.len(), limit)?;
-    let mut content = Vec::new();
-    file.take(length).read_to_end(&mut content)?;
     Ok(content)
 }
 
@@ -147,18 +137,4 @@ pub trait Files: Debug + Send + Sync {
     /// Takes an exclusive lock on this file and creates it if necessary. Fails with `WouldBlock` if another
     /// process holds the lock.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_of_the_system_is_read_up_to_the_limit() {
-        let path = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE-MIT"));
-        let content = include_bytes!("../../LICENSE-MIT");
-        let length = content.len() as u64;
-        assert_eq!(read_small_of_system(path, length).unwrap(), content);
-        assert_eq!(read_small_of_system(path, length - 1).unwrap_err().kind(), io::ErrorKind::FileTooLarge);
-    }
 }

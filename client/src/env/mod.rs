@@ -3,7 +3,7 @@
 //!
 //! * `clock`: wall-clock time
 //! * `random`: random numbers
-//! * `files`: the file system
+//! * `files`: the file system; `inputs`: files and pipes that the user names
 //! * `network`: sockets; `unix_sockets`: connections to Unix sockets
 //! * `names`: DNS
 //! * `tasks`: blocking work
@@ -11,6 +11,7 @@
 
 pub mod clock;
 pub mod files;
+pub(crate) mod inputs;
 pub mod names;
 pub mod network;
 pub mod owner;

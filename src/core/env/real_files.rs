@@ -20,6 +20,7 @@ use std::time::UNIX_EPOCH;
 
 use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::Errno;
+pub(crate) use setstone_client::internal::read_input;
 
 use super::files::{About, File, Files, Kind, Lock, Open, Space};
 use super::workers;
@@ -73,6 +74,16 @@ pub(crate) fn restrict_directory(directory: &Path) -> io::Result<()> {
     fs::set_permissions(directory, fs::Permissions::from_mode(mode & !unwanted))
 }
 
+/// Creates a symbolic link.
+pub(crate) fn symbolic_link(target: &str, link: &Path) -> io::Result<()> {
+    std::os::unix::fs::symlink(target, link)
+}
+
+/// Removes a directory, and fails unless it is empty.
+pub(crate) fn remove_empty_directory(directory: &Path) -> io::Result<()> {
+    fs::remove_dir(directory)
+}
+
 #[derive(Debug)]
 struct RealLock(#[allow(dead_code)] fs::File); // The kernel holds the lock while the file is open.
 
@@ -101,14 +112,7 @@ pub fn read_stream(path: &Path) -> io::Result<Box<dyn io::Read + Send>> {
 /// Reads a text of at most `limit` bytes from a file, a pipe or a device.
 #[cfg(feature = "cli")]
 pub(crate) fn read_text(path: &Path, limit: u64) -> io::Result<String> {
-    use std::io::Read as _;
-
-    let mut bytes = Vec::new();
-    read_stream(path)?.take(limit + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > limit {
-        let text = format!("the file has more than the limit of {limit} bytes");
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
-    }
+    let bytes = read_input(path, limit)?;
     String::from_utf8(bytes).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "the file is not UTF-8"))
 }
 

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use crate::config::{AuthConfig, Jwt, MemberConfig, Tokens};
 use crate::core::api::Authenticator;
 use crate::core::api::tokens::Signed;
-use crate::core::env::real_files::RealFiles;
-use crate::core::env::{Env, files};
+use crate::core::env::Env;
+use crate::core::env::real_files::read_input;
 use crate::core::error::Error;
 use crate::core::raft::Gate;
 use crate::core::raft::access::Authentication;
@@ -42,7 +42,7 @@ pub(super) async fn authenticator(config: &AuthConfig, env: &Env) -> Result<Auth
 /// Reads a key file. It is always on the real file system, even if the store is in memory.
 fn key(path: Option<&Path>) -> Result<Option<Vec<u8>>, Error> {
     let Some(path) = path else { return Ok(None) };
-    let content = files::read_small(&RealFiles, path, KEY_FILE_BYTES).map_err(|error| {
+    let content = read_input(path, KEY_FILE_BYTES).map_err(|error| {
         Error::Start(format!("auth-token: cannot read the key {}: {error}", path.display()))
     })?;
     Ok(Some(content))
@@ -88,7 +88,7 @@ impl RootPassword {
             let failed = |reason: String| {
                 Error::Start(format!("root-password-file: cannot use {}: {reason}", path.display()))
             };
-            let content = files::read_small(&RealFiles, &path, KEY_FILE_BYTES);
+            let content = read_input(&path, KEY_FILE_BYTES);
             let content = content.map_err(|error| failed(error.to_string()))?;
             let text = String::from_utf8(content).map_err(|_| failed("it is not UTF-8".into()))?;
             let password = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);

@@ -23,7 +23,7 @@ use super::any_certificate::AnyCertificate;
 use super::any_name::AnyName;
 use super::trust::Trust;
 use super::{Allowed, ClientTls, KeyPair, pem, provider, roots, verifiers};
-use crate::env::{Clock, files};
+use crate::env::{Clock, inputs};
 use crate::limits;
 
 /// Why TLS cannot be used.
@@ -181,7 +181,7 @@ impl Recipe for ClientTls {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        files::read_small_of_system(path, limits::TLS_FILE_BYTES)
+        inputs::read_input(path, limits::TLS_FILE_BYTES)
     }
 
     fn make(&self, contents: &Contents, clock: &Arc<dyn Clock>) -> Result<Configurations, TlsError> {

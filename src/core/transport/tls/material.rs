@@ -130,6 +130,9 @@ impl Recipe for Port {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        if self.files.about(path)?.kind == files::Kind::Stream {
+            return crate::core::env::real_files::read_input(path, limits::TLS_FILE_BYTES);
+        }
         files::read_small(&*self.files, path, limits::TLS_FILE_BYTES)
     }
 
