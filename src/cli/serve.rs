@@ -31,6 +31,7 @@ use crate::core::limits;
 use crate::core::node::Node;
 use crate::core::settings::variables::{self, Runner};
 use crate::core::settings::{self, Process, Resolved, values};
+use crate::core::storage::etcd_files;
 
 /// Run a member of a cluster
 #[derive(Args, Clone, Debug)]
@@ -256,7 +257,6 @@ async fn run_once(
     signals: &mut Signals,
     ready_message: &str,
 ) -> Result<Option<Error>, Failure> {
-    let is_open = is_open(&config);
     let node = tokio::select! {
         started = Node::start_plain(config.clone()) => started.map_err(|error| start_failure(&error))?,
         reason = signals.next() => {
@@ -273,7 +273,7 @@ async fn run_once(
         "listening"
     );
     let failure = tokio::select! {
-        () = announce(&node, is_open, ready_message) => None,
+        () = announce(&node, &config, ready_message) => None,
         reason = signals.next() => {
             tracing::info!(reason, "stopping; a second signal hurries");
             None
@@ -307,10 +307,13 @@ async fn run_once(
 }
 
 /// Tells the log and systemd when the member serves. Never returns.
-async fn announce(node: &Node, is_open: bool, ready_message: &str) {
+async fn announce(node: &Node, config: &MemberConfig, ready_message: &str) {
     if node.ready(Instant::now() + FOR_EVER).await.is_ok() {
+        if let (Data::Directory(root), true) = (&config.data, config.replaces_etcd) {
+            set_etcd_aside(root);
+        }
         // Whether users must authenticate is part of the store, which the member has now.
-        if is_open && node.requires_authentication().await != Ok(true) {
+        if is_open(config) && node.requires_authentication().await != Ok(true) {
             tracing::warn!(
                 address = %node.addresses().client,
                 "every client that reaches this address can read and write all keys; use --trusted-ca-file or `setstone auth enable`"
@@ -322,6 +325,23 @@ async fn announce(node: &Node, is_open: bool, ready_message: &str) {
         tell_systemd(NotifyState::Ready);
     }
     std::future::pending::<()>().await;
+}
+
+/// Takes etcd's outdated files from where etcd and backup jobs find them. Blocks the main thread, which runs no task of the
+/// member.
+fn set_etcd_aside(root: &std::path::Path) {
+    let aside = root.join(etcd_files::ETCD_OUTDATED);
+    match etcd_files::set_aside(root) {
+        Ok(false) => {}
+        Ok(true) => tracing::warn!(
+            aside = %aside.display(),
+            "set etcd's outdated files aside, where you may remove them; back up with `etcdctl snapshot save`"
+        ),
+        Err(error) => tracing::error!(
+            %error,
+            "cannot keep etcd and backup jobs from using `member/snap/db`, which is never up to date; remove that file"
+        ),
+    }
 }
 
 /// Reports the member's state to systemd, if it has started the member and waits for that (`Type=notify`).

@@ -53,6 +53,8 @@ pub(crate) struct MemberConfig {
     pub(crate) serve_when_slow: bool,
     pub(crate) compact_near_quota: bool,
     pub(crate) compresses: bool,
+    /// Whether this is `setstone etcd`, whose directory and admin port must suit etcd's scripts and probes.
+    pub(crate) replaces_etcd: bool,
     /// The file of the audit log, or `stdout`.
     pub(crate) audit_log: Option<PathBuf>,
     /// The prefixes to which that log is narrowed.
@@ -110,6 +112,7 @@ impl From<Config> for MemberConfig {
             serve_when_slow: false,
             compact_near_quota: false,
             compresses: true,
+            replaces_etcd: false,
             audit_log: None,
             audit_prefixes: Vec::new(),
             keeping: Keeping::default(),

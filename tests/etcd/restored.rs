@@ -12,6 +12,8 @@ use setstone::proto::etcdserverpb::kv_client::KvClient;
 
 use super::{Member, SETSTONE, initial_cluster, start_all, until};
 
+const OUTDATED: &str = "member/outdated-etcd";
+
 fn tool(name: &str) -> Command {
     command(etcd_directory().join(name), &[])
 }
@@ -44,11 +46,27 @@ fn restore_member(backup: &Path, member: &Member, cluster: &str) {
     restore(backup, &member.data, &own);
 }
 
-/// Returns the checksums of etcd's own files.
-fn files_of_etcd(member: &Member) -> BTreeMap<PathBuf, u32> {
-    let files = ["snap", "wal"].map(|part| fs::read_dir(member.data.join("member").join(part)).unwrap());
+/// Returns the checksums of etcd's own files in a folder of the data directory.
+fn files_of_etcd(member: &Member, folder: &str) -> BTreeMap<PathBuf, u32> {
+    let files = ["snap", "wal"].map(|part| fs::read_dir(member.data.join(folder).join(part)).unwrap());
     let paths = files.into_iter().flatten().map(|entry| entry.unwrap().path());
-    paths.map(|path| (path.clone(), crc32c::crc32c(&fs::read(path).unwrap()))).collect()
+    paths.map(|path| (path.file_name().unwrap().into(), crc32c::crc32c(&fs::read(path).unwrap()))).collect()
+}
+
+fn put_database_back(member: &Member) {
+    fs::remove_file(member.data.join("member/snap")).unwrap();
+    fs::rename(member.data.join(OUTDATED).join("snap"), member.data.join("member/snap")).unwrap();
+}
+
+/// Checks that start scripts see data, and that etcd and a job that copies its database fail.
+async fn shuts_etcd_out(member: &mut Member) {
+    assert!(member.data.join("member/wal").is_dir());
+    let mut etcd = tool("etcd");
+    etcd.args(member.flags()).arg(initial_cluster(&[member]));
+    member.replace(&mut etcd);
+    assert_ne!(member.exit_code().await, 0);
+    assert!(member.process().log().contains("member/snap"));
+    fs::symlink_metadata(member.data.join("member/snap/db")).unwrap_err();
 }
 
 fn lose_own_files(member: &mut Member) {
@@ -99,7 +117,8 @@ async fn one_member_imports_once_and_never_goes_back_by_itself() {
     let root = tempfile::tempdir().unwrap();
     let (backup, mut member) = (backup(root.path(), "saved").await, Member::new(root.path(), "m"));
     restore(&backup, &member.data, &[]);
-    let files = files_of_etcd(&member);
+    let files = files_of_etcd(&member, "member");
+    fs::copy(&backup, member.data.join("snapshot.db")).unwrap();
     // Installers leave the first flag, and etcd ignores it. The directory also takes precedence over a seed.
     let seed = format!("--seed={}", root.path().join("missing").display());
     member.start(&["--initial-cluster-state=existing", &seed, "--seed-at=2"]).await;
@@ -110,10 +129,17 @@ async fn one_member_imports_once_and_never_goes_back_by_itself() {
     member.put("k", "later").await.unwrap();
     member.start(&[]).await;
     assert_eq!(at(&member, 0).await, Ok(("later".into(), 4)));
-    assert_eq!(files_of_etcd(&member), files);
+    assert_eq!(files_of_etcd(&member, OUTDATED), files);
+    assert!(member.data.join("snapshot.db").is_file());
+    shuts_etcd_out(&mut member).await;
+
+    // The directory of an earlier version, which set nothing aside.
+    put_database_back(&member);
+    member.start(&[]).await;
+    shuts_etcd_out(&mut member).await;
 
     // The same backup is restored again: over the old files, and in their place.
-    member.kill();
+    put_database_back(&member);
     let store = File::options().write(true).open(member.data.join("member/snap/db")).unwrap();
     store.set_modified(SystemTime::UNIX_EPOCH).unwrap();
     is_refused(&mut member, &[], "restored, changed or copied later").await;
@@ -134,6 +160,11 @@ async fn one_member_imports_once_and_never_goes_back_by_itself() {
     is_refused(&mut member, &[], "has lost its data").await;
     let mut serve = harness::Member::spawn(command(SETSTONE, &["serve", "--data-dir"]).arg(&member.data));
     assert_eq!(serve.exit_code().await, 12, "`serve` founds no empty cluster there");
+    let outdated = root.path().join("outdated");
+    fs::rename(member.data.join(OUTDATED), &outdated).unwrap();
+    is_refused(&mut member, &[], "has lost its data").await;
+    fs::remove_dir_all(member.data.join("member")).unwrap();
+    fs::rename(outdated, member.data.join("member")).unwrap();
     start_etcd(&mut member, "the way back", &[]).await;
     assert_eq!(at(&member, 1003).await, Ok(("saved".into(), 1004)));
 }
@@ -222,4 +253,53 @@ async fn a_restore_by_version_3_4_names_its_members_too() {
     start_all(&mut members, &[]).await;
     members[0].until_members(&[("m0", true), ("m1", true)]).await;
     assert_eq!(at(&members[1], 0).await, Ok(("saved".into(), 3)));
+}
+
+#[tokio::test]
+#[ignore = "needs ETCD_BIN"]
+async fn a_member_with_data_has_the_folder_member_also_without_a_quorum() {
+    let root = tempfile::tempdir().unwrap();
+    let mut members = ["m0", "m1"].map(|name| Member::new(root.path(), name));
+    let cluster = initial_cluster(&members.each_ref());
+    start_all(&mut members, &[&cluster]).await;
+    members[0].put("k", "v").await.unwrap();
+    assert!(members.iter().all(|member| !member.said().contains("run etcd")));
+    for member in &mut members {
+        shuts_etcd_out(member).await;
+        fs::remove_dir_all(member.data.join("member")).unwrap();
+    }
+    members[0].spawn(&[]);
+    until("the folder is back", async || members[0].data.join("member/snap").read_link().ok()).await;
+    members[1].start(&[]).await;
+    assert_eq!(at(&members[1], 0).await, Ok(("v".into(), 2)));
+}
+
+#[tokio::test]
+#[ignore = "needs ETCD_BIN"]
+async fn a_member_among_etcds_says_so_and_leaves_the_way_back() {
+    let root = tempfile::tempdir().unwrap();
+    let backup = backup(root.path(), "saved").await;
+    let mut members = ["m0", "m1"].map(|name| Member::new(root.path(), name));
+    let secure = |flag: String| flag.replace("http:", "https:");
+    let cluster = secure(initial_cluster(&members.each_ref()));
+    let own = |member: &Member| secure(format!("--initial-advertise-peer-urls={}", member.peer_url()));
+    let spawn = |member: &mut Member, mut program: Command| {
+        let listen = secure(format!("--listen-peer-urls={}", member.peer_url()));
+        program.args(member.flags()).args([&own(member), &listen, &cluster, "--peer-auto-tls"]);
+        member.replace(&mut program);
+    };
+    for member in &members {
+        restore(&backup, &member.data, &["--name", &member.name, &own(member), &cluster]);
+    }
+    spawn(&mut members[0], tool("etcd"));
+    spawn(&mut members[1], super::etcd(&[]));
+    members[1].process().says("etcd and Setstone cannot mix").await;
+    spawn(&mut members[1], tool("etcd"));
+    assert_eq!(until("etcd serves", async || at(&members[1], 0).await.ok()).await, ("saved".into(), 3));
+
+    // A member that was added to etcd's cluster.
+    members[1].kill();
+    fs::remove_dir_all(&members[1].data).unwrap();
+    spawn(&mut members[1], super::etcd(&["--initial-cluster-state=existing"]));
+    members[1].process().says("`setstone migrate`").await;
 }

@@ -130,7 +130,13 @@ fn defaults(options: &Options) -> Result<Draft, String> {
         ..Config::on_disk(&options.data_dir)
     };
     let plain_sockets = sockets(options.listen_client.iter().filter(|url| !url.is_secure()));
-    Ok(Draft::new(MemberConfig { plain_clients, plain_sockets, secure_admins, ..config.into() }))
+    Ok(Draft::new(MemberConfig {
+        plain_clients,
+        plain_sockets,
+        secure_admins,
+        replaces_etcd: true,
+        ..config.into()
+    }))
 }
 
 /// Returns the minimum and maximum election timeouts for etcd's `--election-timeout`. With them, a new leader

@@ -2,8 +2,10 @@
 //!
 //! etcd's database becomes the seed of a new cluster, so the start table decides whether it is used. A note beside etcd's files
 //! records that they were checked, and later that they are outdated. It lies in `member`, so it goes when the next restore
-//! replaces that directory, and stays when the member's own files are lost.
+//! replaces that directory, and stays when the member's own files are lost, or etcd's are set aside.
 
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use prost::Message as _;
@@ -19,7 +21,7 @@ use crate::core::env::files::Open;
 use crate::core::env::real_files::RealFiles;
 use crate::core::limits;
 use crate::core::sha256::Sha256;
-use crate::core::storage::directory::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_STORE};
+use crate::core::storage::etcd_files::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_OUTDATED, ETCD_STORE};
 use crate::core::storage::{read_small_file, replace_file};
 
 /// Tells one restore from the next, without reading the database at every start.
@@ -44,8 +46,10 @@ struct Note {
 /// What the start does about etcd's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Decision {
+    /// There never were any.
+    Nothing,
     /// They are new.
-    Check,
+    Check(Stamp),
     /// They are the seed, unless a peer has a cluster.
     Seed(Note),
     /// They are outdated, and the member has its own data.
@@ -57,14 +61,23 @@ enum Decision {
 }
 
 /// Decides by the notes, the database, and whether the directory has an identity. Pure.
-fn decide(importing: Option<Note>, imported: Option<Note>, database: Stamp, has_identity: bool) -> Decision {
+fn decide(
+    importing: Option<Note>,
+    imported: Option<Note>,
+    database: Option<Stamp>,
+    has_identity: bool,
+) -> Decision {
+    let Some(database) = database else {
+        let outdated = if has_identity { Decision::Ignore } else { Decision::JoinOnly };
+        return imported.or(importing).map_or(Decision::Nothing, outdated);
+    };
     let current = |note: Option<Note>| note.filter(|note| note.database == database);
     match (current(imported), current(importing), has_identity) {
         (Some(note), _, true) => Decision::Ignore(note),
         (Some(note), _, false) => Decision::JoinOnly(note),
         (None, Some(note), _) => Decision::Seed(note),
         (None, None, true) => Decision::Conflict,
-        (None, None, false) => Decision::Check,
+        (None, None, false) => Decision::Check(database),
     }
 }
 
@@ -76,18 +89,24 @@ fn decide(importing: Option<Note>, imported: Option<Note>, database: Stamp, has_
 pub(super) fn prepare(options: &mut Options, warnings: &mut Vec<String>) -> Result<Option<PathBuf>, String> {
     let root = PathBuf::from(&options.data_dir);
     let (store, member) = (root.join(ETCD_STORE), root.join("member"));
-    // The member reports a directory that cannot be read.
-    let Ok(found) = std::fs::metadata(&store) else { return Ok(None) };
-    let database = Stamp { bytes: found.len(), modified: std::os::unix::fs::MetadataExt::mtime(&found) };
+    let database = match std::fs::metadata(&store) {
+        Ok(found) => Some(Stamp { bytes: found.len(), modified: found.mtime() }),
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => None,
+        // The member reports a directory that cannot be read.
+        Err(_) => return Ok(None),
+    };
     let (importing, imported) = (root.join(ETCD_IMPORTING), root.join(ETCD_IMPORTED));
     let (shown, member) = (root.display(), member.display());
     match decide(read_note(&importing)?, read_note(&imported)?, database, root.join("identity").exists()) {
-        Decision::Check => {
+        Decision::Nothing => Ok(None),
+        Decision::Check(database) => {
             let log = options.wal_dir.as_ref().map_or_else(|| root.join("member/wal"), PathBuf::from);
             let note = check(&store, &log, database).map_err(|why| {
                 format!(
                     "{shown} is the data directory of an etcd, and was left as it is: {why}. Save a snapshot of the \
-                     running etcd, and give it to `etcdutl snapshot restore` or `setstone snapshot restore`"
+                     running etcd, and give it to `etcdutl snapshot restore` or `setstone snapshot restore`. If its \
+                     peers still run etcd, put etcd's binary back and use `setstone migrate`: the two cannot mix in \
+                     one cluster"
                 )
             })?;
             found_with(&note, options)?;
@@ -99,7 +118,6 @@ pub(super) fn prepare(options: &mut Options, warnings: &mut Vec<String>) -> Resu
             // Founders that hold nothing yet are heard only under the same token.
             options.token.clone_from(&note.token);
             remember_members(&note, options);
-            warnings.push(format!("{member} holds etcd's files, which are outdated and may be removed"));
             Ok(None)
         }
         Decision::JoinOnly(note) => {
@@ -108,9 +126,11 @@ pub(super) fn prepare(options: &mut Options, warnings: &mut Vec<String>) -> Resu
                 format!("this member has lost its data, and etcd's files in {member} are outdated");
             if !names_others(options) {
                 return Err(format!(
-                    "{outdated}. Nothing was changed. Restore a backup into an empty directory, or remove {} to \
-                     start from these files again",
-                    imported.display()
+                    "{outdated}. Nothing was changed. Restore a backup into an empty directory. etcd's \
+                     database, if it is still in {}, is a backup of the day of the import",
+                    root.join(if database.is_some() { "member" } else { ETCD_OUTDATED })
+                        .join("snap")
+                        .display()
                 ));
             }
             options.existing = true;
@@ -188,7 +208,9 @@ fn remember_members(note: &Note, options: &mut Options) {
 
 fn read_note(path: &Path) -> Result<Option<Note>, String> {
     let note = match read_small_file(&RealFiles, path, limits::IDENTITY_BYTES) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            return Ok(None);
+        }
         read => read.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)),
     };
     note.map(Some).map_err(|error| format!("{} cannot be read: {error}", path.display()))
@@ -306,9 +328,9 @@ mod tests {
         let note = |database| Note { database, token: String::new(), members: Vec::new() };
         let (this, older) = (|| Some(note(now)), || Some(note(Stamp { modified: 8, ..now })));
         for (importing, imported, has_identity, expected) in [
-            (None, None, false, Decision::Check),
-            (older(), None, false, Decision::Check),
-            (None, older(), false, Decision::Check),
+            (None, None, false, Decision::Check(now)),
+            (older(), None, false, Decision::Check(now)),
+            (None, older(), false, Decision::Check(now)),
             (this(), None, false, Decision::Seed(note(now))),
             (this(), None, true, Decision::Seed(note(now))),
             (None, this(), true, Decision::Ignore(note(now))),
@@ -318,8 +340,12 @@ mod tests {
             (older(), None, true, Decision::Conflict),
             (None, older(), true, Decision::Conflict),
         ] {
-            assert_eq!(decide(importing, imported, now, has_identity), expected);
+            assert_eq!(decide(importing, imported, Some(now), has_identity), expected);
         }
+        assert_eq!(decide(None, None, None, false), Decision::Nothing);
+        assert_eq!(decide(None, this(), None, true), Decision::Ignore(note(now)));
+        assert_eq!(decide(None, this(), None, false), Decision::JoinOnly(note(now)));
+        assert_eq!(decide(this(), None, None, false), Decision::JoinOnly(note(now)));
     }
 
     #[test]

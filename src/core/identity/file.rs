@@ -25,7 +25,7 @@ use crate::core::limits;
 /// Setstone version that is too old for the cluster stops at the header.
 pub const IDENTITY_FORMAT: u32 = 1;
 
-const MAGIC: &[u8; 8] = b"SETIDENT";
+pub(crate) const MAGIC: &[u8; 8] = b"SETIDENT";
 const HEADER_BYTES: usize = 20;
 const NAME: &str = "identity";
 const NEW_NAME: &str = "identity.new";

@@ -18,6 +18,7 @@ mod range;
 mod request;
 
 pub use disk::{Boot, DiskIdentity, DiskState, LastStop};
+pub(crate) use file::MAGIC as IDENTITY_MAGIC;
 pub use file::{IDENTITY_FORMAT, IdentityError, IdentityFile};
 pub use lineage::Lineage;
 pub use members::{Member, Membership};

@@ -36,10 +36,9 @@ use crate::core::membership::{
 use crate::core::metrics::Metrics;
 use crate::core::raft::store::Store as _;
 use crate::core::raft::{self, Gate, Opened, Sender};
-use crate::core::storage::directory::DirectoryError;
 use crate::core::storage::engine::state::EngineKind;
 use crate::core::storage::log::{self, Options};
-use crate::core::storage::{DataDirectory, Log};
+use crate::core::storage::{DataDirectory, Log, etcd_files};
 
 /// The node's disk. Shared by the starter, the membership service and the node.
 pub(super) struct LocalDisk {
@@ -48,6 +47,7 @@ pub(super) struct LocalDisk {
     ordinal: Ordinal,
     options: Options,
     engine: EngineKind,
+    replaces_etcd: bool,
     metrics: Metrics,
     consensus: Gate,
     seed: OnceLock<Arc<Seed>>,
@@ -97,7 +97,11 @@ fn check_import(
     let is_arranged =
         matches!(&config.cluster, Cluster::Initial(initial) if initial.existing || config.seed.is_some());
     if directory.has_etcd() && may_found && !is_arranged {
-        return Err(start_error(DirectoryError::OfEtcd(directory.root().to_owned())));
+        return Err(Error::Disk(format!(
+            "{} was the data directory of an etcd, so no empty cluster is founded there. Nothing was changed. \
+             Start `setstone etcd` on it, or use another directory",
+            directory.root().display()
+        )));
     }
     Ok(())
 }
@@ -119,8 +123,9 @@ impl LocalDisk {
                 directory.contents().map_err(start_error)?
         {
             return Err(Error::Disk(format!(
-                "{} has no identity file, but it is not empty: {}. Nothing was changed. \
-                 Give this member an empty directory, or restore the identity file",
+                "{} has no identity file, but it is not empty: a store may have files in {}. Nothing was changed. \
+                 If they are this member's, correct --data-dir or the mount, or restore the missing files. \
+                 If not, move just these out of the directory",
                 directory.root().display(),
                 names.join(", ")
             )));
@@ -155,6 +160,7 @@ impl LocalDisk {
             ordinal,
             options,
             engine,
+            replaces_etcd: config.replaces_etcd,
             metrics,
             consensus,
             seed: OnceLock::new(),
@@ -188,6 +194,9 @@ impl LocalDisk {
     pub(super) fn load(&self) -> Result<(), Error> {
         let identity = self.inner.lock().identity.clone();
         if let Some(identity) = identity {
+            if matches!(identity.state, DiskState::Member | DiskState::Lost { .. }) {
+                self.mark_for_scripts();
+            }
             self.resume(&identity)?;
         }
         self.inner.lock().loading = false;
@@ -306,7 +315,18 @@ impl LocalDisk {
             self.identity_file.store(&settled).map_err(start_error)?;
             inner.identity = Some(settled);
         }
+        drop(inner);
+        self.mark_for_scripts();
         self.directory.end_import().map_err(start_error)
+    }
+
+    /// Shows etcd's scripts that the directory holds data.
+    fn mark_for_scripts(&self) {
+        if self.replaces_etcd
+            && let Err(error) = etcd_files::mark(self.directory.root())
+        {
+            tracing::warn!(%error, "cannot prepare the folder `member`; scripts may take the data directory for empty");
+        }
     }
 
     /// Stores the cluster's level if it is higher than the one on disk.

@@ -20,6 +20,7 @@
 //! * `auth`: password hashing and tokens, from the configuration
 //! * `dial`: connections to peers, for consensus
 //! * `neighbourhood`: the place of this process among its peers; `initial`: in an initial cluster
+//! * `etcd_peers`: reports peers that run etcd
 //! * `lead`: consensus, as `membership` needs it on the leader
 //! * `members`: changes of the members, and password hashes, for the embedded client
 //! * `member_list`: the members as clients see them, before each has published its addresses
@@ -42,6 +43,7 @@ mod builder;
 pub(crate) mod data_dir;
 mod dial;
 mod disk;
+mod etcd_peers;
 mod handle;
 mod health;
 mod initial;
@@ -141,6 +143,7 @@ struct Instance {
     uploads: Arc<OnceLock<crate::core::duties::Uploading>>,
     env: Env,
     audit: Option<Audit>,
+    _etcd_peers: Option<tokio_util::task::AbortOnDropHandle<()>>,
 }
 
 /// What all instances of a member share.
@@ -169,6 +172,7 @@ impl Instance {
         // directory, not about a port.
         let directory = lock_directory(&config, &env).await?;
         let secure = Secure::load(&config, &env, &metrics).await?;
+        let etcd_peers = etcd_peers::watch(&config, &env, secure.connector(), directory.identity());
         let ports = Ports::bind(&config, &env).await?.within(config.max_open_files, &metrics);
         let addresses = ports.addresses()?;
         let authenticator = auth::authenticator(&config.auth, &env).await?;
@@ -268,6 +272,7 @@ impl Instance {
             uploads: runner.uploads.clone(),
             env: env.clone(),
             audit,
+            _etcd_peers: etcd_peers,
         };
         if let Some(auditing) = auditing {
             node.tasks.spawn(auditing.run(node.closing.clone()));

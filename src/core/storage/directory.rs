@@ -1,7 +1,7 @@
 //! The layout of a data directory, its lock, and how it is retired (docs/design/disk.md).
 //!
 //! ```text
-//! identity   lock   request   log/   snapshots/   state/   incoming/   retired-…/   member/ (etcd's, after an import)
+//! identity   lock   request   log/   snapshots/   state/   incoming/   retired-…/   member/ (see `etcd_files`)
 //! ```
 //!
 //! This module reports which files exist; `identity` decides what the disk *is* (blank, member, lost …).
@@ -16,21 +16,13 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{TEMPORARY_SUFFIX, log, parent_of, read_small_file, replace_file};
+use super::etcd_files::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_STORE};
+use super::{RETIRED_PREFIX, TEMPORARY_SUFFIX, parent_of, read_small_file, remains, replace_file};
 use crate::core::env::Files;
 use crate::core::env::files::{Lock, Space};
 use crate::core::identity::REQUEST_FILE;
 use crate::core::limits;
 
-/// Directory that the file system creates at the root of a volume.
-const LOST_AND_FOUND: &str = "lost+found";
-pub(super) const RETIRED_PREFIX: &str = "retired-";
-/// File in which an etcd keeps its store, in its data directory.
-pub(crate) const ETCD_STORE: &str = "member/snap/db";
-/// Note of `setstone etcd` that it has checked the files of an etcd, and may found a cluster from them.
-pub(crate) const ETCD_IMPORTING: &str = "member/setstone-importing";
-/// Name of that note once the member has data. The files of the etcd are outdated then.
-pub(crate) const ETCD_IMPORTED: &str = "member/setstone-imported";
 /// Directories that belong to an identity and are retired with it.
 const PARTS: [&str; 4] = ["incoming", "state", "snapshots", "log"];
 
@@ -75,14 +67,13 @@ pub enum DirectoryError {
 /// Content of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contents {
-    /// The directory never had an identity. It contains at most `lost+found`, the lock, an operator's
-    /// request, the accepted files of an etcd, and remains of an interrupted first start (a log without a single
-    /// write, empty directories).
+    /// The directory never had an identity. Of a store, it contains at most the accepted files of an etcd, and remains of
+    /// an interrupted first start (a log without a single write, empty directories).
     Blank,
     /// The directory has an identity.
     Identity,
-    /// The directory has no identity, but contains these names: an identity was lost, or the files belong to
-    /// another program.
+    /// The directory has no identity, but has files of a store under these names: an identity was lost, or the volume is
+    /// mounted at another level.
     Remains(Vec<String>),
 }
 
@@ -91,7 +82,7 @@ pub enum Contents {
 pub struct DataDirectory {
     files: Arc<dyn Files>,
     root: PathBuf,
-    /// Whether the directory also holds the files of an etcd.
+    /// Whether the directory was that of an etcd.
     has_etcd: bool,
     lock: Mutex<Option<Box<dyn Lock>>>,
 }
@@ -103,8 +94,8 @@ impl DataDirectory {
             files.create_dir_all(root).map_err(explain(root))?;
             files.sync_dir(parent_of(root)).map_err(explain(root))?;
         }
-        let has_etcd = files.exists(&root.join(ETCD_STORE)).map_err(explain(root))?;
-        if has_etcd && !has_import_note(&*files, root)? {
+        let has_etcd = has_import_note(&*files, root)?;
+        if exists(&*files, root, ETCD_STORE)? && !has_etcd {
             return Err(DirectoryError::OfEtcd(root.to_owned()));
         }
         let lock = files.lock(&root.join("lock")).map_err(explain(root))?;
@@ -135,7 +126,7 @@ impl DataDirectory {
         }
     }
 
-    /// Returns whether the directory also holds the files of an etcd.
+    /// Returns whether the directory was that of an etcd.
     pub(crate) fn has_etcd(&self) -> bool {
         self.has_etcd
     }
@@ -223,8 +214,8 @@ impl DataDirectory {
         let names = self.files.list(&self.root).map_err(explain(&self.root))?;
         Ok(names
             .iter()
-            .filter(|name| name.starts_with(RETIRED_PREFIX))
             .map(|name| self.root.join(name))
+            .filter(|path| remains::is_retired(&*self.files, path))
             .collect())
     }
 
@@ -251,7 +242,7 @@ impl DataDirectory {
         for part in PARTS {
             let from = self.root.join(part);
             if self.files.exists(&from).map_err(explain(&from))? {
-                self.files.rename(&from, &aside.join(part)).map_err(explain(&from))?;
+                self.retire_part(part, &aside).map_err(explain(&from))?;
                 self.files.sync_dir(&aside).map_err(explain(&aside))?;
                 self.files.sync_dir(&self.root).map_err(explain(&self.root))?;
             }
@@ -260,6 +251,23 @@ impl DataDirectory {
             read_small_file(&*self.files, &identity, limits::IDENTITY_BYTES).map_err(explain(&identity))?;
         replace_file(&*self.files, &copy, &bytes).map_err(explain(&copy))?;
         Ok(aside)
+    }
+
+    /// Moves one of [`PARTS`]. Files that the user has put there stay.
+    fn retire_part(&self, part: &str, aside: &Path) -> io::Result<()> {
+        let (from, to) = (self.root.join(part), aside.join(part));
+        let Some(own) = remains::own_among_others(&*self.files, &self.root, part)? else {
+            // An interrupted call may have moved single files.
+            let to = if self.files.exists(&to)? { to.join(part) } else { to };
+            return self.files.rename(&from, &to);
+        };
+        self.files.create_dir_all(&to)?;
+        self.files.sync_dir(aside)?;
+        for name in own.iter().filter_map(|path| path.file_name()) {
+            self.files.rename(&from.join(name), &to.join(name))?;
+        }
+        self.files.sync_dir(&to)?;
+        self.files.sync_dir(&from)
     }
 
     /// Deletes a retired directory. The caller must know that its successor is complete. Blocks.
@@ -287,24 +295,14 @@ fn explain(path: &Path) -> impl Fn(io::Error) -> DirectoryError + use<> {
 
 /// Returns what a data directory contains. Needs no lock and writes nothing.
 pub fn contents(files: &dyn Files, root: &Path) -> Result<Contents, DirectoryError> {
-    let mut remains = Vec::new();
-    for name in files.list(root).map_err(explain(root))? {
-        let path = root.join(&name);
-        let nothing = match &*name {
-            "identity" => return Ok(Contents::Identity),
-            // `identity.new` remains from a first identity that was not renamed before a crash.
-            "lock" | "identity.new" | REQUEST_FILE => true,
-            name if name == LOST_AND_FOUND || name.ends_with(TEMPORARY_SUFFIX) => true,
-            // None of a member's own names begins so. File systems and people leave these behind: `.snapshot`,
-            // `.nfs…`, `.gitkeep`, `.DS_Store`.
-            name if name.starts_with('.') => true,
-            name if is_of_installer(name) => true,
-            "member" => has_import_note(files, root)?,
-            "log" => log::is_unused(files, &path).map_err(explain(&path))?,
-            "snapshots" | "incoming" | "state" => files.list(&path).map_err(explain(&path))?.is_empty(),
-            _ => false,
-        };
-        if !nothing {
+    let names = files.list(root).map_err(explain(root))?;
+    if names.iter().any(|name| name == "identity") {
+        return Ok(Contents::Identity);
+    }
+    let (mut remains, is_imported) = (Vec::new(), has_import_note(files, root)?);
+    for name in names {
+        let unreadable = |source| DirectoryError::Io { path: root.join(&name), source };
+        if remains::is_remnant(files, root, &name, is_imported).map_err(unreadable)? {
             remains.push(name);
         }
     }
@@ -313,16 +311,12 @@ pub fn contents(files: &dyn Files, root: &Path) -> Result<Contents, DirectoryErr
 
 /// Returns whether `setstone etcd` has accepted the files of an etcd in this directory.
 fn has_import_note(files: &dyn Files, root: &Path) -> Result<bool, DirectoryError> {
-    let exists = |name| match files.exists(&root.join(name)) {
-        Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
-        exists => exists.map_err(explain(root)),
-    };
-    Ok(exists(ETCD_IMPORTING)? || exists(ETCD_IMPORTED)?)
+    Ok(exists(files, root, ETCD_IMPORTING)? || exists(files, root, ETCD_IMPORTED)?)
 }
 
-/// Returns whether installers put a file of this name into a new data directory. k3s and RKE2 write `config` and `name`.
-fn is_of_installer(name: &str) -> bool {
-    const EXTENSIONS: [&str; 10] = ["conf", "crt", "env", "json", "key", "log", "pem", "toml", "yaml", "yml"];
-    ["config", "name"].contains(&name)
-        || name.rsplit_once('.').is_some_and(|(_, end)| EXTENSIONS.contains(&end))
+fn exists(files: &dyn Files, root: &Path, name: &str) -> Result<bool, DirectoryError> {
+    match files.exists(&root.join(name)) {
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
+        exists => exists.map_err(explain(root)),
+    }
 }

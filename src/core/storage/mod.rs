@@ -10,6 +10,7 @@
 //! * `log`: the segmented write-ahead log
 //! * `engine`: an ordered key-value store, on disk or in memory
 //! * `snapshot`: the snapshot format and the snapshot directories
+//! * `etcd_files`: etcd's folder in a data directory; `remains`: which files there are those of a store
 //! * `directory`: the layout of a data directory, its lock, and how it is retired
 //! * `check`: offline verification of a data directory
 
@@ -17,7 +18,9 @@ pub mod check;
 mod damage;
 pub mod directory;
 pub mod engine;
+pub(crate) mod etcd_files;
 pub mod log;
+mod remains;
 pub mod snapshot;
 
 #[cfg(test)]
@@ -37,6 +40,8 @@ use crate::core::env::files::Open;
 
 /// Suffix of the temporary file that [`replace_file`] writes.
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
+/// Prefix of the folders to which a member retires its data.
+const RETIRED_PREFIX: &str = "retired-";
 
 /// Returns the directory that contains this file or directory.
 pub(crate) fn parent_of(path: &Path) -> &Path {

@@ -221,7 +221,6 @@ pub(super) fn open_regular(files: &dyn Files, path: &Path) -> io::Result<Option<
 
 /// Creates a file in `directory` that has no name, and disappears when it is closed.
 pub(super) fn unnamed(files: &dyn Files, directory: &Path) -> io::Result<Box<dyn File>> {
-    // A member ignores files with this suffix in its data directory, should a crash leave the name behind.
     let path = directory.join(format!("setstone-{:016x}.tmp", SystemRandom.next_u64()));
     let file = files.open(&path, Open::Create)?;
     files.remove_file(&path)?;

@@ -20,6 +20,70 @@ fn read(world: &World, path: &Path) -> Vec<u8> {
     crate::core::storage::read_small_file(&world.files, path, 100).unwrap()
 }
 
+fn own_file(part: &str) -> &'static str {
+    if part == "log" { "0000000000000002.log" } else { "0000000000000001-0000000000000009.snapshot" }
+}
+
+fn create(world: &World, name: &str, content: &[u8]) {
+    let path = Path::new("/data").join(name);
+    world.files.create_dir_all(parent_of(&path)).unwrap();
+    replace_file(&world.files, &path, content).unwrap();
+}
+
+#[test]
+fn files_of_the_user_block_nothing_and_stay_where_they_are() {
+    const FOREIGN: [&str; 9] = [
+        "snapshot.db",
+        "fixtures/peer/cert.pem",
+        "backups/db",
+        "backups/log",
+        "keys/identity",
+        "member/notes",
+        "log/etcd.log",
+        "snapshots/2026-01-31.snapshot",
+        "retired-hosts/list",
+    ];
+    let world = World::new(1);
+    for name in FOREIGN {
+        create(&world, name, b"mine");
+    }
+    let directory = open(&world).unwrap();
+    assert_eq!(directory.contents().unwrap(), Contents::Blank);
+    let own = ["log", "snapshots"].map(|part| format!("{part}/{}", own_file(part)));
+    for name in ["identity", &own[0], &own[1]] {
+        create(&world, name, b"ours");
+    }
+    let aside = directory.retire("1").unwrap();
+    assert!(own.iter().all(|name| read(&world, &aside.join(name)) == b"ours"));
+    for aside in directory.retired().unwrap() {
+        directory.remove_retired(&aside).unwrap();
+    }
+    assert!(FOREIGN.iter().all(|name| read(&world, &directory.root().join(name)) == b"mine"));
+}
+
+#[test]
+fn remains_of_a_store_count_also_where_a_wrong_mount_puts_them() {
+    for (name, counts_after_import) in [
+        ("data/identity", true),
+        ("data/log/0000000000000002.log", true),
+        ("etcd/member/snap/db", true),
+        ("snapshots/0000000000000001-0000000000000009.snapshot", true),
+        ("state/any", true),
+        ("retired-00000000000000ab-0-1/state/any", true),
+        ("member/wal/0000000000000000-0000000000000000.wal", false),
+        ("wal/0000000000000000-0000000000000000.wal", false),
+        ("snap/db", false),
+    ] {
+        let world = World::new(1);
+        create(&world, name, crate::core::identity::IDENTITY_MAGIC);
+        let remains = Contents::Remains(vec![name.split('/').next().unwrap().into()]);
+        let found = || contents(&world.files, Path::new("/data")).unwrap();
+        assert_eq!(found(), remains);
+        create(&world, ETCD_IMPORTED, b"");
+        assert_eq!(found() == remains, counts_after_import, "{name}");
+    }
+}
+
 #[test]
 fn a_second_process_is_told_which_directory_is_in_use() {
     let temporary = tempfile::tempdir().unwrap();
@@ -112,7 +176,7 @@ fn setting_aside_is_complete_or_can_be_completed_after_every_crash() {
             for part in ["log", "snapshots", "state"] {
                 let path = directory.root().join(part);
                 world.files.create_dir_all(&path).unwrap();
-                replace_file(&world.files, &path.join("file"), part.as_bytes()).unwrap();
+                replace_file(&world.files, &path.join(own_file(part)), part.as_bytes()).unwrap();
             }
             replace_file(&world.files, &directory.identity(), b"me").unwrap();
             world.files.stop_after(stop);
@@ -132,7 +196,7 @@ fn setting_aside_is_complete_or_can_be_completed_after_every_crash() {
             let aside = PathBuf::from("/data/retired-x");
             assert_eq!(directory.retired().unwrap(), vec![aside.clone()]);
             for part in ["log", "snapshots", "state"] {
-                assert_eq!(read(&world, &aside.join(part).join("file")), part.as_bytes());
+                assert_eq!(read(&world, &aside.join(part).join(own_file(part))), part.as_bytes());
             }
             assert_eq!(read(&world, &aside.join("identity")), b"me");
             directory.remove_retired(&aside).unwrap();

@@ -46,6 +46,7 @@ use crate::core::env::Env;
 use crate::core::limits;
 
 pub use error::OpenError;
+pub(super) use scan::segment_files;
 
 pub use super::Damage;
 pub use scan::{Scan, ScannedSegment, Tail, is_unused, scan};

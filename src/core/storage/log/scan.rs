@@ -82,7 +82,7 @@ pub(super) fn segment_path(directory: &Path, sequence: u64) -> PathBuf {
 }
 
 /// Returns the segment files in a directory, ordered by number.
-pub(super) fn segment_files(files: &dyn Files, directory: &Path) -> Result<Vec<(u64, PathBuf)>, OpenError> {
+pub(crate) fn segment_files(files: &dyn Files, directory: &Path) -> Result<Vec<(u64, PathBuf)>, OpenError> {
     let names = match files.list(directory) {
         Ok(names) => names,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),

@@ -374,7 +374,8 @@ pub fn list(files: &dyn Files, directory: &Path) -> Result<Vec<SnapshotFile>> {
             let name_of_id = name.strip_suffix(SUFFIX).or_else(|| name.strip_suffix(linked::SUFFIX))?;
             let (term, index) = name_of_id.split_once('-')?;
             let index = index.split_once('-').map_or(index, |(index, _)| index);
-            let number = |digits: &str| u64::from_str_radix(digits, 16).ok();
+            // A user's `2026-01-31.snapshot` is none of ours.
+            let number = |digits: &str| u64::from_str_radix(digits, 16).ok().filter(|_| digits.len() == 16);
             let id = LogId { term: number(term)?, index: number(index)? };
             Some(SnapshotFile { id, path: directory.join(name) })
         })

@@ -7,7 +7,7 @@ use super::unnamed::UnnamedFiles;
 use super::{Result, SnapshotError, Snapshots, WRITING_SUFFIX, linked};
 use crate::core::env::files::{File, Open};
 use crate::core::limits;
-use crate::core::storage::directory::RETIRED_PREFIX;
+use crate::core::storage::RETIRED_PREFIX;
 use crate::core::storage::parent_of;
 
 /// Returns the number of bytes that no snapshot or backup takes on a volume of `total` bytes.
