@@ -11,6 +11,8 @@
 
 #[path = "etcd/installers.rs"]
 mod installers;
+#[path = "etcd/probes.rs"]
+mod probes;
 #[path = "etcd/restored.rs"]
 mod restored;
 #[path = "etcd/sockets.rs"]

@@ -49,6 +49,8 @@ pub(super) struct Context {
     pub(super) load: Mutex<LoadTables>,
     pub(super) started: Instant,
     pub(super) compacts_near_quota: bool,
+    /// Whether the admin port is etcd's metrics port.
+    pub(super) replaces_etcd: bool,
     /// Limits for the messages of clients, which follow from `requests`.
     pub(super) inbound: Inbound,
     /// Client addresses, with their limits on all client ports together.

@@ -2,7 +2,7 @@
 //!
 //! The client port and the admin port answer alike, except for `/livez` and `/readyz`. On the client port
 //! these are etcd's checks. On the admin port, which the kubelet probes, they report this member's readiness
-//! (docs/design/ready.md). Only the admin port has `/status`, `/pods` and `/events`.
+//! (docs/design/ready.md); that of `setstone etcd` has both. Only the admin port has `/status`, `/pods` and `/events`.
 
 use std::fmt::Write as _;
 
@@ -12,7 +12,7 @@ use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 
 use super::context::Context;
-use super::probe::Report;
+use super::probe::{Clause, Report};
 use super::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
 use super::{alarm, texts};
 use crate::core::error::Error;
@@ -35,6 +35,7 @@ pub(super) enum PortKind {
     Admin,
 }
 
+const STUCK: &str = "the storage makes no progress";
 const TEXT: &str = "text/plain; charset=utf-8";
 pub(super) const JSON: &str = "application/json";
 
@@ -69,7 +70,7 @@ pub(super) async fn answer<B>(
         return response;
     }
     let response = match (root, port) {
-        ("health", _) => health(api, query).await,
+        ("health", _) => health(api, port, query).await,
         ("version", _) => version(),
         ("metrics", _) => {
             refresh(api);
@@ -79,6 +80,7 @@ pub(super) async fn answer<B>(
         ("events", _) => plain(StatusCode::OK, JSON, events(api).to_string() + "\n"),
         ("status", _) => plain(StatusCode::OK, JSON, api.probe.report().status.to_string() + "\n"),
         (root, PortKind::Client) => client_checks(api, root, check, query).await,
+        (root, PortKind::Admin) if api.replaces_etcd => metrics_checks(api, root, check, query).await,
         (root, PortKind::Admin) => admin_checks(&api.probe.report(), root, check, query),
     };
     response.map(|body| match body {
@@ -107,10 +109,19 @@ fn has(query: &str, name: &str, value: Option<&str>) -> bool {
     })
 }
 
+/// Returns whether the checks of the local store pass, although the member refuses clients until it has had a quorum. etcd
+/// answers them on its metrics port then, and nothing on its client port.
+fn is_starting(api: &Context, port: PortKind) -> bool {
+    port == PortKind::Admin && !api.store.is_caught_up()
+}
+
 /// Reads one key, as etcd's health checks do.
-async fn read(api: &Context, linearizable: bool) -> Result<(), Error> {
+async fn read(api: &Context, port: PortKind, linearizable: bool) -> Result<(), Error> {
     if linearizable {
         api.store.barrier().await?;
+    } else if is_starting(api, port) || (port == PortKind::Admin && api.store.sick_disk().is_some()) {
+        // The read would wait for the peers or the disk. A restart helps only if the storage is stuck.
+        return if api.probe.report().live { Ok(()) } else { Err(Error::NotServing(STUCK.into())) };
     }
     let range = Range {
         key: Bytes::from_static(b"\0"),
@@ -134,7 +145,7 @@ fn is_corrupt(api: &Context) -> bool {
 }
 
 /// `/health`.
-async fn health(api: &Context, query: &str) -> Response<AnswerBody> {
+async fn health(api: &Context, port: PortKind, query: &str) -> Response<AnswerBody> {
     let serializable = has(query, "serializable", Some("true"));
     let alarm =
         api.store.own_alarms().into_iter().find(|alarm| !has(query, "exclude", Some(alarm.kind.name())));
@@ -145,7 +156,9 @@ async fn health(api: &Context, query: &str) -> Response<AnswerBody> {
     } else if !serializable && api.store.position().leader.is_none() {
         Err("RAFT NO LEADER".to_owned())
     } else {
-        read(api, !serializable).await.map_err(|error| format!("RANGE ERROR:{}", texts::failure(&error).text))
+        read(api, port, !serializable)
+            .await
+            .map_err(|error| format!("RANGE ERROR:{}", texts::failure(&error).text))
     };
     let (status, health, reason) = match reason {
         Ok(()) => (StatusCode::OK, "true", String::new()),
@@ -201,15 +214,31 @@ fn events(api: &Context) -> serde_json::Value {
 
 /// etcd's checks behind `/livez` and `/readyz`.
 const LIVE_CHECKS: &[&str] = &["serializable_read"];
-const READY_CHECKS: &[&str] = &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
+const READY_CHECKS: &[&str] = &["data_corruption", "serializable_read", LINEARIZABLE, "non_learner"];
+const LINEARIZABLE: &str = "linearizable_read";
+
+/// Returns those of etcd's checks that a request asks for.
+fn chosen(root: &str, only: Option<&str>, query: &str) -> Vec<&'static str> {
+    let checks = if root == "livez" { LIVE_CHECKS } else { READY_CHECKS };
+    let is_chosen =
+        |check: &&str| only.map_or_else(|| !has(query, "exclude", Some(check)), |only| *check == only);
+    checks.iter().copied().filter(is_chosen).collect()
+}
+
+/// Runs one of etcd's checks.
+async fn run(api: &Context, port: PortKind, check: &str) -> Result<(), String> {
+    match check {
+        "non_learner" => non_learner(api),
+        "data_corruption" => data_corruption(api, port),
+        _ => read(api, port, check == LINEARIZABLE)
+            .await
+            .map_err(|error| texts::failure(&error).text.into_owned()),
+    }
+}
 
 /// `/livez`, `/readyz` and their single checks on the client port.
 async fn client_checks(api: &Context, root: &str, only: Option<&str>, query: &str) -> Response<AnswerBody> {
-    let checks = if root == "livez" { LIVE_CHECKS } else { READY_CHECKS };
-    let chosen: Vec<&str> = match only {
-        Some(only) => checks.iter().copied().filter(|check| *check == only).collect(),
-        None => checks.iter().copied().filter(|check| !has(query, "exclude", Some(check))).collect(),
-    };
+    let chosen = chosen(root, only, query);
     if only.is_some() && chosen.is_empty() {
         return error(StatusCode::NOT_FOUND, "404 page not found");
     }
@@ -220,29 +249,47 @@ async fn client_checks(api: &Context, root: &str, only: Option<&str>, query: &st
     }
     let mut lines = Vec::new();
     for check in chosen {
-        let result = match check {
-            "serializable_read" => {
-                read(api, false).await.map_err(|error| texts::failure(&error).text.into_owned())
-            }
-            "linearizable_read" => {
-                read(api, true).await.map_err(|error| texts::failure(&error).text.into_owned())
-            }
-            "non_learner" => non_learner(api),
-            _ => data_corruption(api),
-        };
-        lines.push((check, result));
+        lines.push((check, run(api, PortKind::Client, check).await));
     }
     let response = checked(&lines, has(query, "verbose", None));
     count_health(api, response.status());
     response
 }
 
+/// The same on etcd's metrics port, followed by this member's own clauses. Readiness needs a leader, so its clauses are
+/// excluded with the linearizable read.
+async fn metrics_checks(api: &Context, root: &str, only: Option<&str>, query: &str) -> Response<AnswerBody> {
+    let (chosen, report) = (chosen(root, only, query), api.probe.report());
+    if only.is_some() && chosen.is_empty() {
+        return admin_checks(&report, root, only, query);
+    }
+    let counts = |clause: &&Clause| match clause.name {
+        name if only.is_some() || has(query, "exclude", Some(name)) => false,
+        "live" => true,
+        "store_agrees" => chosen.contains(&"data_corruption"),
+        _ => chosen.contains(&LINEARIZABLE),
+    };
+    let own: Vec<_> = report.clauses.iter().filter(counts).map(line).collect();
+    let mut lines = Vec::new();
+    for check in chosen {
+        // Without a leader, the read would outlast the probe, which then shows no reason.
+        let is_futile = check == LINEARIZABLE && own.iter().any(|(_, result)| result.is_err());
+        let result = if is_futile {
+            Err("the member is not ready".into())
+        } else {
+            run(api, PortKind::Admin, check).await
+        };
+        lines.push((check, result));
+    }
+    checked(&[lines, own].concat(), has(query, "verbose", None))
+}
+
 /// Fails with etcd's text if the CORRUPT alarm is raised, or with this member's own storage failure.
-fn data_corruption(api: &Context) -> Result<(), String> {
+fn data_corruption(api: &Context, port: PortKind) -> Result<(), String> {
     if is_corrupt(api) {
         return Err("alarm activated: CORRUPT".into());
     }
-    api.store.position().failure.map_or(Ok(()), Err)
+    api.store.position().failure.filter(|_| !is_starting(api, port)).map_or(Ok(()), Err)
 }
 
 /// Fails only for a learner that was added by hand. A spare serves every request.
@@ -260,12 +307,9 @@ fn admin_checks(report: &Report, root: &str, only: Option<&str>, query: &str) ->
         if only.is_some() {
             return error(StatusCode::NOT_FOUND, "404 page not found");
         }
-        let live = if report.live { Ok(()) } else { Err("the storage makes no progress".into()) };
+        let live = if report.live { Ok(()) } else { Err(STUCK.into()) };
         return checked(&[("live", live)], verbose);
     }
-    let line = |clause: &super::probe::Clause| {
-        (clause.name, if clause.holds { Ok(()) } else { Err(clause.detail.clone()) })
-    };
     if let Some(only) = only {
         return match report.clauses.iter().find(|clause| clause.name == only) {
             Some(clause) => checked(&[line(clause)], verbose),
@@ -275,6 +319,10 @@ fn admin_checks(report: &Report, root: &str, only: Option<&str>, query: &str) ->
     let lines: Vec<_> = report.clauses.iter().map(line).collect();
     // The report decides whether the member is ready: one clause can stand in for another.
     listed(&lines, report.ready, verbose)
+}
+
+fn line(clause: &Clause) -> (&'static str, Result<(), String>) {
+    (clause.name, if clause.holds { Ok(()) } else { Err(clause.detail.clone()) })
 }
 
 /// Formats check results as etcd does. All of them must have passed.

@@ -201,6 +201,7 @@ impl Api {
             load: parking_lot::Mutex::default(),
             started: tokio::time::Instant::now(),
             compacts_near_quota: config.compact_near_quota,
+            replaces_etcd: config.replaces_etcd,
             inbound: Inbound::new(config.requests.request_bytes),
             addresses,
             dismissal,
