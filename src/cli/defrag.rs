@@ -71,7 +71,7 @@ async fn endpoints(
     options: &Options,
 ) -> Result<Vec<Endpoint>, Failure> {
     let list = if arguments.cluster {
-        let members = Remote::new(&global.endpoints, options)?.members().await?.value;
+        let members = super::members::for_cluster_option(&Remote::new(&global.endpoints, options)?).await?;
         // All URLs of a member lead to the same store.
         members
             .into_iter()

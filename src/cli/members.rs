@@ -185,3 +185,12 @@ impl Names {
         only.and_then(name).unwrap_or_else(|| endpoint.to_owned())
     }
 }
+
+/// Returns the members for `--cluster`. Names those on standard error that have started, but cannot be asked.
+pub(super) async fn for_cluster_option(cluster: &Remote) -> Result<Vec<MemberInfo>, Failure> {
+    let members = cluster.members().await?.value;
+    for member in members.iter().filter(|member| !member.name.is_empty() && member.client_urls.is_empty()) {
+        eprintln!("{} is left out, because it has published no client URL", text::name(&member.name));
+    }
+    Ok(members)
+}

@@ -43,3 +43,30 @@ fn endpoints_of_different_clusters_are_reported() {
         assert_eq!((code(&same), stderr(&same)), (0, ""), "{command:?}");
     }
 }
+
+#[test]
+fn a_copy_at_other_addresses_stays_away_from_the_original() {
+    let folder = tempfile::tempdir().unwrap();
+    let spawn = |ordinal: usize, peers: &[String]| {
+        let mut command =
+            serve(&["--ordinal", &ordinal.to_string(), "--peers", &peers.join(","), "--data-dir"]);
+        Member::from(harness::Member::spawn(command.arg(folder.path().join(ordinal.to_string()))))
+    };
+    let start = |count: usize, peers: &[String]| {
+        let mut members: Vec<_> = (0..count).map(|ordinal| spawn(ordinal, peers)).collect();
+        members.iter_mut().for_each(|member| block_on(member.process.serves()));
+        members
+    };
+    let [old, new] = [(); 2].map(|()| [(); 3].map(|()| free_address()));
+    drop(start(3, &old));
+
+    let mut refused = spawn(0, &new[..2]);
+    assert_eq!(refused.ended().code(), Some(10));
+    assert!(refused.process.log().contains("--peers lacks ordinal 2"));
+
+    let copy = start(2, &new);
+    until_printed(&copy[1].endpoint, || copy[0].run(&["members", "--json"]));
+    let health = copy[0].run(&["endpoint", "health", "--cluster"]);
+    assert_eq!(stdout(&health).matches("is healthy").count(), 2, "{health:?}");
+    assert!(stderr(&health).contains("setstone-2 is left out"), "{health:?}");
+}

@@ -94,7 +94,8 @@ pub(in crate::cli) async fn run(
 async fn places(cluster: bool, global: &Global) -> Result<Vec<NamedConnection>, Failure> {
     let options = global.options()?;
     let texts: Vec<String> = if cluster {
-        let members = Remote::new(&global.endpoints, &options)?.members().await?.value;
+        let members =
+            crate::cli::members::for_cluster_option(&Remote::new(&global.endpoints, &options)?).await?;
         members.into_iter().flat_map(|member| member.client_urls).collect()
     } else {
         global

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::answers::Answers;
 use super::disk::{Disk, What};
 use super::evidence::{answered_as, last_membership, peers_to_ask};
-use super::facts::Facts;
+use super::facts::{Desired, Facts};
 use super::resume;
 use super::size::Size;
 use crate::core::env::set_details::PodManagement;
@@ -72,6 +72,9 @@ pub(super) fn missing(disk: &Disk, answers: &Answers, facts: &Facts) -> Needed {
 /// that still runs nor one that fails makes the set unreadable at once.
 #[derive(Default)]
 pub(super) struct KnownSet {
+    /// Time of the first update.
+    since: Option<Instant>,
+    /// Whether the first reads still have time to succeed.
     is_unread: bool,
     /// The requested pods, and when they were last known.
     requested: Option<(OrdinalRange, Instant)>,
@@ -82,7 +85,9 @@ impl KnownSet {
     pub(super) fn update(&mut self, size: &Size, management: PodManagement, now: Instant) {
         let recent = self.requested.filter(|(_, at)| now.duration_since(*at) < limits::OWNER_MEMORY);
         let requested = size.requested().map(|range| (range, now)).or(recent);
-        *self = Self { is_unread: *size == Size::unread(), requested, management };
+        let is_early = now.duration_since(*self.since.get_or_insert(now)) < limits::OWNER_PATIENCE;
+        self.is_unread = is_early && requested.is_none() && matches!(size.desired, Desired::Unknown(_));
+        (self.requested, self.management) = (requested, management);
     }
 
     /// Returns the missing pods that make this pod ready while there is no leader.
@@ -120,12 +125,14 @@ mod tests {
     fn a_slow_or_failed_read_does_not_let_a_rollout_continue() {
         let (mut set, begin) = (KnownSet::default(), Instant::now());
         let failed = Size::from(Seen::Unknown("500".into()));
+        let (first, later) = (limits::OWNER_PATIENCE, limits::OWNER_MEMORY);
         for (after, size, expected) in [
-            (Duration::ZERO, &Size::unread(), false),
-            (Duration::ZERO, &failed, true),
-            (Duration::ZERO, &pods(2), false),
-            (limits::OWNER_MEMORY / 2, &failed, false),
-            (limits::OWNER_MEMORY, &failed, true),
+            (Duration::ZERO, &failed, false),
+            (first / 2, &failed, false),
+            (first, &failed, true),
+            (first, &pods(2), false),
+            (first + later / 2, &failed, false),
+            (first + later, &failed, true),
         ] {
             set.update(size, PodManagement::OrderedReady, begin + after);
             assert_eq!(is_ready(&set), expected, "{size:?} after {after:?}");

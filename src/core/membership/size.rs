@@ -39,11 +39,6 @@ pub struct Size {
 }
 
 impl Size {
-    /// Returns the size of a `StatefulSet` before its first read has ended.
-    pub(super) fn unread() -> Self {
-        Seen::Unknown("it was not asked yet".into()).into()
-    }
-
     /// Returns the pods that the `StatefulSet` requests now; `None` if it cannot be read.
     pub(super) fn requested(&self) -> Option<OrdinalRange> {
         self.generation.and(self.desired.range())
@@ -91,7 +86,7 @@ impl SizeSource {
     pub fn at_start(&self) -> Size {
         match self {
             Self::Fixed | Self::Setting => Size::default(),
-            Self::Owner(_) => Size::unread(),
+            Self::Owner(_) => Seen::Unknown("it was not asked yet".into()).into(),
         }
     }
 

@@ -6,6 +6,10 @@ use super::local::Prepared;
 use super::needed::Needed;
 use crate::core::identity::Member;
 
+/// The hint for a disk that is refused.
+const REFUSED: &str = "give this member its own volume. Empty this one only after `setstone snapshot save --data-dir`: it may \
+                       be the only copy of its data";
+
 /// What `node` must do now. `node` sees only the newest step and can miss earlier ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -74,10 +78,7 @@ pub(super) fn describe(step: &Step, action: &Action, own: u16) -> (String, Optio
         return (format!("founded cluster {}", prepared.cluster), None);
     }
     match action {
-        Action::Refuse { reason } => (
-            format!("refusing the disk: {reason}"),
-            Some("give this member its own volume, or an empty one".into()),
-        ),
+        Action::Refuse { reason } => (format!("refusing the disk: {reason}"), Some(REFUSED.into())),
         Action::BecomeLost { reason } => (format!("the disk is lost: {reason}"), None),
         Action::Stop { reason } => (format!("stopping: {reason}"), None),
         Action::HoldResume { waiting_for } => (format!("held, waiting for {waiting_for}"), None),

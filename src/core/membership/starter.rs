@@ -202,12 +202,13 @@ impl Starter {
         let disk = self.local.disk();
         asking.select_peers(&disk, &facts, now);
         let answers = asking.answers(now);
+        // Only the lowest pod founds the cluster. The others go on naming it.
+        let is_lowest = answers.pods.values().all(|asked| asked.ordinal >= facts.ordinal);
+        let is_allowed = is_lowest && request == Some(Request::Bootstrap {});
         let action = match &self.removed {
             Some(reason) => Action::Stop { reason: reason.clone() },
             // A process that has closed the lock founds no cluster.
-            None if guard.is_closed() || request == Some(Request::Bootstrap {}) => {
-                decide(&disk, &answers, &facts)
-            }
+            None if guard.is_closed() || is_allowed => decide(&disk, &answers, &facts),
             None => {
                 let details = self.details.borrow();
                 claims::objection(&disk, &answers, &facts, size.traces.map(|_| &details.claims))

@@ -171,9 +171,12 @@ impl Health {
         if warnings.is_due(!waited.is_zero() && !is_founding && !self.disk.is_loading(), Instant::now()) {
             let start = self.start.borrow().clone();
             let (state, hint) = self.decision(&start);
+            let unreached = self.connection_errors(&start).join("; ");
+            // The others may serve while this member cannot connect, so a recovery is not the next step.
+            let hint = hint.filter(|_| unreached.is_empty());
             tracing::warn!(
                 state,
-                unreached = self.connection_errors(&start).join("; "),
+                unreached,
                 "this member has had no leader for {} s, and serves no writes: {}",
                 waited.as_secs(),
                 hint.as_deref().unwrap_or(leaderless::NEXT_STEP)

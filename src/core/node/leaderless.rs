@@ -11,7 +11,7 @@ const FIRST: Duration = limits::LEADERLESS_PATIENCE.saturating_add(Duration::fro
 /// Time between warnings, so that the end of a log shows an outage that lasts.
 const AGAIN: Duration = Duration::from_mins(5);
 
-/// The next step, if the start decision names none.
+/// The next step, if connections fail or the start decision names none.
 pub(super) const NEXT_STEP: &str = "start the missing members, and check the network and the certificates between \
                                     them; `setstone status` names those that do not answer";
 

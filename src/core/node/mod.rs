@@ -288,7 +288,7 @@ impl Instance {
         );
         let disk = node.disk.clone();
         let loaded = blocking(&env, move || disk.load()).await;
-        if let Err(error) = loaded.and_then(|()| node.check_alone()) {
+        if let Err(error) = loaded.and_then(|()| neighbourhood::check(&node.config, &*node.disk)) {
             node.abandon().await;
             return Err(error);
         }
@@ -386,19 +386,6 @@ impl Instance {
             tasks.spawn(async move { api.serve_client(listener, tls, drain).await });
         }
         tasks.spawn(simulated::stoppable(self.health.clone().keep(closing.clone())));
-    }
-
-    /// Refuses to found a cluster of one with settings that ask for several members.
-    fn check_alone(&self) -> Result<(), Error> {
-        let Some(mistake) = &self.config.alone_by_mistake else { return Ok(()) };
-        if membership::Local::disk(&*self.disk).is_fresh() {
-            return Err(Error::Start(format!("this member would found a cluster of its own: {mistake}")));
-        }
-        tracing::warn!(
-            "this member runs alone, and other pods may hold separate stores; save a backup of each before you correct \
-             the settings: {mistake}"
-        );
-        Ok(())
     }
 
     /// Stops what a failed start has already started.

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use crate::config::{Cluster, MemberConfig, reachable};
-use crate::core::discovery::{AddressBook, Directory, PeerChannels};
+use crate::core::discovery::{AddressBook, Directory, Peer, PeerChannels};
 use crate::core::env::Env;
 use crate::core::error::Error;
 use crate::core::identity::Ordinal;
-use crate::core::membership::Own;
+use crate::core::membership::{Local, Own};
 use crate::core::transport::tls::Connector;
 
 /// The position of this node among its peers, and its connections to them.
@@ -82,4 +82,34 @@ pub(super) fn place(
         named: BTreeSet::new(),
         channels: Some(channels),
     })
+}
+
+/// Refuses settings with which a loaded disk would found a cluster of one, or take part in the cluster that it was copied from.
+pub(super) fn check(config: &MemberConfig, local: &dyn Local) -> Result<(), Error> {
+    let disk = local.disk();
+    if let Some(mistake) = &config.alone_by_mistake {
+        if disk.is_fresh() {
+            return Err(Error::Start(format!("this member would found a cluster of its own: {mistake}")));
+        }
+        tracing::warn!(
+            "this member runs alone, and other pods may hold separate stores; save a backup of each before you correct \
+             the settings: {mistake}"
+        );
+    }
+    let Cluster::Fixed { ordinal, peers } = &config.cluster else { return Ok(()) };
+    let present = peers.get(usize::from(*ordinal)).and_then(|own| Peer::parse(*ordinal, own).ok());
+    let recorded = disk.membership.member(disk.node_id).filter(|_| !disk.is_fresh());
+    let has_moved =
+        recorded.zip(present).is_some_and(|(own, present)| own.peer_address != present.to_string());
+    // A member beyond the list is asked at its recorded address, so that the list can grow member by member.
+    let mut members = disk.membership.members.iter();
+    match members.rfind(|member| has_moved && usize::from(member.node_id.ordinal()) >= peers.len()) {
+        Some(unlisted) => Err(Error::Start(format!(
+            "this member would talk to {}, which may be the original of this copy: its own address has changed, and --peers \
+             lacks ordinal {}. Give every member an address there, also one that does not run",
+            unlisted.peer_address,
+            unlisted.node_id.ordinal()
+        ))),
+        None => Ok(()),
+    }
 }
