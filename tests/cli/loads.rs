@@ -83,3 +83,22 @@ fn a_load_on_nobody_fails_and_says_why() {
     assert_eq!(code(&report), 1);
     assert!(stdout(&report).contains("refused"), "{}", stdout(&report));
 }
+
+#[test]
+fn a_load_that_begins_before_its_member_deletes_its_keys() {
+    let member = Member::start(&["--memory"]);
+    let door = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (at, behind) = (door.local_addr().unwrap().to_string(), member.process.client);
+    std::thread::spawn(move || {
+        // The first connection finds no member.
+        for near in door.incoming().flatten().skip(1) {
+            let far = std::net::TcpStream::connect(behind).unwrap();
+            for (mut from, mut to) in [(near.try_clone().unwrap(), far.try_clone().unwrap()), (far, near)] {
+                std::thread::spawn(move || std::io::copy(&mut from, &mut to));
+            }
+        }
+    });
+    let report = output(&["bench", "put", "--total", "20", "--timeout", "60s", "--endpoints", &at]);
+    assert_eq!(code(&report), 0, "{report:?}");
+    assert_eq!(stdout(&member.run(&["get", "--prefix", "", "--count-only"])), "0\n");
+}

@@ -4,6 +4,7 @@
 //! So a run that only reads deletes nothing, and neither does it delete other keys below the same prefix.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 
@@ -21,29 +22,44 @@ use crate::core::limits::TXN_OPERATIONS;
 /// Number of concurrent transactions.
 const CONCURRENT: usize = 8;
 
+/// Pause before the members are asked for their revision again.
+const AGAIN: Duration = Duration::from_millis(100);
+
 /// What to delete after a run.
 pub(super) struct Cleanup {
     plan: Arc<Plan>,
     /// The store and its revision before the run. `None` if there is nothing to delete.
-    before: Option<(Remote, i64)>,
+    before: Option<Result<(Remote, i64), Error>>,
 }
 
 impl Cleanup {
-    /// Notes the state of the store before the run.
-    pub async fn prepare(plan: &Arc<Plan>, endpoints: &[Endpoint], options: &Options) -> Self {
-        let mut before = None;
-        if plan.writes() && !plan.keep {
-            before = revision(plan, endpoints, options).await;
+    /// Notes the state of the store before the run. Fails if no member answers in time: one that starts later would
+    /// keep the keys.
+    pub async fn prepare(plan: &Arc<Plan>, endpoints: &[Endpoint], options: &Options) -> Result<Self, Error> {
+        let (mut before, began) = (None, Instant::now());
+        while plan.writes() && !plan.keep && before.is_none() {
+            match revision(plan, endpoints, options).await {
+                Err(error) if error.is_retryable() && began.elapsed() >= options.timeout => {
+                    return Err(error);
+                }
+                Err(error) if error.is_retryable() => tokio::time::sleep(AGAIN).await,
+                // A user may be allowed to write, but not to read.
+                answer => before = Some(answer),
+            }
         }
-        Self { plan: Arc::clone(plan), before }
+        Ok(Self { plan: Arc::clone(plan), before })
     }
 
     /// Deletes the keys of the run. A signal ends the deletion.
     pub async fn run(self, signals: &mut Signals) {
-        let Some((store, before)) = self.before else { return };
+        let Some(before) = self.before else { return };
+        let deleted = async {
+            let (store, before) = before?;
+            delete(&store, &self.plan, before).await
+        };
         let working = Working::on("deleting the keys of this run; --keep keeps them");
         let reason = tokio::select! {
-            deleted = delete(&store, &self.plan, before) => deleted.err().map(|error| advice::explain(&error)),
+            deleted = deleted => deleted.err().map(|error| advice::explain(&error)),
             signal = signals.next() => Some(signal.to_owned()),
         };
         working.end();
@@ -57,18 +73,23 @@ impl Cleanup {
 }
 
 /// Returns a client and the revision of the store, from the first member that answers.
-async fn revision(plan: &Plan, endpoints: &[Endpoint], options: &Options) -> Option<(Remote, i64)> {
+async fn revision(plan: &Plan, endpoints: &[Endpoint], options: &Options) -> Result<(Remote, i64), Error> {
+    let mut failure = Error::TimedOut;
     let range = Range { key: Payload::new(plan).key(0), count_only: true, ..Range::default() };
     for endpoint in endpoints {
         let connection = Connection::new(endpoint.clone(), options);
-        // If no member answers, the run writes nothing either.
-        if let Ok(answer) = connection.get(range.clone(), Consistency::Linearizable).await {
-            let random = Arc::new(crate::core::env::random::SystemRandom);
-            let store = Remote::with_random(endpoints.to_vec(), options, random).ok()?;
-            return Some((store, answer.header.revision));
+        match connection.get(range.clone(), Consistency::Linearizable).await {
+            Ok(answer) => {
+                let random = Arc::new(crate::core::env::random::SystemRandom);
+                return Ok((
+                    Remote::with_random(endpoints.to_vec(), options, random)?,
+                    answer.header.revision,
+                ));
+            }
+            Err(error) => failure = error,
         }
     }
-    None
+    Err(failure)
 }
 
 async fn delete(store: &Remote, plan: &Plan, before: i64) -> Result<(), Error> {

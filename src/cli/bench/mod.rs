@@ -77,7 +77,14 @@ pub(super) fn measure_and<T>(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut signals = Signals::new(false)?;
-        let cleanup = Cleanup::prepare(plan, endpoints, options).await;
+        let prepared = tokio::select! {
+            prepared = Cleanup::prepare(plan, endpoints, options) => prepared,
+            _ = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted before the measurement")),
+        };
+        let cleanup = match prepared {
+            Ok(cleanup) => cleanup,
+            Err(error) => return Ok((Measured::failed(&error)?, look.await)),
+        };
         let measured = loads(plan, endpoints, options, &mut signals).await;
         let seen = look.await;
         cleanup.run(&mut signals).await;

@@ -100,6 +100,13 @@ impl Measured {
         Ok(Self { latency_us, done: 0, empty: 0, errors: Errors::default(), from: None, to: None })
     }
 
+    /// Returns the measurement of a run that could not begin.
+    pub fn failed(error: &Error) -> Result<Self, Failure> {
+        let mut measured = Self::new()?;
+        measured.errors.add(advice::explain(error), 1);
+        Ok(measured)
+    }
+
     /// Adds the results of another thread.
     pub fn merge(&mut self, other: &Self) -> Result<(), Failure> {
         self.latency_us
