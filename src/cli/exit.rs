@@ -39,7 +39,7 @@ Exit codes:
   2   invalid arguments
   3   get: no such key
   4   a write was sent, but no response came; it may or may not have happened
-  10  serve: invalid configuration, or a certificate, key or password file that cannot be used
+  10  serve: invalid configuration, or a file that it names cannot be used
   11  serve, check: another process uses the data directory
   12  serve, check, snapshot: data of another cluster or pod, damaged data, or an unknown format";
 

@@ -360,9 +360,17 @@ fn is_open(config: &MemberConfig) -> bool {
     is_open(&config.listen_client) || config.also_listen.client.iter().any(is_open)
 }
 
-/// Beginnings of the errors about a file that a setting names. A restart does not help. The library reports them as
-/// [`Error::Start`], on which programs rely.
-const FILE_SETTINGS: [&str; 3] = ["TLS of the ", "root-password-file: ", "auth-token: "];
+/// Beginnings of the errors about a setting, or a file that it names. A restart does not help. The library reports
+/// them as [`Error::Start`], on which programs rely.
+const UNUSABLE_SETTINGS: [&str; 7] = [
+    "TLS of the ",
+    "root-password-file: ",
+    "auth-token: ",
+    "the audit log ",
+    "the desired size comes from ",
+    "consensus cannot run with these timings",
+    "couldn't find local name ",
+];
 
 /// Converts the error of a member that could not start or had to stop.
 fn start_failure(error: &Error) -> Failure {
@@ -370,7 +378,7 @@ fn start_failure(error: &Error) -> Failure {
         Error::Locked(_) => Exit::Locked,
         Error::Disk(_) => Exit::Disk,
         Error::Invalid(_) => Exit::Config,
-        Error::Start(text) if FILE_SETTINGS.iter().any(|start| text.starts_with(start)) => Exit::Config,
+        Error::Start(text) if UNUSABLE_SETTINGS.iter().any(|start| text.starts_with(start)) => Exit::Config,
         _ => Exit::Failed,
     };
     Failure::new(exit, error.to_string())

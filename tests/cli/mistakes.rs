@@ -55,7 +55,12 @@ fn certificates_are_read_as_people_save_them_and_mistakes_are_named() {
     );
     assert_fails(&output(&["put", "k", "v", "--endpoints", &member.admin]), 1, "needs the client port");
     let ports = ["--memory", "--listen-client", "127.0.0.1:0", "--listen-admin", "none"];
-    for flags in [&["--cert-file", &cert, "--key-file", &ca][..], &["--root-password-file", "/nowhere"]] {
+    for flags in [
+        &["--cert-file", &cert, "--key-file", &ca][..],
+        &["--root-password-file", "/nowhere"],
+        &["--audit-log", "/nowhere/audit.log"],
+        &["--size-from", "kubernetes"],
+    ] {
         assert_eq!(code(&output(&[&["serve"], &ports[..], flags].concat())), 10, "{flags:?}");
     }
 }
