@@ -18,7 +18,7 @@ use crate::client::{KeyValue, Leadership};
 #[command(after_help = "\
 Examples:
   setstone elect scheduler 10.0.0.7             waits until it leads, and leads until interrupted
-  setstone elect --listen scheduler             prints key and value of each leader, and each new value
+  setstone elect --listen scheduler             prints the key and the values of each leader
   setstone elect --listen --json scheduler
 
 The elections are the same as those of `etcdctl elect`. Exits with 1 if leadership is lost.")]

@@ -1,17 +1,17 @@
 //! `setstone lock`: holds a lock while a command runs, or until interrupted.
 
 use std::io::Write;
-use std::os::unix::process::ExitStatusExt as _;
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use clap::Args;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 
 use super::Global;
 use super::exit::{Exit, Failure};
+use super::lock_guard;
 use super::output::{self, id};
 use super::signals::Signals;
 use super::text::Encoding;
@@ -22,14 +22,18 @@ use crate::client::{KeyValue, Lock};
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
-  setstone lock nightly -- ./backup.sh          runs one backup at a time, in the order of the requests
+  setstone lock nightly -- ./backup.sh          runs one backup at a time, in order
   setstone lock nightly                         prints the key, and holds the lock until interrupted
   setstone lock --ttl 5 nightly -- sh -c 'echo $ETCD_LOCK_KEY $ETCD_LOCK_REV'
 
 The locks are the same as those of `etcdctl lock`. The command gets the lock's key in ETCD_LOCK_KEY, and
 a fencing token in ETCD_LOCK_REV, which is higher than the tokens of all previous holders. `setstone lock`
-exits with the exit code of the command. If the lock is lost while the command runs, the command gets
-SIGTERM and `setstone lock` exits with 1. It also exits with 1 if it is interrupted while it waits.")]
+exits with the exit code of the command. It exits with 1 if the lock is lost, or if it is interrupted while
+it waits.
+
+When `setstone lock` is interrupted, the command and all its processes get SIGTERM, and the lock is held
+until they have ended. When the lock is lost or `setstone lock` is killed, SIGKILL follows after a second.
+Processes that the command leaves in the background are ended too, except daemons.")]
 pub(super) struct Arguments {
     /// Time for which the lock is held after this process has died, in seconds or such as 1m
     #[arg(long, value_name = "TIME", default_value_t = 10, value_parser = super::lease::positive_seconds)]
@@ -97,35 +101,41 @@ fn print(lock: &Lock, global: &Global, out: &mut dyn Write) -> Result<(), Failur
 }
 
 async fn run_command(lock: Lock, command: &[String], signals: &mut Signals) -> Result<Exit, Failure> {
-    let Some((program, arguments)) = command.split_first() else { return Ok(Exit::Ok) };
-    let spawned = Command::new(program)
-        .args(arguments)
+    let spawned = lock_guard::command(command)
         .env("ETCD_LOCK_KEY", Encoding::Text.show(lock.key()))
         .env("ETCD_LOCK_REV", lock.token().to_string())
-        .stdin(Stdio::inherit())
         .spawn();
     let mut child = match spawned {
         Ok(child) => child,
         Err(error) => {
             lock.unlock().await?;
-            return Err(Failure::new(Exit::Failed, format!("{program}: {error}")));
+            return Err(Failure::new(
+                Exit::Failed,
+                format!("cannot start the guard of the command: {error}"),
+            ));
         }
     };
     let (status, is_lost) = wait_for_exit(&lock, &mut child, signals).await?;
     if is_lost {
         return Err(Failure::new(Exit::Failed, "the lock was lost while the command ran"));
     }
+    let Some(code) = status.code() else {
+        return Err(Failure::new(
+            Exit::Failed,
+            "the guard of the command was killed; the command may still run",
+        ));
+    };
     let unlocked = lock.unlock().await;
-    if !status.success() {
+    if code != 0 {
         // The command's exit code may be none of those in `Exit`.
-        std::process::exit(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0)));
+        std::process::exit(code);
     }
     unlocked?;
     Ok(Exit::Ok)
 }
 
-/// Waits for the command to end. Also returns whether the lock was lost before that. Forwards every request
-/// to stop this process to the command, as SIGTERM.
+/// Waits for the guard to end. Also returns whether the lock was lost before that. Forwards every request
+/// to stop this process to it.
 async fn wait_for_exit(
     lock: &Lock,
     child: &mut Child,
@@ -141,7 +151,7 @@ async fn wait_for_exit(
         }
         if let Some(pid) = pid {
             // This fails if the command has just ended.
-            let _ = kill_process(pid, Signal::TERM);
+            let _ = kill_process(pid, if is_lost { lock_guard::LOST } else { Signal::TERM });
         }
     }
 }

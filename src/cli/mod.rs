@@ -9,14 +9,14 @@
 //! | `serve`, `config`, `settings`, `variables`, `services`, `signals` | run a member |
 //! | `etcd` | run a member with etcd's command line |
 //! | `etcdctl`, `write_out` | commands, flags and variables of etcdctl; its output formats |
-//! | `get`, `put`, `del`, `txn`, `txn_script`, `watch`, `watch_lines`, `compact`, `lease`, `lock`, `elect` | read and write data |
+//! | `get`, `put`, `del`, `txn`, `txn_script`, `watch`, `watch_lines`, `compact`, `lease`, `lock`, `lock_guard`, `elect` | read and write data |
 //! | `status`, `top`, `admin`, `log_level`, `members`, `events` | inspect and change the cluster |
 //! | `du`, `limit`, `history` | what fills the store, limits of prefixes, the revisions of a key |
 //! | `alarm`, `defrag`, `snapshot`, `snapshot_status`, `restore`, `restore_keys`, `migrate` | maintenance |
 //! | `auth`, `user`, `role` | authentication and permissions |
 //! | `check`, `recover` | data directories: verify one offline, recover from lost disks |
 //! | `bench` | load generator |
-//! | `completion`, `man` | completion scripts for shells, manual pages |
+//! | `completion`, `man`, `help` | completion scripts for shells, manual pages, paragraphs of `--help` |
 //! | `keys`, `named`, `credentials`, `tls`, `saved` | shared arguments: keys, members, user and password, TLS, a state in a folder of backups |
 //! | `exit`, `advice`, `output`, `progress`, `screen`, `text` | shared formats: exit codes, errors, tables and JSON, waits, live views, bytes |
 
@@ -44,11 +44,13 @@ mod etcdctl;
 mod events;
 pub mod exit;
 mod get;
+mod help;
 mod history;
 mod keys;
 mod lease;
 mod limit;
 mod lock;
+mod lock_guard;
 mod log_level;
 mod man;
 mod members;
@@ -303,7 +305,9 @@ pub(crate) struct Tool {
 /// Returns the complete command line: the product's commands and the tools of this build.
 pub(crate) fn command() -> clap::Command {
     let command = serve::without_client_options(Cli::command());
-    TOOLS.iter().fold(command, |all, tool| all.subcommand((tool.arguments)(clap::Command::new(tool.name))))
+    let add =
+        |all: clap::Command, tool: &Tool| all.subcommand((tool.arguments)(clap::Command::new(tool.name)));
+    help::with_whole_paragraphs(TOOLS.iter().fold(command, add))
 }
 
 /// Parses the arguments of the process, and runs the command.
@@ -327,6 +331,7 @@ pub fn main() -> ExitCode {
     let call = Call::new(std::env::args_os());
     let result = match etcd::emulated_arguments(std::env::args_os()) {
         Some(words) => etcd::execute(&words, &mut out),
+        None if lock_guard::is_called() => wait(lock_guard::run()),
         None => run_parsed(&call, &mut out),
     };
     let result = result.and_then(|exit| {

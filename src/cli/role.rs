@@ -21,7 +21,7 @@ use crate::client::{Access, Permission, prefix_end};
 Examples:
   setstone role add readers
   setstone role grant-permission readers read config/ --prefix
-  setstone role grant-permission writers readwrite a f          keys from a up to, but not including, f
+  setstone role grant-permission writers readwrite a f          keys from a to f, without f
   setstone role get readers
   setstone role revoke-permission readers config/ --prefix")]
 pub(super) struct Arguments {

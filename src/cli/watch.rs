@@ -27,7 +27,7 @@ Examples:
   setstone watch --prefix '' --rev 1 --json         all changes since the last compaction
   setstone watch a m --no-delete                    keys from a up to, but not including, m
   setstone watch color -- sh -c 'echo $ETCD_WATCH_KEY is $ETCD_WATCH_VALUE'
-  setstone watch -i                                 reads lines such as: watch --prefix /services/ -- COMMAND
+  setstone watch -i                                 reads lines such as: watch KEY -- COMMAND
 
 For each change, the command prints PUT or DELETE, the previous key and value (with --prev-kv), the key,
 and the value. With --json, it prints one JSON document per line. If the connection breaks, the watch

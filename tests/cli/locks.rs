@@ -38,7 +38,7 @@ impl Running {
 }
 
 /// Waits until a queue has this number of keys.
-fn queued(member: &Member, name: &str, count: usize) {
+pub(super) fn queued(member: &Member, name: &str, count: usize) {
     let found = || member.run(&["get", "--prefix", &format!("{name}/"), "--count-only"]);
     until(&format!("{name} has {count} keys"), || (stdout(&found()) == format!("{count}\n")).then_some(()));
 }
@@ -125,4 +125,53 @@ fn an_election_is_won_watched_and_passed_on() {
     for wrong in [&["elect", "boss"][..], &["elect", "-l", "boss", "x"], &["elect"]] {
         assert_eq!(super::code(&output(wrong)), 2, "{wrong:?}");
     }
+}
+
+/// Runs `sh` under a lock. Returns it with the directory in `/proc` of the process whose id the script prints.
+fn locked_script(member: &Member, name: &str, script: &str) -> (Running, std::path::PathBuf) {
+    let holder = Running::start(member, &["lock", "--ttl", "60", name, "--", "sh", "-c", script]);
+    let worker = Path::new("/proc").join(holder.line());
+    (holder, worker)
+}
+
+#[test]
+fn a_stopped_command_holds_the_lock_until_its_last_process_has_ended() {
+    let member = Member::start(&["--memory"]);
+    let script =
+        r#"sh -c 'trap "echo tidying; kill -STOP $$; exit" TERM; echo $$; while :; do sleep 0.1; done'; :"#;
+    let (holder, worker) = locked_script(&member, "job", script);
+    holder.process.signal(Signal::TERM);
+    assert_eq!(holder.line(), "tidying");
+    assert!(member.must("get --prefix job/ --count-only") == "1\n" || !worker.exists());
+    // A second request wakes the worker.
+    until("the worker ends", || {
+        holder.process.signal(Signal::TERM);
+        (!worker.exists()).then_some(())
+    });
+    assert_eq!(holder.end().0, Some(143));
+    queued(&member, "job", 0);
+}
+
+#[test]
+fn a_lost_lock_or_a_killed_holder_ends_even_a_deaf_process_in_another_group() {
+    let member = Member::start(&["--memory"]);
+    let script = r#"timeout 600 sh -c 'trap "" TERM; echo $$; exec sleep 600'; :"#;
+    let jobs = ["lost", "killed"].map(|name| locked_script(&member, name, script));
+    member.must("del --prefix lost/");
+    jobs[1].0.process.signal(Signal::KILL);
+    for (_, worker) in &jobs {
+        until("the worker ends", || (!worker.exists()).then_some(()));
+    }
+}
+
+#[test]
+fn only_a_daemon_outlives_a_command_that_ends_by_itself() {
+    let member = Member::start(&["--memory"]);
+    let script = "exec 2>&-; sleep 600 & echo $!; echo $(setsid sh -c 'echo $$; exec sleep 600 >&-' &)";
+    let (holder, background) = locked_script(&member, "job", script);
+    let daemon = holder.line();
+    assert_eq!(holder.end().0, Some(0));
+    // Fails if it has ended.
+    harness::signal_to(daemon.parse().unwrap(), Signal::KILL);
+    assert!(!background.exists());
 }

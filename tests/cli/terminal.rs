@@ -37,12 +37,15 @@ fn open_terminal() -> [OwnedFd; 2] {
 
 impl Session {
     fn start(arguments: &[&str]) -> Self {
+        Self::start_as(&mut setstone(arguments))
+    }
+
+    fn start_as(command: &mut std::process::Command) -> Self {
         let [user, terminal] = open_terminal();
         let modes = tcgetattr(&terminal).unwrap().local_modes;
         let side = || terminal.try_clone().unwrap();
-        let process = Process::start_with(&mut setstone(arguments), |command| {
-            command.stdin(side()).stdout(side()).stderr(side())
-        });
+        let process =
+            Process::start_with(command, |command| command.stdin(side()).stdout(side()).stderr(side()));
         let keyboard = File::from(user);
         let screen = std::io::BufReader::new(keyboard.try_clone().unwrap());
         let (sender, written) = mpsc::channel();
@@ -132,4 +135,19 @@ fn work_on_a_backup_shows_on_a_terminal() {
     shows(&[&restore[..], &["--prefix", "k"]].concat(), "restoring the keys");
     member.stop();
     shows(&["snapshot", "save", "--data-dir", &data, &file], "reading the data directory");
+}
+
+#[test]
+fn a_command_under_a_lock_keeps_its_terminal() {
+    let member = Member::start(&["--memory"]);
+    let script =
+        "trap 'exit 0' INT TERM; read name < /dev/tty; echo hello $name; while :; do sleep 0.1; done";
+    let lock =
+        ["--ctty", env!("CARGO_BIN_EXE_setstone"), "--endpoints", &member.endpoint, "lock", "job", "--"];
+    let mut session =
+        Session::start_as(harness::command::command("setsid", &lock).args(["sh", "-c", script]));
+    session.keyboard.write_all(b"ann\n").unwrap();
+    session.until("hello ann");
+    session.keyboard.write_all(b"\x03").unwrap();
+    session.finish();
 }

@@ -41,7 +41,8 @@ Scripts written for etcdctl work with `setstone etcdctl` in its place, or with a
   ln -s setstone etcdctl
 
 These commands also work without the word etcdctl:
-  get, put, del, txn, watch, lease, lock, elect, alarm, defrag, snapshot, auth, user, role, completion
+  get, put, del, txn, watch, lease, lock, elect, alarm, defrag, snapshot, auth, user, role,
+  completion
   compaction REVISION                      same as compact
   endpoint health|status|hashkv            --cluster asks all members
   member list|add|update|promote|remove
@@ -54,19 +55,20 @@ These commands also work without the word etcdctl:
 
 Flags for all commands, before or after the command:
   -w, --write-out simple|json|fields|table
-                                           output of etcdctl. Without it, commands that Setstone has, too,
-                                           print Setstone's own format
+                                           output of etcdctl. Without it, commands that Setstone
+                                           has, too, print Setstone's own format
   --command-timeout TIME                   same as --timeout
   --dial-timeout TIME                      time to open a connection
   --auth-jwt-token TOKEN                   token of a user, instead of --user and --password
-  -d, --discovery-srv DOMAIN               takes the endpoints from SRV records; also --discovery-srv-name
-                                           and --insecure-discovery
+  -d, --discovery-srv DOMAIN               takes the endpoints from SRV records; also
+                                           --discovery-srv-name and --insecure-discovery
   --endpoints, --cacert, --cert, --key, --insecure-skip-tls-verify, --user, --password
-  --keepalive-time, --keepalive-timeout, --max-request-bytes, --max-recv-bytes, --insecure-transport,
-  --debug                                  accepted without effect
+  --keepalive-time, --keepalive-timeout, --max-request-bytes, --max-recv-bytes,
+  --insecure-transport, --debug            accepted without effect
 
 Flags of single commands:
-  get --print-value-only --consistency --min-mod-rev --max-mod-rev --min-create-rev --max-create-rev --stream
+  get --print-value-only --consistency --min-mod-rev --max-mod-rev --min-create-rev
+      --max-create-rev --stream
   del --range    txn --interactive    user get --detail    user add|passwd --interactive
 
 A variable sets each global flag, such as ETCDCTL_ENDPOINTS. The SETSTONE_ variables come first. A watch

@@ -1,0 +1,207 @@
+//! The process between `setstone lock` and its command. It ends all processes of the command, also if `setstone lock`
+//! is killed, and exits after the last one.
+//!
+//! It finds them by descent. A process group would miss what `timeout` or a shell with job control starts, and would
+//! take the terminal from either the command or the rest of its pipeline.
+
+use std::io;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, WaitOptions, getpid, getppid, kill_process, wait};
+use tokio::process::Command;
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::exit::{Exit, Failure};
+
+/// First argument of a guard. The id of its parent and the command follow.
+const WORD: &str = "lock-guard";
+/// Tells a guard that the lock is lost. SIGTERM asks it to stop the command while the lock is held.
+pub(super) const LOST: Signal = Signal::USR1;
+/// Time until SIGKILL once the lock is lost or no longer renewed. The shortest lease outlasts it.
+const GRACE_WITHOUT_LOCK: Duration = Duration::from_secs(1);
+/// Times until SIGTERM and SIGKILL for processes that outlive the command's first one. A `tee` ends by itself before,
+/// and a daemon has detached.
+const LINGER: Duration = Duration::from_secs(1);
+const GRACE: Duration = Duration::from_secs(10);
+/// Interval at which the guard checks these times and its parent.
+const INTERVAL: Duration = Duration::from_millis(50);
+
+/// Returns the command that runs `words` under a guard.
+pub(super) fn command(words: &[String]) -> Command {
+    // The link also works if an upgrade has replaced the binary during the wait for the lock.
+    let link = Path::new("/proc/self/exe");
+    let own = if link.exists() { Ok(link.into()) } else { std::env::current_exe() };
+    let mut command = Command::new(own.unwrap_or_else(|_| std::env::args_os().take(1).collect()));
+    command.arg0("setstone").arg(WORD).arg(std::process::id().to_string()).args(words);
+    command
+}
+
+/// Returns whether this process is a guard.
+pub(super) fn is_called() -> bool {
+    std::env::args_os().nth(1).is_some_and(|word| word == WORD)
+}
+
+/// Runs the command, and exits with its code.
+pub(super) async fn run() -> Result<Exit, Failure> {
+    let mut words = std::env::args_os().skip(2);
+    let (Some(parent), Some(program)) = (words.next().and_then(|id| pid(id.to_str()?)), words.next()) else {
+        return Err(Failure::usage("only `setstone lock` starts this command"));
+    };
+    let listen = |to: Signal| signal(SignalKind::from_raw(to.as_raw()));
+    let (mut stop, mut lost, mut ended) = (listen(Signal::TERM)?, listen(LOST)?, listen(Signal::CHILD)?);
+    // Orphans become children of this process. An emulator may refuse that; the command then runs as on other systems.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::set_child_subreaper(Some(getpid()));
+    let first = std::process::Command::new(&program).args(words).spawn();
+    let first =
+        first.map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", program.display())))?;
+    // The terminal sends these to the parent too. Caught only now, so that the command inherits what `nohup` ignores.
+    let _survived = [Signal::INT, Signal::HUP, Signal::QUIT].map(listen);
+    let mut job =
+        Job { first: Pid::from_child(&first), ended: None, lost: None, is_stopped: false, was_told: false };
+    loop {
+        tokio::select! {
+            biased;
+            _ = lost.recv() => job.lose_lock(),
+            _ = stop.recv() => job.stop(),
+            _ = ended.recv() => {}
+            () = tokio::time::sleep(INTERVAL) => {}
+        }
+        if getppid() != Some(parent) {
+            job.lose_lock();
+        }
+        if let Some(code) = job.advance() {
+            std::process::exit(code);
+        }
+    }
+}
+
+/// The processes of a command.
+struct Job {
+    first: Pid,
+    /// When the first process ended, and its exit code.
+    ended: Option<(Instant, i32)>,
+    /// When the lock was lost.
+    lost: Option<Instant>,
+    /// Whether the command was cut short. Otherwise the daemons that it has started are its result, and stay.
+    is_stopped: bool,
+    /// Whether the processes have got SIGTERM.
+    was_told: bool,
+}
+
+impl Job {
+    fn lose_lock(&mut self) {
+        if self.lost.is_none() {
+            self.lost = Some(Instant::now());
+            self.stop();
+        }
+    }
+
+    fn stop(&mut self) {
+        self.is_stopped = true;
+        self.terminate();
+    }
+
+    fn terminate(&mut self) {
+        self.was_told = true;
+        // A suspended process handles no signal.
+        self.send(&[Signal::TERM, Signal::CONT]);
+    }
+
+    /// Sends the signals that are due. Returns the exit code once no process is left.
+    fn advance(&mut self) -> Option<i32> {
+        let has_children = self.reap();
+        if let Some((at, code)) = self.ended {
+            let has_lingered = at.elapsed() >= LINGER;
+            let only_daemons = || !self.is_stopped && self.processes().is_ok_and(|left| left.is_empty());
+            if !has_children || has_lingered && only_daemons() {
+                return Some(code);
+            }
+            if has_lingered && !self.was_told {
+                self.terminate();
+            }
+        }
+        if self.ended.is_some_and(|(at, _)| at.elapsed() >= GRACE)
+            || self.lost.is_some_and(|at| at.elapsed() >= GRACE_WITHOUT_LOCK)
+        {
+            self.send(&[Signal::KILL]);
+        }
+        None
+    }
+
+    /// Collects the children that have ended. Returns whether others are left.
+    fn reap(&mut self) -> bool {
+        loop {
+            match wait(WaitOptions::NOHANG) {
+                Ok(Some((child, status))) if child == self.first => {
+                    let code =
+                        status.exit_status().or(status.terminating_signal().map(|signal| 128 + signal));
+                    self.ended.get_or_insert((Instant::now(), code.unwrap_or(1)));
+                }
+                Ok(Some(_)) => {}
+                Ok(None) => return true,
+                Err(error) => return error != Errno::CHILD,
+            }
+        }
+    }
+
+    /// Returns the processes that must end. Parents come first, so that no script goes on after its child.
+    fn processes(&self) -> io::Result<Vec<Pid>> {
+        let (mut others, mut family) = (all_processes()?, Vec::new());
+        family.extend(others.extract_if(.., |process| process.id == getpid()));
+        let mut next = 0;
+        while let Some(parent) = family.get(next).map(|process| process.id) {
+            family.extend(others.extract_if(.., |process| process.parent == parent));
+            next += 1;
+        }
+        let (own, descendants) = family.split_first().ok_or(io::ErrorKind::NotFound)?;
+        let must_end = |process: &&Process| self.is_stopped || process.session == own.session;
+        Ok(descendants.iter().filter(must_end).map(|process| process.id).collect())
+    }
+
+    fn send(&self, signals: &[Signal]) {
+        // Without a list of processes, the guard can only wait for the others.
+        let first = || self.ended.is_none().then_some(self.first).into_iter().collect();
+        for process in self.processes().unwrap_or_else(|_| first()) {
+            for signal in signals {
+                // It has just ended, or belongs to another user and is waited for.
+                let _ = kill_process(process, *signal);
+            }
+        }
+    }
+}
+
+fn pid(text: &str) -> Option<Pid> {
+    Pid::from_raw(text.parse().ok().filter(|id| *id > 0)?)
+}
+
+struct Process {
+    id: Pid,
+    parent: Pid,
+    /// `None` if it is unknown, or began outside of this container.
+    session: Option<Pid>,
+}
+
+fn all_processes() -> io::Result<Vec<Process>> {
+    if !cfg!(target_os = "linux") {
+        let listed = std::process::Command::new("ps").args(["-A", "-o", "pid=", "-o", "ppid="]).output()?;
+        let process = |line: &str| {
+            let (id, parent) = line.trim().split_once(' ')?;
+            Some(Process { id: pid(id)?, parent: pid(parent.trim())?, session: None })
+        };
+        return Ok(String::from_utf8_lossy(&listed.stdout).lines().filter_map(process).collect());
+    }
+    if std::fs::read_link("/proc/self")?.to_str().and_then(pid) != Some(getpid()) {
+        return Err(io::Error::other("/proc has the ids of another namespace"));
+    }
+    let process = |entry: std::fs::DirEntry| {
+        let id = pid(entry.file_name().to_str()?)?;
+        let stat = std::fs::read(entry.path().join("stat")).ok()?;
+        // State, parent, group and session follow the name, which may contain anything.
+        let mut fields = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?.split_whitespace();
+        Some(Process { id, parent: pid(fields.nth(1)?)?, session: pid(fields.nth(1)?) })
+    };
+    Ok(std::fs::read_dir("/proc")?.flatten().filter_map(process).collect())
+}
