@@ -54,7 +54,8 @@ pub fn right_align(table: &mut Table, columns: &[usize]) {
 /// Prints a table with one line for each row, however wide, and without trailing spaces.
 pub fn print_table(out: &mut dyn Write, table: &Table) -> io::Result<()> {
     for line in table.to_string().lines() {
-        writeln!(out, "{}", line.trim_end())?;
+        // Names of members and texts of events come from outside too.
+        writeln!(out, "{}", Encoding::Text.show(line.trim_end().as_bytes()))?;
     }
     Ok(())
 }

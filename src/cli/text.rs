@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde_json::{Map, Value};
 
 use super::exit::Failure;
-pub(super) use crate::core::json::write_json;
+pub(super) use crate::core::json::{is_unprintable, write_json};
 
 /// Format of keys and values in arguments and output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -111,7 +111,7 @@ fn printable(bytes: &[u8], keeps_lines: bool) -> String {
                 c if c.is_ascii_control() => {
                     let _ = write!(text, "\\x{:02x}", c as u32);
                 }
-                c if c.is_control() => text.extend(c.escape_default()),
+                c if is_unprintable(c) => text.extend(c.escape_default()),
                 c => text.push(c),
             }
         }
@@ -152,6 +152,7 @@ mod tests {
     #[test]
     fn tables_get_no_control_characters() {
         assert_eq!(Encoding::Text.show(b"a\nb\x1b[0m\xff\xc3\xa4"), "a\\nb\\x1b[0m\\xff\u{e4}");
+        assert_eq!(name("a\u{202e}b\u{2066}\u{200d}"), "a\\u{202e}b\\u{2066}\u{200d}");
         assert_eq!(Encoding::Hex.show(b"a\xff"), "61ff");
     }
 

@@ -153,7 +153,7 @@ fn quoted(bytes: &[u8]) -> String {
                 '\u{b}' => text.push_str("\\v"),
                 '\u{c}' => text.push_str("\\f"),
                 c if c.is_ascii_control() => text.push_str(&escape("\\x", 2, c as u32)),
-                c if c.is_control() => text.push_str(&escape("\\u", 4, c as u32)),
+                c if crate::cli::text::is_unprintable(c) => text.push_str(&escape("\\u", 4, c as u32)),
                 c => text.push(c),
             }
         }
