@@ -157,12 +157,13 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{alertname="SetstoneQuotaNearlyUsed", instance="0"}', value: 1}]
 
-  - name: a prefix nears its limit, and an audit log loses lines
+  - name: a prefix and the leases near their limits, and an audit log loses lines
     interval: 1m
     input_series:
       - {series: 'setstone_prefix_limit_used_ratio{job="s", instance="0"}', values: 0.5x9 0.95x50}
       - {series: 'setstone_prefix_limit_used_ratio{job="s", instance="1"}', values: 0.5x9 0.95x50}
       - {series: 'setstone_audit_lost_lines_total{job="s", instance="0"}', values: 0x29 7x30}
+      - {series: 'setstone_leases{job="s", instance="0"}', values: 499999x9 500000x50}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 9m, exp_samples: []}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -170,6 +171,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="SetstonePrefixLimitNearlyUsed"}', value: 1}
           - {labels: '{alertname="SetstoneAuditLinesLost"}', value: 1}
+          - {labels: '{alertname="SetstoneManyLeases"}', value: 1}
 
   - name: backups work, fail long ago, or are off
     interval: 1m

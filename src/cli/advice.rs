@@ -3,7 +3,7 @@
 use crate::core::error::Error;
 
 /// Texts of members and of the operating system, and what to do. The first match counts.
-const ADVICE: [(&str, &str); 31] = [
+const ADVICE: [(&str, &str); 32] = [
     // First, because it quotes a prefix.
     ("prefix limit exceeded", "delete keys, which `setstone du` helps to find, or raise the limit"),
     ("unknown service setstone.sharing", "the member runs an older version, or is an etcd"),
@@ -33,6 +33,7 @@ const ADVICE: [(&str, &str); 31] = [
         "database space exceeded",
         "free space with `setstone compact` and `setstone defrag`, then run `setstone alarm disarm`",
     ),
+    ("too many leases", "revoke some; `setstone top --by user` shows who grants them"),
     ("corrupt cluster", "`setstone alarm list` names the members that differ"),
     ("lease not found", "`setstone lease list` shows the leases"),
     ("member not found", "`setstone members` shows the members"),

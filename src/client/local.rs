@@ -190,7 +190,7 @@ impl Local {
             &Command::Lease(LeaseCommand::Grant { id, ttl }),
         );
         let (reply, term) =
-            AuditLine::written(&mut line, self.store.grant(Principal::member(), id, ttl).await)?;
+            AuditLine::written(&mut line, self.store.grant(Principal::member(), id, ttl, None).await)?;
         match reply.outcome {
             Outcome::Granted { id, ttl } => {
                 Ok(Answer { header: self.header(reply.revision, term), value: LeaseGranted { id, ttl } })

@@ -228,7 +228,7 @@ pub const BCRYPT_COST_MIN: u32 = 4;
 /// Maximum number of passwords that are hashed concurrently. It leaves processors to clients that already
 /// have a token.
 pub const PASSWORDS_AT_A_TIME: usize = 2;
-/// Maximum number of passwords that are being hashed or waiting. Above this, callers get "too many requests".
+/// Maximum number of pending passwords of one user at one address. All users have three times as many.
 pub const PASSWORDS_WAITING: usize = 64;
 /// Maximum time for which a password waits for its turn, unless its caller gives up earlier. On a busy machine, the
 /// last of fifty concurrent logins waits for 15 s, as with etcd.
@@ -249,8 +249,8 @@ pub const RANGE_STEP_RECORDS: usize = 512;
 /// Size at which a part ends, in bytes; the last pair may exceed it. etcd aims at [`REQUEST_BYTES`], and
 /// halves a part of twice that size.
 pub const RANGE_PART_BYTES: usize = 2 * REQUEST_BYTES;
-/// Maximum number of calls that wait for a lock or an election on one member. Each takes a task and a stream
-/// of watchers, which is a few kilobytes.
+/// Maximum number of calls that wait for a lock or an election on one connection. A member has three times as
+/// many. Each takes a task and a stream of watchers, which is a few kilobytes.
 pub const QUEUED_CALLS: usize = 16_384;
 /// Time to remove a key from a queue after its owner has disconnected: a few elections.
 pub const QUEUE_LEAVE_TIMEOUT: Duration = Duration::from_mins(1);

@@ -136,10 +136,6 @@ macro_rules! forward {
             disk_use() -> DiskUse;
         }
 
-        fn grant(&self, by: Principal, id: i64, ttl: i64) -> Call<'_, ($reply, u64)> {
-            $to::grant($inner(self), by, id, ttl).map($convert).boxed()
-        }
-
         fn restore<'a>(&'a self, by: Principal, mode: RestoreMode, head: Head, items: Items<'a>) -> Call<'a, ($reply, u64)> {
             $to::restore($inner(self), by, mode, head, items).map($convert).boxed()
         }
@@ -174,6 +170,10 @@ macro_rules! over_the_core {
     ($($store:ty),*) => {$(
         impl Store for $store {
             forward!(Core, std::convert::identity, Reply, as_released);
+
+            fn grant(&self, by: Principal, id: i64, ttl: i64) -> Call<'_, (Reply, u64)> {
+                Core::grant(self, by, id, ttl, None).map(as_released).boxed()
+            }
 
             fn propose(&self, request: Request) -> Call<'_, (Reply, u64)> {
                 self.write(request.into(), None).and_then(Written::whole).map(as_released).boxed()
@@ -232,6 +232,16 @@ pub(super) fn adapt(store: SharedStore) -> store::SharedStore {
 
 impl Core for Foreign {
     forward!(Store, Self::store, live::Reply, as_live);
+
+    fn grant<'a>(
+        &'a self,
+        by: Principal,
+        id: i64,
+        ttl: i64,
+        _: Option<&'a Share>,
+    ) -> Call<'a, (live::Reply, u64)> {
+        self.0.grant(by, id, ttl).map(as_live).boxed()
+    }
 
     fn write<'a>(&'a self, request: live::Request, share: Option<&'a Share>) -> Call<'a, Written> {
         Box::pin(async move {

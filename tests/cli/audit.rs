@@ -125,3 +125,31 @@ fn neither_a_crash_nor_a_full_file_spoils_a_later_line() {
             && full.lines().skip(1).all(|line| serde_json::from_str::<Value>(line).is_ok())
     );
 }
+
+#[test]
+fn log_levels_and_the_key_of_an_abandoned_lock_are_logged() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("audit.log");
+    let member = Member::start(&["--memory", "--log", "info", "--audit-log", path.to_str().unwrap()]);
+    member.must(&format!("log-level error --for 10ms --admin {}", member.admin));
+    line_with(&path, json!({ "method": "SetLogLevel", "level": "error", "result": "ok" }));
+    line_with(&path, json!({ "method": "SetLogLevel", "level": "info", "address": "" }));
+
+    let revision = write(&member, "put job/holder x");
+    let (mut caller, body) =
+        (std::net::TcpStream::connect(member.process.client).unwrap(), r#"{"name":"am9i"}"#);
+    write!(
+        caller,
+        "POST /v3/lock/lock HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    )
+    .unwrap();
+    super::locks::queued(&member, "job", 2);
+    drop(caller);
+    let lock = line_with(&path, json!({ "method": "Lock" }));
+    let keys = json!([{ "op": "delete", "key": lock["keys"][0]["key"] }]);
+    line_with(
+        &path,
+        json!({ "method": "Withdraw", "keys": keys, "address": lock["address"], "revision": revision + 2 }),
+    );
+}

@@ -214,3 +214,38 @@ fn without_authentication_the_name_in_a_certificate_is_the_user() {
     member.must(&format!("put k v {tls}"));
     assert_eq!(member.document(&format!("top --by user {tls}"))["periods"][1]["rows"][0]["name"], "kube");
 }
+
+#[test]
+fn top_counts_events_for_the_prefix_of_their_watcher_and_grants_for_their_client() {
+    let member = Member::start(&["--memory"]);
+    let row = |by: &str, name: &str| {
+        let rows = member.document(&format!("top --by {by}"))["periods"][1]["rows"].take();
+        rows.as_array().unwrap().iter().find(|row| row["name"] == name).unwrap().clone()
+    };
+    block_on(async {
+        // The keys are `busy/k` and `calm/k`.
+        let both = r#"{"create_request":{"key":"YnVzeS9r"}} {"create_request":{"key":"Y2FsbS9r"}}"#;
+        let mut stream = harness::web::post(member.process.client, "/v3/watch", both).await;
+        for _ in 0..2 {
+            assert_eq!(stream.json_line().await["result"]["created"], true);
+        }
+        member.must(&format!("put busy/k {}", "x".repeat(100_000)));
+        stream.json_line().await;
+    });
+    let kilobytes = |prefix| row("prefix", prefix)["bytes_out"].as_u64().unwrap() / 1_000;
+    assert_eq!(["busy/", "calm/"].map(kilobytes), [100, 0]);
+
+    member.must("lease grant 60");
+    block_on(harness::web::ask(member.process.client, "POST /v3/lock/lock", r#"{"name": "YQ=="}"#));
+    assert_eq!(row("client", "127.0.0.1")["grants"], 2);
+}
+
+#[test]
+fn a_key_cannot_reverse_a_line() {
+    let member = Member::start(&["--memory"]);
+    member.must("put a\u{202e}b/k x");
+    for line in ["du", "du --json", "top --by prefix", "get a --prefix", "get a --prefix -w fields"] {
+        let text = member.must(line);
+        assert!(text.contains("202e") && !text.contains('\u{202e}'), "{text}");
+    }
+}

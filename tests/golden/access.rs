@@ -71,3 +71,37 @@ async fn a_page_that_cors_does_not_name_neither_writes_nor_opens_a_websocket() {
     );
     node.shutdown().await;
 }
+
+#[tokio::test]
+async fn questions_about_leases_of_one_user_leave_room_for_another() {
+    use futures::stream::{FuturesUnordered, StreamExt as _};
+    let server = fake::serve().await;
+    let call = async |path: &str, body: serde_json::Value| {
+        post(server.client, &format!("/v3/auth/{path}"), body.to_string()).await.json().await
+    };
+    for name in ["root", "a", "b"] {
+        call("user/add", json!({"name": name, "password": "pw"})).await;
+    }
+    call("user/grant", json!({"user": "root", "role": "root"})).await;
+    call("enable", json!({})).await;
+    let a = call("authenticate", json!({"name": "a", "password": "pw"})).await;
+    let b = call("authenticate", json!({"name": "b", "password": "pw"})).await;
+    let proxy = tonic::transport::Channel::from_shared(format!("http://{}", server.client)).unwrap();
+    let proxy = pb::lease_client::LeaseClient::new(proxy.connect().await.unwrap());
+    let ask = async |login: &serde_json::Value| {
+        let mut request = tonic::Request::new(pb::LeaseTimeToLiveRequest { id: 1, keys: false });
+        request.metadata_mut().insert("token", login["token"].as_str().unwrap().parse().unwrap());
+        proxy.clone().lease_time_to_live(request).await
+    };
+    let permits = server.store.gate.forget_permits(usize::MAX);
+    let mut flood: FuturesUnordered<_> = (0..4_097).map(|_| ask(&a)).collect();
+    let refused = tokio::time::timeout(harness::waiting::DEADLINE, flood.next()).await.unwrap();
+    assert_eq!(refused.unwrap().unwrap_err().message(), "etcdserver: too many requests");
+    let release = async {
+        let started = harness::metrics::started("Lease", "LeaseTimeToLive");
+        let has_arrived = || harness::metrics::value(&server.metrics.encode(), &started) == Some(4_098.0);
+        harness::waiting::eventually("the call of b arrives", has_arrived).await;
+        server.store.gate.add_permits(permits);
+    };
+    tokio::join!(ask(&b), release).0.unwrap();
+}

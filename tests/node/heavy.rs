@@ -469,3 +469,42 @@ async fn the_command_line_sets_the_budget() {
     assert_eq!(process.metric("setstone_memory_budget_bytes") as usize, 32 * MIB);
     assert_eq!(process.terminate().await, 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_that_connects_later_finds_room_for_its_watchers() {
+    let node = member(16 * MIB).await;
+    let store = Remote::new(&node.addresses().client.to_string(), &Options::default()).unwrap();
+    for name in ["root", "flood", "late"] {
+        store.user_add(name, Some("pw")).await.unwrap();
+        store.user_grant_role(name, "root").await.unwrap();
+    }
+    store.auth_enable().await.unwrap();
+    let (proxy, token) = log_in(&node, "flood").await;
+    let mut flood = vec![idle_watchers(proxy.clone(), Some(&token)).await];
+    for _ in 0..3 {
+        flood.push(idle_watchers(channel(&node).await, Some(&token)).await);
+    }
+    let (_, reasons) = idle_watchers(proxy, Some(&log_in(&node, "late").await.1)).await;
+    assert_eq!(reasons[100], "");
+    drop(flood);
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lists_that_are_not_read_stop_no_other_one_on_their_connection() {
+    let node = member(64 * MIB).await;
+    fill(&node, 350).await;
+    let proxy = channel(&node).await;
+    let (mut grpc, mut unread) = (tonic::client::Grpc::new(proxy.clone()), Vec::new());
+    for _ in 0..8 {
+        grpc.ready().await.unwrap();
+        let codec = tonic_prost::ProstCodec::<_, pb::RangeResponse>::default();
+        let (request, path) =
+            (tonic::Request::new(keys_below(350)), "/etcdserverpb.KV/Range".parse().unwrap());
+        unread.push(grpc.server_streaming(request, path, codec).await.unwrap());
+    }
+    let list = KvClient::new(proxy).max_decoding_message_size(usize::MAX).range(keys_below(350)).await;
+    assert_filled(&list.unwrap().into_inner().kvs, 350);
+    drop(unread);
+    node.shutdown().await;
+}

@@ -28,7 +28,7 @@ pub enum ErrorKind {
 impl Error {
     /// Returns what the error means, whether it comes from an embedded member, a remote one, or etcd.
     ///
-    /// etcd's API has no texts for the limits on leases and users, so these have the kind of [`Refusal::NoSpace`].
+    /// The limits on leases and users have the kind of [`Refusal::NoSpace`].
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::OutcomeUnknown(_) | Self::Remote { outcome_unknown: true, .. } => ErrorKind::OutcomeUnknown,
@@ -61,7 +61,7 @@ fn of_status(code: Code, text: &str) -> ErrorKind {
     let reason = text.rsplit_once("etcdserver: ").map_or(text, |(_, reason)| reason);
     let reason = reason.strip_prefix("mvcc: ").unwrap_or(reason);
     if let Some(refusal) = Refusal::ALL.into_iter().find(|refusal| refusal.to_string() == reason) {
-        return ErrorKind::Refused(refusal);
+        return Error::Refused(refusal).kind();
     }
     match code {
         Code::ResourceExhausted if reason.contains("too many requests") => ErrorKind::Unavailable,

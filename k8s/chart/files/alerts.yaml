@@ -118,6 +118,14 @@ groups:
         annotations:
           summary: A prefix in {{ $labels.job }} has used {{ $value | humanizePercentage }} of its limit.
           description: At its limit, writes that grow the prefix fail. `setstone limit list` names it, and `setstone du` shows what fills it.
+      - alert: SetstoneManyLeases
+        expr: max by (namespace, job) (setstone_leases) >= 500000
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster {{ $labels.job }} has {{ $value | humanize }} leases.
+          description: At 1,000,000, no client gets a new lease. `setstone top --by user` shows who grants them.
       - alert: SetstoneAuditLinesLost
         expr: increase(setstone_audit_lost_lines_total[10m]) > 0
         labels:

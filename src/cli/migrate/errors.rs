@@ -6,7 +6,7 @@ use tonic::Code;
 
 use crate::cli::exit::{Exit, Failure};
 use crate::client::Refusal;
-use crate::core::error::Error;
+use crate::core::error::{Error, ErrorKind};
 
 /// Pause after an error that may pass, and between two looks at what another process does.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ pub(super) fn may_pass(error: &Error) -> bool {
         | Code::DeadlineExceeded
         | Code::Internal
         | Code::Aborted => true,
-        Code::ResourceExhausted => !error.is_remote_refusal(Refusal::NoSpace),
+        Code::ResourceExhausted => error.kind() != ErrorKind::Refused(Refusal::NoSpace),
         // The client gets a new token once for each call. A member that has just restarted may reject that one too.
         Code::Unauthenticated => text.ends_with("invalid auth token"),
         Code::InvalidArgument => text.ends_with("revision of auth store is old"),

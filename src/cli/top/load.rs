@@ -30,8 +30,8 @@ pub(super) enum By {
     Prefix,
 }
 
-/// Calls, bytes in, bytes out and microseconds.
-type Load = [u64; 4];
+/// Calls, bytes in, bytes out, microseconds and granted leases.
+type Load = [u64; 5];
 
 /// The load of all members in one period.
 #[derive(Default)]
@@ -45,14 +45,14 @@ fn add(sum: &mut Load, load: Load) {
 }
 
 fn load_of(row: &LoadRow) -> Load {
-    [row.calls, row.bytes_in, row.bytes_out, row.micros]
+    [row.calls, row.bytes_in, row.bytes_out, row.micros, row.grants]
 }
 
 impl Period {
     /// Returns the heaviest rows, and the sum of all others.
     fn heaviest(&self, count: usize) -> (Vec<(&Bytes, Load)>, Load) {
         let mut rows: Vec<_> = self.rows.iter().map(|(name, load)| (name, *load)).collect();
-        rows.sort_by_key(|(_, [calls, bytes_in, bytes_out, _])| {
+        rows.sort_by_key(|(_, [calls, bytes_in, bytes_out, ..])| {
             Reverse(
                 u128::from(*calls) * u128::from(limits::LOAD_BYTES_PER_CALL)
                     + u128::from(*bytes_in)
@@ -117,24 +117,36 @@ pub(super) async fn run(
 }
 
 fn table(period: &Period, title: &str) -> comfy_table::Table {
-    let mut table = output::table(&["CALLS", "IN", "OUT", "TIME", title]);
+    let mut table = output::table(&["CALLS", "IN", "OUT", "TIME", "GRANTS", title]);
     let (rows, others) = period.heaviest(SHOWN_ROWS);
     let name = |name: &Bytes| if name.is_empty() { "(none)".into() } else { Encoding::Text.show(name) };
     let others = (others != Load::default()).then(|| ("(others)".into(), others));
-    for (name, [calls, bytes_in, bytes_out, micros]) in
+    for (name, [calls, bytes_in, bytes_out, micros, grants]) in
         rows.into_iter().map(|(of, load)| (name(of), load)).chain(others)
     {
         let time = format!("{:.1} s", micros as f64 / 1e6);
-        table.add_row([calls.to_string(), output::size(bytes_in), output::size(bytes_out), time, name]);
+        table.add_row([
+            calls.to_string(),
+            output::size(bytes_in),
+            output::size(bytes_out),
+            time,
+            grants.to_string(),
+            name,
+        ]);
     }
-    output::right_align(&mut table, &[0, 1, 2, 3]);
+    output::right_align(&mut table, &[0, 1, 2, 3, 4]);
     table
 }
 
 fn document(seconds: u64, period: &Period) -> Value {
-    let fields = |[calls, bytes_in, bytes_out, micros]: Load| -> Map<String, Value> {
-        let values = [calls.into(), bytes_in.into(), bytes_out.into(), (micros as f64 / 1e6).into()];
-        ["calls", "bytes_in", "bytes_out", "seconds"].map(String::from).into_iter().zip(values).collect()
+    let fields = |[calls, bytes_in, bytes_out, micros, grants]: Load| -> Map<String, Value> {
+        let values =
+            [calls.into(), bytes_in.into(), bytes_out.into(), (micros as f64 / 1e6).into(), grants.into()];
+        ["calls", "bytes_in", "bytes_out", "seconds", "grants"]
+            .map(String::from)
+            .into_iter()
+            .zip(values)
+            .collect()
     };
     let row = |(name, load): (&Bytes, Load)| {
         let mut object = fields(load);

@@ -13,8 +13,8 @@ use super::method_list::{Streaming, Unary};
 use super::permission_rules::{Rule, rule};
 use super::response::Answer;
 use super::{refusals, texts};
-use crate::core::audit::{Action, GIVEN_UP, Operation, Subject};
-use crate::core::budget::User;
+use crate::core::audit::{Action, Audit, GIVEN_UP, Operation, Subject};
+use crate::core::budget::{Asker, Share, User};
 use crate::core::mvcc::command::{Command, Txn, TxnOp};
 use crate::core::proto::etcdserverpb::ResponseHeader;
 use crate::core::transport::Failure;
@@ -39,6 +39,8 @@ struct Notes {
     prefix: Vec<u8>,
     /// Bytes that were received and are not counted yet.
     received: usize,
+    /// Leases that were granted and are not counted yet.
+    grants: u64,
     subject: Subject,
 }
 
@@ -98,6 +100,26 @@ impl Account {
         self.notes.lock().user.clone()
     }
 
+    /// Returns the share of the noted user on this connection, or else that of the connection.
+    pub(super) fn share(&self) -> Share {
+        let share = self.answers.share();
+        self.user().map_or_else(|| share.clone(), |user| share.of(&user))
+    }
+
+    /// Returns the answers that count for [`Account::share`].
+    pub(super) fn answers(&self) -> Answers {
+        self.user().map_or_else(|| self.answers.clone(), |user| self.answers.of_user(&user))
+    }
+
+    /// Returns this client while it claims to be `user`.
+    pub(super) fn claiming(&self, user: &str) -> Asker {
+        Asker::claiming(user, self.answers.visitor().map_or("", |visitor| &visitor.host))
+    }
+
+    pub(super) fn note_grant(&self) {
+        self.notes.lock().grants += 1;
+    }
+
     pub(super) fn note_received(&self, bytes: usize) {
         self.notes.lock().received += bytes;
     }
@@ -135,7 +157,7 @@ impl Account {
         self.describe(|subject| *subject = Subject::of(command));
     }
 
-    fn note_prefix(&self, key: &[u8]) {
+    pub(super) fn note_prefix(&self, key: &[u8]) {
         load::prefix_of(key).clone_into(&mut self.notes.lock().prefix);
     }
 
@@ -144,9 +166,10 @@ impl Account {
         let (now, mut notes) = (Instant::now(), self.notes.lock());
         let micros = asked.filter(|_| self.is_timed).map_or(0, |asked| (now - asked).as_micros() as u64);
         let bytes_in = std::mem::take(&mut notes.received) as u64;
+        let grants = std::mem::take(&mut notes.grants);
         let user = notes.user.as_ref().map_or("", |user| &user.name);
         let client = self.answers.visitor().map_or("", |visitor| &visitor.host);
-        let load = Load { calls, bytes_in, bytes_out: bytes_out as u64, micros };
+        let load = Load { calls, bytes_in, bytes_out: bytes_out as u64, micros, grants };
         api.load.lock().add(now - api.started, [user.as_bytes(), client.as_bytes(), &notes.prefix], load);
     }
 
@@ -158,16 +181,25 @@ impl Account {
         revision: impl FnOnce() -> Option<i64>,
     ) {
         let Some(audit) = &api.audit else { return };
-        let (subject, user) = {
-            let mut notes = self.notes.lock();
-            (std::mem::take(&mut notes.subject), notes.user.clone())
-        };
+        let subject = std::mem::take(&mut self.notes.lock().subject);
         if self.is_always_logged || subject.is_change || result.is_err_and(refusals::is_denial) {
-            let user = user.as_ref().map_or("", |user| &user.name);
-            let address = self.answers.visitor().map_or("", |visitor| &visitor.address);
             let result = result.map(|()| revision()).map_err(|failure| failure.text.as_ref());
-            audit.log(Action { user, address, method: self.method, result }, &subject);
+            self.log_as(audit, self.method, result, &subject);
         }
+    }
+
+    /// Writes a line with the user and the address of this call, which may have ended.
+    pub(super) fn log_as(
+        &self,
+        audit: &Audit,
+        method: &str,
+        result: Result<Option<i64>, &str>,
+        subject: &Subject,
+    ) {
+        let user = self.user();
+        let user = user.as_ref().map_or("", |user| &user.name);
+        let address = self.answers.visitor().map_or("", |visitor| &visitor.address);
+        audit.log(Action { user, address, method, result }, subject);
     }
 
     /// Counts a request of a stream as one call, and ends it in the audit log.

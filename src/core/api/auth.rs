@@ -65,7 +65,7 @@ pub(super) async fn status(api: &Context) -> Result<Bytes, Failure> {
 }
 
 /// Returns a token if the password is right. An unknown user and a wrong password get the same error after
-/// the same time, so that a caller cannot find out which users exist. etcd tells the caller that a user has
+/// the same time, so that one call does not tell which users exist. etcd tells the caller that a user has
 /// no password.
 pub(super) async fn authenticate(
     api: &Context,
@@ -82,7 +82,9 @@ pub(super) async fn authenticate(
             break;
         }
         let (hash, revision) = look_here(api, |auth| auth.password_of(&name))?.map_err(texts::refusal)?;
-        if !authenticator.passwords.verify(password.clone(), hash).await? {
+        // Invented names have one share together.
+        let asker = caller.account.claiming(if hash.is_some() { &name } else { "" });
+        if !authenticator.passwords.verify(asker, password.clone(), hash).await? {
             tracing::debug!(user = name, "a user failed to authenticate");
             return Err(texts::AUTH_FAILED.into());
         }

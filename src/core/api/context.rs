@@ -15,6 +15,7 @@ use super::queue::Queues;
 use super::slow::SlowLog;
 use crate::config::RequestLimits;
 use crate::core::audit::Audit;
+use crate::core::budget::Pool;
 use crate::core::membership::Operate;
 use crate::core::metrics::Metrics;
 use crate::core::proto::etcdserverpb::ResponseHeader;
@@ -35,6 +36,8 @@ pub(super) struct Context {
     pub(super) counters: MethodCounters,
     pub(super) headers: Headers,
     pub(super) queues: Queues,
+    /// Places for renewals and questions about leases, on their way to the leader.
+    pub(super) lease_questions: Pool,
     /// Services that tonic serves: health and reflection.
     pub(super) streams: tonic::service::Routes,
     pub(super) quota_bytes: i64,

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::Stream;
 use prost::Message as _;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::context::Context;
 use super::permission::{self, Caller};
@@ -14,6 +13,7 @@ use super::queue;
 use super::response::wait_for_memory;
 use super::{convert, queue_checks, texts};
 use crate::core::audit::Operation;
+use crate::core::budget::Slot;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::{By, Principal};
 use crate::core::mvcc::command::RangeResult;
@@ -43,7 +43,7 @@ pub(super) async fn campaign(
     let value = Bytes::copy_from_slice(&request.value);
     drop(request);
     let key = place.key().clone();
-    let held = api.queues.acquire(by, place, Some(value)).await?;
+    let held = api.queues.acquire(&caller.account, by, place, Some(value)).await?;
     let leader = pb::LeaderKey { name, key, rev: held.created, lease };
     // As in etcd, the header is that of the moment when the candidate joined.
     Ok(grpc::encode(&pb::CampaignResponse {
@@ -65,7 +65,7 @@ pub(super) async fn proclaim(
     caller.account.note_keys(Operation::Put, &leader.key, &Bytes::new());
     let write = keys::rewrite(&leader.key, leader.rev, request.value, lease);
     let by = queue_checks::may_run(api, caller, &write).await?;
-    let (result, at) = queue::transact(&api.store, by, write).await?;
+    let (result, at) = queue::transact(&api.store, Some(&caller.account.share()), by, write).await?;
     if !result.succeeded {
         return Err(texts::ELECTION_NOT_LEADER.into());
     }
@@ -82,7 +82,7 @@ pub(super) async fn resign(
     caller.account.note_keys(Operation::Delete, &leader.key, &Bytes::new());
     let leave = keys::leave(&leader.key, leader.rev);
     let by = queue_checks::may_run(api, caller, &leave).await?;
-    let (_, at) = queue::transact(&api.store, by, leave).await?;
+    let (_, at) = queue::transact(&api.store, Some(&caller.account.share()), by, leave).await?;
     Ok(grpc::encode(&pb::ResignResponse { header: Some(api.header(at.revision, at.term)) }))
 }
 
@@ -145,14 +145,12 @@ pub(super) fn observe(
     name: &[u8],
 ) -> impl Stream<Item = Result<Bytes, Failure>> + Send + use<> {
     let name = Bytes::copy_from_slice(name);
-    let permit = api.queues.enter();
     let observer = Observer {
         api,
         caller,
         by: None,
         answers,
         name,
-        permit,
         ready: VecDeque::new(),
         watching: Watching::Nothing,
     };
@@ -165,12 +163,10 @@ pub(super) fn observe(
 struct Observer {
     api: Arc<Context>,
     caller: Caller,
-    /// The caller, once its permission was checked.
-    by: Option<Principal>,
+    /// The caller, once its permission was checked, and its place among the waiting calls.
+    by: Option<(Principal, Slot)>,
     answers: Answers,
     name: Bytes,
-    /// `None` if too many calls wait already.
-    permit: Option<OwnedSemaphorePermit>,
     /// Responses that are ready to be sent.
     ready: VecDeque<Bytes>,
     watching: Watching,
@@ -193,9 +189,6 @@ impl Observer {
             if let Some(message) = self.ready.pop_front() {
                 return Ok(message);
             }
-            if self.permit.is_none() {
-                return Err(texts::TOO_MANY_REQUESTS.into());
-            }
             let update = match &mut self.watching {
                 Watching::Nothing => {
                     self.find_leader().await?;
@@ -215,8 +208,10 @@ impl Observer {
 
     /// Checks that the caller may read the queue, the first time and whenever users have changed.
     async fn check(&mut self) -> Result<(), Failure> {
-        let Some(by) = &self.by else {
-            self.by = Some(check_read(&self.api, &self.caller, &self.name).await?);
+        let Some((by, _)) = &self.by else {
+            let by = check_read(&self.api, &self.caller, &self.name).await?;
+            self.answers = self.caller.account.answers();
+            self.by = Some((by, self.api.queues.enter(self.answers.share())?));
             return Ok(());
         };
         check_still_reads(&self.api, by, &self.name)

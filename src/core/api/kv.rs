@@ -45,21 +45,21 @@ pub(super) async fn range(
         wait_for_memory(answers).await?;
     }
     let answer = if range.range_end.is_empty() {
-        read(api, answers, range).await
+        read(api, caller, answers, range).await
     } else {
         // Boxed, because it would enlarge the future of every call.
-        Box::pin(again_if(is_replaced, || read(api, answers, range.clone()))).await
+        Box::pin(again_if(is_replaced, || read(api, caller, answers, range.clone()))).await
     };
     permit.confirm(api)?;
     answer
 }
 
-async fn read(api: &Context, answers: &Answers, range: Range) -> Result<Answer, Failure> {
+async fn read(api: &Context, caller: &Caller, answers: &Answers, range: Range) -> Result<Answer, Failure> {
     let Partial { result, lists } = api.store.range(range).await.map_err(|error| texts::failure(&error))?;
     if lists.is_none() {
         return encode(api.header(result.revision, 0), OperationResult::Range(result), answers);
     }
-    Box::pin(complete(api, answers, OperationResult::Range(result), lists, None)).await
+    Box::pin(complete(api, caller, answers, OperationResult::Range(result), lists, None)).await
 }
 
 /// Returns whether a local read has failed as it does when a snapshot or a restore replaces the content.
@@ -130,9 +130,9 @@ async fn read_txn(
         wait_for_memory(answers).await?;
     }
     let answer = Box::pin(again_if(is_replaced, || async {
-        let read = api.store.read_txn(txn.clone(), Some(answers.share())).await;
+        let read = api.store.read_txn(txn.clone(), Some(&caller.account.share())).await;
         let Partial { result, lists } = read.map_err(|error| texts::failure(&error))?;
-        complete(api, answers, OperationResult::Txn(result), lists, None).await
+        complete(api, caller, answers, OperationResult::Txn(result), lists, None).await
     }))
     .await;
     permit.map_or(Ok(()), |permit| permit.confirm(api))?;
@@ -143,11 +143,10 @@ async fn read_txn(
 pub(super) async fn compact(
     api: &Context,
     caller: &Caller,
-    answers: &Answers,
     request: pb::CompactionRequest,
 ) -> Result<Bytes, Failure> {
     let command = Command::Compact(Compact { revision: request.revision, physical: request.physical });
-    let header = Some(propose(api, caller, answers, command).await?.0);
+    let header = Some(propose(api, caller, command).await?.0);
     Ok(grpc::encode(&pb::CompactionResponse { header }))
 }
 
@@ -164,21 +163,20 @@ async fn write(
     if command.returns_pairs() {
         wait_for_memory(answers).await?;
     }
-    let (header, outcome, lists) = propose(api, caller, answers, command).await?;
+    let (header, outcome, lists) = propose(api, caller, command).await?;
     let result = match outcome {
         Outcome::Put(previous) => OperationResult::Put(previous),
         Outcome::DeleteRange(deleted) => OperationResult::DeleteRange(deleted),
         Outcome::Txn(txn) => OperationResult::Txn(txn),
         _ => return Err(convert::unexpected()),
     };
-    complete(api, answers, result, lists, Some(header)).await
+    complete(api, caller, answers, result, lists, Some(header)).await
 }
 
 /// Proposes a command if `caller` may run it. The permission is checked again when the command is applied.
 pub(super) async fn propose(
     api: &Context,
     caller: &Caller,
-    answers: &Answers,
     command: Command,
 ) -> Result<(pb::ResponseHeader, Outcome, Option<Lists>), Failure> {
     caller.account.note_command(&command);
@@ -188,7 +186,7 @@ pub(super) async fn propose(
             .look(&mut |state| caller.account.describe(|subject| audit.add_lease_keys(subject, state, *id)));
     }
     let audited = api.audit.is_some().then(|| Box::new(command.clone()));
-    let proposed = api.store.write(Request::of(by?, command), Some(answers.share())).await;
+    let proposed = api.store.write(Request::of(by?, command), Some(&caller.account.share())).await;
     let Written { reply, term, lists } = proposed.map_err(|error| texts::failure(&error))?;
     if let Some(command) = audited {
         caller.account.describe(|subject| subject.complete(&command, &reply.outcome));
@@ -199,6 +197,7 @@ pub(super) async fn propose(
 /// Returns the answer with `outcome` and the pairs that it lacks. `written` is the header of a write.
 async fn complete(
     api: &Context,
+    caller: &Caller,
     answers: &Answers,
     mut outcome: OperationResult,
     lists: Option<Lists>,
@@ -211,6 +210,7 @@ async fn complete(
         (None, _) => Err(convert::unexpected()),
     };
     let Some(mut lists) = lists else { return encode(header(&outcome)?, outcome, answers) };
+    let answers = caller.account.answers();
     let _reading = running::enter(Stage::Read);
     // Boxed, because it would enlarge the future of every call.
     let measured = Box::pin(lists.measure(answers.share(), response::pair_size)).await;

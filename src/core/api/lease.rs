@@ -37,9 +37,10 @@ pub(super) async fn grant(
 ) -> Result<Bytes, Failure> {
     caller.account.describe(|subject| *subject = Subject::of_lease(request.id));
     let by = caller.identity(api).await?;
-    let granted = api.store.grant(by, request.id, request.ttl).await;
+    let granted = api.store.grant(by, request.id, request.ttl, Some(&caller.account.share())).await;
     let (reply, term) = granted.map_err(|error| texts::failure(&error))?;
     let Outcome::Granted { id, ttl } = reply.outcome else { return Err(convert::unexpected()) };
+    caller.account.note_grant();
     caller.account.describe(|subject| *subject = Subject::of_lease(id));
     let header = Some(api.header(reply.revision, term));
     Ok(grpc::encode(&pb::LeaseGrantResponse { header, id, ttl, error: String::new() }))
@@ -49,11 +50,10 @@ pub(super) async fn grant(
 pub(super) async fn revoke(
     api: &Context,
     caller: &Caller,
-    answers: &Answers,
     request: pb::LeaseRevokeRequest,
 ) -> Result<Bytes, Failure> {
     let command = Command::Lease(LeaseCommand::Revoke { id: request.id });
-    let header = Some(kv::propose(api, caller, answers, command).await?.0);
+    let header = Some(kv::propose(api, caller, command).await?.0);
     Ok(grpc::encode(&pb::LeaseRevokeResponse { header }))
 }
 
@@ -69,8 +69,7 @@ pub(super) async fn time_to_live(
     let may_see = |state: &State, by: By<'_>| if keys { state.may_see_lease(by, id) } else { Ok(()) };
     let by = permission::check(api, caller, may_see).await.inspect_err(|_| note_lease(caller, id))?;
     let question = LeaseQuestion { id, renew: false };
-    let Lifetime { ttl, granted } =
-        api.store.lifetime(question).await.map_err(|error| texts::failure(&error))?;
+    let Lifetime { ttl, granted } = ask_leader(api, caller, question).await?;
     let header = Some(api.header_now());
     let mut response =
         pb::LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: granted, keys: Vec::new() };
@@ -87,6 +86,14 @@ pub(super) async fn time_to_live(
         Ok(grpc::encode(&response))
     })
     .await
+}
+
+/// Asks the leader about a lease. Among several users, each has a share of the leader's queue.
+async fn ask_leader(api: &Context, caller: &Caller, question: LeaseQuestion) -> Result<Lifetime, Failure> {
+    let share = caller.account.share();
+    let slot = || api.lease_questions.take(share.asker()).ok_or(texts::TOO_MANY_REQUESTS);
+    let _slot = share.is_tenant().then(slot).transpose()?;
+    api.store.lifetime(question).await.map_err(|error| texts::failure(&error))
 }
 
 fn note_lease(caller: &Caller, id: i64) {
@@ -210,8 +217,7 @@ async fn renew(api: &Context, caller: &Caller, id: i64) -> Result<pb::LeaseKeepA
         .inspect_err(|_| note_lease(caller, id))?;
     // Taken before the renewal, as in etcd: a client may rely on the lease having existed at this revision.
     let header = Some(api.header_now());
-    let lifetime = api.store.lifetime(LeaseQuestion { id, renew: true }).await;
-    let lifetime = lifetime.map_err(|error| texts::failure(&error))?;
+    let lifetime = ask_leader(api, caller, LeaseQuestion { id, renew: true }).await?;
     // For a lease that does not exist this is 0, not an error.
     Ok(pb::LeaseKeepAliveResponse { header, id, ttl: lifetime.ttl.max(0) })
 }

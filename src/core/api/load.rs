@@ -19,6 +19,7 @@ pub(super) struct Load {
     pub(super) bytes_in: u64,
     pub(super) bytes_out: u64,
     pub(super) micros: u64,
+    pub(super) grants: u64,
 }
 
 impl Load {
@@ -27,11 +28,12 @@ impl Load {
         self.bytes_in += other.bytes_in;
         self.bytes_out += other.bytes_out;
         self.micros += other.micros;
+        self.grants += other.grants;
     }
 
     fn row(self, name: Vec<u8>) -> LoadRow {
-        let Self { calls, bytes_in, bytes_out, micros } = self;
-        LoadRow { name: name.into(), calls, bytes_in, bytes_out, micros }
+        let Self { calls, bytes_in, bytes_out, micros, grants } = self;
+        LoadRow { name: name.into(), calls, bytes_in, bytes_out, micros, grants }
     }
 }
 
@@ -122,7 +124,7 @@ impl LoadTables {
 mod tests {
     use super::*;
 
-    const CALL: Load = Load { calls: 1, bytes_in: 10, bytes_out: 20, micros: 30 };
+    const CALL: Load = Load { calls: 1, bytes_in: 10, bytes_out: 20, micros: 30, grants: 0 };
 
     fn calls(tables: &LoadTables, seconds: u64) -> [Vec<u64>; 2] {
         limits::LOAD_PERIODS.map(|length| {

@@ -28,7 +28,7 @@ pub(super) async fn lock(
     // Its fields are slices of the whole request message, which would stay in memory during the wait.
     drop(request);
     let key = place.key().clone();
-    let held = api.queues.acquire(by, place, None).await?;
+    let held = api.queues.acquire(&caller.account, by, place, None).await?;
     Ok(grpc::encode(&pb::LockResponse {
         header: Some(api.header(held.first.revision, held.first.term)),
         key,
@@ -46,7 +46,8 @@ pub(super) async fn unlock(
     let command = Command::DeleteRange(delete);
     caller.account.note_command(&command);
     let by = permission::check(api, caller, |state, by| state.may_apply(by, &command)).await;
-    let deleted = api.store.write(Request::of(by.map_err(queue::without_code)?, command), None).await;
+    let request = Request::of(by.map_err(queue::without_code)?, command);
+    let deleted = api.store.write(request, Some(&caller.account.share())).await;
     let Written { reply, term, .. } = deleted.map_err(|error| queue::failed(&error))?;
     let header = api.header(reply.revision, term);
     Ok(grpc::encode(&pb::UnlockResponse { header: Some(header) }))

@@ -12,16 +12,20 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Body;
 use http_body_util::{BodyExt as _, Limited};
 use serde::Deserialize;
-use tokio_util::sync::CancellationToken;
 
+use super::context::Context;
 use super::http::{JSON, error, plain};
 use crate::config::duration;
+use crate::core::audit::{Action, Audit, Subject};
 use crate::core::env::log_filter::LogFilter;
 use crate::core::limits;
 use crate::core::transport::AnswerBody;
+use crate::core::transport::unread::Answers;
 
 /// Path of the log level.
 pub(super) const PATH: &str = "/config/local/log";
+
+const NOT_LOCAL: &str = "only processes on the member's machine, or in its pod, may change the log level, and not through a proxy";
 
 /// Beginnings of the names of headers that proxies add: the standard ones, Envoy's and Linkerd's.
 const PROXY_HEADERS: [&str; 6] = ["forwarded", "via", "x-forwarded-", "x-real-ip", "x-envoy-", "l5d-"];
@@ -52,9 +56,10 @@ struct Change {
 
 /// Answers a request for the log level, or changes it. `is_local` tells whether the client is on this machine.
 pub(super) async fn answer<B>(
+    api: &Context,
+    answers: &Answers,
     request: Request<B>,
     is_local: bool,
-    stopping: &CancellationToken,
 ) -> Response<AnswerBody>
 where
     B: Body<Data = Bytes>,
@@ -63,15 +68,16 @@ where
     let Some(filter) = LogFilter::of_process() else {
         return error(StatusCode::NOT_FOUND, "the log belongs to the program that embeds this member");
     };
+    let address = answers.visitor().map_or("", |visitor| &visitor.address);
     match *request.method() {
         Method::GET => {
             let text = serde_json::json!({ "Level": filter.now() }).to_string() + "\n";
             plain(StatusCode::OK, JSON, text)
         }
-        Method::PUT if !is_local || is_forwarded(request.headers()) => error(
-            StatusCode::FORBIDDEN,
-            "only processes on the member's machine, or in its pod, may change the log level, and not through a proxy",
-        ),
+        Method::PUT if !is_local || is_forwarded(request.headers()) => {
+            log(api.audit.as_ref(), address, Err(NOT_LOCAL), &Subject::default());
+            error(StatusCode::FORBIDDEN, NOT_LOCAL)
+        }
         Method::PUT => {
             let body = Limited::new(request.into_body(), limits::LOG_LEVEL_BYTES).collect();
             let body = match tokio::time::timeout(limits::REQUEST_BODY_TIMEOUT, body).await {
@@ -79,7 +85,7 @@ where
                 Ok(Err(reason)) => return error(StatusCode::BAD_REQUEST, &format!("Invalid body: {reason}")),
                 Err(_) => return error(StatusCode::REQUEST_TIMEOUT, "the request did not arrive in time"),
             };
-            match change(filter, &body, stopping) {
+            match change(api, address, filter, &body) {
                 Ok(()) => {
                     let mut response = plain(StatusCode::NO_CONTENT, JSON, Bytes::new());
                     response.headers_mut().clear();
@@ -96,8 +102,14 @@ where
     }
 }
 
+fn log(audit: Option<&Audit>, address: &str, result: Result<Option<i64>, &str>, subject: &Subject) {
+    if let Some(audit) = audit {
+        audit.log(Action { user: "", address, method: "SetLogLevel", result }, subject);
+    }
+}
+
 /// Changes the level as `body` says. The texts are etcd's.
-fn change(filter: &'static LogFilter, body: &[u8], stopping: &CancellationToken) -> Result<(), String> {
+fn change(api: &Context, address: &str, filter: &'static LogFilter, body: &[u8]) -> Result<(), String> {
     let (level, time) = read(body)?;
     let invalid = |reason| format!("Invalid log level {level}: {reason}");
     let report = || {
@@ -117,11 +129,14 @@ fn change(filter: &'static LogFilter, body: &[u8], stopping: &CancellationToken)
     if !is_reported {
         report();
     }
+    let subject = |level: &str| Subject::default().with_text("level", level);
+    log(api.audit.as_ref(), address, Ok(None), &subject(&level));
     if let Some(time) = time {
-        let stopping = stopping.clone();
+        let (stopping, audit) = (api.stopping.clone(), api.audit.clone());
         tokio::spawn(async move {
             if tokio::time::timeout(time, stopping.cancelled()).await.is_err() && filter.restore(change) {
                 tracing::warn!(level = filter.now(), "the log level is as before");
+                log(audit.as_ref(), "", Ok(None), &subject(&filter.now()));
             }
         });
     }

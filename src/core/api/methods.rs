@@ -223,11 +223,9 @@ async fn call_other(
     body: Arriving<'_>,
 ) -> Result<Bytes, Failure> {
     match method {
-        OtherMethod::Compact => {
-            kv::compact(api, caller, answers, receive_change(api, caller, body).await?).await
-        }
+        OtherMethod::Compact => kv::compact(api, caller, receive_change(api, caller, body).await?).await,
         OtherMethod::LeaseGrant => lease::grant(api, caller, receive(api, body).await?.0).await,
-        OtherMethod::LeaseRevoke => lease::revoke(api, caller, answers, receive(api, body).await?.0).await,
+        OtherMethod::LeaseRevoke => lease::revoke(api, caller, receive(api, body).await?.0).await,
         OtherMethod::LeaseTimeToLive => {
             lease::time_to_live(api, caller, answers, receive(api, body).await?.0).await
         }
@@ -308,12 +306,10 @@ async fn call_sharing(
             let answer = sharing::load(api, receive(api, body).await?.0)?;
             permission::admit(api, permission::Rule::Root, caller).await.map(|()| answer)
         }
-        SharingMethod::SetLimit => {
-            sharing::set_limit(api, caller, answers, receive(api, body).await?.0).await
-        }
+        SharingMethod::SetLimit => sharing::set_limit(api, caller, receive(api, body).await?.0).await,
         SharingMethod::RemoveLimit => {
             let (request, _): (proto::sharing::RemoveLimitRequest, _) = receive(api, body).await?;
-            sharing::remove_limit(api, caller, answers, request.prefix).await
+            sharing::remove_limit(api, caller, request.prefix).await
         }
         SharingMethod::ListLimits => {
             let _: (proto::sharing::ListLimitsRequest, _) = receive(api, body).await?;
@@ -445,11 +441,11 @@ async fn stream(
         return grpc::failure(&failure);
     }
     match method {
-        Streaming::Watch => watch::watch(api, caller, answers, request),
+        Streaming::Watch => watch::watch(api, caller, request),
         Streaming::KeepAlive => lease::keep_alive(api, caller, request).await,
         Streaming::RangeStream => {
             let account = caller.account.clone();
-            let parts = |request| range_stream::parts(api.clone(), caller, answers.clone(), request);
+            let parts = |request| range_stream::parts(api.clone(), caller, request);
             server_streaming::call(api, answers, account, &api.counters.range_stream, request, parts).await
         }
         Streaming::Observe => {

@@ -105,7 +105,7 @@ pub use self::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
 pub(crate) use self::watch_encoding::ENCODE as WATCH_ENCODE;
 use crate::config::MemberConfig;
 use crate::core::audit::Audit;
-use crate::core::budget::Window;
+use crate::core::budget::{Pool, Window};
 use crate::core::env::{Clock, Listener};
 use crate::core::error::Error;
 use crate::core::limits;
@@ -184,7 +184,8 @@ impl Api {
         let dismissal = Dismissal::new(stopping.clone());
         let context = Arc::new(Context {
             counters: MethodCounters::new(&metrics),
-            queues: Queues::new(store.clone(), hub.clone(), dismissal.clone()),
+            queues: Queues::new(store.clone(), hub.clone(), dismissal.clone(), audit.clone()),
+            lease_questions: Pool::giving(limits::LEASE_QUESTIONS_OF_TENANT),
             streams: methods::streams(Arc::clone(&probe)),
             headers: Headers::default(),
             store,
@@ -361,7 +362,7 @@ impl Connection {
             // Boxed, because these requests are rare and would enlarge the future of every gRPC call.
             Box::pin(gateway::answer(&self.api.gateway, api, &self.answers, &self.afterwards, request)).await
         } else if request.uri().path() == log_level::PATH {
-            Box::pin(log_level::answer(request, self.is_local, &api.stopping)).await
+            Box::pin(log_level::answer(api, &self.answers, request, self.is_local)).await
         } else {
             Box::pin(http::answer(api, self.port, &self.answers, &request)).await
         }

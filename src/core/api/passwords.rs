@@ -2,20 +2,20 @@
 //!
 //! bcrypt is slow on purpose. Hashes therefore run on blocking threads, at most
 //! [`limits::PASSWORDS_AT_A_TIME`] at once, so that a flood of passwords leaves the processors to clients
-//! that have tokens. At most [`limits::PASSWORDS_WAITING`] passwords wait or are hashed; further ones are
-//! refused.
+//! that have tokens. Users take turns, and each has a share of the places for waiting passwords.
 
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use tokio::sync::Semaphore;
 use tonic::Code;
 
 use super::texts;
+use crate::core::budget::{Asker, FairQueue, Pool};
 use crate::core::env::{Random, Tasks, run_blocking};
 use crate::core::limits;
+use crate::core::mvcc::auth::ROOT;
 use crate::core::transport::Failure;
 
 /// Bytes of a password that bcrypt uses.
@@ -27,10 +27,10 @@ pub(super) struct Passwords {
     tasks: Arc<dyn Tasks>,
     random: Arc<dyn Random>,
     cost: u32,
-    /// One permit for each password that waits or is hashed.
-    waiting: Arc<Semaphore>,
-    /// One permit for each password that is hashed.
-    running: Arc<Semaphore>,
+    /// One place for each password that waits or is hashed.
+    waiting: Pool,
+    /// One turn for each password that is hashed.
+    running: FairQueue,
     /// Hash that no password matches, for users without one: a caller must not learn from the response time
     /// whether a user exists.
     decoy: Bytes,
@@ -43,13 +43,13 @@ impl Passwords {
             tasks,
             random,
             cost,
-            waiting: Arc::new(Semaphore::new(limits::PASSWORDS_WAITING)),
-            running: Arc::new(Semaphore::new(limits::PASSWORDS_AT_A_TIME)),
+            waiting: Pool::giving(limits::PASSWORDS_WAITING),
+            running: FairQueue::new(limits::PASSWORDS_AT_A_TIME),
             decoy: decoy.into(),
         }
     }
 
-    /// Hashes a new password.
+    /// Hashes a new password. Only administrators set one, so it takes a turn of `root`.
     pub(super) async fn hash(&self, password: String) -> Result<Bytes, Failure> {
         if password.len() > PASSWORD_BYTES {
             // The text is Go's. The code is the one that etcd returns with it.
@@ -60,7 +60,8 @@ impl Passwords {
             half.copy_from_slice(&self.random.next_u64().to_le_bytes());
         }
         let cost = self.cost;
-        let hash = self.run(move || bcrypt::hash_with_salt(password, cost, salt)).await?;
+        let hash =
+            self.run(Asker::claiming(ROOT, ""), move || bcrypt::hash_with_salt(password, cost, salt)).await?;
         match hash {
             Ok(hash) => Ok(hash.to_string().into()),
             Err(error) => {
@@ -70,19 +71,29 @@ impl Passwords {
     }
 
     /// Returns whether `password` matches `hash`. Without a hash the answer is no, after the same time.
-    pub(super) async fn verify(&self, password: String, hash: Option<Bytes>) -> Result<bool, Failure> {
+    pub(super) async fn verify(
+        &self,
+        asker: Asker,
+        password: String,
+        hash: Option<Bytes>,
+    ) -> Result<bool, Failure> {
         let is_decoy = hash.is_none();
         let hash = hash.unwrap_or_else(|| self.decoy.clone());
-        let matches = self.run(move || matches(&password, &hash)).await?;
+        let matches = self.run(asker, move || matches(&password, &hash)).await?;
         Ok(matches && !is_decoy)
     }
 
     /// Runs `job` on a blocking thread when its turn comes.
-    async fn run<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+    async fn run<T: Send + 'static>(
+        &self,
+        asker: Asker,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Failure> {
         let too_many = || Failure::from(texts::TOO_MANY_REQUESTS);
-        let waiting = Arc::clone(&self.waiting).try_acquire_owned().map_err(|_| too_many())?;
-        let turn = tokio::time::timeout(limits::PASSWORD_TURN, Arc::clone(&self.running).acquire_owned());
-        let turn = turn.await.map_err(|_| too_many())?.map_err(|_| too_many())?;
+        let waiting = self.waiting.take(asker).ok_or_else(too_many)?;
+        // The patience outlasts the wait, so that slow hashes never admit more.
+        let turn = self.running.take(asker, 1, 2 * limits::PASSWORD_TURN);
+        let turn = tokio::time::timeout(limits::PASSWORD_TURN, turn).await.map_err(|_| too_many())?;
         let job = move || {
             // The caller may be gone. The turn lasts until the work is done.
             let _turn = (waiting, turn);
@@ -121,6 +132,10 @@ mod tests {
     use crate::core::env::random::SystemRandom;
     use crate::core::env::tasks::Threads;
 
+    fn ann() -> Asker {
+        Asker::claiming("ann", "10.0.0.1")
+    }
+
     fn passwords() -> Passwords {
         Passwords::new(Arc::new(Threads), Arc::new(SystemRandom), limits::BCRYPT_COST_MIN)
     }
@@ -132,13 +147,16 @@ mod tests {
         for password in ["", "pw", "ü\0x", long.as_str()] {
             let hash = passwords.hash(password.into()).await.unwrap();
             assert!(hash.starts_with(b"$2b$04$") && hash.len() == 60);
-            assert!(passwords.verify(password.into(), Some(hash.clone())).await.unwrap(), "{password:?}");
-            assert!(!passwords.verify(format!("{password}y"), Some(hash.clone())).await.unwrap());
+            assert!(
+                passwords.verify(ann(), password.into(), Some(hash.clone())).await.unwrap(),
+                "{password:?}"
+            );
+            assert!(!passwords.verify(ann(), format!("{password}y"), Some(hash.clone())).await.unwrap());
             assert_ne!(passwords.hash(password.into()).await.unwrap(), hash, "salted");
         }
         assert_eq!(passwords.hash("x".repeat(73)).await.unwrap_err().code, Code::Unknown);
-        assert!(!passwords.verify("pw".into(), None).await.unwrap());
-        assert!(!passwords.verify("pw".into(), Some("none".into())).await.unwrap());
+        assert!(!passwords.verify(ann(), "pw".into(), None).await.unwrap());
+        assert!(!passwords.verify(ann(), "pw".into(), Some("none".into())).await.unwrap());
         assert!(passwords.decoy.len() == 60 && is_affordable(std::str::from_utf8(&passwords.decoy).unwrap()));
     }
 
@@ -183,13 +201,32 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_login_waits_for_its_turn_on_a_busy_machine() {
         let passwords = Arc::new(passwords());
-        let all = u32::try_from(limits::PASSWORDS_AT_A_TIME).unwrap();
-        let others = Arc::clone(&passwords.running).acquire_many_owned(all).await.unwrap();
+        let others = passwords.running.take(ann(), limits::PASSWORDS_AT_A_TIME, limits::PASSWORD_TURN).await;
         let release = async {
             tokio::time::advance(std::time::Duration::from_secs(30)).await;
             drop(others);
         };
         let (hash, ()) = tokio::join!(passwords.hash("pw".into()), release);
         assert_eq!(hash.unwrap().len(), 60);
+    }
+
+    #[tokio::test]
+    async fn a_flood_of_logins_neither_refuses_nor_delays_another_user_or_address() {
+        for modest in [Asker::claiming("bob", "10.0.0.1"), Asker::claiming("ann", "10.0.0.2")] {
+            let passwords = passwords();
+            let busy =
+                passwords.running.take(ann(), limits::PASSWORDS_AT_A_TIME, limits::PASSWORD_TURN).await;
+            let mut flood = Vec::new();
+            for _ in 0..500 {
+                let mut login = Box::pin(passwords.run(ann(), || ()));
+                flood.extend(futures::poll!(&mut login).is_pending().then_some(login));
+            }
+            assert_eq!(flood.len(), limits::PASSWORDS_WAITING);
+            let mut login = Box::pin(passwords.run(modest, || ()));
+            assert!(futures::poll!(&mut login).is_pending());
+            drop(busy);
+            // No login of the flood has ended.
+            assert_eq!(login.await, Ok(()));
+        }
     }
 }

@@ -83,7 +83,7 @@ impl Caller {
         self.claim(api).await?.accept()
     }
 
-    /// Notes the user of a call that has failed before its check, if that takes no wait.
+    /// Notes the user of a call before its check, if that takes no wait.
     pub(super) fn identify(&self, api: &Context) {
         if self.account.user().is_none() {
             drop(self.claim(api).now_or_never());
@@ -94,11 +94,13 @@ impl Caller {
         let access = match api.store.authentication() {
             Authentication::Unknown => return Err(users_unknown()),
             Authentication::Disabled => {
+                api.hub.budget().expect_tenants(false);
                 self.account.note_user(None);
                 return Ok(Claim::ANONYMOUS);
             }
             Authentication::Enabled(access) => access,
         };
+        api.hub.budget().expect_tenants(access.has_tenants());
         // Read before the token is checked: if users change in between, the result counts as outdated.
         let revision = access.revision();
         let identity = match (&self.token, &self.common_name) {

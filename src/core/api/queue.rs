@@ -15,14 +15,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Code;
 
+use super::account::Account;
 use super::{convert, texts};
-use crate::core::budget::Share;
+use crate::core::audit::{Audit, Operation, Subject};
+use crate::core::budget::{Pool, Share, Slot};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::auth::Principal;
@@ -46,9 +48,8 @@ pub(super) struct Queues {
     store: SharedStore,
     hub: Hub,
     dismissal: Dismissal,
-    permits: Arc<Semaphore>,
-    /// Limits the watchers of all waiting calls.
-    share: Share,
+    audit: Option<Audit>,
+    waiting: Pool,
     tasks: TaskTracker,
 }
 
@@ -71,13 +72,13 @@ pub(super) struct OwnedKey {
 }
 
 impl Queues {
-    pub(super) fn new(store: SharedStore, hub: Hub, dismissal: Dismissal) -> Self {
+    pub(super) fn new(store: SharedStore, hub: Hub, dismissal: Dismissal, audit: Option<Audit>) -> Self {
         Self {
-            share: hub.budget().share(),
             store,
             hub,
             dismissal,
-            permits: Arc::new(Semaphore::new(limits::QUEUED_CALLS)),
+            audit,
+            waiting: Pool::giving(limits::QUEUED_CALLS),
             tasks: TaskTracker::new(),
         }
     }
@@ -87,25 +88,26 @@ impl Queues {
     /// is deleted.
     pub(super) async fn acquire(
         &self,
+        account: &Arc<Account>,
         by: Principal,
         place: Place,
         value: Option<Bytes>,
     ) -> Result<OwnedKey, Failure> {
-        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
-            return Err(texts::TOO_MANY_REQUESTS.into());
-        };
+        let share = account.share();
+        let slot = self.enter(&share)?;
         let (reply, answer) = oneshot::channel();
         let (accepted, is_accepted) = oneshot::channel();
         let waiter = Waiter {
             store: self.store.clone(),
             hub: self.hub.clone(),
-            share: self.share.clone(),
+            share,
+            audit: self.audit.clone().map(|audit| (audit, account.clone())),
             stopping: self.dismissal.token(),
             place,
         };
         self.tasks.spawn(async move {
             waiter.run(by, value, reply, is_accepted).await;
-            drop(permit);
+            drop(slot);
         });
         let held = answer.await.map_err(|_| Failure::from(texts::STOPPED))??;
         // From here on, the caller owns the key.
@@ -113,9 +115,9 @@ impl Queues {
         Ok(held)
     }
 
-    /// Reserves room for one more waiting call, until the permit is dropped.
-    pub(super) fn enter(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.permits).try_acquire_owned().ok()
+    /// Reserves room for one more waiting call of a client.
+    pub(super) fn enter(&self, share: &Share) -> Result<Slot, Failure> {
+        Ok(self.waiting.take(share.asker()).ok_or(texts::TOO_MANY_REQUESTS)?)
     }
 
     /// Waits until every call has left its queue, or `limit` has passed. Called when the member stops, which
@@ -131,6 +133,8 @@ struct Waiter {
     store: SharedStore,
     hub: Hub,
     share: Share,
+    /// The audit log, if there is one, and the call.
+    audit: Option<(Audit, Arc<Account>)>,
     /// Cancelled when the member stops, or dismisses its clients.
     stopping: CancellationToken,
     place: Place,
@@ -185,7 +189,7 @@ impl Waiter {
     ) -> Result<(Joined, At), Failure> {
         loop {
             let join = self.place.join(value.cloned().unwrap_or_default());
-            let (result, at) = transact(&self.store, by.clone(), join).await?;
+            let (result, at) = transact(&self.store, Some(&self.share), by.clone(), join).await?;
             let joined = self.place.joined(&result).ok_or_else(convert::unexpected)?;
             let Some(found) = &joined.found else { return Ok((joined, at)) };
             // A late campaign must not replace the value that its repetition has proclaimed since.
@@ -193,7 +197,7 @@ impl Waiter {
                 return Err(texts::STOPPED.into());
             }
             let adopt = adopt(&self.place, joined.created, value.filter(|value| *value != found).cloned());
-            let (result, _) = transact(&self.store, by.clone(), adopt).await?;
+            let (result, _) = transact(&self.store, Some(&self.share), by.clone(), adopt).await?;
             // Otherwise the key's creator has just deleted it.
             if result.succeeded {
                 return Ok((joined, at));
@@ -274,9 +278,23 @@ impl Waiter {
     /// Tries to delete the key that this task created. Returns whether it is certainly gone or adopted.
     async fn try_leave(&self, created: i64) -> bool {
         let limit = if self.stopping.is_cancelled() { limits::STOP_STEP } else { limits::REQUEST_TIMEOUT };
-        // With the member's own permission: it undoes its own write, whatever the client may do by now.
-        let left = transact(&self.store, Principal::member(), withdraw(&self.place, created));
-        matches!(tokio::time::timeout(limit, left).await, Ok(Ok(_)))
+        // With the member's own permission and turn: it undoes its own write, whatever the client may do by now.
+        let left = transact(&self.store, None, Principal::member(), withdraw(&self.place, created));
+        let left = tokio::time::timeout(limit, left).await.unwrap_or_else(|_| Err(texts::TIMED_OUT.into()));
+        match &left {
+            Ok((result, at)) if result.succeeded => self.log_withdrawal(Ok(Some(at.revision))),
+            Err(failure) if failure.text == texts::TIMED_OUT.text => self.log_withdrawal(Err(&failure.text)),
+            // Nothing was deleted.
+            Ok(_) | Err(_) => {}
+        }
+        left.is_ok()
+    }
+
+    fn log_withdrawal(&self, result: Result<Option<i64>, &str>) {
+        let Some((audit, account)) = &self.audit else { return };
+        let mut subject = Subject::default();
+        subject.add(Operation::Delete, self.place.key(), &Bytes::new());
+        account.log_as(audit, "Withdraw", result, &subject);
     }
 
     /// Deletes the key, with retries for up to [`limits::QUEUE_LEAVE_TIMEOUT`].
@@ -320,14 +338,15 @@ fn withdraw(place: &Place, created: i64) -> Txn {
     txn
 }
 
-/// Proposes a transaction. The permission of `by` is checked again when it is applied.
+/// Proposes a transaction in the turn of `share`. The permission of `by` is checked again when it is applied.
 pub(super) async fn transact(
     store: &SharedStore,
+    share: Option<&Share>,
     by: Principal,
     txn: Txn,
 ) -> Result<(TxnResult, At), Failure> {
     let request = Request::of(by, Command::Txn(txn));
-    let written = async { store.write(request, None).await?.whole().await };
+    let written = async { store.write(request, share).await?.whole().await };
     let (reply, term) = written.await.map_err(|error| failed(&error))?;
     match reply.outcome {
         Outcome::Txn(result) => Ok((result, At { revision: reply.revision, term })),

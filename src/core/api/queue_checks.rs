@@ -25,9 +25,14 @@ pub(super) async fn lease(api: &Context, caller: &Caller, asked: i64) -> Result<
     }
     // The permission for the key is checked later, because the key's name contains the lease.
     let by = permission::check(api, caller, |state, by| state.auth().is_somebody(by)).await;
-    let granted = api.store.grant(by.map_err(without_code)?, 0, limits::QUEUE_LEASE_SECONDS).await;
+    let share = caller.account.share();
+    let granted =
+        api.store.grant(by.map_err(without_code)?, 0, limits::QUEUE_LEASE_SECONDS, Some(&share)).await;
     match granted.map_err(|error| failed(&error))?.0.outcome {
-        Outcome::Granted { id, .. } => Ok(id),
+        Outcome::Granted { id, .. } => {
+            caller.account.note_grant();
+            Ok(id)
+        }
         _ => Err(convert::unexpected()),
     }
 }

@@ -30,10 +30,9 @@ use crate::core::transport::{Failure, grpc};
 pub(super) fn parts(
     api: Arc<Context>,
     caller: Caller,
-    answers: Answers,
     request: pb::RangeRequest,
 ) -> impl Stream<Item = Result<Bytes, Failure>> + Send {
-    let reading = async move { RestOfRange::begin(api, &caller, answers, request).await };
+    let reading = async move { RestOfRange::begin(api, &caller, request).await };
     futures::stream::try_unfold(State::Begin(Box::pin(reading)), |state| async move {
         let mut reading = match state {
             State::Begin(reading) => Box::new(reading.await?),
@@ -66,12 +65,7 @@ struct RestOfRange {
 }
 
 impl RestOfRange {
-    async fn begin(
-        api: Arc<Context>,
-        caller: &Caller,
-        answers: Answers,
-        request: pb::RangeRequest,
-    ) -> Result<Self, Failure> {
+    async fn begin(api: Arc<Context>, caller: &Caller, request: pb::RangeRequest) -> Result<Self, Failure> {
         let serializable = request.serializable;
         let mut range = convert::range(request)?;
         check(&range)?;
@@ -87,7 +81,7 @@ impl RestOfRange {
         let may_read =
             |state: &mvcc::State, by: By<'_>| state.auth().may_read(by, &range.key, &range.range_end);
         let by = permission::check(&api, caller, may_read).await?;
-        Ok(Self { api, by, answers, range, wanted, sent: 0, revision: 0 })
+        Ok(Self { api, by, answers: caller.account.answers(), range, wanted, sent: 0, revision: 0 })
     }
 
     /// Reads the next part. Returns it, and whether it is the last.

@@ -46,9 +46,10 @@ pub(super) async fn usage(
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     let by = permission::check(api, caller, |state, by| state.auth().is_somebody(by)).await?;
     let (prefix, rows) = (query.prefix.clone(), query.rows);
-    let memory = answers.share().read(Read::List, rows * limits::USAGE_NAME_BYTES).await;
+    let share = caller.account.share();
+    let memory = share.read(Read::List, rows * limits::USAGE_NAME_BYTES).await;
     let _memory = memory.ok_or(texts::TOO_MANY_REQUESTS)?;
-    let report = api.store.usage(query, Some(&by.user), answers.share()).await;
+    let report = api.store.usage(query, Some(&by.user), &share).await;
     let report = report.map_err(|error| texts::failure(&error))?;
     let mut limits = Vec::new();
     api.store.look(&mut |state| {
@@ -98,29 +99,22 @@ pub(super) fn load(api: &Context, request: pb::LoadRequest) -> Result<Bytes, Fai
 pub(super) async fn set_limit(
     api: &Context,
     caller: &Caller,
-    answers: &Answers,
     request: pb::SetLimitRequest,
 ) -> Result<Bytes, Failure> {
     let pb::SetLimitRequest { prefix, max_keys: keys, max_bytes: bytes } = request;
     let new = Limit { prefix: prefix.clone(), most: Amount { keys, bytes } };
     new.check().map_err(invalid)?;
-    change(api, caller, answers, LimitCommand::Set(new), &prefix).await
+    change(api, caller, LimitCommand::Set(new), &prefix).await
 }
 
 /// Removes the limit of a prefix.
-pub(super) async fn remove_limit(
-    api: &Context,
-    caller: &Caller,
-    answers: &Answers,
-    prefix: Bytes,
-) -> Result<Bytes, Failure> {
-    change(api, caller, answers, LimitCommand::Remove(prefix.clone()), &prefix).await
+pub(super) async fn remove_limit(api: &Context, caller: &Caller, prefix: Bytes) -> Result<Bytes, Failure> {
+    change(api, caller, LimitCommand::Remove(prefix.clone()), &prefix).await
 }
 
 async fn change(
     api: &Context,
     caller: &Caller,
-    answers: &Answers,
     command: LimitCommand,
     prefix: &[u8],
 ) -> Result<Bytes, Failure> {
@@ -131,7 +125,7 @@ async fn change(
              once all members run this version"
         )));
     }
-    let header = Some(kv::propose(api, caller, answers, Command::Limit(command)).await?.0);
+    let header = Some(kv::propose(api, caller, Command::Limit(command)).await?.0);
     let mut limits = Vec::new();
     api.store.look(&mut |state| limits.extend(state.limits().of_key(prefix).map(limit)));
     Ok(grpc::encode(&pb::LimitsResponse { header, limits, compacts_near_quota: api.compacts_near_quota }))

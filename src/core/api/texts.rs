@@ -216,8 +216,11 @@ pub fn refusal(refusal: Refusal) -> Failure {
         Refusal::FutureRevision => FUTURE_REVISION,
         Refusal::LeaseExists => LEASE_EXISTS,
         Refusal::LeaseTtlTooLarge => LEASE_TTL_TOO_LARGE,
-        // etcd's answer when there is no room for a lease. It has no limit on users.
-        Refusal::TooManyLeases | Refusal::TooManyUsers | Refusal::NoSpace => NO_SPACE,
+        Refusal::NoSpace => NO_SPACE,
+        // etcd has neither limit.
+        Refusal::TooManyLeases | Refusal::TooManyUsers => {
+            return Failure::new(Code::ResourceExhausted, format!("etcdserver: {refusal}"));
+        }
         Refusal::Corrupt => CORRUPT,
         Refusal::TooManyAlarms => TOO_MANY_REQUESTS,
         Refusal::RestoreUnknown
@@ -318,6 +321,10 @@ mod tests {
         assert_eq!(
             text(Refusal::Compacted),
             Failure::new(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted")
+        );
+        assert_eq!(
+            text(Refusal::TooManyLeases),
+            Failure::new(Code::ResourceExhausted, "etcdserver: too many leases")
         );
         assert_eq!(text(Refusal::KeyNotFound).code, Code::InvalidArgument);
         assert_eq!(text(Refusal::LeaseNotFound).code, Code::NotFound);

@@ -37,7 +37,6 @@ const NO_WATCHER: i64 = -1;
 pub(super) fn watch(
     api: &Arc<Context>,
     caller: Caller,
-    answers: &Answers,
     request: Request<RequestBody>,
 ) -> Response<AnswerBody> {
     let requires_leader = match leader::check(api, request.headers()) {
@@ -46,13 +45,15 @@ pub(super) fn watch(
     };
     // Taken before any permission is checked, so that every later change leads to another check.
     let auth_changes = api.store.access().map(AccessState::changes);
+    caller.identify(api);
+    let answers = caller.account.answers();
     let Some(session) = api.hub.open_for(answers.share()).map(Session::leaving_unread) else {
         return grpc::failure(&texts::NO_LEADER.into());
     };
     let call = WatchCall {
         counted: api.counters.watch.start(),
         api: api.clone(),
-        answers: answers.clone(),
+        answers,
         session,
         caller,
         user: String::new(),
@@ -119,7 +120,12 @@ impl WatchCall {
             }
             if let Some(sending) = &mut self.sending {
                 match sending.next(&self.counted, self.answers.share()).await {
-                    Ok(Some(chunk)) => return Some(self.data(chunk)),
+                    Ok(Some(chunk)) => {
+                        for (watch_id, bytes) in sending.take_sizes() {
+                            self.count(watch_id, bytes);
+                        }
+                        return Some(self.data(chunk));
+                    }
                     Ok(None) => self.sending = None,
                     Err(_) => return Some(self.end(&texts::STOPPED.into())),
                 }
@@ -149,9 +155,14 @@ impl WatchCall {
         }
     }
 
+    /// Adds responses to the load of a watcher's prefix.
+    fn count(&self, watch_id: i64, bytes: usize) {
+        self.caller.account.note_prefix(self.session.key_of(watch_id).unwrap_or_default());
+        self.caller.account.count(&self.api, 0, bytes, None);
+    }
+
     fn data(&self, chunk: Bytes) -> Frame<Bytes> {
         self.api.metrics.client_bytes_sent.inc_by(chunk.len() as u64);
-        self.caller.account.count(&self.api, 0, chunk.len(), None);
         Frame::data(self.answers.count(chunk))
     }
 
@@ -308,7 +319,9 @@ impl WatchCall {
             },
         };
         self.counted.sent();
-        self.response = Some(grpc::encode(&response));
+        let encoded = grpc::encode(&response);
+        self.count(response.watch_id, encoded.len());
+        self.response = Some(encoded);
     }
 }
 

@@ -72,6 +72,8 @@ pub(super) struct Sending {
     chunks: VecDeque<Bytes>,
     /// The chunk that is being filled.
     chunk: BytesMut,
+    /// The size of the responses that were begun, in bytes. One watcher stands for all of the same keys.
+    sizes: Vec<(i64, usize)>,
 }
 
 /// The part of a response that does not depend on its watcher.
@@ -92,12 +94,18 @@ impl Sending {
             events: VecDeque::new(),
             chunks: VecDeque::new(),
             chunk: BytesMut::new(),
+            sizes: Vec::new(),
         }
     }
 
     /// Returns whether the chunks so far end with a whole response.
     pub(super) fn is_between_responses(&self) -> bool {
         self.chunks.is_empty() && self.events.is_empty()
+    }
+
+    /// Returns watchers, each with the bytes of the responses for its keys that were begun since the last call.
+    pub(super) fn take_sizes(&mut self) -> Vec<(i64, usize)> {
+        std::mem::take(&mut self.sizes)
     }
 
     /// Returns the next chunk, or `None` after the last one. Counts the responses in `call`.
@@ -120,7 +128,9 @@ impl Sending {
         loop {
             let (receiver, same_part) = self.delivery.next_receiver()?;
             if self.denied.binary_search(&receiver.watch_id).is_err() {
-                return Some((receiver, same_part && is_next));
+                let same_part = same_part && is_next;
+                self.sizes.extend((!same_part).then_some((receiver.watch_id, 0)));
+                return Some((receiver, same_part));
             }
             is_next = false;
         }
@@ -192,6 +202,10 @@ impl Sending {
         // gRPC's prefix, then the message: header, watch id, fragment flag and events.
         let id_bytes = if watch_id == 0 { 0 } else { 1 + prost::length_delimiter_len(watch_id as usize) };
         let length = 2 + self.header.len() + id_bytes + bytes;
+        match self.sizes.last_mut() {
+            Some((_, size)) => *size += 5 + length,
+            None => self.sizes.push((watch_id, 5 + length)),
+        }
         self.chunk.reserve(5 + length.min(limits::WATCH_CHUNK_BYTES));
         self.chunk.put_u8(0);
         self.chunk.put_u32(length as u32);

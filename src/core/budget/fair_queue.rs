@@ -3,6 +3,7 @@
 //! amounts, and one that asks for little is next.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,13 +12,21 @@ use tokio::sync::oneshot;
 
 /// Grants turns while the cost of those that are held is below a capacity.
 #[derive(Debug)]
-pub(super) struct FairQueue(Arc<Mutex<Queue>>);
+pub(crate) struct FairQueue(Arc<Mutex<Queue>>);
 
 /// Who asks for a turn. A connection without a user is its own user.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asker {
+pub(crate) struct Asker {
     pub(super) user: u64,
     pub(super) connection: u64,
+}
+
+impl Asker {
+    /// Returns the asker for a client that has not logged in yet: the user that it claims to be, and its address.
+    pub(crate) fn claiming(user: &str, address: &str) -> Self {
+        let number = |name| BuildHasherDefault::<DefaultHasher>::new().hash_one(name);
+        Self { user: number(user), connection: number(address) }
+    }
 }
 
 /// Position in the queue: the start, then the order of arrival.
@@ -72,13 +81,13 @@ enum State {
 }
 
 impl FairQueue {
-    pub(super) fn new(capacity: usize) -> Self {
+    pub(crate) fn new(capacity: usize) -> Self {
         Self(Arc::new(Mutex::new(Queue { capacity, ..Queue::default() })))
     }
 
     /// Waits for a turn. Dropping the future leaves the queue. If no turn is granted for `patience`, those that are held
     /// stop counting: their tasks may wait for a disk, or for a client.
-    pub(super) async fn take(&self, asker: Asker, cost: usize, patience: Duration) -> Turn {
+    pub(crate) async fn take(&self, asker: Asker, cost: usize, patience: Duration) -> Turn {
         let state = self.0.lock().enter(asker, cost);
         let mut turn = Turn { queue: self.0.clone(), cost, state };
         while let State::Waiting(_, _, granted) = &mut turn.state {

@@ -2,6 +2,7 @@
 //! half, and however many take all they can, memory remains for a client that holds little. Among several users, the
 //! connections of one count as one client.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
 
@@ -22,6 +23,16 @@ pub(crate) enum Use {
 }
 
 impl Use {
+    /// Returns the most that one connection holds, however much is free, in bytes.
+    fn window_bytes(self) -> usize {
+        match self {
+            Self::Lasting | Self::Passing(Window::Calls) => usize::MAX,
+            Self::Passing(Window::Writes) => limits::WAITING_WRITE_BYTES,
+            Self::Passing(Window::Reads) => limits::READ_BYTES_PER_CONNECTION,
+            Self::Passing(Window::Answers) => limits::UNREAD_ANSWER_BYTES,
+        }
+    }
+
     /// Returns the position of its account: that of lasting memory, then one for each window.
     fn account(self) -> usize {
         if let Self::Passing(window) = self { window as usize + 1 } else { 0 }
@@ -50,20 +61,16 @@ pub(crate) enum Read {
     HistoryStep,
 }
 
-/// Returns whether a client that holds `held` bytes in an account may take `bytes` more.
-fn admits(usage: Use, held: usize, bytes: usize, [capacity, used, lasting]: [usize; 3]) -> bool {
+/// Returns whether a client that holds `held` bytes in an account stays within its share with `bytes` more.
+fn is_fair(usage: Use, held: usize, bytes: usize, [capacity, used, lasting]: [usize; 3]) -> bool {
     // Watchers exceed their cap after the budget has shrunk. They may stay for ever, so that must not stop calls.
     let excess = lasting.saturating_sub(capacity / 2);
     let free = capacity.saturating_sub(used.saturating_sub(excess));
     let ordinary = free.max(limits::SHARE_MIN_BYTES);
     let most = match usage {
         Use::Lasting => ordinary.min((capacity / 2).saturating_sub(lasting).max(limits::LASTING_MIN_BYTES)),
-        Use::Passing(Window::Calls) => ordinary,
-        Use::Passing(Window::Writes) => ordinary.min(limits::WAITING_WRITE_BYTES),
-        Use::Passing(Window::Reads) => {
-            free.saturating_sub(capacity / 4).min(limits::READ_BYTES_PER_CONNECTION)
-        }
-        Use::Passing(Window::Answers) => ordinary.min(limits::UNREAD_ANSWER_BYTES),
+        Use::Passing(Window::Calls | Window::Writes | Window::Answers) => ordinary,
+        Use::Passing(Window::Reads) => free.saturating_sub(capacity / 4),
     };
     // A message that is larger than the budget passes while half of the budget is free.
     let bytes = if usage == Use::Passing(Window::Calls) { bytes.min(capacity / 2) } else { bytes };
@@ -106,6 +113,10 @@ pub(super) struct Accounts {
     pub(super) user: Mutex<Option<Arc<User>>>,
     /// For each kind of [`Read`]: alive while the client has any.
     reads: [Mutex<Weak<()>>; 2],
+    /// Since when reads have found no room.
+    full_since: Mutex<Option<Instant>>,
+    /// The accounts of each user of this connection, by its number.
+    of_users: Mutex<BTreeMap<u64, Arc<Self>>>,
 }
 
 #[derive(Debug, Default)]
@@ -126,7 +137,25 @@ impl Drop for CountedWait<'_> {
 
 impl Accounts {
     pub(super) fn new(memory: Arc<Memory>) -> Self {
-        Self { memory, each: Default::default(), user: Mutex::default(), reads: Default::default() }
+        Self {
+            memory,
+            each: Default::default(),
+            user: Mutex::default(),
+            reads: Default::default(),
+            full_since: Mutex::default(),
+            of_users: Mutex::default(),
+        }
+    }
+
+    /// Returns the accounts of one user of this connection.
+    pub(super) fn of_user(&self, user: &Arc<User>) -> Arc<Self> {
+        let mut all = self.of_users.lock();
+        if let Some(known) = all.get(&user.id) {
+            return known.clone();
+        }
+        all.retain(|_, accounts| Arc::strong_count(accounts) > 1);
+        let new = Self { user: Mutex::new(Some(user.clone())), ..Self::new(self.memory.clone()) };
+        all.entry(user.id).or_insert(Arc::new(new)).clone()
     }
 
     #[allow(clippy::indexing_slicing)] // There is an account for each window.
@@ -139,6 +168,10 @@ impl Accounts {
     }
 
     pub(super) fn admits(&self, usage: Use, bytes: usize) -> bool {
+        self.held(usage).saturating_add(bytes) <= usage.window_bytes() && self.is_fair(usage, bytes)
+    }
+
+    fn is_fair(&self, usage: Use, bytes: usize) -> bool {
         let Memory { capacity, used, lasting, .. } = &*self.memory;
         let [capacity, used, lasting] = [capacity, used, lasting].map(|bytes| bytes.load(SeqCst));
         let of_user = |user: &Arc<User>| Some(user.held.get(usage.account())?.load(SeqCst));
@@ -146,19 +179,41 @@ impl Accounts {
         // What the user's other connections hold is taken from this one's part.
         let held = self.held(usage);
         let others = of_user.unwrap_or(0).saturating_sub(held);
-        let (used, lasting) =
-            if usage == Use::Lasting { (used + others, lasting + others) } else { (used + others, lasting) };
-        admits(usage, held, bytes, [capacity, used, lasting])
+        let has_tenants = || self.user.lock().as_ref().is_some_and(|user| user.expects_tenants());
+        let (held, used, lasting) = match usage {
+            // A tenant has one minimum: watchers stay, and those of many connections would add up to the whole cap.
+            Use::Lasting if has_tenants() => (held + others, used, lasting),
+            Use::Lasting => (held, used + others, lasting + others),
+            Use::Passing(_) => (held, used + others, lasting),
+        };
+        is_fair(usage, held, bytes, [capacity, used, lasting])
+    }
+
+    /// Returns whether another read may begin. A window that stays full grows, up to the share: it holds lists that are
+    /// not read, and behind a proxy those belong to other clients.
+    fn admits_read(&self) -> bool {
+        let (reads, mut full_since) = (Use::Passing(Window::Reads), self.full_since.lock());
+        if self.admits(reads, 1) {
+            *full_since = None;
+            return true;
+        }
+        let seconds = full_since.get_or_insert_with(Instant::now).elapsed().as_secs() as usize;
+        let excess = self.held(reads).saturating_sub(reads.window_bytes());
+        excess / limits::READ_WINDOW_GROWTH_BYTES < seconds && self.is_fair(reads, 1)
     }
 
     /// Takes memory for a read, if there is enough. Otherwise a client that has no such read, and reads its answers, may
     /// overdraw.
-    pub(super) fn try_read(self: &Arc<Self>, read: Read, bytes: usize) -> Option<Charge> {
+    pub(super) fn try_read(
+        self: &Arc<Self>,
+        read: Read,
+        bytes: usize,
+        reads_answers: bool,
+    ) -> Option<Charge> {
         let mut own = self.reads.get(read as usize)?.lock();
         let running = own.upgrade();
-        let may_overdraw = running.is_none() && self.admits(Use::Passing(Window::Answers), 1);
-        let (running, is_overdraft) =
-            (running.unwrap_or_default(), !self.admits(Use::Passing(Window::Reads), 1));
+        let may_overdraw = running.is_none() && reads_answers;
+        let (running, is_overdraft) = (running.unwrap_or_default(), !self.admits_read());
         if is_overdraft && !(may_overdraw && self.memory.overdraw(&running, bytes)) {
             return None;
         }
@@ -243,6 +298,11 @@ impl Charge {
             self.resize(bytes);
         }
         fits
+    }
+
+    /// Returns whether the client's share has room for as much again.
+    pub(crate) fn leaves_as_much(&self) -> bool {
+        self.accounts.is_fair(self.usage, self.bytes)
     }
 
     /// Moves all of the memory to the result.

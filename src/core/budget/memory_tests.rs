@@ -119,3 +119,37 @@ async fn a_wait_ends_with_a_release_with_a_larger_budget_or_at_its_deadline() {
     assert!(waiting.await);
     assert_eq!(client.accounts.memory.waiting.load(SeqCst), 0);
 }
+
+#[test]
+fn the_watchers_of_a_tenant_leave_room_for_one_that_comes_later() {
+    let flood = |has_tenants| {
+        let budget = Budget::new(64 * MIB);
+        budget.expect_tenants(has_tenants);
+        let fill = |share: Share| all_it_can(&share.of(&share.assign("flood")), Lasting);
+        let _held: Vec<_> = (0..300).map(|_| fill(budget.share())).collect();
+        budget.used_bytes()
+    };
+    assert_eq!(flood(true), 16 * MIB);
+    assert!(flood(false) >= 32 * MIB, "the only user keeps its capacity");
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_user_behind_a_proxy_has_its_own_watchers_and_lists() {
+    let proxy = Budget::new(64 * MIB).share();
+    let [modest, heavy] = ["modest", "heavy"].map(|name| proxy.of(&proxy.assign(name)));
+    let _watchers = all_it_can(&heavy, Lasting);
+    let _lists: Vec<_> = std::iter::from_fn(|| heavy.try_read(Read::List, MIB)).collect();
+    assert!(!proxy.of(&proxy.assign("heavy")).has_memory(Reads));
+    assert!(modest.try_read(Read::List, MIB).is_some());
+    assert_eq!(all_it_can(&modest, Lasting).bytes(), 8 * MIB);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_window_of_unread_lists_grows_slowly_and_only_up_to_the_share() {
+    let (proxy, began, mut lists) = (Budget::new(256 * MIB).share(), Instant::now(), Vec::new());
+    while let Some(list) = proxy.read(Read::List, MIB).await {
+        lists.push(list);
+        assert!(lists.len() as u64 <= 64 + 2 * began.elapsed().as_secs());
+    }
+    assert_eq!(lists.len(), 96);
+}

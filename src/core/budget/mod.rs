@@ -3,20 +3,22 @@
 //!
 //! * `memory`: who may take how much memory (pure), and the count of it
 //! * `fair_queue`: turns in the order of what each client has had
+//! * `pool`: places for calls that wait
 //! * `users`: the users to which connections belong
 
 mod fair_queue;
 mod memory;
+mod pool;
 mod users;
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(crate) use self::fair_queue::Turn;
-use self::fair_queue::{Asker, FairQueue};
+pub(crate) use self::fair_queue::{Asker, FairQueue, Turn};
 use self::memory::{Accounts, Memory};
 pub(crate) use self::memory::{Charge, Read, Use, Window};
+pub(crate) use self::pool::{Pool, Slot};
 pub(crate) use self::users::User;
 use self::users::Users;
 use crate::core::limits;
@@ -77,10 +79,20 @@ impl Budget {
         (limit / limits::MEMORY_LIMIT_PER_BUDGET).max(limits::MEMORY_BUDGET_MIN_BYTES)
     }
 
+    /// Sets whether users that are not connected need room too.
+    pub(crate) fn expect_tenants(&self, has_tenants: bool) {
+        self.0.users.expect_tenants(has_tenants);
+    }
+
     /// Returns the share of a new client.
     pub(crate) fn share(&self) -> Share {
         let client = self.0.clients.fetch_add(1, Ordering::Relaxed);
-        Share { client, accounts: Arc::new(Accounts::new(self.0.memory.clone())), budget: self.clone() }
+        Share {
+            client,
+            accounts: Arc::new(Accounts::new(self.0.memory.clone())),
+            of_user: None,
+            budget: self.clone(),
+        }
     }
 
     /// Returns the size of the memory budget, in bytes.
@@ -99,6 +111,8 @@ impl Budget {
 pub struct Share {
     client: u64,
     accounts: Arc<Accounts>,
+    /// The watchers and reads of one user on this connection.
+    of_user: Option<Arc<Accounts>>,
     budget: Budget,
 }
 
@@ -117,42 +131,66 @@ impl Share {
         }
     }
 
-    fn asker(&self) -> Asker {
-        let user = self.accounts.user.lock().as_ref().map_or(self.client, |user| user.id);
+    /// Returns the share of one user on this connection, which a proxy may use for several. Calls, writes and answers
+    /// still count for the whole connection, because they wait for room before their user is known.
+    pub(crate) fn of(&self, user: &Arc<User>) -> Self {
+        Self { of_user: Some(self.accounts.of_user(user)), ..self.clone() }
+    }
+
+    fn own(&self) -> &Arc<Accounts> {
+        self.of_user.as_ref().unwrap_or(&self.accounts)
+    }
+
+    fn accounts_for(&self, usage: Use) -> &Arc<Accounts> {
+        match usage {
+            Use::Lasting | Use::Passing(Window::Reads) => self.own(),
+            Use::Passing(Window::Calls | Window::Writes | Window::Answers) => &self.accounts,
+        }
+    }
+
+    /// Returns whether this client has a user, which is one of several.
+    pub(crate) fn is_tenant(&self) -> bool {
+        self.own().user.lock().as_ref().is_some_and(|user| !user.is_alone())
+    }
+
+    /// Returns this client as queues and pools know it.
+    pub(crate) fn asker(&self) -> Asker {
+        let user = self.own().user.lock().as_ref().map_or(self.client, |user| user.id);
         Asker { user, connection: self.client }
     }
 
     /// Returns the memory that this client holds in a window, in bytes.
     pub(crate) fn held(&self, window: Window) -> usize {
-        self.accounts.held(Use::Passing(window))
+        self.accounts_for(Use::Passing(window)).held(Use::Passing(window))
     }
 
     /// Returns whether this client may take more memory in a window.
     pub(crate) fn has_memory(&self, window: Window) -> bool {
-        self.accounts.admits(Use::Passing(window), 1)
+        self.accounts_for(Use::Passing(window)).admits(Use::Passing(window), 1)
     }
 
     /// Counts memory that exists already, until the result is dropped.
     pub(crate) fn charge(&self, usage: Use, bytes: usize) -> Charge {
-        Charge::new(self.accounts.clone(), usage, bytes)
+        Charge::new(self.accounts_for(usage).clone(), usage, bytes)
     }
 
     /// Waits until this client may take more memory in a window. Returns false after [`limits::UNREAD_TIMEOUT`].
     pub(crate) async fn wait_for_memory(&self, window: Window) -> bool {
         let memory = || self.has_memory(window).then_some(());
         // Boxed, because a wait is rare and would enlarge the future of every call.
-        self.has_memory(window) || Box::pin(self.accounts.wait(window, memory)).await.is_some()
+        self.has_memory(window)
+            || Box::pin(self.accounts_for(Use::Passing(window)).wait(window, memory)).await.is_some()
     }
 
     /// Takes the memory of a read, if this client may have it now.
     pub(crate) fn try_read(&self, read: Read, bytes: usize) -> Option<Charge> {
-        self.accounts.try_read(read, bytes)
+        self.own().try_read(read, bytes, self.has_memory(Window::Answers))
     }
 
     /// Waits for the memory of a read. Returns `None` after [`limits::UNREAD_TIMEOUT`].
     pub(crate) async fn read(&self, read: Read, bytes: usize) -> Option<Charge> {
         match self.try_read(read, bytes) {
-            None => Box::pin(self.accounts.wait(Window::Reads, || self.try_read(read, bytes))).await,
+            None => Box::pin(self.own().wait(Window::Reads, || self.try_read(read, bytes))).await,
             held => held,
         }
     }

@@ -12,7 +12,7 @@ pub(crate) const MEMORY_BUDGET_MIN_BYTES: usize = 16 << 20;
 /// Memory that a connection may take in each window even if the budget is exhausted, in bytes. It is enough for some
 /// ordinary calls.
 pub(crate) const SHARE_MIN_BYTES: usize = 256 << 10;
-/// Memory that a connection may take for watchers even if those of all clients are at their cap, in bytes: about 140
+/// Memory that a client may take for watchers even if those of all clients are at their cap, in bytes: about 140
 /// watchers. kube-apiserver has a connection for each kind of object, with one watcher for its cache.
 pub(crate) const LASTING_MIN_BYTES: usize = 64 << 10;
 /// Time for which a read without room waits for the previous one to end, for each KiB of its own size. So reads that
@@ -29,6 +29,9 @@ pub(crate) const WAITING_WRITE_BYTES: usize = 16 << 20;
 /// Memory of the lists and events of one connection, in bytes, above which further lists wait, and watchers read the
 /// history.
 pub(crate) const READ_BYTES_PER_CONNECTION: usize = 64 << 20;
+/// Growth of that window for each second in which it stays full, in bytes. A list that is not read then holds up the
+/// others of its connection once, for a quarter of a second, or two seconds with values of 1 MiB.
+pub(crate) const READ_WINDOW_GROWTH_BYTES: usize = 2 << 20;
 /// Memory that a list counts for while it is sent, in bytes: a piece that is read, one that waits, and what HTTP/2
 /// buffers.
 pub(crate) const LIST_BYTES: usize = 512 << 10;
@@ -93,6 +96,15 @@ pub(crate) const WRITE_WINDOW_BYTES: usize = 2 << 20;
 pub(crate) const WRITE_COST_MIN_BYTES: usize = 2 << 10;
 /// Cost of each key that a write deletes or compares, in bytes. Applying it takes as long as writing this much.
 pub(crate) const WRITE_COST_OF_KEY_BYTES: usize = 256;
+
+/// Maximum number of reads that wait for a read index. Each counts as an open call, so a client reaches its share of
+/// a budget of up to 8 GiB first.
+pub(crate) const WAITING_READS: usize = 1 << 20;
+/// Maximum number of unanswered renewals and questions about leases on one connection of a user among several: those
+/// of 16 busy streams. All users of a member have three times as many.
+pub(crate) const LEASE_QUESTIONS_OF_TENANT: usize = 4_096;
+/// Maximum number of these that wait at the leader. Those of seven members fit.
+pub(crate) const LEASE_QUESTIONS: usize = 7 * 3 * LEASE_QUESTIONS_OF_TENANT;
 
 /// Number of the last syncs by which a disk is judged.
 pub(crate) const SYNCS_JUDGED: usize = 5;

@@ -42,3 +42,8 @@ pub(crate) const AUDIT_LEASE_KEYS: usize = 1_000;
 pub(crate) const AUDIT_FAILED_KEY_BYTES: usize = 8 << 10;
 /// Length to which names and results are cut in a line, in bytes. A client without a user may invent them.
 pub(crate) const AUDIT_TEXT_BYTES: usize = 1_024;
+
+/// Number of leases from which on the leader warns. The alert `SetstoneManyLeases` has the same.
+pub(crate) const MANY_LEASES: usize = super::LEASES / 2;
+/// Minimum time between two such warnings.
+pub(crate) const MANY_LEASES_INTERVAL: Duration = Duration::from_mins(10);

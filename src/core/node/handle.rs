@@ -143,3 +143,7 @@ impl Drop for Node {
         }
     }
 }
+
+#[cfg(test)]
+#[path = "sharing_tests.rs"]
+mod sharing_tests;

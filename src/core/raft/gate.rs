@@ -147,9 +147,15 @@ impl Store for Gate {
         self.consensus()?.sick_disk()
     }
 
-    fn grant(&self, by: Principal, id: i64, ttl: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
+    fn grant<'a>(
+        &'a self,
+        by: Principal,
+        id: i64,
+        ttl: i64,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
         match self.serving() {
-            Ok(consensus) => consensus.grant(by, id, ttl),
+            Ok(consensus) => consensus.grant(by, id, ttl, share),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
     }

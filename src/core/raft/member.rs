@@ -139,8 +139,8 @@ fn start_queues(
 ) -> (Queues, mpsc::Receiver<PendingQuestion>) {
     let raft = &liveness.raft;
     let (proposals, proposals_queue) = proposer::queue();
-    let (reads, reads_queue) = mpsc::channel(limits::PROPOSER_QUEUE_REQUESTS);
-    let (questions, questions_queue) = mpsc::channel(limits::PROPOSER_QUEUE_REQUESTS);
+    let (reads, reads_queue) = mpsc::channel(limits::WAITING_READS);
+    let (questions, questions_queue) = mpsc::channel(limits::LEASE_QUESTIONS);
 
     let (full, machine, of) = (room.clone(), parts.machine.clone(), raft.clone());
     let space = (room.clone(), move || full.is_full(&machine, &of));
@@ -342,11 +342,16 @@ impl Store for Consensus {
         self.inner.sickness.borrow().map(|sickness| format!("the disk of {} {sickness}", self.id()))
     }
 
-    fn grant(&self, by: Principal, id: i64, ttl: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
-        match self.grant_command(id, ttl) {
-            Ok(command) => Box::pin(self.propose(Request::of(by, command))),
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-        }
+    fn grant<'a>(
+        &'a self,
+        by: Principal,
+        id: i64,
+        ttl: i64,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
+        Box::pin(async move {
+            self.write(Request::of(by, self.grant_command(id, ttl)?), share).await?.whole().await
+        })
     }
 
     fn lifetime(&self, question: LeaseQuestion) -> BoxFuture<'_, Result<Lifetime, Error>> {

@@ -123,11 +123,18 @@ pub(crate) trait Store: Send + Sync + 'static {
     /// Describes this member's disk, if it is sick while those of a majority are sound.
     fn sick_disk(&self) -> Option<String>;
     /// Grants a lease for the caller `by`, with a time to live in seconds. Replaces an id of 0 by a random
-    /// one, and a time that is shorter than an election by the shortest one that a leader can keep.
+    /// one, and a time that is shorter than an election by the shortest one that a leader can keep. It waits for
+    /// its turn as a write does.
     ///
     /// # Errors
     /// As [`Store::write`].
-    fn grant(&self, by: Principal, id: i64, ttl: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>>;
+    fn grant<'a>(
+        &'a self,
+        by: Principal,
+        id: i64,
+        ttl: i64,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<(Reply, u64), Error>>;
     /// Asks the leader for the time left of a lease. The leader first confirms with a quorum that it still
     /// leads. Unless the question renews the lease, the call also waits until this member has applied what
     /// the leader had applied.

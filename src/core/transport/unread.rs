@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::core::budget::{Charge, Share, Use, Window};
+use crate::core::budget::{Charge, Share, Use, User, Window};
 use crate::core::limits;
 
 /// Unread bytes on one connection. Cheap to clone.
@@ -71,6 +71,11 @@ impl Answers {
     /// Returns the count of the same connection in another window.
     pub(crate) fn in_window(&self, window: Window) -> Self {
         Self { window, ..self.clone() }
+    }
+
+    /// Returns the count of one user on the same connection.
+    pub(crate) fn of_user(&self, user: &Arc<User>) -> Self {
+        Self { share: self.share.of(user), window: self.window, visitor: self.visitor.clone() }
     }
 
     /// Returns the connection's share of the budget.

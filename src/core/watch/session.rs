@@ -282,6 +282,11 @@ impl Session {
         self.table.iter().map(|watcher| (watcher.id, &watcher.keys))
     }
 
+    /// Returns the first key of a watcher, if it exists.
+    pub(crate) fn key_of(&self, watch_id: i64) -> Option<&[u8]> {
+        Some(self.table.get(watch_id)?.keys.as_range().0)
+    }
+
     /// Ends watchers that are no longer permitted, and reports the reasons.
     pub fn end_denied(&mut self, ending: Vec<(i64, &'static str)>) {
         for (watch_id, why) in ending {

@@ -109,6 +109,10 @@ impl Table {
         self.ids.is_empty()
     }
 
+    pub(super) fn get(&self, id: i64) -> Option<&Watcher> {
+        self.slots.get(*self.ids.get(&id)? as usize)?.as_ref()
+    }
+
     pub(super) fn has(&self, id: i64) -> bool {
         self.ids.contains_key(&id)
     }

@@ -59,6 +59,11 @@ fn checkpoint_step(led: Duration, interval: Duration) -> Duration {
     led.max(Duration::from_secs(1)).min(interval)
 }
 
+/// Returns whether to warn about this number of leases, given the time since the last warning.
+fn warns_of(leases: usize, since: Option<Duration>) -> bool {
+    leases >= limits::MANY_LEASES && since.is_none_or(|since| since >= limits::MANY_LEASES_INTERVAL)
+}
+
 #[derive(Clone)]
 struct Keeper {
     consensus: Consensus,
@@ -139,7 +144,7 @@ impl Keeper {
 
     /// Ends expired leases, as long as the timers are those of `term`.
     async fn keep(&self, term: u64) {
-        let began = Instant::now();
+        let (began, mut warned) = (Instant::now(), None);
         let mut next_checkpoint =
             self.checkpoint.map(|interval| began + checkpoint_step(Duration::ZERO, interval));
         loop {
@@ -148,6 +153,7 @@ impl Keeper {
                 continue;
             }
             self.check_able(term).await;
+            self.warn_of_many(&mut warned);
             let look = |book: &mut LeaseBook, leases: &Leases, now: Instant| {
                 book.learn(leases, now);
                 (book.due(leases, now), book.next().map(|next| next.saturating_duration_since(now)))
@@ -174,6 +180,19 @@ impl Keeper {
                 () = tokio::time::sleep_until(until) => {}
                 () = self.consensus.machine().wait_leases_granted() => {}
             }
+        }
+    }
+
+    /// Warns if the leases near their limit. `warned` is the time of the last warning.
+    fn warn_of_many(&self, warned: &mut Option<Instant>) {
+        let leases = self.consensus.machine().with_state(|state| state.leases().len());
+        if warns_of(leases, warned.map(|at| at.elapsed())) {
+            *warned = Some(Instant::now());
+            tracing::warn!(
+                leases,
+                limit = limits::LEASES,
+                "the cluster has many leases, and grants none at the limit; `setstone top --by user` shows who grants"
+            );
         }
     }
 
@@ -288,5 +307,17 @@ impl Keeper {
                 (Ok(()), _) => asked.refuse(Error::NoLeader),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn half_of_all_leases_is_worth_a_warning_every_ten_minutes() {
+        let warns = |leases, minutes: Option<u64>| warns_of(leases, minutes.map(Duration::from_mins));
+        assert!(warns(500_000, None) && warns(500_000, Some(10)));
+        assert!(!warns(499_999, None) && !warns(1_000_000, Some(9)));
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::core::limits;
-use crate::core::mvcc::auth::{Auth, AuthEvent};
+use crate::core::mvcc::auth::{Auth, AuthEvent, ROOT};
 
 /// Shortest time between two removals of expired tokens. A new token triggers them.
 const SWEEP: Duration = Duration::from_secs(1);
@@ -38,6 +38,7 @@ pub(crate) enum Authentication<'a> {
 #[derive(Debug)]
 pub struct AccessState {
     enabled: AtomicBool,
+    has_tenants: AtomicBool,
     revision: AtomicU64,
     tokens: Mutex<Tokens>,
     /// Last entry that was in the log when the member started. Entries up to it create no token.
@@ -59,11 +60,16 @@ struct Token {
     until: Instant,
 }
 
+fn has_tenants(auth: &Auth) -> bool {
+    auth.users().filter(|user| *user != ROOT).nth(1).is_some()
+}
+
 impl AccessState {
     /// Returns the state of authentication for a store with these users.
     pub fn new(auth: &Auth) -> Self {
         Self {
             enabled: AtomicBool::new(auth.is_enabled()),
+            has_tenants: AtomicBool::new(has_tenants(auth)),
             revision: AtomicU64::new(auth.revision()),
             tokens: Mutex::new(Tokens { known: BTreeMap::new(), ttl: limits::TOKEN_TTL, swept: None }),
             replayed: AtomicU64::new(0),
@@ -87,6 +93,11 @@ impl AccessState {
     /// Whether calls must authenticate.
     pub fn is_enabled(&self) -> bool {
         self.enabled.load(Ordering::Acquire)
+    }
+
+    /// Whether the cluster has several users beside `root`.
+    pub(crate) fn has_tenants(&self) -> bool {
+        self.has_tenants.load(Ordering::Acquire)
     }
 
     /// The auth revision.
@@ -131,6 +142,7 @@ impl AccessState {
                 AuthEvent::ForgetAll => tokens.known.clear(),
             }
         }
+        self.has_tenants.store(has_tenants(auth), Ordering::Release);
         let was = self.revision.swap(auth.revision(), Ordering::AcqRel);
         let was_enabled = self.enabled.swap(auth.is_enabled(), Ordering::AcqRel);
         if was != auth.revision() || was_enabled != auth.is_enabled() {
@@ -146,19 +158,27 @@ impl AccessState {
 }
 
 impl Tokens {
+    /// Returns the least recently used token of the user that has the most.
+    fn to_evict(&self) -> Option<String> {
+        let mut users = BTreeMap::new();
+        for (token, Token { user, until }) in &self.known {
+            let (count, oldest) = users.entry(user).or_insert((0_usize, (until, token)));
+            (*count, *oldest) = (*count + 1, (until, token).min(*oldest));
+        }
+        users.into_values().max_by_key(|(count, _)| *count).map(|(_, (_, token))| token.clone())
+    }
+
     fn add(&mut self, token: &str, user: &str) {
         let now = Instant::now();
         if self.swept.is_none_or(|swept| now >= swept + SWEEP) || self.known.len() >= limits::TOKENS {
             self.swept = Some(now);
             self.known.retain(|_, token| token.until > now);
         }
-        if self.known.len() >= limits::TOKENS {
-            // The token without use for the longest time makes room. Its user must authenticate again.
-            let oldest =
-                self.known.iter().min_by_key(|(_, token)| token.until).map(|(token, _)| token.clone());
-            if let Some(oldest) = oldest {
-                self.known.remove(&oldest);
-            }
+        if self.known.len() >= limits::TOKENS
+            && let Some(evicted) = self.to_evict()
+        {
+            // Its client must authenticate again.
+            self.known.remove(&evicted);
         }
         self.known.insert(token.to_owned(), Token { user: user.to_owned(), until: now + self.ttl });
     }
@@ -229,5 +249,16 @@ mod tests {
         access.follow(&auth, &events, 1);
         assert_eq!(access.tokens.lock().known.len(), limits::TOKENS);
         assert!(access.user_of("b.0").is_some() && access.user_of("a.0").is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_logins_of_one_user_evict_no_token_of_another() {
+        let auth = Auth::default();
+        let access = AccessState::new(&auth);
+        access.follow(&auth, &[issued("b.0", "bob")], 1);
+        tokio::time::advance(Duration::from_millis(1)).await;
+        let flood: Vec<_> = (0..limits::TOKENS).map(|n| issued(&format!("a.{n}"), "alice")).collect();
+        access.follow(&auth, &flood, 1);
+        assert!(access.user_of("b.0").is_some() && access.user_of("a.0").is_none());
     }
 }

@@ -209,7 +209,11 @@ impl LongRead {
             if self.lists.iter().all(|list| list.scan.is_done()) {
                 return held.resize(scans + kept);
             }
-            if kept <= limits::KEPT_ANSWER_BYTES && held.try_resize(needed.max(scans + kept)) {
+            // The client may never read this list, which must not stop its others.
+            if kept <= limits::KEPT_ANSWER_BYTES
+                && held.leaves_as_much()
+                && held.try_resize(needed.max(scans + kept))
+            {
                 return;
             }
             self.is_kept = false;

@@ -124,7 +124,7 @@ async fn reads_renewals_and_votes_do_not_need_the_connection_of_entries() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let follower = &cluster.members[(leader + 1) % 3].consensus;
-    follower.grant(Principal::default(), 7, 1_000).await.unwrap();
+    follower.grant(Principal::default(), 7, 1_000, None).await.unwrap();
     cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
     cluster.converge().await;
     // It takes connections, and never answers.

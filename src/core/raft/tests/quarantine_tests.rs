@@ -55,7 +55,7 @@ async fn only_the_member_that_differs_stops_and_it_keeps_applying() {
         apart.write(put("later", "w"), None).await.err(),
         apart.barrier().await.err(),
         apart.range(get("k")).await.err(),
-        apart.grant(Principal::member(), 1, 60).await.err(),
+        apart.grant(Principal::member(), 1, 60, None).await.err(),
         apart.lifetime(LeaseQuestion { id: 1, renew: true }).await.err(),
         apart.backup().await.err(),
     ];
@@ -68,7 +68,7 @@ async fn only_the_member_that_differs_stops_and_it_keeps_applying() {
     assert_eq!([&sound, &apart].map(|gate| <dyn Store>::own_alarms(gate).len()), [0, 1]);
     assert!(sound.events().iter().any(|event| event.text.contains("serve no clients")));
 
-    sound.grant(Principal::member(), 7, 1).await.unwrap();
+    sound.grant(Principal::member(), 7, 1, None).await.unwrap();
     wait_for("the lease to expire", || sound.leases().is_empty().then_some(())).await;
     cluster.stop().await;
 }

@@ -110,7 +110,7 @@ async fn serves_and_replaces_its_leader(size: u16, round_trip: u64, flush: u64) 
     let old = cluster.leader().await;
     let leader = &cluster.members[old].consensus;
     let term = leader.position().term;
-    leader.grant(Principal::member(), 7, 2).await.unwrap();
+    leader.grant(Principal::member(), 7, 2, None).await.unwrap();
     let call = async |member: &Member| {
         member.consensus.propose(put("k", "v")).await.unwrap();
         member.consensus.barrier().await.unwrap();
