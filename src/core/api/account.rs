@@ -11,9 +11,10 @@ use super::context::Context;
 use super::load::{self, Load};
 use super::method_list::{Streaming, Unary};
 use super::permission_rules::{Rule, rule};
+use super::queue::Requester;
 use super::response::Answer;
 use super::{refusals, texts};
-use crate::core::audit::{Action, Audit, GIVEN_UP, Operation, Subject};
+use crate::core::audit::{Action, GIVEN_UP, Operation, Subject};
 use crate::core::budget::{Asker, Share, User};
 use crate::core::mvcc::command::{Command, Txn, TxnOp};
 use crate::core::proto::etcdserverpb::ResponseHeader;
@@ -184,22 +185,20 @@ impl Account {
         let subject = std::mem::take(&mut self.notes.lock().subject);
         if self.is_always_logged || subject.is_change || result.is_err_and(refusals::is_denial) {
             let result = result.map(|()| revision()).map_err(|failure| failure.text.as_ref());
-            self.log_as(audit, self.method, result, &subject);
+            let user = self.user();
+            let user = user.as_ref().map_or("", |user| &user.name);
+            audit.log(Action { user, address: self.address(), method: self.method, result }, &subject);
         }
     }
 
-    /// Writes a line with the user and the address of this call, which may have ended.
-    pub(super) fn log_as(
-        &self,
-        audit: &Audit,
-        method: &str,
-        result: Result<Option<i64>, &str>,
-        subject: &Subject,
-    ) {
-        let user = self.user();
-        let user = user.as_ref().map_or("", |user| &user.name);
-        let address = self.answers.visitor().map_or("", |visitor| &visitor.address);
-        audit.log(Action { user, address, method, result }, subject);
+    fn address(&self) -> &str {
+        self.answers.visitor().map_or("", |visitor| &visitor.address)
+    }
+
+    /// Returns the client, for a wait in the queue of a lock or an election.
+    pub(super) fn requester(&self) -> Requester {
+        let user = self.user().map(|user| user.name.clone()).unwrap_or_default();
+        Requester { share: self.share(), user, address: self.address().into() }
     }
 
     /// Counts a request of a stream as one call, and ends it in the audit log.

@@ -43,7 +43,7 @@ pub(super) async fn campaign(
     let value = Bytes::copy_from_slice(&request.value);
     drop(request);
     let key = place.key().clone();
-    let held = api.queues.acquire(&caller.account, by, place, Some(value)).await?;
+    let held = api.queues.acquire(caller.account.requester(), by, place, Some(value)).await?;
     let leader = pb::LeaderKey { name, key, rev: held.created, lease };
     // As in etcd, the header is that of the moment when the candidate joined.
     Ok(grpc::encode(&pb::CampaignResponse {

@@ -28,7 +28,7 @@ pub(super) async fn lock(
     // Its fields are slices of the whole request message, which would stay in memory during the wait.
     drop(request);
     let key = place.key().clone();
-    let held = api.queues.acquire(&caller.account, by, place, None).await?;
+    let held = api.queues.acquire(caller.account.requester(), by, place, None).await?;
     Ok(grpc::encode(&pb::LockResponse {
         header: Some(api.header(held.first.revision, held.first.term)),
         key,

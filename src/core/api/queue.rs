@@ -11,7 +11,6 @@
 //! * a task that finds the key adopts it by writing it again, before it answers;
 //! * only the task that created the key deletes it, and only while the key is unchanged.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,9 +20,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Code;
 
-use super::account::Account;
 use super::{convert, texts};
-use crate::core::audit::{Audit, Operation, Subject};
+use crate::core::audit::{Action, Audit, Operation, Subject};
 use crate::core::budget::{Pool, Share, Slot};
 use crate::core::error::Error;
 use crate::core::limits;
@@ -51,6 +49,13 @@ pub(super) struct Queues {
     audit: Option<Audit>,
     waiting: Pool,
     tasks: TaskTracker,
+}
+
+/// The client of a call, which the call's task may outlive.
+pub(super) struct Requester {
+    pub(super) share: Share,
+    pub(super) user: String,
+    pub(super) address: String,
 }
 
 /// Revision and term of a response.
@@ -88,20 +93,19 @@ impl Queues {
     /// is deleted.
     pub(super) async fn acquire(
         &self,
-        account: &Arc<Account>,
+        requester: Requester,
         by: Principal,
         place: Place,
         value: Option<Bytes>,
     ) -> Result<OwnedKey, Failure> {
-        let share = account.share();
-        let slot = self.enter(&share)?;
+        let slot = self.enter(&requester.share)?;
         let (reply, answer) = oneshot::channel();
         let (accepted, is_accepted) = oneshot::channel();
         let waiter = Waiter {
             store: self.store.clone(),
             hub: self.hub.clone(),
-            share,
-            audit: self.audit.clone().map(|audit| (audit, account.clone())),
+            requester,
+            audit: self.audit.clone(),
             stopping: self.dismissal.token(),
             place,
         };
@@ -132,9 +136,8 @@ impl Queues {
 struct Waiter {
     store: SharedStore,
     hub: Hub,
-    share: Share,
-    /// The audit log, if there is one, and the call.
-    audit: Option<(Audit, Arc<Account>)>,
+    requester: Requester,
+    audit: Option<Audit>,
     /// Cancelled when the member stops, or dismisses its clients.
     stopping: CancellationToken,
     place: Place,
@@ -189,7 +192,7 @@ impl Waiter {
     ) -> Result<(Joined, At), Failure> {
         loop {
             let join = self.place.join(value.cloned().unwrap_or_default());
-            let (result, at) = transact(&self.store, Some(&self.share), by.clone(), join).await?;
+            let (result, at) = transact(&self.store, Some(&self.requester.share), by.clone(), join).await?;
             let joined = self.place.joined(&result).ok_or_else(convert::unexpected)?;
             let Some(found) = &joined.found else { return Ok((joined, at)) };
             // A late campaign must not replace the value that its repetition has proclaimed since.
@@ -197,7 +200,7 @@ impl Waiter {
                 return Err(texts::STOPPED.into());
             }
             let adopt = adopt(&self.place, joined.created, value.filter(|value| *value != found).cloned());
-            let (result, _) = transact(&self.store, Some(&self.share), by.clone(), adopt).await?;
+            let (result, _) = transact(&self.store, Some(&self.requester.share), by.clone(), adopt).await?;
             // Otherwise the key's creator has just deleted it.
             if result.succeeded {
                 return Ok((joined, at));
@@ -254,7 +257,7 @@ impl Waiter {
 
     /// Returns when the key before or the own key was deleted, or when the watchers cannot tell.
     async fn deletion(&self, before: &Bytes, from: i64) -> Result<(), Failure> {
-        let Some(mut session) = self.hub.open_for(&self.share) else {
+        let Some(mut session) = self.hub.open_for(&self.requester.share) else {
             return Err(texts::STOPPED.into());
         };
         for (watch_id, key) in [(MINE, self.place.key()), (BEFORE, before)] {
@@ -291,10 +294,11 @@ impl Waiter {
     }
 
     fn log_withdrawal(&self, result: Result<Option<i64>, &str>) {
-        let Some((audit, account)) = &self.audit else { return };
+        let Some(audit) = &self.audit else { return };
         let mut subject = Subject::default();
         subject.add(Operation::Delete, self.place.key(), &Bytes::new());
-        account.log_as(audit, "Withdraw", result, &subject);
+        let Requester { user, address, .. } = &self.requester;
+        audit.log(Action { user, address, method: "Withdraw", result }, &subject);
     }
 
     /// Deletes the key, with retries for up to [`limits::QUEUE_LEAVE_TIMEOUT`].
