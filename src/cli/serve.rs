@@ -362,7 +362,8 @@ fn is_open(config: &MemberConfig) -> bool {
 
 /// Beginnings of the errors about a setting, or a file that it names. A restart does not help. The library reports
 /// them as [`Error::Start`], on which programs rely.
-const UNUSABLE_SETTINGS: [&str; 7] = [
+const UNUSABLE_SETTINGS: [&str; 8] = [
+    "this member would ",
     "TLS of the ",
     "root-password-file: ",
     "auth-token: ",
