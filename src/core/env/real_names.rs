@@ -9,6 +9,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::future::{BoxFuture, Either, select};
 use futures::stream::FuturesUnordered;
@@ -66,7 +68,17 @@ fn without_invalid_domains(text: &str) -> String {
 pub struct Dns {
     /// One resolver for each server, in the order of preference.
     servers: Vec<TokioResolver>,
+    /// The place of the server that gave the last address.
+    informed: Arc<AtomicUsize>,
     late: LateAnswers,
+}
+
+/// Whose answer that a name is absent ends a lookup, while an earlier server is still silent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Denial {
+    OfAny,
+    /// That of the server that gave the last address. Another may be a public one, which knows no peer.
+    OfInformed,
 }
 
 impl std::fmt::Debug for Dns {
@@ -133,6 +145,7 @@ impl Dns {
         };
         Ok(Self {
             servers: servers.into_iter().map(resolver).collect::<Result<_, _>>()?,
+            informed: Arc::default(),
             late: LateAnswers::default(),
         })
     }
@@ -140,21 +153,25 @@ impl Dns {
     /// Looks a full name up, and waits for slow servers. For callers that ask only once.
     pub(crate) fn resolve(&self, fqdn: &str) -> impl Future<Output = Lookup> + Send + use<> {
         // The task of a lookup must not keep its owner alive.
-        let (dns, name) =
-            (Self { servers: self.servers.clone(), late: LateAnswers::default() }, parsed(fqdn));
+        let dns = Self {
+            servers: self.servers.clone(),
+            informed: self.informed.clone(),
+            late: LateAnswers::default(),
+        };
+        let name = parsed(fqdn);
         in_time(async move {
             let mut name = match name {
                 Ok(name) => name,
                 Err(wrong) => return wrong,
             };
             name.set_fqdn(true);
-            dns.find(&name).await
+            dns.find(&name, Denial::OfInformed).await
         })
     }
 
     /// Asks the first server, and the next one when a server fails or takes longer than [`limits::DNS_NEXT_SERVER`]. The
-    /// first address counts. That the name is absent counts only when the earlier servers have failed: they may know more.
-    pub(super) async fn find(&self, name: &Name) -> Lookup {
+    /// first address counts. That the name is absent counts as `denial` says, or when the earlier servers have failed.
+    pub(super) async fn find(&self, name: &Name, denial: Denial) -> Lookup {
         let mut servers = self.servers.iter().enumerate();
         let mut asked = FuturesUnordered::new();
         let mut answers = vec![None; self.servers.len()];
@@ -169,6 +186,11 @@ impl Dns {
                 return answers.pop().flatten().unwrap_or(Lookup::Unknown("there is no name server".into()));
             };
             if let Lookup::At(_) = answer {
+                self.informed.store(place, Ordering::Relaxed);
+                return answer;
+            }
+            let is_believed = denial == Denial::OfAny || self.informed.load(Ordering::Relaxed) == place;
+            if answer == Lookup::Absent && is_believed {
                 return answer;
             }
             if let Some(kept) = answers.get_mut(place) {

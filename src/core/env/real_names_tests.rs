@@ -36,6 +36,19 @@ pub(crate) async fn name_server(zone: Zone) -> SocketAddr {
     slow_name_server(zone, Duration::ZERO).await
 }
 
+/// Starts a silent name server and one that works. With the options, a lookup that waits for the first one fails.
+pub(crate) async fn behind_a_dead_one(zone: Zone) -> (UdpSocket, Vec<NameServerConfig>, ResolverOpts) {
+    let dead = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let servers = [dead.local_addr().unwrap(), name_server(zone).await].map(|at| {
+        let mut connection = ConnectionConfig::udp();
+        connection.port = at.port();
+        NameServerConfig::new(at.ip(), true, vec![connection])
+    });
+    let mut options = ResolverOpts::default();
+    options.timeout = 2 * limits::DNS_LOOKUP_TIMEOUT;
+    (dead, servers.into(), options)
+}
+
 async fn slow_name_server(zone: Zone, delay: Duration) -> SocketAddr {
     let socket = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
     let address = socket.local_addr().unwrap();
@@ -202,4 +215,13 @@ fn a_bad_line_of_the_settings_hides_no_other() {
         hickory_resolver::system_conf::parse_resolv_conf(without_invalid_domains(text)).unwrap();
     let (_, search, servers) = config.into_parts();
     assert_eq!((search, servers[0].ip, options.ndots), (vec![parsed("good.example").unwrap()], four(), 3));
+}
+
+#[tokio::test]
+async fn a_server_that_knows_this_pod_is_believed_while_the_first_is_dead() {
+    let zone = Zone::new(Mutex::new([((NAME, RecordType::A), Say::Address(four()))].into()));
+    let (_dead, servers, options) = behind_a_dead_one(zone).await;
+    let dns = Dns::build(servers, options).unwrap();
+    assert_eq!(dns.resolve(ASKED).await, Lookup::At(vec![four()]));
+    assert_eq!(dns.resolve("peer.example").await, Lookup::Absent);
 }

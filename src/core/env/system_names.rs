@@ -16,7 +16,7 @@ use super::files::read_small;
 use super::late_answers::LateAnswers;
 use super::names::{Lookup, Names};
 use super::real_files::RealFiles;
-use super::real_names::{Dns, addresses, in_time, parsed, system_conf};
+use super::real_names::{Denial, Dns, addresses, in_time, parsed, system_conf};
 use crate::core::limits;
 
 /// The system's names.
@@ -90,20 +90,30 @@ impl Settings {
 
     async fn find(self, name: &Name) -> Lookup {
         let candidates = self.candidates(name);
+        let has_several = self.servers.len() > 1;
         let dns = match Dns::build(self.servers, self.options) {
             Ok(dns) => dns,
             Err(error) => return Lookup::Unknown(error.to_string()),
         };
-        let mut found = Lookup::Absent;
-        for candidate in &candidates {
-            match dns.find(candidate).await {
-                Lookup::At(addresses) => return Lookup::At(addresses),
-                Lookup::Absent => {}
-                unknown @ Lookup::Unknown(_) => found = unknown,
-            }
+        // A dead server would cost its timeout for each domain, so it is awaited only if the others know no address.
+        if has_several && let found @ Lookup::At(_) = search(&dns, &candidates, Denial::OfAny).await {
+            return found;
         }
-        found
+        search(&dns, &candidates, Denial::OfInformed).await
     }
+}
+
+/// Returns the addresses of the first candidate that has some.
+async fn search(dns: &Dns, candidates: &[Name], denial: Denial) -> Lookup {
+    let mut found = Lookup::Absent;
+    for candidate in candidates {
+        match dns.find(candidate, denial).await {
+            Lookup::At(addresses) => return Lookup::At(addresses),
+            Lookup::Absent => {}
+            unknown @ Lookup::Unknown(_) => found = unknown,
+        }
+    }
+    found
 }
 
 impl SystemNames {
@@ -146,7 +156,7 @@ mod tests {
     use hickory_resolver::config::ConnectionConfig;
     use parking_lot::Mutex;
 
-    use super::super::real_names::tests::{Say, Zone, name_server};
+    use super::super::real_names::tests::{Say, Zone, behind_a_dead_one, name_server};
     use super::*;
 
     /// `search a.example b.example` and `options ndots:2`, with these name servers.
@@ -192,5 +202,14 @@ mod tests {
         connection.port = at.port();
         let servers = servers(vec![NameServerConfig::new(at.ip(), true, vec![connection])]);
         assert_eq!(servers.find(&parsed("one").unwrap()).await, Lookup::At(vec![address]));
+    }
+
+    #[tokio::test]
+    async fn a_dead_server_does_not_hold_up_the_search_list() {
+        let address: IpAddr = "10.0.0.9".parse().unwrap();
+        let zone = Zone::new(Mutex::new([(("one.b.example.", RecordType::A), Say::Address(address))].into()));
+        let (_dead, both, options) = behind_a_dead_one(zone).await;
+        let (settings, name) = (Settings { options, ..servers(both) }, parsed("one").unwrap());
+        assert_eq!(in_time(settings.find(&name)).await, Lookup::At(vec![address]));
     }
 }
