@@ -160,6 +160,10 @@ async fn one_member_imports_once_and_never_goes_back_by_itself() {
     is_refused(&mut member, &[], "has lost its data").await;
     let mut serve = harness::Member::spawn(command(SETSTONE, &["serve", "--data-dir"]).arg(&member.data));
     assert_eq!(serve.exit_code().await, 12, "`serve` founds no empty cluster there");
+    let (note, removed) = (member.data.join("member/setstone-imported"), root.path().join("note"));
+    fs::rename(&note, &removed).unwrap();
+    is_refused(&mut member, &[], "has lost its data").await;
+    fs::rename(removed, note).unwrap();
     let outdated = root.path().join("outdated");
     fs::rename(member.data.join(OUTDATED), &outdated).unwrap();
     is_refused(&mut member, &[], "has lost its data").await;

@@ -108,11 +108,20 @@ async fn a_directory_that_holds_something_else() {
     std::fs::create_dir(directory.path().join("photos")).unwrap();
     std::fs::write(directory.path().join("photos/1"), "x").unwrap();
     std::fs::write(directory.path().join("notes"), "y").unwrap();
+    let foreign = tree(directory.path());
+    // A mount that is one level off.
+    let nested = directory.path().join("nested");
+    volume(&nested).await;
     let before = tree(directory.path());
     let (code, text) = refused(directory.path(), &[]).await;
     assert_eq!(code, DISK, "{text}");
-    assert!(text.contains("has no identity") && text.contains("notes") && text.contains("photos"), "{text}");
+    assert!(text.contains("has no identity") && text.contains("files in nested."), "{text}");
     assert_eq!(tree(directory.path()), before);
+
+    std::fs::remove_dir_all(nested).unwrap();
+    volume(directory.path()).await;
+    let after = tree(directory.path());
+    assert!(foreign.iter().all(|(path, content)| after.get(path) == Some(content)));
 }
 
 #[tokio::test]

@@ -46,7 +46,7 @@ struct Note {
 /// What the start does about etcd's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Decision {
-    /// There never were any.
+    /// There is neither a database nor a note.
     Nothing,
     /// They are new.
     Check(Stamp),
@@ -97,7 +97,13 @@ pub(super) fn prepare(options: &mut Options, warnings: &mut Vec<String>) -> Resu
     };
     let (importing, imported) = (root.join(ETCD_IMPORTING), root.join(ETCD_IMPORTED));
     let (shown, member) = (root.display(), member.display());
-    match decide(read_note(&importing)?, read_note(&imported)?, database, root.join("identity").exists()) {
+    let has_identity = root.join("identity").exists();
+    match decide(read_note(&importing)?, read_note(&imported)?, database, has_identity) {
+        // Setstone 0.3 advised to remove the note, to start from etcd's files again.
+        Decision::Nothing if !has_identity && root.join(ETCD_OUTDATED).exists() => {
+            warnings.push(only_join(options, &root.join(ETCD_OUTDATED))?);
+            Ok(None)
+        }
         Decision::Nothing => Ok(None),
         Decision::Check(database) => {
             let log = options.wal_dir.as_ref().map_or_else(|| root.join("member/wal"), PathBuf::from);
@@ -122,19 +128,8 @@ pub(super) fn prepare(options: &mut Options, warnings: &mut Vec<String>) -> Resu
         }
         Decision::JoinOnly(note) => {
             remember_members(&note, options);
-            let outdated =
-                format!("this member has lost its data, and etcd's files in {member} are outdated");
-            if !names_others(options) {
-                return Err(format!(
-                    "{outdated}. Nothing was changed. Restore a backup into an empty directory. etcd's \
-                     database, if it is still in {}, is a backup of the day of the import",
-                    root.join(if database.is_some() { "member" } else { ETCD_OUTDATED })
-                        .join("snap")
-                        .display()
-                ));
-            }
-            options.existing = true;
-            warnings.push(format!("{outdated}; it joins the other members, and founds no cluster"));
+            let files = root.join(if database.is_some() { "member" } else { ETCD_OUTDATED });
+            warnings.push(only_join(options, &files)?);
             Ok(None)
         }
         Decision::Conflict => Err(format!(
@@ -143,6 +138,20 @@ pub(super) fn prepare(options: &mut Options, warnings: &mut Vec<String>) -> Resu
              member. To keep the member's data, remove {member}"
         )),
     }
+}
+
+/// Keeps a member that has lost its data from founding a cluster, and returns the warning. `files` are etcd's.
+fn only_join(options: &mut Options, files: &Path) -> Result<String, String> {
+    let files = files.display();
+    let outdated = format!("this member has lost its data, and etcd's files in {files} are outdated");
+    if !names_others(options) {
+        return Err(format!(
+            "{outdated}. Nothing was changed. Restore a backup into an empty directory. etcd's database, if it \
+             is still in {files}/snap, is a backup of the day of the import"
+        ));
+    }
+    options.existing = true;
+    Ok(format!("{outdated}; it joins the other members, and founds no cluster"))
 }
 
 fn names_others(options: &Options) -> bool {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::etcd_files::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_STORE};
+use super::etcd_files::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_OUTDATED, ETCD_STORE};
 use super::{RETIRED_PREFIX, TEMPORARY_SUFFIX, parent_of, read_small_file, remains, replace_file};
 use crate::core::env::Files;
 use crate::core::env::files::{Lock, Space};
@@ -94,10 +94,11 @@ impl DataDirectory {
             files.create_dir_all(root).map_err(explain(root))?;
             files.sync_dir(parent_of(root)).map_err(explain(root))?;
         }
-        let has_etcd = has_import_note(&*files, root)?;
-        if exists(&*files, root, ETCD_STORE)? && !has_etcd {
+        let has_note = has_import_note(&*files, root)?;
+        if exists(&*files, root, ETCD_STORE)? && !has_note {
             return Err(DirectoryError::OfEtcd(root.to_owned()));
         }
+        let has_etcd = has_note || exists(&*files, root, ETCD_OUTDATED)?;
         let lock = files.lock(&root.join("lock")).map_err(explain(root))?;
         let writable = Self { files, root: root.to_owned(), has_etcd, lock: Mutex::new(Some(lock)) };
         // An existing lock file can be opened on a volume that cannot be written, so test that too.

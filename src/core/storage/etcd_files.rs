@@ -21,7 +21,6 @@ pub(crate) const ETCD_IMPORTING: &str = "member/setstone-importing";
 /// Name of that note once the member has data. The files of the etcd are outdated then.
 pub(crate) const ETCD_IMPORTED: &str = "member/setstone-imported";
 /// Folder of etcd's files once the member has served.
-#[cfg(feature = "cli")]
 pub(crate) const ETCD_OUTDATED: &str = "member/outdated-etcd";
 /// etcd's folders in `member`.
 pub(super) const FOLDERS: [&str; 2] = ["snap", "wal"];

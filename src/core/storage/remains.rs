@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::etcd_files::{FOLDERS, is_of_etcd};
-use super::{RETIRED_PREFIX, log, read_small_file, snapshot};
+use super::{RETIRED_PREFIX, TEMPORARY_SUFFIX, log, read_small_file, snapshot};
 use crate::core::env::Files;
 use crate::core::env::files::Kind;
 use crate::core::identity::IDENTITY_MAGIC;
@@ -13,6 +13,10 @@ use crate::core::limits;
 /// Returns whether an entry of a data directory without an identity forbids a new store there. `is_imported` says that the
 /// directory's own files of etcd are accounted for.
 pub(super) fn is_remnant(files: &dyn Files, root: &Path, name: &str, is_imported: bool) -> io::Result<bool> {
+    // No wrong mount puts a store there. People and file systems do, to get it out of the way.
+    if name.starts_with('.') || name.ends_with(TEMPORARY_SUFFIX) || name == "lost+found" {
+        return Ok(false);
+    }
     let path = root.join(name);
     let is_own = match name {
         "log" => !log::is_unused(files, &path)?,
@@ -31,8 +35,8 @@ pub(super) fn is_remnant(files: &dyn Files, root: &Path, name: &str, is_imported
         _ => Ok(FOLDERS.contains(&name) && has_files_of_etcd(files, &path)?),
     };
     match is_data_directory(files, &path) {
-        // File systems keep these folders for root. Any other may be the store, unless that has been found.
-        Err(_) if is_imported || name == "lost+found" || name.starts_with('.') => Ok(false),
+        // An unreadable folder may be the store, unless that has been found.
+        Err(_) if is_imported || is_named_like_a_file(name) => Ok(false),
         Err(error) => {
             let text = format!(
                 "{error}. It may hold a store; make it readable, or move it out of the data directory"
@@ -41,6 +45,12 @@ pub(super) fn is_remnant(files: &dyn Files, root: &Path, name: &str, is_imported
         }
         Ok(is_found) => Ok(is_found || is_of_etcd()?),
     }
+}
+
+/// Returns whether the name suggests an installer's file, not a data directory. Setstone 0.3 starts beside those, also if
+/// they are unreadable. etcd's default directory is `NAME.etcd`.
+fn is_named_like_a_file(name: &str) -> bool {
+    name.rsplit_once('.').map_or(matches!(name, "config" | "name"), |(_, extension)| extension != "etcd")
 }
 
 /// Returns whether a member has retired its data to this directory. Without the identity, which is written last and may be
@@ -99,7 +109,13 @@ fn is_identity(files: &dyn Files, path: &Path) -> io::Result<bool> {
     Ok(is_small_file && read_small_file(files, path, limits::IDENTITY_BYTES)?.starts_with(IDENTITY_MAGIC))
 }
 
+/// Returns whether a listed `member` has files of etcd, or links to a volume that is not mounted.
 fn is_member_of_etcd(files: &dyn Files, member: &Path) -> io::Result<bool> {
+    // `snap` says nothing: our own link dangles too.
+    let has_log = names(files, member)?.iter().any(|name| name == "wal");
+    if !files.exists(member)? || (has_log && !files.exists(&member.join("wal"))?) {
+        return Ok(true);
+    }
     FOLDERS
         .iter()
         .try_fold(false, |found, folder| Ok(found || has_files_of_etcd(files, &member.join(folder))?))

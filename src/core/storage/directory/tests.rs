@@ -85,6 +85,37 @@ fn remains_of_a_store_count_also_where_a_wrong_mount_puts_them() {
 }
 
 #[test]
+fn a_store_that_was_put_out_of_the_way_blocks_nothing() {
+    let world = World::new(1);
+    for name in [".old/identity", "restore.tmp/member/snap/db", "member/outdated-etcd/snap/db"] {
+        create(&world, name, crate::core::identity::IDENTITY_MAGIC);
+    }
+    let directory = open(&world).unwrap();
+    assert_eq!(directory.contents().unwrap(), Contents::Blank);
+    assert!(directory.has_etcd(), "the member only joins");
+}
+
+#[test]
+fn what_cannot_be_read_counts_if_it_may_be_a_store() {
+    // Not even root can read a link to itself.
+    for (link, target, is_blank) in [
+        ("config", "config", true),
+        ("server.key", "server.key", true),
+        ("data", "data", false),
+        ("default.etcd", "default.etcd", false),
+        ("member", "unmounted/member", false),
+        ("member/wal", "unmounted/wal", false),
+        ("member/snap", "nowhere/snap", true),
+    ] {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join(link);
+        std::fs::create_dir_all(parent_of(&path)).unwrap();
+        std::os::unix::fs::symlink(target, path).unwrap();
+        assert_eq!(matches!(contents(&RealFiles, root.path()), Ok(Contents::Blank)), is_blank, "{link}");
+    }
+}
+
+#[test]
 fn a_second_process_is_told_which_directory_is_in_use() {
     let temporary = tempfile::tempdir().unwrap();
     let root = temporary.path().join("a/b");
