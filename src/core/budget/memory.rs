@@ -150,12 +150,10 @@ impl Accounts {
     /// Returns the accounts of one user of this connection.
     pub(super) fn of_user(&self, user: &Arc<User>) -> Arc<Self> {
         let mut all = self.of_users.lock();
-        if let Some(known) = all.get(&user.id) {
-            return known.clone();
-        }
-        all.retain(|_, accounts| Arc::strong_count(accounts) > 1);
-        let new = Self { user: Mutex::new(Some(user.clone())), ..Self::new(self.memory.clone()) };
-        all.entry(user.id).or_insert(Arc::new(new)).clone()
+        // An idle user would count as connected, and halve the share of one that is alone.
+        all.retain(|id, accounts| *id == user.id || Arc::strong_count(accounts) > 1);
+        let new = || Self { user: Mutex::new(Some(user.clone())), ..Self::new(self.memory.clone()) };
+        all.entry(user.id).or_insert_with(|| Arc::new(new())).clone()
     }
 
     #[allow(clippy::indexing_slicing)] // There is an account for each window.

@@ -153,3 +153,12 @@ async fn a_window_of_unread_lists_grows_slowly_and_only_up_to_the_share() {
     }
     assert_eq!(lists.len(), 96);
 }
+
+#[test]
+fn a_user_is_alone_again_after_a_call_of_root_through_its_proxy() {
+    let proxy = Budget::new(64 * MIB).share();
+    let call = |name| proxy.of(&proxy.assign(name));
+    let _watch = call("app");
+    assert!(call("root").is_tenant());
+    assert!(!call("app").is_tenant());
+}
