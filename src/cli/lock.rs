@@ -5,7 +5,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use clap::Args;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, kill_process};
 use serde_json::json;
 use tokio::process::Child;
 
@@ -101,6 +101,7 @@ fn print(lock: &Lock, global: &Global, out: &mut dyn Write) -> Result<(), Failur
 }
 
 async fn run_command(lock: Lock, command: &[String], signals: &mut Signals) -> Result<Exit, Failure> {
+    let adopts_orphans = lock_guard::adopt_orphans();
     let spawned = lock_guard::command(command)
         .env("ETCD_LOCK_KEY", Encoding::Text.show(lock.key()))
         .env("ETCD_LOCK_REV", lock.token().to_string())
@@ -116,6 +117,10 @@ async fn run_command(lock: Lock, command: &[String], signals: &mut Signals) -> R
         }
     };
     let (status, is_lost) = wait_for_exit(&lock, &mut child, signals).await?;
+    if status.code().is_none() && adopts_orphans {
+        lock_guard::end_orphans().await;
+        return Err(Failure::new(Exit::Failed, "the command was ended, because its guard was killed"));
+    }
     if is_lost {
         return Err(Failure::new(Exit::Failed, "the lock was lost while the command ran"));
     }
@@ -151,7 +156,7 @@ async fn wait_for_exit(
         }
         if let Some(pid) = pid {
             // This fails if the command has just ended.
-            let _ = kill_process(pid, if is_lost { lock_guard::LOST } else { Signal::TERM });
+            let _ = kill_process(pid, if is_lost { lock_guard::LOST } else { lock_guard::STOP });
         }
     }
 }

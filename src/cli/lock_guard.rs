@@ -4,7 +4,7 @@
 //! It finds them by descent. A process group would miss what `timeout` or a shell with job control starts, and would
 //! take the terminal from either the command or the rest of its pipeline.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,9 @@ use super::exit::{Exit, Failure};
 
 /// First argument of a guard. The id of its parent and the command follow.
 const WORD: &str = "lock-guard";
-/// Tells a guard that the lock is lost. SIGTERM asks it to stop the command while the lock is held.
+/// Asks a guard to stop the command while the lock is held.
+pub(super) const STOP: Signal = Signal::USR2;
+/// Tells a guard that the lock is lost.
 pub(super) const LOST: Signal = Signal::USR1;
 /// Time until SIGKILL once the lock is lost or no longer renewed. The shortest lease outlasts it.
 const GRACE_WITHOUT_LOCK: Duration = Duration::from_secs(1);
@@ -50,22 +52,24 @@ pub(super) async fn run() -> Result<Exit, Failure> {
         return Err(Failure::usage("only `setstone lock` starts this command"));
     };
     let listen = |to: Signal| signal(SignalKind::from_raw(to.as_raw()));
-    let (mut stop, mut lost, mut ended) = (listen(Signal::TERM)?, listen(LOST)?, listen(Signal::CHILD)?);
-    // Orphans become children of this process. An emulator may refuse that; the command then runs as on other systems.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::process::set_child_subreaper(Some(getpid()));
+    let (mut stop, mut lost, mut ended) = (listen(STOP)?, listen(LOST)?, listen(Signal::CHILD)?);
+    let (mut interrupted, mut terminated) = (listen(Signal::INT)?, listen(Signal::TERM)?);
+    adopt_orphans();
     let first = std::process::Command::new(&program).args(words).spawn();
     let first =
         first.map_err(|error| Failure::new(Exit::Failed, format!("{}: {error}", program.display())))?;
     // The terminal sends these to the parent too. Caught only now, so that the command inherits what `nohup` ignores.
-    let _survived = [Signal::INT, Signal::HUP, Signal::QUIT].map(listen);
-    let mut job =
-        Job { first: Pid::from_child(&first), ended: None, lost: None, is_stopped: false, was_told: false };
+    let _survived = [Signal::HUP, Signal::QUIT].map(listen);
+    let mut job = Job { first: Some(Pid::from_child(&first)), ..Job::default() };
     loop {
         tokio::select! {
             biased;
             _ = lost.recv() => job.lose_lock(),
-            _ = stop.recv() => job.stop(),
+            _ = interrupted.recv() => job.stop_with_group(),
+            _ = terminated.recv() => job.stop_with_group(),
+            _ = stop.recv() => if !std::mem::take(&mut job.expects_stop) {
+                job.stop();
+            },
             _ = ended.recv() => {}
             () = tokio::time::sleep(INTERVAL) => {}
         }
@@ -78,9 +82,30 @@ pub(super) async fn run() -> Result<Exit, Failure> {
     }
 }
 
+/// Makes orphans children of this process, and returns whether that worked. Only Linux can, and an emulator may refuse.
+/// A process that has inherited children does not try, because it could not tell them from the command's.
+pub(super) fn adopt_orphans() -> bool {
+    #[cfg(target_os = "linux")]
+    if matches!(wait(WaitOptions::NOHANG), Err(Errno::CHILD)) {
+        return rustix::process::set_child_subreaper(Some(getpid())).is_ok();
+    }
+    false
+}
+
+/// Ends the processes that a killed guard has left to this one.
+pub(super) async fn end_orphans() {
+    let mut job = Job { ended: Some((Instant::now(), 1)), ..Job::default() };
+    job.lose_lock();
+    while job.advance().is_none() {
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
 /// The processes of a command.
+#[derive(Default)]
 struct Job {
-    first: Pid,
+    /// The first process, until it has ended.
+    first: Option<Pid>,
     /// When the first process ended, and its exit code.
     ended: Option<(Instant, i32)>,
     /// When the lock was lost.
@@ -89,6 +114,8 @@ struct Job {
     is_stopped: bool,
     /// Whether the processes have got SIGTERM.
     was_told: bool,
+    /// Whether the parent's next [`STOP`] only repeats a signal to the whole group.
+    expects_stop: bool,
 }
 
 impl Job {
@@ -102,6 +129,16 @@ impl Job {
     fn stop(&mut self) {
         self.is_stopped = true;
         self.terminate();
+    }
+
+    /// Handles a signal that the command's processes have got too, such as Ctrl-C. Only the first one gets another:
+    /// the others may already be those with which it cleans up.
+    fn stop_with_group(&mut self) {
+        (self.is_stopped, self.expects_stop) = (true, true);
+        if let Some(first) = self.first {
+            // It may belong to another user.
+            let _ = kill_process(first, Signal::TERM);
+        }
     }
 
     fn terminate(&mut self) {
@@ -121,6 +158,8 @@ impl Job {
             }
             if has_lingered && !self.was_told {
                 self.terminate();
+                // The exit code does not show it. Standard error may be closed.
+                let _ = writeln!(io::stderr(), "setstone: ending processes that the command has left behind");
             }
         }
         if self.ended.is_some_and(|(at, _)| at.elapsed() >= GRACE)
@@ -135,10 +174,10 @@ impl Job {
     fn reap(&mut self) -> bool {
         loop {
             match wait(WaitOptions::NOHANG) {
-                Ok(Some((child, status))) if child == self.first => {
+                Ok(Some((child, status))) if Some(child) == self.first => {
                     let code =
                         status.exit_status().or(status.terminating_signal().map(|signal| 128 + signal));
-                    self.ended.get_or_insert((Instant::now(), code.unwrap_or(1)));
+                    (self.first, self.ended) = (None, Some((Instant::now(), code.unwrap_or(1))));
                 }
                 Ok(Some(_)) => {}
                 Ok(None) => return true,
@@ -163,8 +202,7 @@ impl Job {
 
     fn send(&self, signals: &[Signal]) {
         // Without a list of processes, the guard can only wait for the others.
-        let first = || self.ended.is_none().then_some(self.first).into_iter().collect();
-        for process in self.processes().unwrap_or_else(|_| first()) {
+        for process in self.processes().unwrap_or_else(|_| self.first.into_iter().collect()) {
             for signal in signals {
                 // It has just ended, or belongs to another user and is waited for.
                 let _ = kill_process(process, *signal);

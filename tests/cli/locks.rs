@@ -170,8 +170,35 @@ fn only_a_daemon_outlives_a_command_that_ends_by_itself() {
     let script = "exec 2>&-; sleep 600 & echo $!; echo $(setsid sh -c 'echo $$; exec sleep 600 >&-' &)";
     let (holder, background) = locked_script(&member, "job", script);
     let daemon = holder.line();
-    assert_eq!(holder.end().0, Some(0));
+    let (code, errors) = holder.end();
     // Fails if it has ended.
     harness::signal_to(daemon.parse().unwrap(), Signal::KILL);
-    assert!(!background.exists());
+    assert_eq!(code, Some(0));
+    assert!(!background.exists() && errors.contains("left behind"), "{errors}");
+}
+
+#[test]
+fn a_killed_guard_ends_the_command() {
+    let member = Member::start(&["--memory"]);
+    let script = "exec 2>&-; sleep 600 & echo $!; kill -KILL $PPID; wait";
+    let (holder, worker) = locked_script(&member, "job", script);
+    assert_eq!(holder.end().0, Some(1));
+    assert!(!worker.exists());
+}
+
+#[test]
+fn a_signal_to_the_whole_group_spares_the_processes_that_clean_up() {
+    let member = Member::start(&["--memory"]);
+    // The child stands for a cleanup that has begun before the guard handles its copy of the signal.
+    let script = "sleep 600 & trap 'echo told' TERM; trap 'kill -KILL $!; wait $!; exit $?' USR1
+        echo $$; echo $PPID; while :; do sleep 0.1; done";
+    for signal in [Signal::INT, Signal::TERM] {
+        let holder = Running::start(&member, &["lock", "--ttl", "60", "job", "--", "sh", "-c", script]);
+        let (shell, guard) = (holder.line(), holder.line());
+        harness::signal_to(guard.parse().unwrap(), signal);
+        assert_eq!(holder.line(), "told");
+        holder.process.signal(signal);
+        harness::signal_to(shell.parse().unwrap(), Signal::USR1);
+        assert_eq!(holder.end().0, Some(137), "the child has got SIGTERM");
+    }
 }
