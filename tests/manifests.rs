@@ -3,7 +3,7 @@
 //! or about the program.
 //!
 //! Overlays are checked file by file, without kustomize. A patch is a part of an object, so the object's type
-//! must contain all of its fields. Only the test of names renders, with `KUBECTL` or `kubectl`.
+//! must contain all of its fields. Only the tests of names render, with `KUBECTL` or `kubectl`.
 
 #![allow(
     clippy::unwrap_used,
@@ -15,6 +15,8 @@
 
 #[path = "manifests/chart.rs"]
 mod chart;
+#[path = "manifests/chart_upgrades.rs"]
+mod chart_upgrades;
 #[path = "manifests/chart_values.rs"]
 mod chart_values;
 #[path = "manifests/kinds.rs"]
@@ -36,7 +38,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kinds::{CertManager, CertificateSpec, documents, kind, lost, through_its_type};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 use setstone::identity::PodFacts;
 use setstone::limits;
 
@@ -129,11 +131,23 @@ fn every_file_is_named_and_every_name_is_a_file() {
     }
 }
 
+/// Returns the `ConfigMap` that kustomize generates in a folder, without the digest in its name.
+fn generated(folder: &str) -> Option<Value> {
+    let folder = root().join(folder);
+    let generator = &documents(&folder.join("kustomization.yaml"))[0]["configMapGenerator"][0];
+    let text = std::fs::read_to_string(folder.join(generator["envs"][0].as_str()?)).unwrap();
+    let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let data: BTreeMap<_, _> = lines.map(|line| line.split_once('=').unwrap()).collect();
+    let metadata = json!({ "name": generator["name"], "annotations": generator["options"]["annotations"] });
+    Some(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data }))
+}
+
 /// Returns all objects of a base, by kind and name.
 fn objects(base: &str) -> BTreeMap<(String, String), Value> {
     manifests(base)
         .iter()
         .flat_map(|path| documents(path))
+        .chain(generated(base))
         .map(|document| {
             let name = document["metadata"]["name"].as_str().unwrap().to_owned();
             ((kind(&document).to_owned(), name), document)
@@ -200,6 +214,7 @@ fn in_pod(base: &str, ordinal: u16) -> BTreeMap<String, String> {
                 "metadata.namespace" => "shop".into(),
                 "metadata.labels['apps.kubernetes.io/pod-index']" => ordinal.to_string(),
                 "status.podIP" => "10.1.2.3".into(),
+                "status.podIPs" => "10.1.2.3,fd00::3".into(),
                 _ => value,
             };
             (variable, value)
@@ -218,6 +233,7 @@ fn pods_are_told_who_they_are() {
         assert_eq!((facts.set_name(), facts.ordinal), (set.name.as_str(), 2), "{base}");
         assert_eq!(Some(&facts.service), spec.service_name.as_ref(), "{base}");
         assert_eq!(facts.pod_ip, Some("10.1.2.3".parse().unwrap()), "{base}");
+        assert_eq!(variables(base)["SETSTONE_POD_IPS"], "status.podIPs", "{base}");
         assert_eq!(environment["SETSTONE_EXPECTED"], spec.replicas.unwrap().to_string(), "{base}");
     }
 }

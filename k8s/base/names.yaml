@@ -20,6 +20,8 @@ nameReference:
         kind: StatefulSet
       - path: spec/template/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution/labelSelector/matchLabels/app.kubernetes.io\/name
         kind: StatefulSet
+      - path: spec/template/spec/affinity/podAntiAffinity/preferredDuringSchedulingIgnoredDuringExecution/podAffinityTerm/labelSelector/matchLabels/app.kubernetes.io\/name
+        kind: StatefulSet
   - kind: Service
     fieldSpecs:
       - path: data/SETSTONE_SERVICE_NAME

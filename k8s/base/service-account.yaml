@@ -2,8 +2,8 @@
 #
 # - statefulsets: it adds and removes no members, because it does not know the desired number of pods.
 # - endpointslices: after all pods were replaced, they find each other only when the DNS cache expires.
-# - persistentvolumeclaims: a single pod whose StatefulSet was changed before its first start founds no cluster,
-#   because its empty volume may replace a lost one.
+# - persistentvolumeclaims: pods with empty volumes may found a cluster beside the claims that hold the data. A single
+#   pod whose StatefulSet was changed before its first start founds none, because its volume may replace a lost one.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

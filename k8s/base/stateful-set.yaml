@@ -5,8 +5,8 @@ metadata:
 spec:
   replicas: 3
   serviceName: setstone-peers
-  # Each pod waits for the one before. Parallel also works, and starts faster. This field cannot be changed
-  # later.
+  # Each pod waits for the one before, so a pod on a lost node keeps later ones from being recreated. Prefer
+  # Parallel. This field is immutable: see "Switch to Parallel" in k8s/README.md.
   podManagementPolicy: OrderedReady
   # A volume outlives its pod and the set. With `whenScaled: Delete`, a pod that returns starts with an empty
   # volume. That is safe while a pod remains, but a scale to 0 deletes all data.
@@ -26,6 +26,16 @@ spec:
       enableServiceLinks: false
       # Must exceed SETSTONE_GRACE_PERIOD. No preStop hook is needed, because the pod hands over on SIGTERM.
       terminationGracePeriodSeconds: 30
+      # The scheduler ignores both constraints below on a node without a zone label. This term applies there too.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: setstone
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -73,6 +83,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            - name: SETSTONE_POD_IPS
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIPs
           ports:
             - name: client
               containerPort: 2379

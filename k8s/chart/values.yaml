@@ -43,9 +43,12 @@ replicaCount: 3
 # to the cluster, as by Argo CD, and the pods lack the permissions of rbac.create or run version 0.2.
 initialReplicaCount: null
 
-# With OrderedReady each pod waits for the one before, with Parallel all start at once. Kept by upgrades.
+# With OrderedReady each pod waits for the one before, so a pod on a lost node keeps later ones from being recreated.
+# Prefer Parallel. Upgrades keep this field; the notes have the steps that change it.
 podManagementPolicy: OrderedReady
 updateStrategy: {}
+# Time for which a pod must be ready before a rollout, or an ordered start, continues with the next one.
+minReadySeconds: 0
 terminationGracePeriodSeconds: 30
 
 # Settings of `setstone serve`. extraEnvVars takes every other one by its variable.
@@ -97,9 +100,13 @@ backup:
     # It fails if the newest state in the folder is older than this, such as 1m, or 13h without `changes`.
     maxAge: ""
 
-# Names of an existing ConfigMap and an existing Secret with further variables.
+# Names of an existing ConfigMap and an existing Secret with further variables, which win over the values above.
+# Pods of all revisions read them, so give changed content a new name.
 extraEnvVarsCM: ""
 extraEnvVarsSecret: ""
+# true lets all revisions of the pods read one ConfigMap with the StatefulSet's name, so that patches of it reach them.
+# false gives each revision its own. null means false, unless Helm finds that ConfigMap changed outside the chart.
+sharedConfigMap: null
 
 auth:
   # A new cluster begins with the user root, and only users who log in can read and write. This has no effect on a
@@ -161,7 +168,8 @@ nodeAffinityPreset:
   key: ""
   values: []
 affinity: {}
-# null spreads the pods over nodes and zones where possible, [] does not.
+# null spreads the pods over nodes and zones where possible, [] does not. Because nodes may lack a zone label, null also
+# adds a preferred podAntiAffinity, unless you set one.
 topologySpreadConstraints: null
 # `enabled: false` leaves a security context out.
 podSecurityContext:
@@ -192,6 +200,7 @@ initContainers: []
 sidecars: []
 
 # Upgrades keep the volumes of the installation, because Kubernetes cannot change them. One that asks for others fails.
+# For another size, the notes have the steps.
 persistence:
   # Without volumes, a replaced pod begins with an empty disk.
   enabled: true
@@ -226,6 +235,10 @@ service:
   loadBalancerSourceRanges: []
   sessionAffinity: ""
   sessionAffinityConfig: {}
+  # PreferSameZone or PreferSameNode, or PreferClose before Kubernetes 1.34.
+  trafficDistribution: ""
+  # SingleStack, PreferDualStack or RequireDualStack, also for the headless Service. Two families need version 0.4.
+  ipFamilyPolicy: ""
   annotations: {}
   headless:
     annotations: {}

@@ -47,12 +47,13 @@ pub(super) fn render_with(
 
 /// Removes what only a chart has: labels and the namespace of the release, and the digest of the settings.
 fn without_release(value: &mut Value) {
-    const OF_RELEASES: [&str; 6] = [
+    const OF_RELEASES: [&str; 7] = [
         "app.kubernetes.io/instance",
         "app.kubernetes.io/managed-by",
         "app.kubernetes.io/version",
         "app.kubernetes.io/component",
         "helm.sh/chart",
+        "helm.sh/resource-policy",
         "checksum/config",
     ];
     match value {
@@ -71,6 +72,13 @@ fn without_release(value: &mut Value) {
 fn the_chart_holds_what_the_base_holds() {
     let rendered = render("setstone", "initialReplicaCount: 3");
     let mut rendered = rendered.unwrap();
+    // Kustomize appends its own digest to the name, and has no shared ConfigMap.
+    let set = rendered.get_mut(&("StatefulSet".into(), "setstone".into())).unwrap();
+    let name = set.pointer_mut("/spec/template/spec/containers/0/envFrom/0/configMapRef/name").unwrap();
+    let name = std::mem::replace(name, json!("setstone"));
+    let mut config = rendered.remove(&("ConfigMap".into(), name.as_str().unwrap().into())).unwrap();
+    config["metadata"]["name"] = json!("setstone");
+    rendered.insert(("ConfigMap".into(), "setstone".into()), config);
     rendered.values_mut().for_each(without_release);
     let [kustomization] = &documents(&root().join("k8s/base/kustomization.yaml"))[..] else { panic!() };
     let labels = &kustomization["labels"][0]["pairs"];
@@ -87,6 +95,10 @@ fn the_chart_holds_what_the_base_holds() {
 /// Sets of values, each with a part of its result.
 const VALUES: &[(&str, &str)] = &[
     ("replicaCount: 0", r#""replicas":0"#),
+    (
+        "{minReadySeconds: 5, service: {trafficDistribution: PreferClose, ipFamilyPolicy: SingleStack}}",
+        "PreferClose",
+    ),
     ("image: {tag: ''}", concat!("setstone:", env!("CARGO_PKG_VERSION"))),
     ("{logLevel: fatal, listenAddress: '::'}", r#""SETSTONE_LISTEN_CLIENT":"[::]:2379""#),
     ("logLevel: fatal", r#""SETSTONE_LOG":"error""#),

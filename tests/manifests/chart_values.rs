@@ -58,6 +58,11 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("service.loadBalancerIP", BALANCER, "10.0.0.1", r#""loadBalancerIP":"10.0.0.1""#),
     ("service.sessionAffinity", "", "ClientIP", r#""sessionAffinity":"ClientIP""#),
     ("service.sessionAffinityConfig", "", "{clientIP: {}}", r#""sessionAffinityConfig":{"clientIP":{}}"#),
+    ("service.trafficDistribution", "", "PreferSameZone", r#""trafficDistribution":"PreferSameZone""#),
+    ("service.ipFamilyPolicy", "", "PreferDualStack", r#""spec":{"ipFamilyPolicy":"PreferDualStack""#),
+    ("service.ipFamilyPolicy", "", "PreferDualStack", r#""clusterIP":"None","ipFamilyPolicy":"PreferDualStack""#),
+    ("minReadySeconds", "", "7", r#""minReadySeconds":7"#),
+    ("sharedConfigMap", "", "true", r#""configMapRef":{"name":"a-setstone"}"#),
     ("metrics.podMonitor.enabled", "", "true", r#""podMetricsEndpoints":[{"path":"/metrics","port":"admin""#),
     ("metrics.podMonitor.namespace", POD_MONITOR, "other", r#""namespace":"other""#),
     ("metrics.podMonitor.interval", POD_MONITOR, "7s", r#""interval":"7s""#),
@@ -133,7 +138,7 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("nodeSelector", "", "{k: v}", r#""nodeSelector":{"k":"v"}"#),
     ("tolerations", "", "[{key: k}]", r#""tolerations":[{"key":"k"}]"#),
     ("podAntiAffinityPreset", "", "hard", "requiredDuringSchedulingIgnoredDuringExecution"),
-    ("affinity", "", "{nodeAffinity: {}}", r#""affinity":{"nodeAffinity":{}}"#),
+    ("affinity", "", "{nodeAffinity: {}}", r#""affinity":{"nodeAffinity":{},"podAntiAffinity":"#),
     ("topologySpreadConstraints", "", "[]", "!topologySpreadConstraints"),
     ("podSecurityContext", "", "{enabled: true, fsGroup: 7}", r#""securityContext":{"fsGroup":7,"#),
     ("podSecurityContext.enabled", "", "false", "!runAsUser"),
@@ -220,7 +225,7 @@ const SWITCHES: &[(&str, &str, &str)] = &[
     ("metrics.enabled", "false", "metrics: {podMonitor: {enabled: true}, dashboards: {enabled: true}}"),
 ];
 
-fn yaml(text: &str) -> Value {
+pub(super) fn yaml(text: &str) -> Value {
     if text.is_empty() { json!({}) } else { serde_saphyr::from_str(text).unwrap() }
 }
 
@@ -239,11 +244,11 @@ fn with(values: &str, path: &str, value: &str) -> Value {
 }
 
 /// A chart that contains ours, as a platform team's does. It can play the cluster, and shows the notes.
-struct Parent(tempfile::TempDir);
+pub(super) struct Parent(pub(super) tempfile::TempDir);
 
 impl Parent {
-    /// `installed` is the `StatefulSet` that the chart finds in the cluster.
-    fn new(installed: &Value) -> Self {
+    /// `installed` holds the objects that the chart finds in the namespace `default`.
+    pub(super) fn new(installed: &Objects) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
         std::fs::create_dir(path("charts")).unwrap();
@@ -252,8 +257,17 @@ impl Parent {
         let chart = "{apiVersion: v2, name: parent, version: 1.0.0,
             dependencies: [{name: setstone, version: '*', condition: setstone.enabled}]}";
         std::fs::write(path("Chart.yaml"), chart).unwrap();
+        let mut cluster = json!({});
+        for ((kind, name), object) in installed {
+            let of_kind = &mut cluster[kind]["default"];
+            of_kind[name] = object.clone();
+            // A lookup without a name returns a list, over which the templates only range.
+            of_kind[""]["items"][name] = object.clone();
+        }
         // A parent's definition replaces that of the chart in it.
-        let lookup = format!("{{{{- define \"setstone.installed\" -}}}}\n{installed}\n{{{{- end -}}}}");
+        let lookup = r#"{{ define "setstone.lookup" }}
+            {{- fromJson CLUSTER | dig (index . 1) (index . 2) (index . 3) dict | toJson }}{{ end }}"#
+            .replace("CLUSTER", &json!(cluster.to_string()).to_string());
         std::fs::write(path("templates/_cluster.tpl"), lookup).unwrap();
         let notes = r#"{kind: ConfigMap, apiVersion: v1, metadata: {name: notes}, data: {notes: {{ with .Subcharts.setstone }}
             {{- include "parent/charts/setstone/templates/NOTES.txt" . | toJson }}{{ else }}none{{ end }} } }"#;
@@ -315,7 +329,7 @@ fn every_value_of_the_schema_has_a_test() {
 #[test]
 #[ignore = "needs helm; `.ci/run` runs it"]
 fn every_value_takes_effect_or_fails_by_name() {
-    let chart = Parent::new(&json!({}));
+    let chart = Parent::new(&Objects::new());
     let mut without = BTreeMap::new();
     for (path, needs, value, part) in EFFECTS {
         let (is_added, part) = part.strip_prefix('!').map_or((true, *part), |part| (false, part));
@@ -364,7 +378,7 @@ fn a_feature_that_is_switched_off_ignores_its_values() {
 #[test]
 #[ignore = "needs helm; `.ci/run` runs it"]
 fn values_for_a_parent_chart_fail_without_one() {
-    let parent = Parent::new(&json!({}));
+    let parent = Parent::new(&Objects::new());
     for (path, value) in [
         ("enabled", "false"),
         ("global.database", "d"),
@@ -383,7 +397,7 @@ fn values_for_a_parent_chart_fail_without_one() {
 fn an_upgrade_fails_if_it_asks_for_what_a_stateful_set_cannot_change() {
     let installed = |values: &Value| {
         let objects = render(&root().join("k8s/chart"), values).unwrap();
-        Parent::new(&objects[&("StatefulSet".to_owned(), "a-setstone".to_owned())])
+        Parent::new(&objects)
     };
     let plain = installed(&json!({}));
     let is_fixed = |path: &str| path == "podManagementPolicy" || path.starts_with("persistence.");
@@ -418,7 +432,6 @@ fn openshift_assigns_the_user() {
 #[test]
 #[ignore = "needs helm; `.ci/run` runs it"]
 fn a_mesh_is_told_which_ports_have_tls() {
-    let overlay = documents(&root().join("k8s/overlays/tls/services.yaml"));
     for (port, secured, plain) in
         [("client", "setstone", "setstone-peers"), ("peer", "setstone-peers", "setstone")]
     {
@@ -429,6 +442,7 @@ fn a_mesh_is_told_which_ports_have_tls() {
             (&port_of(secured)["appProtocol"], &port_of(plain)["appProtocol"]),
             (&json!("tls"), &Value::Null)
         );
+        let overlay = documents(&root().join(format!("k8s/overlays/tls/{port}-service.yaml")));
         let patch = overlay.iter().find(|patch| patch["metadata"]["name"] == secured).unwrap();
         assert_eq!(patch["spec"]["ports"], json!([{"port": port_of(secured)["port"], "appProtocol": "tls"}]));
     }

@@ -59,29 +59,61 @@ fn a_prefix_reaches_every_name() {
     assert!(count > 30, "only {count} names were found");
 }
 
-/// Renders two installations in one namespace, each with a prefix or suffix of its own.
-#[test]
-#[ignore = "needs kubectl"]
-fn two_installations_in_a_namespace_share_nothing() {
+/// Writes kustomizations into folders beside `k8s`, and renders the last one.
+fn kustomize(overlays: &[(&str, &str)]) -> Vec<Value> {
     let folder = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink(root().join("k8s"), folder.path().join("k8s")).unwrap();
-    for (name, text) in [
-        ("a", "resources: [../k8s/base]\nnamePrefix: a-\n"),
-        ("b", "resources: [../k8s/overlays/prod]\nnamePrefix: b-\nnameSuffix: -z\n"),
-        ("both", "resources: [../a, ../b]\n"),
-    ] {
+    for (name, text) in overlays {
         std::fs::create_dir(folder.path().join(name)).unwrap();
         std::fs::write(folder.path().join(name).join("kustomization.yaml"), text).unwrap();
     }
     let kubectl = std::env::var("KUBECTL").unwrap_or_else(|_| "kubectl".into());
     let mut words = kubectl.split_whitespace();
     let mut command = std::process::Command::new(words.next().unwrap());
-    let rendered = command.args(words).arg("kustomize").arg(folder.path().join("both")).output();
+    let rendered =
+        command.args(words).arg("kustomize").arg(folder.path().join(overlays.last().unwrap().0)).output();
     let rendered = rendered.expect("KUBECTL must name kubectl, or kubectl must be on the PATH");
     assert!(rendered.status.success(), "{}", String::from_utf8_lossy(&rendered.stderr));
     let text = String::from_utf8(rendered.stdout).unwrap();
-    let objects: Vec<Value> =
-        text.split("\n---\n").map(|part| serde_saphyr::from_str(part).unwrap()).collect();
+    text.split("\n---\n").map(|part| serde_saphyr::from_str(part).unwrap()).collect()
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn patched_settings_get_a_config_map_of_their_own() {
+    let mut names = BTreeSet::new();
+    for (overlay, variable) in [
+        ("resources: [../k8s/base]", "SETSTONE_EXPECTED"),
+        ("resources: [../k8s/overlays/tls]", "SETSTONE_CERT_FILE"),
+        (
+            "resources: [../k8s/base]\ncomponents: [../k8s/components/compact-near-quota]",
+            "SETSTONE_COMPACT_NEAR_QUOTA",
+        ),
+        (
+            "resources: [../k8s/base]\nconfigMapGenerator: [{name: setstone, behavior: merge, literals: [A=b]}]",
+            "A",
+        ),
+    ] {
+        let objects = kustomize(&[("mine", overlay)]);
+        let one = |wanted: &str| objects.iter().find(|object| kind(object) == wanted).unwrap();
+        let container = &one("StatefulSet")["spec"]["template"]["spec"]["containers"][0];
+        let name = &container["envFrom"][0]["configMapRef"]["name"];
+        assert_eq!(name, &one("ConfigMap")["metadata"]["name"]);
+        assert!(one("ConfigMap")["data"][variable].is_string(), "{overlay}");
+        assert!(name != "setstone" && names.insert(name.to_string()), "{overlay}: {name}");
+        assert_eq!(one("Role")["rules"][0]["resourceNames"][0], "setstone");
+    }
+}
+
+/// Renders two installations in one namespace, each with a prefix or suffix of its own.
+#[test]
+#[ignore = "needs kubectl"]
+fn two_installations_in_a_namespace_share_nothing() {
+    let objects = kustomize(&[
+        ("a", "resources: [../k8s/base]\nnamePrefix: a-\n"),
+        ("b", "resources: [../k8s/overlays/prod]\nnamePrefix: b-\nnameSuffix: -z\n"),
+        ("both", "resources: [../a, ../b]\n"),
+    ]);
     let of = |name: &str| -> Vec<&Value> {
         objects
             .iter()

@@ -101,26 +101,14 @@ annotations:
 {{- with $registry }}{{ . }}/{{ end }}{{ .Values.image.repository }}{{ $separator }}{{ $version -}}
 {{- end -}}
 
-{{/*
-Number of pods that found the cluster together. It may never be lowered, so an upgrade keeps the number of the
-installation. Without access to the cluster it is empty, and the pods read their StatefulSet (docs/design/start.md).
-*/}}
-{{- define "setstone.expected" -}}
-{{- $namespace := include "setstone.namespace" . -}}
-{{- $config := lookup "v1" "ConfigMap" $namespace (include "setstone.fullname" .) -}}
-{{- if .Values.initialReplicaCount -}}
-{{- .Values.initialReplicaCount -}}
-{{- else if $config -}}
-{{- dig "data" "SETSTONE_EXPECTED" "" $config -}}
-{{- /* Kubernetes puts this one into every namespace. */ -}}
-{{- else if lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt" -}}
-{{- max 1 (int .Values.replicaCount) -}}
-{{- end -}}
+{{/* Helm's `lookup`, as JSON. It takes a list of the same arguments. Tests replace it to play the cluster. */}}
+{{- define "setstone.lookup" -}}
+{{- lookup (index . 0) (index . 1) (index . 2) (index . 3) | default dict | toJson -}}
 {{- end -}}
 
 {{/* The StatefulSet of this release in the cluster, as JSON. Empty before the installation. */}}
 {{- define "setstone.installed" -}}
-{{- lookup "apps/v1" "StatefulSet" (include "setstone.namespace" .) (include "setstone.fullname" .) | default dict | toJson -}}
+{{- include "setstone.lookup" (list "apps/v1" "StatefulSet" (include "setstone.namespace" .) (include "setstone.fullname" .)) -}}
 {{- end -}}
 
 {{/*
@@ -196,18 +184,24 @@ spec:
 {{/* Bytes of a number, or of a quantity such as 8Gi. */}}
 {{- define "setstone.bytes" -}}
 {{- $text := include "setstone.scalar" . -}}
-{{- $unit := regexFind "[KMGTPE]i?" $text -}}
+{{- $unit := regexFind "[kKMGTPE]i?" $text | title -}}
 {{- $bytes := float64 (regexFind "[0-9.]+" $text) -}}
 {{- range until (int (get (dict "K" 1 "M" 2 "G" 3 "T" 4 "P" 5 "E" 6) (trimSuffix "i" $unit))) -}}
 {{- $bytes = mulf $bytes (ternary 1024 1000 (hasSuffix "i" $unit)) -}}
 {{- end -}}
-{{- int64 $bytes -}}
+{{- /* The API server writes 1.1Gi in thousandths of a byte. */ -}}
+{{- int64 (divf $bytes (ternary 1000 1 (hasSuffix "m" $text))) -}}
+{{- end -}}
+
+{{/* Bytes of the volume that a quota needs: three times the quota, and 256Mi. */}}
+{{- define "setstone.neededBytes" -}}
+{{- add (mul 3 (include "setstone.bytes" . | int64)) 268435456 -}}
 {{- end -}}
 
 {{/* Sources of the variables of a container. */}}
 {{- define "setstone.envFrom" -}}
 - configMapRef:
-    name: {{ include "setstone.fullname" . }}
+    name: {{ include "setstone.settingsName" . }}
 {{- with .Values.extraEnvVarsCM }}
 - configMapRef:
     name: {{ tpl . $ | quote }}

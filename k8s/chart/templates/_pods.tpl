@@ -28,11 +28,16 @@
 {{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 1 "podAffinityTerm" $term))) }}
 {{- end }}
 {{- $node := .Values.nodeAffinityPreset | default dict }}
-{{- $term = dict "matchExpressions" (list (dict "key" $node.key "operator" "In" "values" $node.values)) }}
+{{- $nodeTerm := dict "matchExpressions" (list (dict "key" $node.key "operator" "In" "values" $node.values)) }}
 {{- if eq (toString $node.type) "hard" }}
-{{- $_ := set $affinity "nodeAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (dict "nodeSelectorTerms" (list $term))) }}
+{{- $_ := set $affinity "nodeAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (dict "nodeSelectorTerms" (list $nodeTerm))) }}
 {{- else if eq (toString $node.type) "soft" }}
-{{- $_ := set $affinity "nodeAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 1 "preference" $term))) }}
+{{- $_ := set $affinity "nodeAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 1 "preference" $nodeTerm))) }}
 {{- end }}
-{{- with .Values.affinity | default $affinity }}{{ include "setstone.render" (dict "value" . "context" $) }}{{ end }}
+{{- $affinity = .Values.affinity | default $affinity | deepCopy }}
+{{- /* The scheduler ignores both default spread constraints on a node without a zone label. This term applies there too. */}}
+{{- if not (or (kindIs "slice" .Values.topologySpreadConstraints) (hasKey $affinity "podAntiAffinity")) }}
+{{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term))) }}
+{{- end }}
+{{- with $affinity }}{{ include "setstone.render" (dict "value" . "context" $) }}{{ end }}
 {{- end -}}

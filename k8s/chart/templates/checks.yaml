@@ -91,6 +91,10 @@
 {{- $wrong := list }}
 {{- if $installed }}
 {{- $remedy := "a new StatefulSet: run `kubectl delete statefulset --cascade=orphan` first" }}
+{{- $label := index $installed.spec.selector.matchLabels "app.kubernetes.io/name" }}
+{{- if ne $label (include "setstone.name" .) }}
+{{- $wrong = append $wrong (printf "nameOverride cannot change: the installed pods are selected by the name %s" $label) }}
+{{- end }}
 {{- $claims := dig "spec" "volumeClaimTemplates" list $installed }}
 {{- if ne (not $claims) (not $v.persistence.enabled) }}
 {{- $wrong = append $wrong (printf "persistence.enabled is %t in the installed release, and a change needs %s" (not (not $claims)) $remedy) }}
@@ -103,6 +107,18 @@
   (list "spec" "selector" "selector" dict) (list "metadata" "labels" "labels" dict) (list "metadata" "annotations" "annotations" dict) }}
 {{- $isKept := eq (toJson (dig (index . 0) (index . 1) nil $claim)) (toJson (dig (index . 0) (index . 1) nil $wanted)) }}
 {{- $rules = append $rules (list $isKept $remedy (dict (printf "persistence.%s" (index . 2)) (index . 3))) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Under another name, Helm would delete the StatefulSet, and the new one would found an empty cluster. */}}
+{{- if and .Release.IsUpgrade (not $installed) (not (include "setstone.sharedConfig" . | fromJson)) }}
+{{- range $namespace := list .Release.Namespace (include "setstone.namespace" .) | uniq }}
+{{- range (include "setstone.lookup" (list "apps/v1" "StatefulSet" $namespace "") | fromJson).items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (regexMatch (printf "^%s-[0-9]+[.]" $.Chart.Name) (get $labels "helm.sh/chart")) }}
+{{- $wrong = append $wrong (printf "nameOverride, fullnameOverride and namespaceOverride cannot change: the data belongs to the StatefulSet %s/%s. To move it, install another release with a backup as its seed" $namespace .metadata.name) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -172,7 +188,7 @@
 {{- $wrong = append $wrong "autoCompactionRetention must be a number of revisions, because autoCompactionMode is revision" }}
 {{- end }}
 {{- with $v.quota }}
-{{- $needed := add (mul 3 (include "setstone.bytes" . | int64)) 268435456 }}
+{{- $needed := include "setstone.neededBytes" . | int64 }}
 {{- if gt $needed (include "setstone.bytes" $v.persistence.size | int64) }}
 {{- $wrong = append $wrong (printf "quota needs a persistence.size of %dMi: three times the quota, and 256Mi" (div (add $needed 1048575) 1048576)) }}
 {{- end }}

@@ -1,95 +1,51 @@
-{{- $client := .Values.auth.client }}
-{{- $peer := .Values.auth.peer }}
-{{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */}}
-{{- $backup := .Values.backup | default dict }}
-{{- $address := .Values.listenAddress | default "0.0.0.0" | trimAll "[]" }}
-{{- $address = ternary (printf "[%s]" $address) $address (contains ":" $address) }}
+{{- $settings := include "setstone.settings" . | fromYaml }}
+{{- with $settings.Error }}{{ fail (printf "the values give invalid settings: %s" .) }}{{ end }}
+{{- $shared := include "setstone.sharedConfig" . | fromJson }}
+{{- $recorded := dig "metadata" "annotations" dict $shared }}
+{{- $isShared := include "setstone.sharesSettings" . }}
+{{- $checksum := include "setstone.checksum" . }}
+
+{{- /*
+Each revision of the pods has a ConfigMap, which no upgrade or rollback may delete. The last ten stay in the release,
+as many as Helm's history has: older versions of Helm 3 cannot roll back to an object that exists outside it.
+*/}}
+{{- $options := list (get (.Values.commonAnnotations | default dict) "argocd.argoproj.io/sync-options") "Prune=false" }}
+{{- $keep := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" (compact $options | join ",")
+  "argocd.argoproj.io/compare-options" "IgnoreExtraneous" "kustomize.toolkit.fluxcd.io/prune" "disabled" }}
+{{- $own := ternary (trunc 10 $checksum) "" (empty $isShared) }}
+{{- $digests := prepend (get $recorded "setstone/revisions" | splitList ",") $own | compact | uniq }}
+{{- $digests = slice $digests 0 (min 10 (len $digests)) }}
+{{- range $digest := $digests }}
+{{- $data := $settings }}
+{{- if ne $digest $own }}
+{{- $name := printf "%s-%s" (include "setstone.fullname" $) $digest }}
+{{- $data = (include "setstone.lookup" (list "v1" "ConfigMap" (include "setstone.namespace" $) $name) | fromJson).data }}
+{{- end }}
+{{- with $data }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "setstone.metadata" (dict "context" .) | nindent 2 }}
+  {{- include "setstone.metadata" (dict "context" $ "suffix" (printf "-%s" $digest) "annotations" $keep) | nindent 2 }}
 data:
-  {{- with include "setstone.expected" . }}
-  SETSTONE_EXPECTED: {{ . | quote }}
-  {{- end }}
-  SETSTONE_SERVICE_NAME: {{ include "setstone.fullname" . }}-peers
-  SETSTONE_DATA_DIR: /data/setstone
-  SETSTONE_LISTEN_CLIENT: {{ printf "%s:2379" $address | quote }}
-  SETSTONE_LISTEN_ADMIN: {{ printf "%s:2381" $address | quote }}
-  SETSTONE_GRACE_PERIOD: {{ sub (int .Values.terminationGracePeriodSeconds) 5 }}s
-  {{- with .Values.logLevel }}
-  {{- /* etcd has two levels above error. */}}
-  SETSTONE_LOG: {{ ternary "error" . (has (lower .) (list "panic" "fatal")) | quote }}
-  {{- end }}
-  {{- with .Values.autoCompactionMode }}
-  SETSTONE_AUTO_COMPACTION_MODE: {{ . | quote }}
-  {{- end }}
-  {{- with .Values.autoCompactionRetention }}
-  SETSTONE_AUTO_COMPACTION_RETENTION: {{ include "setstone.scalar" . | quote }}
-  {{- end }}
-  {{- with .Values.quota }}
-  SETSTONE_QUOTA_BACKEND_BYTES: {{ include "setstone.bytes" . | quote }}
-  {{- end }}
-  {{- if .Values.compactNearQuota }}
-  SETSTONE_COMPACT_NEAR_QUOTA: "true"
-  {{- end }}
-  {{- with .Values.auditLog }}
-  {{- with .to }}
-  SETSTONE_AUDIT_LOG: {{ . | quote }}
-  {{- end }}
-  {{- with .prefixes }}
-  SETSTONE_AUDIT_PREFIXES: {{ join "," . | quote }}
-  {{- end }}
-  {{- end }}
-  {{- with .Values.seed }}
-  SETSTONE_SEED: {{ tpl . $ | quote }}
-  {{- end }}
-  {{- if .Values.seedMayBeEmpty }}
-  SETSTONE_SEED_MAY_BE_EMPTY: "true"
-  {{- end }}
-  {{- with .Values.seedAt }}
-  SETSTONE_SEED_AT: {{ include "setstone.scalar" . | quote }}
-  {{- end }}
-  {{- with .Values.seedCluster }}
-  SETSTONE_SEED_CLUSTER: {{ . | quote }}
-  {{- end }}
-  {{- with .Values.seedRevision }}
-  SETSTONE_SEED_REVISION: {{ . | quote }}
-  {{- end }}
-  {{- with $backup.to }}
-  SETSTONE_BACKUP_TO: {{ tpl . $ | quote }}
-  {{- end }}
-  {{- with $backup.every }}
-  SETSTONE_BACKUP_EVERY: {{ . | quote }}
-  {{- end }}
-  {{- if $backup.changes }}
-  SETSTONE_BACKUP_CHANGES: "true"
-  {{- end }}
-  {{- with $backup.keep }}
-  SETSTONE_BACKUP_KEEP: {{ int . | quote }}
-  {{- end }}
-  {{- with $backup.keepFor }}
-  SETSTONE_BACKUP_KEEP_FOR: {{ . | quote }}
-  {{- end }}
-  {{- if include "setstone.hasUsers" . }}
-  SETSTONE_ROOT_PASSWORD_FILE: /auth/root-password
-  {{- end }}
-  {{- if $client.secureTransport }}
-  SETSTONE_CERT_FILE: /tls/client/{{ $client.certFilename }}
-  SETSTONE_KEY_FILE: /tls/client/{{ $client.certKeyFilename }}
-  {{- if $client.enableAuthentication }}
-  SETSTONE_CLIENT_CERT_AUTH: "true"
-  SETSTONE_TRUSTED_CA_FILE: /tls/client/{{ $client.caFilename }}
-  {{- end }}
-  # For commands in the pod, such as `kubectl exec`.
-  {{- with $client.caFilename }}
-  SETSTONE_CACERT: /tls/client/{{ . }}
-  {{- end }}
-  SETSTONE_CERT: /tls/client/{{ $client.certFilename }}
-  SETSTONE_KEY: /tls/client/{{ $client.certKeyFilename }}
-  {{- end }}
-  {{- if $peer.secureTransport }}
-  SETSTONE_PEER_CERT_FILE: /tls/peer/{{ $peer.certFilename }}
-  SETSTONE_PEER_KEY_FILE: /tls/peer/{{ $peer.certKeyFilename }}
-  SETSTONE_PEER_TRUSTED_CA_FILE: /tls/peer/{{ $peer.caFilename }}
-  {{- end }}
+  {{- toYaml . | nindent 2 }}
+---
+{{- end }}
+{{- end }}
+
+{{- /*
+Once pods have left the shared ConfigMap, it keeps their settings, and has no checksum. Otherwise it follows the values.
+Without access to the cluster these are all that is known, and a tool that prunes would delete it if it were left out.
+*/}}
+{{- $annotations := dict "setstone/revisions" (join "," $digests) }}
+{{- if and $shared (not $isShared) (or (not (hasKey $recorded "checksum/config")) (include "setstone.sharedChecksum" .)) }}
+{{- $settings = $shared.data }}
+{{- $_ := set $annotations "setstone/expected" (include "setstone.expected" .) }}
+{{- else }}
+{{- $_ := set $annotations "checksum/config" $checksum }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "setstone.metadata" (dict "context" . "annotations" $annotations) | nindent 2 }}
+data:
+  {{- toYaml $settings | nindent 2 }}

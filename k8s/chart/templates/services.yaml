@@ -7,6 +7,9 @@ metadata:
   {{- include "setstone.metadata" (dict "context" . "suffix" "-peers" "labels" $labels "annotations" $headless.annotations) | nindent 2 }}
 spec:
   clusterIP: None
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   publishNotReadyAddresses: true
   selector:
     {{- include "setstone.selector" . | nindent 4 }}
@@ -26,7 +29,7 @@ metadata:
   {{- include "setstone.metadata" (dict "context" . "annotations" .Values.service.annotations) | nindent 2 }}
 spec:
   {{- $type := .Values.service.type | default "ClusterIP" }}
-  {{- $fields := list "clusterIP" "externalIPs" "sessionAffinity" "sessionAffinityConfig" }}
+  {{- $fields := list "clusterIP" "externalIPs" "ipFamilyPolicy" "sessionAffinity" "sessionAffinityConfig" "trafficDistribution" }}
   {{- if ne $type "ClusterIP" }}
   {{- $fields = concat $fields (list "type" "externalTrafficPolicy") }}
   {{- end }}

@@ -18,6 +18,9 @@ spec:
   replicas: {{ .Values.replicaCount }}
   serviceName: {{ $name }}-peers
   podManagementPolicy: {{ $kept.podManagementPolicy }}
+  {{- with .Values.minReadySeconds }}
+  minReadySeconds: {{ int . }}
+  {{- end }}
   {{- with .Values.updateStrategy }}
   updateStrategy:
     {{- toYaml . | nindent 4 }}
@@ -36,7 +39,7 @@ spec:
         {{- include "setstone.merged" (dict "context" . "all" $labels) | nindent 8 }}
       annotations:
         # Pods read their settings when they start, so other settings restart them.
-        {{- $checksum := (include (print $.Template.BasePath "/config.yaml") . | fromYaml).data | toJson | sha256sum }}
+        {{- $checksum := include "setstone.checksum" . }}
         {{- $annotations := list (dict "checksum/config" $checksum) .Values.podAnnotations .Values.commonAnnotations }}
         {{- include "setstone.merged" (dict "context" . "all" $annotations) | nindent 8 }}
     spec:
@@ -116,6 +119,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            - name: SETSTONE_POD_IPS
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIPs
             {{- with .Values.extraEnvVars }}
             {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
             {{- end }}

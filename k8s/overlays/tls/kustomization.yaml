@@ -15,7 +15,9 @@ resources:
   - ../../base
 patches:
   - path: config.yaml
-  - path: services.yaml
+  # kubectl 1.29 reads only one patch from a file.
+  - path: client-service.yaml
+  - path: peer-service.yaml
   - path: stateful-set.yaml
 configurations:
   - names.yaml
