@@ -92,6 +92,7 @@ fn a_patched_config_map_still_reaches_the_pods() {
 #[ignore = "needs helm"]
 fn another_name_is_refused() {
     let cluster = install("");
+    assert!(notes(&cluster).contains("found no earlier"), "a set in a third namespace cannot be seen");
     for values in [
         "fullnameOverride: b",
         "nameOverride: b",
@@ -115,6 +116,7 @@ fn the_notes_name_what_an_upgrade_leaves_unchanged() {
         ("", "persistence: {size: 8192Mi}", "Some values differ", false),
         ("persistence: {size: 1181116006400m}", "persistence: {size: 1.1Gi}", "Some values differ", false),
         ("", LARGER, "needs volumes of 12544Mi, but the installed size is 8Gi", true),
+        ("", "", "found no earlier", false),
         (LARGER, LARGER, "WARNING", false),
         ("persistence: {size: 1Gi}", "", "WARNING: the quota of 2Gi", true),
         ("", "extraEnvVars: [{name: SETSTONE_QUOTA_BACKEND_BYTES, value: 4GiB}]", "WARNING", true),
