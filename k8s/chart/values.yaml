@@ -47,7 +47,8 @@ initialReplicaCount: null
 # Prefer Parallel. Upgrades keep this field; the notes have the steps that change it.
 podManagementPolicy: OrderedReady
 updateStrategy: {}
-# Time for which a pod must be ready before a rollout, or an ordered start, continues with the next one.
+# Time for which a pod must be ready before a rollout, or an ordered start, continues with the next one. With
+# OrderedReady, keep it well below 60: a pod whose disk knows no other voter waits only that long for the next pod.
 minReadySeconds: 0
 terminationGracePeriodSeconds: 30
 
