@@ -90,6 +90,22 @@ fn a_patched_config_map_still_reaches_the_pods() {
 
 #[test]
 #[ignore = "needs helm"]
+fn a_patch_is_recognized_after_the_released_set_was_deleted_or_undone() {
+    let set = key("StatefulSet", NAME);
+    for earlier in [None, released("logLevel: debug").remove_entry(&set)] {
+        let mut cluster = released("");
+        cluster.remove(&set);
+        cluster.extend(earlier);
+        let plain = upgrade(&cluster, "").unwrap();
+        assert_ne!(config(&plain, &plain)["metadata"]["name"], NAME);
+        cluster.get_mut(&key("ConfigMap", NAME)).unwrap()["data"]["SETSTONE_MAX_VOTERS"] = json!("3");
+        let patched = upgrade(&cluster, "").unwrap();
+        assert_eq!(config(&patched, &patched)["metadata"]["name"], NAME);
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn another_name_is_refused() {
     let cluster = install("");
     assert!(notes(&cluster).contains("found no earlier"), "a set in a third namespace cannot be seen");

@@ -105,6 +105,25 @@ fn patched_settings_get_a_config_map_of_their_own() {
     }
 }
 
+/// Checks both ways that `k8s/README.md` gives to keep the digest out of a patched Role.
+#[test]
+#[ignore = "needs kubectl"]
+fn a_patched_role_can_name_the_stateful_set() {
+    for (name, generator) in [
+        ("setstone-stateful-set", ""),
+        ("setstone", "{name: setstone, behavior: merge, options: {disableNameSuffixHash: true}}"),
+    ] {
+        let patch = format!("- {{op: replace, path: /rules/0/resourceNames, value: [{name}]}}");
+        let overlay = format!(
+            "resources: [../k8s/base]\nnamePrefix: a-\nconfigMapGenerator: [{generator}]\n\
+             patches: [{{target: {{kind: Role}}, patch: '{patch}'}}]"
+        );
+        let objects = kustomize(&[("mine", overlay.as_str())]);
+        let role = objects.iter().find(|object| kind(object) == "Role").unwrap();
+        assert_eq!(role["rules"][0]["resourceNames"][0], "a-setstone", "{overlay}");
+    }
+}
+
 /// Renders two installations in one namespace, each with a prefix or suffix of its own.
 #[test]
 #[ignore = "needs kubectl"]

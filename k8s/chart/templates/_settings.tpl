@@ -119,15 +119,19 @@ SETSTONE_PEER_TRUSTED_CA_FILE: /tls/peer/{{ $peer.caFilename }}
 
 {{/*
 Not empty if the pods read the shared ConfigMap. By default they do if it differs from what the chart wrote, because
-they would otherwise lose what a post-renderer or `kubectl edit` has set there.
+they would otherwise lose what a post-renderer or `kubectl edit` has set there. Version 0.3 records what it wrote only in
+the StatefulSet, which may have been deleted or undone since, so the present values also count as written.
 */}}
 {{- define "setstone.sharesSettings" -}}
 {{- if kindIs "bool" .Values.sharedConfigMap -}}
 {{- if .Values.sharedConfigMap }}true{{ end -}}
 {{- else -}}
 {{- $shared := include "setstone.sharedConfig" . | fromJson -}}
-{{- $written := dig "metadata" "annotations" "checksum/config" "" $shared | default (include "setstone.sharedChecksum" .) -}}
-{{- if and $shared $written (ne $written (toJson $shared.data | sha256sum)) }}true{{ end -}}
+{{- $recorded := dig "metadata" "annotations" dict $shared -}}
+{{- $written := get $recorded "checksum/config" | default (include "setstone.sharedChecksum" .) -}}
+{{- if and $shared (or $written (not (hasKey $recorded "setstone/revisions"))) -}}
+{{- if not (has (toJson $shared.data | sha256sum) (list $written (include "setstone.checksum" .))) }}true{{ end -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 
