@@ -87,14 +87,16 @@ impl Damage {
         Self { dice, victim: (!needs_all_disks).then(|| victim(plan.seed, plan.size)) }
     }
 
-    /// Returns whether the plan leaves the disk of another pod sound, from which `ordinal` can repair its state.
+    /// Returns whether the plan leaves the disk of another pod sound, from which `ordinal` can repair its state. A pod
+    /// that is scaled away lacks the entries that the others cut off their logs meanwhile (docs/design/repair.md).
     pub(super) fn leaves_source_for(&self, plan: &Plan, ordinal: u16) -> bool {
-        let damages = |fault: &Fault, other: u16| {
+        let rules_out = |fault: &Fault, other: u16| {
             matches!(fault, Fault::Engine { pod, back: EngineBack::Damaged } if *pod == other)
+                || matches!(fault, Fault::Scale { replicas, .. } if (1..=other).contains(replicas))
                 || fault.tampers_with().contains(&other)
         };
         let mut others = (0..plan.size).filter(|other| *other != ordinal && Some(*other) != self.victim);
-        others.any(|other| !plan.faults.iter().any(|(_, fault)| damages(fault, other)))
+        others.any(|other| !plan.faults.iter().any(|(_, fault)| rules_out(fault, other)))
     }
 
     /// May flip a bit in a page of the state or of a linked snapshot, before a process starts.
