@@ -11,7 +11,7 @@ use setstone::client::{ClientTls, Connector, Kv};
 use setstone::transport::tls::{Protocol, Tls, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::world::{World, alone, connected, hasty, https, is_refused, refused, remote};
+use super::world::{World, alone, connected, hasty, https, is_refused, once, refused, remote};
 use crate::support::started;
 
 #[tokio::test]
@@ -60,11 +60,11 @@ async fn a_port_speaks_tls_with_everybody_or_with_nobody() {
         assert!(answer.starts_with("HTTP/1.1 400") && answer.ends_with("use https\n"), "{answer:?}");
         is_refused(&secure, "client", "plain_text", before).await;
     }
-    let error = hasty(secure.addresses().client, None).put("k", "v").await.unwrap_err();
+    let error = once(secure.addresses().client, None).put("k", "v").await.unwrap_err();
     assert!(error.to_string().contains("if its port uses TLS, use https://"), "{error}");
     assert!(remote(secure.addresses().client, Some(world.nobody())).get("k").await.unwrap().is_none());
 
-    let error = hasty(plain.addresses().client, Some(world.nobody())).put("k", "v").await.unwrap_err();
+    let error = once(plain.addresses().client, Some(world.nobody())).put("k", "v").await.unwrap_err();
     assert!(error.to_string().contains("the server does not use TLS on this port"), "{error}");
     is_refused(&plain, "client", "tls_on_plain_port", 0).await;
     assert!(remote(plain.addresses().client, None).get("k").await.unwrap().is_none());
@@ -77,7 +77,7 @@ async fn a_client_that_trusts_somebody_else_sends_nothing() {
     let world = World::new();
     let node = alone(Some(world.one_sided())).await;
     let other = world.shelf.client("other", &Authority::new("another authority"), None);
-    let error = hasty(node.addresses().client, Some(other)).put("k", "v").await.unwrap_err();
+    let error = once(node.addresses().client, Some(other)).put("k", "v").await.unwrap_err();
     assert!(error.to_string().contains("certificate"), "{error}");
     is_refused(&node, "client", "not_trusted", 0).await;
     // The certificate is for localhost, not for this other name of the address.

@@ -73,6 +73,11 @@ pub fn hasty(at: SocketAddr, tls: Option<ClientTls>) -> Remote {
     Remote::new(&at.to_string(), &options).unwrap()
 }
 
+/// Returns a client that makes one attempt. With retries, the deadline may end the last one before it shows the reason.
+pub fn once(at: SocketAddr, tls: Option<ClientTls>) -> setstone::client::Connection {
+    setstone::client::Connection::new(at.to_string().parse().unwrap(), &options(tls))
+}
+
 /// Returns a client of one member.
 pub fn remote(at: SocketAddr, tls: Option<ClientTls>) -> Remote {
     Remote::new(&at.to_string(), &options(tls)).unwrap()
