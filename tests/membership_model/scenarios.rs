@@ -177,5 +177,7 @@ pub fn scaled_down_and_lost() -> Model {
 pub fn bad_rollout(parallel: bool, first: u16, mistake: Mistake) -> Model {
     let left = Budget { scalings: if parallel { 1 } else { 2 }, rollouts: 1, ..Budget::default() };
     let begin = with(founded(first, first), left);
-    Model { begin, expected: first, parallel, sizes: vec![0, 1, 2, 3], ..model(mistake) }
+    // Pods that all stop at once can pass the leadership around without end here, so such a set does not sleep.
+    let sizes = (u16::from(parallel)..=3).collect();
+    Model { begin, expected: first, parallel, sizes, ..model(mistake) }
 }

@@ -333,7 +333,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_missing_or_invalid_is_named() {
         let config = Node::builder().config(Config::in_memory("m"));
-        for (builder, named) in vec![
+        let mistakes = vec![
             (config.clone().worker_threads(0), "worker_threads is 0"),
             (config.clone().data_dir("d"), "keeps its data in memory"),
             (Node::builder().peers(2, ["a:1", "b:1"]), "ordinal 2 is not in the list"),
@@ -342,7 +342,8 @@ mod tests {
             (config.clone().set("log", "debug"), "no setting \"log\""),
             (config.clone().set("backup-every", "often"), "backup-every=\"often\": not a duration"),
             (config.memory_budget(512), "at least 16MiB"),
-        ] {
+        ];
+        for (builder, named) in mistakes.into_boxed_slice() {
             assert!(
                 matches!(builder.start().await, Err(Error::Start(text)) if text.contains(named)),
                 "{named}"
