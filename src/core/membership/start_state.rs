@@ -18,7 +18,7 @@ pub enum Step {
     /// As `Wait`, but an administrator must intervene. Do not change the disk.
     Refuse,
     /// Store durably that the disk is lost, and stop consensus if it runs. The starter decides again when
-    /// [`Local::disk`] reports the disk as lost.
+    /// [`super::Local::disk`] reports the disk as lost.
     BecomeLost,
     /// End the process without changing the disk. The next process decides anew.
     Stop,
