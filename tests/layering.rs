@@ -187,7 +187,8 @@ fn every_part_imports_only_what_it_may() {
             for import in imports(&std::fs::read_to_string(&file).unwrap()) {
                 let fine =
                     import == part || LEAVES.contains(&import.as_str()) || may.contains(&import.as_str());
-                if !fine {
+                let is_test = file.parent().is_some_and(|folder| folder.ends_with("tests"));
+                if !(fine || is_test && import == "lab") {
                     wrong.push(format!("{}: {part} may not import {import}", file.display()));
                 }
             }

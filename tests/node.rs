@@ -43,8 +43,6 @@ mod monitoring;
 mod pages;
 #[path = "node/process.rs"]
 mod process;
-#[path = "node/quota.rs"]
-mod quota;
 #[path = "node/released.rs"]
 mod released;
 #[path = "node/repairs.rs"]
@@ -59,8 +57,6 @@ mod room;
 mod seeds;
 #[path = "node/sharing.rs"]
 mod sharing;
-#[path = "node/sick.rs"]
-mod sick;
 #[path = "node/signals.rs"]
 mod signals;
 #[path = "node/snapshots.rs"]

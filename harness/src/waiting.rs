@@ -50,3 +50,8 @@ pub async fn within<T>(patience: Duration, what: &str, mut look: impl AsyncFnMut
 pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     within(Duration::from_secs(20), what, async || holds().then_some(())).await;
 }
+
+/// Waits for a future, for at most [`DEADLINE`].
+pub async fn soon<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(DEADLINE, future).await.expect("not in time")
+}

@@ -277,6 +277,22 @@ pub const fn is_running() -> bool {
     false
 }
 
+#[cfg(test)]
+thread_local! {
+    /// Whether a test runs on virtual time in this thread.
+    pub(crate) static IN_STORY: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
+/// Returns whether the member runs on virtual time, in a simulation or a test. It then has no other thread and no real file.
+#[inline]
+pub(crate) fn is_virtual() -> bool {
+    #[cfg(test)]
+    if IN_STORY.get() {
+        return true;
+    }
+    is_running()
+}
+
 /// Spreads a number over all 64 bits (splitmix64). Different numbers give different results.
 pub const fn mix(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -288,7 +304,12 @@ pub const fn mix(number: u64) -> u64 {
 /// Returns `length` bytes that do not compress. Different seeds give different bytes.
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) fn noise(seed: u64, length: usize) -> bytes::Bytes {
-    (0..).flat_map(|number| mix(mix(seed) ^ number).to_le_bytes()).take(length).collect()
+    let (seed, mut bytes) = (mix(seed), Vec::with_capacity(length + 8));
+    while bytes.len() < length {
+        bytes.extend_from_slice(&mix(seed ^ (bytes.len() / 8) as u64).to_le_bytes());
+    }
+    bytes.truncate(length);
+    bytes.into()
 }
 
 /// Returns a digest of bytes (FNV-1a), for comparison only.

@@ -60,8 +60,6 @@ mod quiet;
 mod run;
 mod seed;
 mod service;
-#[cfg(test)]
-mod slow_disk_tests;
 mod stop;
 mod survivor;
 mod threads;

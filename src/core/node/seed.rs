@@ -71,7 +71,7 @@ impl Seed {
             place,
             settings: Seeding { wanted: settings.wanted.fixed(env.clock.unix_millis()), ..settings },
             // The backup of a member without a disk is on the disk of this machine.
-            places: if simulated::is_running() {
+            places: if simulated::is_virtual() {
                 Places::new(env.files.clone(), env.tasks.clone())
             } else {
                 Places::real()

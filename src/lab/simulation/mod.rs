@@ -36,8 +36,7 @@
 //! * `consensus`, `runtime`: the runtime and the storages under openraft
 //! * `watched_log`, `watched_state`, `lease_ends`: wrappers that report what the storages do
 //! * `queue_jumper`: a client with a planted bug
-//! * `os_clock`, `panics`: replace the operating system's clocks and collect panic messages in simulating
-//!   threads
+//! * `panics`: collects panic messages in simulating threads
 
 mod anonymous;
 mod audit;
@@ -65,7 +64,6 @@ mod locking;
 mod moving;
 pub mod network;
 pub mod origin;
-pub mod os_clock;
 mod panics;
 pub mod permission_check;
 mod permissions;
@@ -98,6 +96,7 @@ use std::time::Duration;
 
 use crate::core::env::simulated::variation::{Cure, Variation};
 use crate::core::env::simulated::{Bug, Seen, Simulating, mix};
+pub use crate::lab::world::os_clock;
 use damage::Damage;
 use driver::Driver;
 use ground::Ground;

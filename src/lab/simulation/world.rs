@@ -4,7 +4,6 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -16,59 +15,8 @@ use crate::core::env::files::{File, Files, Lock, Open, Space};
 use crate::core::env::owner::{Owner, Seen, Traces};
 use crate::core::env::simulated::{self, Bug, mix};
 use crate::core::env::simulated_files::SimulatedFiles;
-use crate::core::env::{Clock, Env, Random, Tasks, Work};
-
-/// Wall-clock time at which every simulation begins: 2026-01-01, in milliseconds since the Unix epoch.
-pub const BEGIN_UNIX_MILLIS: u64 = 1_767_225_600_000;
-
-/// Maximum duration of one operation on a healthy disk, in microseconds.
-pub const STEP_MICROS: u64 = 500;
-
-/// Maximum number of flushes that a step waits for on slow ground. Simulated files are so small that a step syncs many
-/// where production syncs one.
-const STEP_FLUSHES: u64 = 3;
-
-/// Random number generator with a seed (splitmix64). Clones share one sequence.
-#[derive(Clone, Debug)]
-pub struct Dice(Arc<AtomicU64>);
-
-impl Dice {
-    /// Returns the sequence of a seed.
-    pub fn new(seed: u64) -> Self {
-        Self(Arc::new(AtomicU64::new(mix(seed))))
-    }
-
-    /// Returns the next number.
-    pub fn next(&self) -> u64 {
-        mix(self.0.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed))
-    }
-
-    /// Returns a number below `bound`, or 0 if `bound` is 0.
-    pub fn below(&self, bound: u64) -> u64 {
-        self.next() % bound.max(1)
-    }
-
-    /// Returns a number from `low` to `high`, both included.
-    pub fn within(&self, low: u64, high: u64) -> u64 {
-        low + self.below(high.saturating_sub(low) + 1)
-    }
-
-    /// Returns true with a probability of `percent`.
-    pub fn chance(&self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
-
-    /// Returns a random element; `None` if there is none.
-    pub fn pick<'a, T>(&self, of: &'a [T]) -> Option<&'a T> {
-        of.get(self.below(of.len() as u64) as usize)
-    }
-}
-
-impl Random for Dice {
-    fn next_u64(&self) -> u64 {
-        self.next()
-    }
-}
+use crate::core::env::{Clock, Env};
+pub use crate::lab::world::{BEGIN_UNIX_MILLIS, Dice, STEP_MICROS, SimulatedTasks};
 
 /// Simulated time since the simulation began. Only the driver changes it.
 #[derive(Clone, Debug, Default)]
@@ -94,82 +42,6 @@ impl Clock for PodClock {
     fn unix_millis(&self) -> u64 {
         let error = self.1.load(Ordering::Relaxed) * 1_000;
         (BEGIN_UNIX_MILLIS + self.0.millis()).saturating_add_signed(error)
-    }
-}
-
-/// Blocking work, run as tasks. Each step first takes simulated time, as on a disk, so that a crash can
-/// happen before it.
-#[derive(Clone, Debug)]
-pub struct SimulatedTasks {
-    /// Maximum duration of a step, in microseconds. The driver changes it.
-    pub latency: Arc<AtomicU64>,
-    /// Blocks all work.
-    pub stuck: Arc<AtomicBool>,
-    /// Longest time of a flush on this pod's ground, in milliseconds.
-    flush: u64,
-    /// Number of syncs so far.
-    syncs: Arc<AtomicU64>,
-    dice: Dice,
-}
-
-impl SimulatedTasks {
-    /// Returns the tasks of one pod.
-    pub fn new(dice: Dice) -> Self {
-        let latency = Arc::new(AtomicU64::new(STEP_MICROS));
-        Self { latency, stuck: Arc::default(), flush: 0, syncs: Arc::default(), dice }
-    }
-
-    async fn wait_for_flushes(&self, count: u64) {
-        let longest = self.flush * count.min(STEP_FLUSHES);
-        if longest > 0 {
-            tokio::time::sleep(Duration::from_millis(self.dice.within(longest * 3 / 4, longest))).await;
-        }
-    }
-
-    /// Runs a step, and then waits for what it has synced. A step cannot wait in its middle.
-    async fn run(&self, step: impl FnOnce()) {
-        self.take_time().await;
-        let before = self.syncs.load(Ordering::Relaxed);
-        step();
-        self.wait_for_flushes(self.syncs.load(Ordering::Relaxed) - before).await;
-    }
-
-    async fn take_time(&self) {
-        let latency = self.latency.load(Ordering::Relaxed);
-        tokio::time::sleep(Duration::from_micros(self.dice.within(latency / 2, latency))).await;
-        while self.stuck.load(Ordering::Relaxed) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    }
-}
-
-impl Tasks for SimulatedTasks {
-    fn drive(&self, name: &'static str, mut work: Box<dyn Work>) -> BoxFuture<'static, ()> {
-        let pace = self.clone();
-        let task = tokio::spawn(async move {
-            while work.wait().await {
-                if name == "log" {
-                    // The log acknowledges within its step, so its flush comes first.
-                    pace.wait_for_flushes(1).await;
-                    pace.take_time().await;
-                    work.step();
-                } else {
-                    pace.run(|| work.step()).await;
-                }
-            }
-        });
-        Box::pin(async move {
-            // The task cannot fail on its own, and a crash also drops this waiting future.
-            let _ = task.await;
-        })
-    }
-
-    fn blocking(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        let pace = self.clone();
-        let task = tokio::spawn(async move { pace.run(job).await });
-        Box::pin(async move {
-            let _ = task.await;
-        })
     }
 }
 

@@ -15,7 +15,7 @@ use setstone::testing::TestCluster;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use crate::locks::channel;
+use crate::channel;
 
 /// Connection of an API server to a member.
 #[derive(Clone)]

@@ -1,7 +1,5 @@
 //! The requests that reach a peer, of those that openraft hands out.
 
-use std::sync::Arc;
-
 use futures::StreamExt;
 use openraft::RaftNetworkFactory;
 use openraft::network::RPCOption;
@@ -16,7 +14,7 @@ use crate::core::raft::types::{self, PeerNode, TypeConfig};
 use crate::core::raft::{Sender, store::Store};
 use crate::core::storage::LogId;
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_task_whose_entries_were_cut_ends() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -30,7 +28,7 @@ async fn a_task_whose_entries_were_cut_ends() {
     let (boot, boot_random) = leader.consensus.boot();
     let mut factory = Factory::new(
         Sender { cluster: CLUSTER, node: leader.id, boot, boot_random },
-        Arc::new(DialFrom(leader.id, cluster.net.clone())),
+        leader.dialer.clone(),
         Boots::default(),
         leader.consensus.snapshots().clone(),
         leader.consensus.machine().clone(),

@@ -1,12 +1,8 @@
 //! Links that pass heartbeats, while entries are slow or lost.
 
-use tokio::task::JoinSet;
-
 use super::harness::*;
-use super::lanes::{Way, link};
 use super::snapshots::{compact_all, small_logs};
 use crate::core::limits;
-use crate::core::raft::Lane;
 use crate::core::raft::leadership::reach::would_do_better;
 
 /// Starts three members. Returns also the indexes of the leader and of its followers.
@@ -18,10 +14,9 @@ async fn start(setup: Setup) -> (Cluster, usize, [usize; 2]) {
     (cluster, leader, [1, 2].map(|next| (leader + next) % 3))
 }
 
-/// Makes large packets to a member get lost, until the result is dropped.
-async fn wrong_mtu(cluster: &Cluster, member: usize) -> JoinSet<()> {
-    let small = Way { largest_packet: Some(4_000), ..Way::default() };
-    link(cluster, member, Lane::Data, &small, &Way::default()).await
+/// Makes large packets get lost.
+fn wrong_mtu(link: &mut Link) {
+    link.requests.largest_packet = Some(4_000);
 }
 
 /// Waits until a follower leads, and writes a large value.
@@ -31,41 +26,37 @@ async fn one_takes_over(cluster: &Cluster, followers: [usize; 2]) {
     next.propose(put("k", &"v".repeat(20_000))).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn an_entry_that_takes_long_on_its_way_is_sent_once() {
     let (cluster, leader, [slow, _]) = start(Setup::default()).await;
-    let (leader, size) = (&cluster.members[leader], 1 << 20);
-    let narrow = Way { delay: limits::PEER_ANSWER_TIMEOUT / 10, ..Way::default() };
-    let _link = link(&cluster, slow, Lane::Data, &narrow, &Way::default()).await;
-    leader.consensus.propose(put("k", &"v".repeat(size))).await.unwrap();
+    let (size, time, begin) = (1 << 20, 2 * limits::PEER_ANSWER_TIMEOUT, tokio::time::Instant::now());
+    let rate = size as u32 / time.as_secs() as u32;
+    cluster.link(leader, slow, DATA, |link| link.requests.bytes_per_second = Some(rate));
+    cluster.members[leader].consensus.propose(put("k", &"v".repeat(size))).await.unwrap();
     cluster.converge().await;
-    // The stream from before the link may have taken a copy with it.
-    let sent = leader.metrics.peer_traffic(cluster.members[slow].id.0).sent.get();
-    assert!(sent < 5 * size as u64 / 2, "{sent}");
+    assert_took(begin, time..=time + limits::HEARTBEAT + MOMENT);
+    let sent = cluster.link(leader, slow, DATA, |link| link.requests.sent);
+    assert!(sent < size + size / 100, "{sent}");
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn the_log_is_bounded_although_a_stream_of_entries_cannot_keep_up() {
     let (cluster, leader, [slow, _]) = start(small_logs()).await;
-    let (leader, value, way) = (&cluster.members[leader].consensus, "x".repeat(10_000), Way::default());
-    let _link = link(&cluster, slow, Lane::Data, &way, &Way::default()).await;
-    leader.propose(put("k", "over the link")).await.unwrap();
-    cluster.converge().await;
-
-    way.is_held.send_replace(true);
+    let (leader, value) = (&cluster.members[leader].consensus, "x".repeat(10_000));
+    cluster.links_to(slow, &[DATA], |link| link.requests.is_held = true);
     for _ in 0..100 {
         leader.propose(put("k", &value)).await.unwrap();
         leader.propose(compact_all(leader)).await.unwrap();
     }
     let most = || 2 * leader.snapshots().bytes().max(small_logs().tuning.log_bytes_before_snapshot);
     wait_for("the log to be cut", || (leader.log().bytes_from(0) <= most()).then_some(())).await;
-    way.is_held.send_replace(false);
+    cluster.links_to(slow, &[DATA], |link| link.requests.is_held = false);
     cluster.converge().await;
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_cut_that_openraft_does_not_make_ends_no_stream() {
     let (cluster, leader, _) = start(Setup::default()).await;
     let leader = &cluster.members[leader].consensus;
@@ -75,24 +66,19 @@ async fn a_cut_that_openraft_does_not_make_ends_no_stream() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_leader_that_receives_only_small_packets_hands_over() {
     let (cluster, leader, followers) = start(Setup::default()).await;
-    let _link = wrong_mtu(&cluster, leader).await;
+    cluster.links_to(leader, &[DATA], wrong_mtu);
     one_takes_over(&cluster, followers).await;
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_leader_whose_entries_do_not_arrive_hands_over() {
     let (cluster, leader, [one, other]) = start(Setup::default()).await;
-    let mut links = Vec::new();
-    for (from, to) in [(one, other), (other, one)] {
-        links.push(wrong_mtu(&cluster, to).await);
-        let (from, to) = (cluster.members[from].id, &cluster.members[to]);
-        cluster.net.reroute(from, to.id, Lane::Data, to.address);
-        cluster.net.cut_to(to.id, [from], true);
-        cluster.net.cut_to(to.id, [from], false);
+    for follower in [one, other] {
+        cluster.link(leader, follower, DATA, wrong_mtu);
     }
     // The call fails, unless it is still waiting when the successor takes it.
     let _ = cluster.members[leader].consensus.propose(put("k", &"v".repeat(20_000))).await;
@@ -100,12 +86,12 @@ async fn a_leader_whose_entries_do_not_arrive_hands_over() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_follower_asks_for_no_hand_over_if_it_would_do_no_better() {
     let (cluster, leader, [one, other]) = start(Setup::default()).await;
     let would = async || would_do_better(&cluster.members[one].consensus, cluster.members[leader].id).await;
     assert!(would().await);
-    let _link = wrong_mtu(&cluster, other).await;
+    cluster.links_to(other, &[DATA], wrong_mtu);
     assert!(!would().await);
     cluster.stop().await;
 }

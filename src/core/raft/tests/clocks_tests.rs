@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::corruption_tests::at_level;
-use super::harness::wait_for;
+use super::harness::*;
 use crate::core::duties::compare_clocks;
 use crate::core::env::Clock;
 use crate::core::env::clock::SystemClock;
@@ -18,7 +18,7 @@ impl Clock for Ahead {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_member_notices_that_its_clock_differs() {
     let (cluster, leader) = at_level(Level::NEWEST).await;
     let follower = &cluster.members[(leader + 1) % 3].consensus;

@@ -14,7 +14,7 @@ use crate::core::mvcc::command::{Command, Compact, Request};
 use crate::core::proto::peer;
 use crate::core::raft::store::Store;
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn every_member_takes_writes_and_reads_what_was_written() {
     let cluster = Cluster::start(3).await;
     for (number, writer) in cluster.members.iter().enumerate() {
@@ -31,7 +31,7 @@ async fn every_member_takes_writes_and_reads_what_was_written() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn many_readers_share_a_round() {
     let cluster = Cluster::start(3).await;
     cluster.members[0].consensus.propose(put("k", "v")).await.unwrap();
@@ -56,7 +56,7 @@ fn compact(revision: i64) -> Request {
     Request::anonymous(Command::Compact(Compact { revision, physical: true }))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn physical_compaction_is_answered_when_the_disk_has_forgotten() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -71,7 +71,7 @@ async fn physical_compaction_is_answered_when_the_disk_has_forgotten() {
         (cluster.members[leader].consensus.position().compacted == 200).then_some(())
     })
     .await;
-    tokio::time::sleep(Duration::from_millis(400)).await;
+    advance(Duration::from_millis(400)).await;
     assert!(!compaction.is_finished(), "answered although a snapshot holds on to the past");
     drop(pin);
     compaction.await.unwrap().unwrap();
@@ -85,7 +85,7 @@ async fn physical_compaction_is_answered_when_the_disk_has_forgotten() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[apply(story!)]
 async fn physical_compaction_may_take_longer_than_other_requests() {
     let cluster = Cluster::start(1).await;
     cluster.leader().await;
@@ -97,17 +97,14 @@ async fn physical_compaction_may_take_longer_than_other_requests() {
     let proposing = consensus.clone();
     let mut compaction = tokio::spawn(async move { proposing.propose(compact(5)).await });
     wait_for("the compaction to be applied", || (consensus.position().compacted == 5).then_some(())).await;
-    // With a paused clock, this takes no time.
-    tokio::time::pause();
     let ended = tokio::time::timeout(2 * crate::core::limits::REQUEST_TIMEOUT, &mut compaction).await;
-    tokio::time::resume();
     assert!(ended.is_err(), "the records are still there: {ended:?}");
     drop(pin);
     compaction.await.unwrap().unwrap();
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn an_idle_cluster_writes_nothing_after_its_marks() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -133,21 +130,14 @@ async fn an_idle_cluster_writes_nothing_after_its_marks() {
     let follower = &cluster.members[(leader + 1) % 3].consensus;
     assert_eq!(follower.known_marks().len(), 3);
     // A late answer of a follower may cause one more entry with marks, and then the log stays as it is.
-    let mut last = consensus.position().last_index;
-    let mut quiet_since = Instant::now();
-    let deadline = Instant::now() + PATIENCE;
-    while quiet_since.elapsed() < Duration::from_millis(3_500) {
-        assert!(Instant::now() < deadline, "an idle cluster goes on writing");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        let now = consensus.position().last_index;
-        if now != last {
-            (last, quiet_since) = (now, Instant::now());
-        }
-    }
+    advance(Duration::from_secs(3)).await;
+    let last = consensus.position().last_index;
+    advance(Duration::from_secs(20)).await;
+    assert_eq!(consensus.position().last_index, last, "an idle cluster goes on writing");
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn leadership_is_handed_over_and_nothing_is_lost() {
     let cluster = Cluster::start(3).await;
     for number in 0..20 {
@@ -156,7 +146,7 @@ async fn leadership_is_handed_over_and_nothing_is_lost() {
     let leader = cluster.leader().await;
     let started = Instant::now();
     assert!(cluster.members[leader].consensus.hand_over(started + limits::HANDOVER_TIMEOUT, |_| true).await);
-    assert!(started.elapsed() < limits::HANDOVER_TIMEOUT);
+    assert_took(started, Duration::ZERO..=MOMENT);
     let next = cluster.leader().await;
     assert_ne!(next, leader);
     let (reply, _) = cluster.members[leader].consensus.propose(put("k", "after")).await.unwrap();
@@ -164,7 +154,7 @@ async fn leadership_is_handed_over_and_nothing_is_lost() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_new_leader_hands_over_to_one_that_has_not_answered_it_yet() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -172,18 +162,18 @@ async fn a_new_leader_hands_over_to_one_that_has_not_answered_it_yet() {
     let deadline = || Instant::now() + limits::HANDOVER_TIMEOUT;
     let member = |number: usize| (cluster.members[number].consensus.clone(), cluster.members[number].id);
     let ((next, next_id), (late_one, late_id)) = (member(next), member(late));
-    cluster.isolate(late, true);
+    cluster.isolate(late);
     assert!(cluster.members[leader].consensus.hand_over(deadline(), |to| to == next_id).await);
     wait_for("the next to lead", || next.is_leader().then_some(())).await;
     let mut moved = std::pin::pin!(next.hand_over(deadline(), |to| to == late_id));
     assert!(futures::poll!(&mut moved).is_pending(), "given up before it could answer");
-    cluster.isolate(late, false);
+    cluster.rejoin(late);
     assert!(moved.await);
     wait_for("the late one to lead", || late_one.is_leader().then_some(())).await;
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn requests_under_way_at_a_leader_that_hands_over_are_answered() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -207,12 +197,12 @@ async fn requests_under_way_at_a_leader_that_hands_over_are_answered() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn shutdown_answers_what_waits_and_leaves_nothing() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     // Without a quorum nothing is committed, so the proposals wait.
-    cluster.isolate(leader, true);
+    cluster.isolate(leader);
     let consensus = cluster.members[leader].consensus.clone();
     let waiting: Vec<_> = (0..50)
         .map(|number| {
@@ -222,27 +212,25 @@ async fn shutdown_answers_what_waits_and_leaves_nothing() {
             })
         })
         .collect();
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    advance(Duration::from_millis(100)).await;
     let started = Instant::now();
     cluster.members[leader].stop().await;
     for answers in waiting {
         let (write, read) = answers.await.unwrap();
         assert!(write.is_err() && read.is_err(), "{write:?} {read:?}");
     }
-    assert!(started.elapsed() < Duration::from_secs(4), "{:?}", started.elapsed());
+    assert_took(started, Duration::ZERO..=MOMENT);
     assert!(cluster.members[leader].lacks_tasks());
     assert_eq!(consensus.propose(put("late", "v")).await.unwrap_err(), Error::Stopped);
-    // The port of the stopped member is free.
-    tokio::net::TcpListener::bind(cluster.members[leader].address).await.unwrap();
     cluster.members.remove(leader);
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn requests_that_wait_for_a_leader_are_answered_at_shutdown() {
     let mut cluster = Cluster::start(3).await;
     let alone = (cluster.leader().await + 1) % 3;
-    cluster.isolate(alone, true);
+    cluster.isolate(alone);
     // With an empty disk, the member has never known a leader.
     cluster.members[alone].stop().await;
     cluster.members[alone].files.replace(&SimulatedFiles::new(99));
@@ -257,12 +245,12 @@ async fn requests_that_wait_for_a_leader_are_answered_at_shutdown() {
     for answer in [read.await.map(drop), write.await.map(drop)] {
         assert!(matches!(answer, Err(Error::Stopped | Error::Storage(_))), "{answer:?}");
     }
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+    assert_took(started, Duration::ZERO..=MOMENT);
     cluster.members.remove(alone);
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn messages_for_others_and_impossible_ones_change_nothing() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -317,7 +305,7 @@ async fn messages_for_others_and_impossible_ones_change_nothing() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_request_that_cannot_be_applied_does_not_reach_the_log() {
     let cluster = Cluster::start(3).await;
     let leader = &cluster.members[cluster.leader().await].consensus;
@@ -336,7 +324,7 @@ async fn a_request_that_cannot_be_applied_does_not_reach_the_log() {
 }
 
 /// The leader's plan completes a joint change that looks abandoned, and keeps the removed voters as learners.
-#[tokio::test]
+#[apply(story!)]
 async fn a_joint_change_looks_abandoned_only_when_its_caller_has_gone() {
     let cluster = Cluster::start(3).await;
     let at = cluster.leader().await;
@@ -344,8 +332,7 @@ async fn a_joint_change_looks_abandoned_only_when_its_caller_has_gone() {
     let seen =
         wait_for("a committed membership", || leader.members_seen().filter(|seen| seen.committed)).await;
     let voters = [at, (at + 1) % 3].map(|member| cluster.members[member].id).into();
-    // The future is polled once, so it proposes the first step and never the second. With more threads, the first step
-    // could be committed within that poll.
+    // The future is polled once, so it proposes the first step and never the second.
     let mut change = Box::pin(leader.set_voters(voters, &seen));
     assert!(futures::poll!(&mut change).is_pending());
     let is_joint = || leader.machine().membership().membership().get_joint_config().len() == 2;
@@ -358,7 +345,7 @@ async fn a_joint_change_looks_abandoned_only_when_its_caller_has_gone() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn marks_that_a_restarted_member_has_not_applied_remain_evidence() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -366,7 +353,7 @@ async fn marks_that_a_restarted_member_has_not_applied_remain_evidence() {
     // Empty stores converge before the first commit. A leader that is isolated so early appends no proposal.
     let has_marks = || (!cluster.members[leader].consensus.marks().is_empty()).then_some(());
     wait_for("the leader's own marks", has_marks).await;
-    cluster.isolate(leader, true);
+    cluster.isolate(leader);
     // The entry reaches the log of the leader alone, and is never committed.
     let (id, mark) = (NodeId::new(9, 1), Mark { boot: 1, log_index: 7, ..Mark::default() });
     let consensus = cluster.members[leader].consensus.clone();
@@ -376,7 +363,7 @@ async fn marks_that_a_restarted_member_has_not_applied_remain_evidence() {
     wait_for("the entry", || member.consensus.known_marks().contains_key(&id).then_some(())).await;
     member.stop().await;
     proposing.await.unwrap().unwrap_err();
-    let opened = open_disk(&env(member.files.copy(), Setup::default().tasks)).unwrap();
+    let opened = open_disk(&env(member.files.copy())).unwrap();
     member.restart().await;
     assert_eq!(member.consensus.known_marks_and(&opened.recovered.marks).get(&id), Some(&mark));
     cluster.stop().await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::harness::{Cluster, Setup, get, wait_for};
+use super::harness::*;
 use crate::core::compression::tests::text;
 use crate::core::compression::{COMPRESSION_LEVEL, compress};
 use crate::core::env::simulated::noise;
@@ -93,7 +93,7 @@ impl Twins {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn replies_events_hashes_and_digests_see_the_raw_bytes() {
     let twins = Twins::new();
     twins.apply(&[mixed(1), mixed(2)]);
@@ -111,7 +111,7 @@ async fn replies_events_hashes_and_digests_see_the_raw_bytes() {
     assert!((117_900..120_000).contains(&live), "{live} bytes are live");
 }
 
-#[tokio::test]
+#[apply(story!)]
 async fn a_restore_stores_its_values_compressed() {
     let change = |revision: i64| {
         let (key, value) = (format!("k{revision}").into(), text(revision as u64, 12_000));
@@ -221,7 +221,7 @@ fn frames_that_are_damaged_or_too_large_are_refused() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn the_member_that_accepts_a_value_decides_for_all_from_the_level_on() {
     for (newest_level, is_compressed) in [(Level(3), false), (COMPRESSION_LEVEL, true)] {
         let mut setup = Setup { newest_level, ..Setup::default() };
@@ -243,7 +243,7 @@ async fn the_member_that_accepts_a_value_decides_for_all_from_the_level_on() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn an_entry_is_bounded_by_raw_bytes() {
     let mut setup = Setup::default();
     setup.tuning.level_delay = std::time::Duration::ZERO;
@@ -252,7 +252,7 @@ async fn an_entry_is_bounded_by_raw_bytes() {
     member.allow_compression();
     wait_for("the level", || member.compresses().then_some(())).await;
     let zeros = Request::anonymous(Command::Put(put("k", vec![0; limits::BATCH_BYTES].into())));
-    let deadline = tokio::time::Instant::now() + super::harness::PATIENCE;
+    let deadline = tokio::time::Instant::now() + limits::REQUEST_TIMEOUT;
     let applied =
         futures::future::join_all((0..20).map(|_| member.propose_until(zeros.clone(), deadline))).await;
     let entries: std::collections::BTreeSet<u64> =

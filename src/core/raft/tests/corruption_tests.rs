@@ -1,6 +1,6 @@
 //! The comparison of stores finds a member whose store differs, and the alarm names it.
 
-use super::harness::{Cluster, Setup, put, wait_for};
+use super::harness::*;
 use crate::config::Tuning;
 use crate::core::duties::{compare_digests_now, compare_now};
 use crate::core::error::Error;
@@ -13,7 +13,7 @@ use crate::core::raft::store::Store as _;
 use crate::core::raft::types::{Entry, EntryPayload};
 
 /// Makes the store of a member differ, as if it had applied another entry than the others.
-pub(super) fn deviate(member: &super::harness::Member) {
+pub(super) fn deviate(member: &Member) {
     let machine = member.consensus.machine();
     let log_id = machine.applied().expect("something was applied");
     let request = codec::encode_request(put("k", "something else"));
@@ -49,7 +49,7 @@ pub(super) async fn applied(cluster: &Cluster, by: usize) {
     wait_for("the write", || all().then_some(())).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn equal_stores_raise_no_alarm() {
     let cluster = Cluster::start(3).await;
     written(&cluster).await;
@@ -60,7 +60,7 @@ async fn equal_stores_raise_no_alarm() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_follower_that_differs_is_named_by_the_leader_and_everything_is_refused() {
     let cluster = Cluster::start(3).await;
     let leader = written(&cluster).await;
@@ -79,7 +79,7 @@ async fn a_follower_that_differs_is_named_by_the_leader_and_everything_is_refuse
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_member_that_differs_finds_itself() {
     let cluster = Cluster::start(3).await;
     let leader = written(&cluster).await;
@@ -97,7 +97,7 @@ async fn a_member_that_differs_finds_itself() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn of_two_that_differ_nobody_is_named() {
     let cluster = Cluster::start(2).await;
     let leader = written(&cluster).await;
@@ -128,12 +128,13 @@ pub(super) async fn wait_verdict(cluster: &Cluster, leader: usize, expected: &st
     let compared = async {
         while compare_digests_now(&cluster.members[leader].consensus).await != expected {
             assert_eq!(cluster.members[leader].consensus.alarms(), []);
+            advance(MOMENT).await;
         }
     };
-    tokio::time::timeout(super::harness::PATIENCE, compared).await.expect(expected);
+    tokio::time::timeout(PATIENCE, compared).await.expect(expected);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn digests_are_equal_under_load_and_compaction_and_a_silent_member_raises_nothing() {
     let (mut cluster, leader) = at_level(Level::DIGESTS).await;
     let consensus = cluster.members[leader].consensus.clone();
@@ -148,7 +149,7 @@ async fn digests_are_equal_under_load_and_compaction_and_a_silent_member_raises_
     };
     tokio::select! {
         () = load => {}
-        () = async { loop { compare_digests_now(&consensus).await; } } => {}
+        () = async { loop { tokio::join!(compare_digests_now(&consensus), advance(MOMENT)); } } => {}
     }
     assert!(consensus.machine().with_state(|state| state.kept_digests().count()) > 0);
     wait_verdict(&cluster, leader, "3 members have equal stores").await;
@@ -160,7 +161,7 @@ async fn digests_are_equal_under_load_and_compaction_and_a_silent_member_raises_
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_digest_that_differs_raises_the_alarm_and_replaces_nothing() {
     let (cluster, leader) = at_level(Level::DIGESTS).await;
     let (consensus, other) = (&cluster.members[leader].consensus, &cluster.members[(leader + 1) % 3]);
@@ -178,7 +179,7 @@ async fn a_digest_that_differs_raises_the_alarm_and_replaces_nothing() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn digests_are_not_compared_below_their_level() {
     let (cluster, leader) = at_level(Level::LINKED_SNAPSHOTS).await;
     deviate(&cluster.members[(leader + 1) % 3]);

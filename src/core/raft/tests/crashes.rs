@@ -33,6 +33,8 @@ async fn write(
         };
         if answer.is_ok() {
             acknowledged.lock().insert(key.clone(), number);
+        } else {
+            advance(Duration::from_millis(1)).await;
         }
     }
     number
@@ -69,7 +71,7 @@ async fn rounds(count: u64, of: impl Fn(u64) -> Vec<usize>, keep: impl Fn(u64) -
             })
             .collect();
         drop(consensus);
-        tokio::time::sleep(Duration::from_millis(40 + round * 37 % 150)).await;
+        advance(Duration::from_millis(40 + round * 37 % 150)).await;
         let victims = of(round);
         for member in &victims {
             cluster.members[*member].files.stop_after(0);
@@ -106,12 +108,12 @@ async fn rounds(count: u64, of: impl Fn(u64) -> Vec<usize>, keep: impl Fn(u64) -
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn all_members_crash_at_once() {
     rounds(14, |_| vec![0, 1, 2], |_| Crash::LoseAll).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn one_member_or_two_crash() {
     let of = |round: u64| if round % 3 == 2 { vec![0, 1] } else { vec![(round % 3) as usize, 2] };
     let keep = |round| if round % 2 == 0 { Crash::LoseAll } else { Crash::Seeded(round) };

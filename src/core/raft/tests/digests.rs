@@ -10,7 +10,6 @@ use prost::Message as _;
 
 use super::harness::{CLUSTER, env, open_disk, put};
 use crate::core::env::simulated_files::SimulatedFiles;
-use crate::core::env::tasks::Threads;
 use crate::core::mvcc::State;
 use crate::core::mvcc::command::{Command, Compact, Request};
 use crate::core::proto::log;
@@ -70,7 +69,7 @@ fn assert_mismatch<T>(result: Result<T, impl std::fmt::Display>) {
     assert!(text.contains("of the changes of keys there are 2 "), "{text}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_loss_is_noticed_while_the_member_runs_and_when_it_starts() {
     let (engine, machine) = filled();
     verify(&machine).unwrap();
@@ -80,7 +79,7 @@ async fn a_loss_is_noticed_while_the_member_runs_and_when_it_starts() {
     assert_mismatch(Machine::load(engine));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_that_lacks_a_record_is_not_installed() {
     let (engine, machine) = filled();
     let install = || {
@@ -98,9 +97,9 @@ async fn a_snapshot_that_lacks_a_record_is_not_installed() {
     assert_mismatch(install());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_that_lacks_a_record_gets_no_name_and_no_backup_is_made() {
-    let env = env(SimulatedFiles::new(1), Arc::new(Threads));
+    let env = env(SimulatedFiles::new(1));
     let opened = open_disk(&env).unwrap();
     let (machine, store) = (&opened.machine, &opened.snapshots);
     let backup = || backup_file::write(store.files(), CLUSTER, &machine.pin_for_backup().unwrap());
@@ -121,7 +120,7 @@ async fn a_snapshot_that_lacks_a_record_gets_no_name_and_no_backup_is_made() {
     opened.log.close().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_store_of_a_release_gets_the_digest_that_it_would_have_had() {
     let (engine, machine) = filled();
     let files = Arc::new(SimulatedFiles::new(1));
@@ -146,7 +145,7 @@ async fn a_store_of_a_release_gets_the_digest_that_it_would_have_had() {
     assert!(Machine::load(engine).is_err(), "the next entry has stored the digest");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn compaction_removes_a_damaged_page_of_dead_records() {
     let (files, small) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
     let open = || {

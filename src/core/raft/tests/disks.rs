@@ -9,14 +9,14 @@ use crate::core::identity::Level;
 use crate::core::limits;
 use crate::core::raft::store::Store;
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_failed_sync_is_final_and_the_member_can_still_be_stopped() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     cluster.members[leader].files.fail_sync_after(0);
     let started = Instant::now();
     let answer = cluster.members[leader].consensus.propose(put("k", "v")).await;
-    assert!(started.elapsed() < limits::REQUEST_TIMEOUT + Duration::from_secs(1));
+    assert_took(started, Duration::ZERO..=limits::REQUEST_TIMEOUT);
     // The followers may have committed the entry, but this member must not acknowledge it.
     assert!(answer.is_err(), "{answer:?}");
     tokio::time::timeout(PATIENCE, cluster.members[leader].consensus.failed()).await.unwrap();
@@ -28,13 +28,12 @@ async fn a_failed_sync_is_final_and_the_member_can_still_be_stopped() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_stuck_disk_does_not_hold_requests_for_ever() {
-    let (stuck, setup) = stuck_setup();
-    let cluster = Cluster::with(1, setup).await;
+    let cluster = Cluster::start(1).await;
     let consensus = cluster.members[0].consensus.clone();
     consensus.propose(put("k", "before")).await.unwrap();
-    stuck.send_replace(true);
+    cluster.stall_disk(0);
     let started = Instant::now();
     let value = "x".repeat(1 << 20);
     let waiting: Vec<_> = (0..200)
@@ -51,49 +50,43 @@ async fn a_stuck_disk_does_not_hold_requests_for_ever() {
             Ok(_) => panic!("acknowledged without a disk"),
         }
     }
-    assert!(started.elapsed() < PATIENCE, "{:?}", started.elapsed());
+    assert_eq!(started.elapsed(), limits::REQUEST_TIMEOUT);
     assert!(refused >= 200 - (limits::PROPOSER_BYTES >> 20), "only {refused} were refused");
-    stuck.send_replace(false);
+    cluster.resume_disks();
     // The queue stays full until the disk has written the backlog.
-    let deadline = Instant::now() + PATIENCE;
-    while let Err(error) = consensus.propose(put("k", "after")).await {
-        assert!(
-            matches!(error, crate::core::error::Error::TooManyRequests) && Instant::now() < deadline,
-            "{error}"
-        );
-        tokio::task::yield_now().await;
-    }
+    advance(MOMENT).await;
+    consensus.propose(put("k", "after")).await.unwrap();
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn while_all_disks_hang_no_member_is_sick() {
-    let (stuck, setup) = stuck_setup();
-    let cluster = Cluster::with(3, setup).await;
+    let cluster = Cluster::start(3).await;
     let leader = &cluster.members[cluster.leader().await].consensus;
-    stuck.send_replace(true);
+    (0..3).for_each(|member| cluster.stall_disk(member));
     // The time-out of this write is many times that of an election.
     assert!(leader.propose(put("k", "v")).await.is_err());
     assert!(cluster.members.iter().all(|member| member.consensus.sick_disk().is_none()));
-    stuck.send_replace(false);
+    cluster.resume_disks();
     cluster.converge().await;
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_follower_is_sick_only_while_the_others_can_do_without_it() {
-    let (stuck, cluster, leader, follower) = Cluster::with_stuck_follower().await;
-    stuck.send_replace(true);
+    let cluster = Cluster::start(3).await;
+    let [leader, follower, _] = cluster.roles().await;
+    cluster.stall_disk(follower);
     cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
     let sick_disk = || cluster.members[follower].consensus.sick_disk();
     wait_for("the verdict", sick_disk).await;
-    cluster.isolate(leader, true);
+    cluster.isolate(leader);
     wait_for("the end of the verdict", || sick_disk().is_none().then_some(())).await;
-    stuck.send_replace(false);
+    cluster.resume_disks();
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn writes_on_their_way_to_a_lost_leader_are_applied_once() {
     let mut setup = Setup::default();
     setup.tuning.level_delay = Duration::ZERO;
@@ -105,7 +98,7 @@ async fn writes_on_their_way_to_a_lost_leader_are_applied_once() {
         for _ in 0..25 {
             follower.propose(put("k", "v")).await.unwrap();
             if follower.position().revision > 50 {
-                cluster.isolate(leader, true);
+                cluster.isolate(leader);
             }
         }
     };

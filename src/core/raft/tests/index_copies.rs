@@ -36,7 +36,7 @@ fn write(machine: &Machine, entries: u64) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_start_reads_what_the_copy_lacks_or_everything() {
     let (files, engine) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
     let machine = Arc::new(Machine::load_with(engine.clone(), Some(copies(&files)), true).unwrap());
@@ -66,7 +66,7 @@ async fn a_start_reads_what_the_copy_lacks_or_everything() {
     assert!(load(&files, &engine, true).is_none(), "all is read");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_few_large_values_are_worth_a_copy() {
     let (files, engine) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
     let machine = Arc::new(Machine::load_with(engine, Some(copies(&files)), true).unwrap());
@@ -87,7 +87,7 @@ fn copied(files: &SimulatedFiles) -> usize {
 
 /// Damage that a start has not seen shows when the record is read. The member must stop then, because only the next
 /// start can rebuild the state.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_that_cannot_be_read_ends_the_member() {
     let engine = Arc::new(MemoryEngine::new());
     let machine = Machine::load(engine.clone()).unwrap();

@@ -1,32 +1,27 @@
 //! The entries that a leader keeps for a peer that catches up.
 
-use tokio::net::{TcpListener, TcpStream};
-use tokio_util::task::AbortOnDropHandle;
-
 use super::harness::*;
 use super::snapshots::{compact_all, one_lags, received, small_logs};
-use crate::core::raft::{Consensus, Lane, RoomForCopies};
+use crate::core::raft::{Consensus, RoomForCopies};
 
 /// A cluster in which one member answers heartbeats, and waits for a snapshot.
 struct HeldTransfer {
     cluster: Cluster,
     leader: Consensus,
     away: usize,
-    /// The leader sends the snapshot here.
-    detour: TcpListener,
-    /// The first connection to `detour`. The leader has chosen its snapshot before it connects.
-    connection: TcpStream,
 }
 
 async fn held_transfer() -> HeldTransfer {
     let (cluster, away) = one_lags().await;
-    let (leader, id) = (cluster.members[cluster.leader().await].consensus.clone(), cluster.members[away].id);
-    let detour = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    cluster.net.reroute(leader.id(), id, Lane::Snapshot, detour.local_addr().unwrap());
-    cluster.isolate(away, false);
-    let (connection, _) = tokio::time::timeout(PATIENCE, detour.accept()).await.expect("a transfer").unwrap();
+    let at = cluster.leader().await;
+    let (leader, id) = (cluster.members[at].consensus.clone(), cluster.members[away].id);
+    cluster.links_to(away, &[SNAPSHOTS], |link| link.requests.is_held = true);
+    cluster.rejoin(away);
+    // The leader has chosen its snapshot before it connects.
+    wait_for("a transfer", || cluster.link(at, away, SNAPSHOTS, |link| link.connections > 0).then_some(()))
+        .await;
     wait_for("a heartbeat", || leader.members_seen().filter(|seen| seen.answering.contains(&id))).await;
-    HeldTransfer { cluster, leader, away, detour, connection }
+    HeldTransfer { cluster, leader, away }
 }
 
 /// Makes a snapshot after more entries than the log usually keeps. Returns the index of the previous snapshot.
@@ -44,21 +39,14 @@ async fn cut_beyond(leader: &Consensus, index: Option<u64>) {
     wait_for("the log to be cut", || leader.log().purged().filter(|purged| Some(purged.index) > index)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_snapshot_that_is_made_during_a_transfer_is_not_sent_too() {
-    let HeldTransfer { cluster, leader, away, detour, mut connection } = held_transfer().await;
+    let HeldTransfer { cluster, leader, away } = held_transfer().await;
     let sent = next_snapshot(&leader).await;
     let needless = leader.last_needless_entry(&small_logs().tuning);
     assert!(needless <= sent, "the log is cut up to {needless:?}, and the peer gets {sent:?}");
 
-    let address = cluster.members[away].address;
-    let _relay = AbortOnDropHandle::new(tokio::spawn(async move {
-        while let Ok(mut member) = TcpStream::connect(address).await {
-            // The leader connects again after an error.
-            let _ = tokio::io::copy_bidirectional(&mut connection, &mut member).await;
-            (connection, _) = detour.accept().await.unwrap();
-        }
-    }));
+    cluster.links_to(away, &[SNAPSHOTS], |link| link.requests.is_held = false);
     cluster.converge().await;
     received(&cluster.members[away]).await;
     cut_beyond(&leader, sent).await;
@@ -66,16 +54,16 @@ async fn a_snapshot_that_is_made_during_a_transfer_is_not_sent_too() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn nothing_is_kept_for_a_peer_that_stays_silent() {
     let held = held_transfer().await;
     let sent = next_snapshot(&held.leader).await;
-    held.cluster.isolate(held.away, true);
+    held.cluster.isolate(held.away);
     cut_beyond(&held.leader, sent).await;
     held.cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn the_log_is_bounded_although_a_peer_never_catches_up() {
     let held = held_transfer().await;
     let (leader, value) = (&held.leader, "x".repeat(100_000));
@@ -89,7 +77,7 @@ async fn the_log_is_bounded_although_a_peer_never_catches_up() {
     held.cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn for_a_learner_the_log_is_kept_while_the_volume_has_room() {
     let held = held_transfer().await;
     let (leader, value) = (&held.leader, "x".repeat(100_000));

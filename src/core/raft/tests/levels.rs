@@ -46,7 +46,7 @@ fn setup(newest_level: Level) -> Setup {
     Setup { tuning, newest_level, ..Setup::default() }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn large_requests_pass_between_members_of_the_second_level() {
     let cluster = Cluster::with(3, setup(Level::NEWEST)).await;
     for member in &cluster.members {
@@ -56,14 +56,13 @@ async fn large_requests_pass_between_members_of_the_second_level() {
     // More than a member of the first level receives in one message.
     let large = "x".repeat(limits::PEER_MESSAGE_BYTES + 1);
     for member in [leader, (leader + 1) % 3] {
-        let consensus = &cluster.members[member].consensus;
-        consensus.propose_until(put("k", &large), Instant::now() + PATIENCE).await.unwrap().reply.unwrap();
+        cluster.members[member].consensus.propose(put("k", &large)).await.unwrap();
     }
     cluster.converge().await;
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn an_old_member_never_gets_an_entry_of_a_higher_level() {
     let mut cluster = Cluster::with(3, setup(Level::FIRST)).await;
     // Upgrades the members one by one. The cluster stays at the first level, which the old members read.
@@ -116,7 +115,7 @@ async fn wait_for_reason(cluster: &Cluster, reason: &str) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_member_that_is_down_holds_the_level_back_and_can_return_with_the_old_version() {
     let mut cluster = Cluster::with(5, setup(Level::FIRST)).await;
     for member in 0..4 {
@@ -145,7 +144,7 @@ fn ends_with_marks_at(leader: &Consensus, index: u64) -> bool {
         && logged(leader).iter().any(|(at, command)| *at == index && is_marks(command))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn the_level_rises_although_nothing_is_written_after_the_last_upgrade() {
     let mut cluster = Cluster::with(3, setup(Level::FIRST)).await;
     for member in 0..2 {
@@ -175,7 +174,7 @@ fn nested(count: usize) -> Request {
     Request::anonymous(Command::Txn(Txn { success: vec![inner], ..Txn::default() }))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn transactions_are_nested_as_deeply_as_every_member_can_read() {
     for (level, most) in
         [(Level::RESTORE, limits::TXN_NESTING_OF_OLD_LEVELS), (Level::NEWEST, limits::TXN_NESTING)]

@@ -1,69 +1,46 @@
 //! Connections that lead to the wrong member, or that carry no data. Every kind of call must notice that.
 
-use tokio::time::Instant;
-
 use super::harness::*;
 use super::snapshots::{outgrow, small_logs};
-use crate::core::raft::Lane;
-
-/// Returns the indexes of the leader and the two followers.
-async fn roles(cluster: &Cluster) -> (usize, usize, usize) {
-    let leader = cluster.leader().await;
-    (leader, (leader + 1) % 3, (leader + 2) % 3)
-}
 
 /// Whether the member `by` has refused a message that `from` sent to `to`.
 fn is_refused(cluster: &Cluster, from: usize, to: usize, by: usize) -> bool {
-    let [from, to, by] = [from, to, by].map(|member| cluster.members[member].id);
-    cluster.net.refusals.lock().contains(&(from, to, by))
+    let refusal = (cluster.members[to].id, cluster.members[by].id);
+    cluster.members[from].dialer.refusals.lock().contains(&refusal)
 }
 
-/// Repeats a call that must fail, until it is refused. Several calls may still meet a connection that has ended.
-async fn fails_until(is_refused: impl Fn() -> bool, fails: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        assert!(fails().await, "another member has served the call");
-        if is_refused() {
-            return;
-        }
-        assert!(Instant::now() < deadline, "the refusal did not come");
-        tokio::task::yield_now().await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn forwarded_requests_and_read_indexes_tell_who_refused_them() {
     let cluster = Cluster::start(3).await;
-    let (leader, follower, third) = roles(&cluster).await;
-    let ids = [leader, follower].map(|member| cluster.members[member].id);
-    cluster.net.misdirect(ids[1], ids[0], Lane::Data, &cluster.members[third]);
-    cluster.isolate(follower, true);
-    cluster.isolate(follower, false);
+    let [leader, follower, third] = cluster.roles().await;
     let consensus = &cluster.members[follower].consensus;
-    let is_refused = || is_refused(&cluster, follower, leader, third);
-    fails_until(is_refused, async || consensus.propose(put("k", "v")).await.is_err()).await;
-    cluster.net.refusals.lock().clear();
-    cluster.net.misdirect(ids[1], ids[0], Lane::Heartbeat, &cluster.members[third]);
-    cluster.net.cut_to(ids[0], [ids[1]], true);
-    cluster.net.cut_to(ids[0], [ids[1]], false);
-    fails_until(is_refused, async || consensus.read_index().await.is_err()).await;
+    cluster.misdirect(follower, leader, DATA, third);
+    advance(MOMENT).await;
+    consensus.propose(put("k", "v")).await.unwrap_err();
+    assert!(is_refused(&cluster, follower, leader, third));
+
+    cluster.misdirect(follower, leader, DATA, leader);
+    cluster.misdirect(follower, leader, HEARTBEATS, third);
+    advance(MOMENT).await;
+    cluster.members[follower].dialer.refusals.lock().clear();
+    consensus.read_index().await.unwrap_err();
+    assert!(is_refused(&cluster, follower, leader, third));
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn snapshots_tell_who_refused_them() {
     let cluster = Cluster::with(3, small_logs()).await;
-    let (leader, away, third) = roles(&cluster).await;
-    cluster.isolate(away, true);
+    let [leader, away, third] = cluster.roles().await;
+    cluster.isolate(away);
     outgrow(&cluster, leader).await;
-    let ids = [leader, away].map(|member| cluster.members[member].id);
-    cluster.net.misdirect(ids[0], ids[1], Lane::Snapshot, &cluster.members[third]);
-    cluster.isolate(away, false);
+    cluster.misdirect(leader, away, SNAPSHOTS, third);
+    cluster.rejoin(away);
     wait_for("the refusal", || is_refused(&cluster, leader, away, third).then_some(())).await;
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_stream_on_which_nothing_comes_is_ended() {
     let cluster = Cluster::start(1).await;
     let member = &cluster.members[0];

@@ -1,5 +1,4 @@
-//! Tests with members in one process, on simulated files. They talk over loopback connections that can be
-//! cut.
+//! Tests of consensus, on virtual time. `harness` runs its members in the world of `lab::world`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 

@@ -2,16 +2,20 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::harness::*;
+use crate::core::env::simulated_files::Crash;
+use crate::core::limits::{ELECTION_MAX, ELECTION_MIN};
 use crate::core::raft::store::Store;
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_deposed_leader_answers_no_barrier() {
     let cluster = Cluster::start(3).await;
     for round in 0..3 {
         let old = cluster.leader().await;
         cluster.members[old].consensus.propose(put("k", &format!("before {round}"))).await.unwrap();
-        cluster.isolate(old, true);
+        cluster.isolate(old);
         let consensus = cluster.members[old].consensus.clone();
         let reader = tokio::spawn(async move {
             // Counts the barriers that the isolated leader answers.
@@ -22,7 +26,7 @@ async fn a_deposed_leader_answers_no_barrier() {
             }
             answered
         });
-        let others: Vec<_> = (0..3).filter(|member| *member != old).collect();
+        let others = cluster.others(old);
         let new = cluster.leader_among(&others).await;
         cluster.members[new].consensus.propose(put("k", &format!("after {round}"))).await.unwrap();
         let consensus = cluster.members[old].consensus.clone();
@@ -30,7 +34,7 @@ async fn a_deposed_leader_answers_no_barrier() {
         assert!(!matches!(late, Ok(Ok(()))), "a deposed leader answered a read");
         assert_eq!(reader.await.unwrap(), 0);
         assert_eq!(value(&cluster.members[old], "k").await, Some(format!("before {round}")));
-        cluster.isolate(old, false);
+        cluster.rejoin(old);
         // After the partition, a barrier includes the writes that were made during it.
         cluster.members[old].consensus.barrier().await.unwrap();
         assert_eq!(value(&cluster.members[old], "k").await, Some(format!("after {round}")));
@@ -39,21 +43,21 @@ async fn a_deposed_leader_answers_no_barrier() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_member_that_was_cut_off_does_not_disturb_the_leader() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let term = cluster.members[leader].consensus.position().term;
     let away = (leader + 1) % 3;
-    cluster.isolate(away, true);
+    cluster.isolate(away);
     wait_for("the member to miss its leader", || {
         cluster.members[away].consensus.position().leader.is_none().then_some(())
     })
     .await;
     // Long enough for several elections.
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    advance(Duration::from_secs(3)).await;
     cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
-    cluster.isolate(away, false);
+    cluster.rejoin(away);
     cluster.members[away].consensus.barrier().await.unwrap();
     cluster.converge().await;
     for member in &cluster.members {
@@ -62,13 +66,12 @@ async fn a_member_that_was_cut_off_does_not_disturb_the_leader() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn what_was_sent_to_a_leader_that_vanished_is_unknown_and_the_rest_goes_to_the_next() {
-    let (stuck, setup) = stuck_setup();
-    let cluster = Cluster::with(3, setup).await;
+    let cluster = Cluster::start(3).await;
     cluster.members[0].consensus.propose(put("warm", "up")).await.unwrap();
     // With hanging disks, no member can vote or apply. The leader keeps its role and answers nothing.
-    stuck.send_replace(true);
+    (0..3).for_each(|member| cluster.stall_disk(member));
     let old = cluster.leader().await;
     let follower = cluster.members[(old + 1) % 3].consensus.clone();
     let sent = {
@@ -77,13 +80,13 @@ async fn what_was_sent_to_a_leader_that_vanished_is_unknown_and_the_rest_goes_to
     };
     let waiting = &cluster.members[old].consensus.inner.queues.waiting;
     wait_for("the request to reach the leader", || (waiting.bytes() >= 100_000).then_some(())).await;
-    cluster.isolate(old, true);
+    cluster.isolate(old);
     let error = sent.await.unwrap().unwrap_err();
     assert!(error.is_outcome_unknown(), "{error}");
-    stuck.send_replace(false);
+    cluster.resume_disks();
     // The follower knows that its stream is broken, and sends this request to the next leader in time.
     let (reply, _) = follower.propose(put("next", "v")).await.unwrap();
-    cluster.isolate(old, false);
+    cluster.rejoin(old);
     let revision = cluster.converge().await;
     // Either all members have applied the first write, before the second one, or none has.
     let happened = value(&cluster.members[0], "sent").await.is_some();
@@ -92,12 +95,12 @@ async fn what_was_sent_to_a_leader_that_vanished_is_unknown_and_the_rest_goes_to
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_process_shows_nothing_before_it_has_seen_what_was_acknowledged_before_it() {
     let cluster = Cluster::start(3).await;
     cluster.members[0].consensus.propose(put("k", "v")).await.unwrap();
     let away = (cluster.leader().await + 1) % 3;
-    cluster.isolate(away, true);
+    cluster.isolate(away);
     let consensus = &cluster.members[away].consensus;
     wait_for("the member to miss its leader", || consensus.position().leader.is_none().then_some(())).await;
     // A new gate stands for a process that has just started.
@@ -105,32 +108,31 @@ async fn a_process_shows_nothing_before_it_has_seen_what_was_acknowledged_before
     gate.open(consensus.clone());
     let alone = gate.range(get("k")).await.map(|found| found.result);
     assert!(alone.is_err(), "an earlier process may have shown more than {alone:?}");
-    cluster.isolate(away, false);
+    cluster.rejoin(away);
     // The process catches up without a request of a client. After that, it answers local reads without a
     // quorum.
     wait_for("the process to catch up", || gate.is_caught_up().then_some(())).await;
-    cluster.isolate(away, true);
+    cluster.isolate(away);
     wait_for("the member to miss its leader", || gate.position().leader.is_none().then_some(())).await;
     assert_eq!(gate.range(get("k")).await.unwrap().result.count, 1);
-    cluster.isolate(away, false);
+    cluster.rejoin(away);
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_leader_that_its_followers_cannot_reach_hands_over() {
     let cluster = Cluster::start(3).await;
     let old = cluster.leader().await;
-    let others: Vec<_> = (0..3).filter(|member| *member != old).collect();
-    let ids = || others.iter().map(|member| cluster.members[*member].id);
+    let others = cluster.others(old);
     cluster.members[others[0]].consensus.propose(put("k", "before")).await.unwrap();
-    cluster.net.cut_to(cluster.members[old].id, ids(), true);
+    cluster.links_to(old, &PEER_PORTS, |link| link.reach = Reach::Refused);
     cluster.leader_among(&others).await;
     for member in &others {
         let consensus = &cluster.members[*member].consensus;
         consensus.propose(put("k", &format!("by {member}"))).await.unwrap();
         consensus.barrier().await.unwrap();
     }
-    cluster.net.cut_to(cluster.members[old].id, ids(), false);
+    cluster.rejoin(old);
     cluster.members[old].consensus.propose(put("k", "after")).await.unwrap();
     cluster.converge().await;
     cluster.stop().await;
@@ -138,38 +140,57 @@ async fn a_leader_that_its_followers_cannot_reach_hands_over() {
 
 /// A voter with a hanging disk answers heartbeats, but cannot take over. A leader that has asked it could not
 /// continue to lead.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_voter_that_cannot_take_over_is_not_asked() {
-    let (stuck, cluster, leader, target) = Cluster::with_stuck_follower().await;
+    let cluster = Cluster::start(3).await;
+    let [leader, target, _] = cluster.roles().await;
+    cluster.stall_disk(target);
     let (leader, target) = (&cluster.members[leader].consensus, cluster.members[target].id);
     let term = leader.position().term;
-    stuck.send_replace(true);
     leader.propose(put("k", "v")).await.unwrap();
     wait_for("the target to be silent", || {
         leader.members_seen().filter(|seen| !seen.answering.contains(&target))
     })
     .await;
-    let soon = tokio::time::Instant::now() + Duration::from_millis(500);
-    assert!(!leader.hand_over(soon, |to| to == target).await);
+    let deadline = Instant::now() + Duration::from_millis(500);
+    assert!(!leader.hand_over(deadline, |to| to == target).await);
     leader.propose(put("k", "w")).await.unwrap();
     assert_eq!(leader.position().term, term, "the leader stays the leader");
-    stuck.send_replace(false);
+    cluster.resume_disks();
     cluster.converge().await;
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_has_ended_is_replaced() {
+/// Lets the leader write, and returns it. Both followers have just heard from it, and have equal logs.
+async fn leader_after_write(cluster: &Cluster) -> usize {
+    let leader = cluster.leader().await;
+    let (_, index) = cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
+    let has_it = |member: &Member| member.consensus.position().applied_index >= index;
+    wait_for("the commit", || cluster.members.iter().all(has_it).then_some(())).await;
+    leader
+}
+
+#[apply(story!)]
+async fn a_leader_that_refuses_connections_is_replaced_after_its_timeout() {
     let mut cluster = Cluster::start(3).await;
     for _ in 0..2 {
-        let old = cluster.leader().await;
-        cluster.members[old].consensus.propose(put("k", "v")).await.unwrap();
-        cluster.members[old].stop().await;
-        let others: Vec<_> = (0..3).filter(|member| *member != old).collect();
-        let new = cluster.leader_among(&others).await;
+        let (old, begin) = (leader_after_write(&cluster).await, Instant::now());
+        cluster.members[old].crash(Crash::KeepAll).await;
+        let new = cluster.leader_among(&cluster.others(old)).await;
+        assert_took(begin, ELECTION_MAX..=ELECTION_MAX + MOMENT);
         cluster.members[new].consensus.propose(put("k", "w")).await.unwrap();
         cluster.members[old].restart().await;
+        cluster.converge().await;
     }
-    cluster.converge().await;
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_leader_that_is_only_silent_gets_one_more_election_timeout() {
+    let cluster = Cluster::start(3).await;
+    let (old, begin) = (leader_after_write(&cluster).await, Instant::now());
+    cluster.partition(old);
+    cluster.leader_among(&cluster.others(old)).await;
+    assert_took(begin, ELECTION_MAX + ELECTION_MIN..=ELECTION_MAX + ELECTION_MIN + MOMENT);
     cluster.stop().await;
 }

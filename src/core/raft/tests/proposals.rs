@@ -24,7 +24,7 @@ fn delete(key: &str) -> Request {
     Request::anonymous(Command::DeleteRange(DeleteRange { key, ..DeleteRange::default() }))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn requests_that_wait_share_entries() {
     let cluster = Cluster::start(1).await;
     let consensus = &cluster.members[0].consensus;
@@ -49,7 +49,7 @@ fn bytes_that_wait_are_bounded_and_given_back() {
     drop(waiting.enter(limits::PROPOSER_BYTES).unwrap());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reply_that_is_dropped_says_that_the_outcome_is_unknown() {
     let (caller, answer) = tokio::sync::oneshot::channel();
     drop(ReplyTo::caller(caller));
@@ -61,7 +61,7 @@ async fn a_reply_that_is_dropped_says_that_the_outcome_is_unknown() {
     assert!(answer.unwrap_err().is_outcome_unknown());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn the_largest_batches_pass_between_members() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -70,10 +70,10 @@ async fn the_largest_batches_pass_between_members() {
     // A batch that is nearly full takes one more request of any size, also from a follower.
     for member in [leader, (leader + 1) % 3] {
         let consensus = &cluster.members[member].consensus;
-        let writes = [&nearly, &large, &nearly, &large, &large]
-            .map(|value| consensus.propose_until(put("k", value), deadline()));
+        let writes =
+            [&nearly, &large, &nearly, &large, &large].map(|value| consensus.propose(put("k", value)));
         for answer in futures::future::join_all(writes).await {
-            answer.unwrap().reply.unwrap();
+            answer.unwrap();
         }
     }
     cluster.converge().await;
@@ -83,7 +83,7 @@ async fn the_largest_batches_pass_between_members() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn an_answer_larger_than_a_message_between_members_reaches_a_followers_client() {
     use crate::core::mvcc::command::{Command, OperationResult, Outcome, Range, Request, Txn, TxnOp};
     let cluster = Cluster::start(3).await;
@@ -112,7 +112,7 @@ fn deadline() -> Instant {
     Instant::now() + PATIENCE
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn alarms_do_not_wait_behind_other_requests() {
     let (proposals, mut queue) = proposer::queue();
     let bytes = BytesWaiting::default();
@@ -137,7 +137,7 @@ fn puts_in_log(consensus: &Consensus) -> usize {
     logged(consensus).iter().filter(|(_, command)| matches!(command, Command::Put(_))).count()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn what_waits_to_grow_is_not_proposed_where_there_is_no_room() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -173,7 +173,7 @@ async fn what_waits_to_grow_is_not_proposed_where_there_is_no_room() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn what_may_take_more_than_was_free_is_proposed_after_a_look_at_the_volume() {
     let cluster = Cluster::start(1).await;
     let consensus = cluster.members[0].consensus.clone();
@@ -188,7 +188,7 @@ async fn what_may_take_more_than_was_free_is_proposed_after_a_look_at_the_volume
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_write_changes_nothing_in_an_entry_of_another_term() {
     let cluster = Cluster::start(1).await;
     let consensus = &cluster.members[0].consensus;

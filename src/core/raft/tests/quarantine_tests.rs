@@ -1,7 +1,7 @@
 //! From level 4 on, only the members whose stores differ from the majority's stop serving and leading.
 
 use super::corruption_tests::{alarms, applied, at_level, deviate, wait_verdict};
-use super::harness::{Cluster, Member, get, put, value, wait_for};
+use super::harness::*;
 use crate::core::duties::compare_digests_now;
 use crate::core::error::Error;
 use crate::core::mvcc::State;
@@ -45,7 +45,7 @@ fn gate(member: &Member) -> Gate {
     gate
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn only_the_member_that_differs_stops_and_it_keeps_applying() {
     let (cluster, leader, odd) = with_one_apart(1).await;
     let (sound, apart) = (gate(&cluster.members[(leader + 2) % 3]), gate(&cluster.members[odd]));
@@ -73,7 +73,7 @@ async fn only_the_member_that_differs_stops_and_it_keeps_applying() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_leader_that_differs_hands_over_and_its_answers_reach_no_client() {
     let (cluster, odd, _) = with_one_apart(0).await;
     let (sound, apart) = (&cluster.members[(odd + 1) % 3].consensus, &cluster.members[odd]);
@@ -84,7 +84,7 @@ async fn a_leader_that_differs_hands_over_and_its_answers_reach_no_client() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_member_in_quarantine_with_the_longest_log_passes_it_on() {
     let (mut cluster, leader, odd) = with_one_apart(1).await;
     let behind = (leader + 2) % 3;
@@ -105,7 +105,7 @@ async fn a_member_in_quarantine_with_the_longest_log_passes_it_on() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_quarantine_outlasts_a_restart_and_returns_after_a_disarm() {
     let (mut cluster, leader, odd) = with_one_apart(1).await;
     let consensus = cluster.members[leader].consensus.clone();
@@ -121,7 +121,7 @@ async fn a_quarantine_outlasts_a_restart_and_returns_after_a_disarm() {
 }
 
 /// The watchers' hub depends on this: no task runs between the alarm and the pause.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_quarantine_is_reported_at_the_start_and_while_its_end_is_applied() {
     let (cluster, leader, odd) = with_one_apart(1).await;
     applied(&cluster, leader).await;
@@ -139,19 +139,23 @@ async fn a_quarantine_is_reported_at_the_start_and_while_its_end_is_applied() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn all_stop_after_a_second_difference_of_three() {
     let (cluster, leader, _) = with_one_apart(1).await;
     applied(&cluster, leader).await;
     write_apart(&cluster, ["a", "b", "c"]);
     let consensus = &cluster.members[leader].consensus;
-    let compared = async { while compare_digests_now(consensus).await != "no majority has equal stores" {} };
-    tokio::time::timeout(super::harness::PATIENCE, compared).await.unwrap();
+    let compared = async {
+        while compare_digests_now(consensus).await != "no majority has equal stores" {
+            advance(MOMENT).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, compared).await.unwrap();
     assert_eq!(consensus.propose(put("k", "v")).await.unwrap_err(), Error::Refused(Refusal::Corrupt));
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn all_stop_if_the_member_that_differs_holds_more_changes() {
     let (cluster, leader) = at_level(QUARANTINE_LEVEL).await;
     let odd = (leader + 1) % 3;

@@ -1,19 +1,19 @@
 //! Damaged members stop for their repairs one after the other.
 
-use tokio::net::TcpListener;
-use tokio_util::task::AbortOnDropHandle;
-use tonic::transport::server::TcpIncoming;
-
 use super::harness::*;
-use crate::core::raft::{Lane, Service};
+use crate::core::raft::store::Store as _;
 
 /// Tries for the turn until the member has it.
 async fn gets_turn(member: &Member) {
-    let tries = async { while !member.consensus.take_repair_turn(PATIENCE).await {} };
+    let tries = async {
+        while !member.consensus.take_repair_turn(PATIENCE).await {
+            advance(MOMENT).await;
+        }
+    };
     tokio::time::timeout(PATIENCE, tries).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn as_many_members_get_a_turn_as_the_quorum_can_spare() {
     for (size, spared) in [(1, 1), (2, 1), (3, 1), (5, 2)] {
         let cluster = Cluster::start(size).await;
@@ -30,7 +30,7 @@ async fn as_many_members_get_a_turn_as_the_quorum_can_spare() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn the_next_turn_begins_when_the_member_is_back() {
     let mut cluster = Cluster::start(3).await;
     cluster.converge().await;
@@ -43,36 +43,17 @@ async fn the_next_turn_begins_when_the_member_is_back() {
     cluster.stop().await;
 }
 
-/// Lets `old` answer the questions of `asking` as a version does that does not know the call `Stays`.
-async fn play_older_version(cluster: &Cluster, old: &Member, asking: &Member) -> AbortOnDropHandle<()> {
-    let service = Service::new();
-    service.set(old.consensus.clone());
-    let without_stays = tower::util::MapRequestLayer::new(|mut request: http::Request<tonic::body::Body>| {
-        *request.uri_mut() = request.uri().to_string().replace("/Stays", "/Unknown").parse().unwrap();
-        request
-    });
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    cluster.net.reroute(asking.id, old.id, Lane::Heartbeat, listener.local_addr().unwrap());
-    for cut in [true, false] {
-        cluster.net.cut_to(old.id, [asking.id], cut);
-    }
-    let router = tonic::transport::Server::builder().layer(without_stays).add_routes(service.into_routes());
-    let served = router.serve_with_incoming(TcpIncoming::from(listener));
-    AbortOnDropHandle::new(tokio::spawn(async { served.await.unwrap() }))
-}
-
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_damaged_member_of_an_older_version_goes_first_or_sees_the_claim() {
-    let cluster = Cluster::start(3).await;
-    cluster.converge().await;
+    let mut cluster = Cluster::start(3).await;
+    cluster.members[2].restart_with(Setup { unknown_calls: Some("Stays"), ..Setup::default() }).await;
+    cluster.members[2].consensus.barrier().await.unwrap();
     let (new, old) = (&cluster.members[1], &cluster.members[2]);
-    let _server = play_older_version(&cluster, old, new).await;
     // An older version stops for a repair if it reaches the others.
     let reaches = async |from: &Member, to: &Member| {
         from.consensus.inner.peers.reach(to.id, &from.consensus.inner.liveness.delays).await
     };
-    let connected = async { while !reaches(new, old).await {} };
-    tokio::time::timeout(PATIENCE, connected).await.unwrap();
+    assert!(reaches(new, old).await);
 
     old.consensus.machine().set_damaged(true);
     assert!(!new.consensus.take_repair_turn(PATIENCE).await);

@@ -83,7 +83,7 @@ async fn cluster() -> Cluster {
     cluster
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_list_that_a_restore_overtakes_has_the_new_content() {
     let cluster = cluster().await;
     let member = &cluster.members[cluster.leader().await];
@@ -99,7 +99,7 @@ async fn a_list_that_a_restore_overtakes_has_the_new_content() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn ranges_are_served_from_a_cache_that_a_restore_does_not_make_stale() {
     let cluster = cluster().await;
     let member = &cluster.members[cluster.leader().await];
@@ -120,12 +120,12 @@ async fn ranges_are_served_from_a_cache_that_a_restore_does_not_make_stale() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_restore_goes_on_when_members_are_away_and_the_leader_crashes() {
     let mut cluster = cluster().await;
     let leader = cluster.leader().await;
     let (taker, away) = ((leader + 1) % 3, (leader + 2) % 3);
-    cluster.isolate(away, true);
+    cluster.isolate(away);
     let (items, restoring) = begin(&cluster.members[taker].consensus);
     for number in 0..KEYS / 2 {
         items.send(Ok(item(number))).await.unwrap();
@@ -135,7 +135,7 @@ async fn a_restore_goes_on_when_members_are_away_and_the_leader_crashes() {
     let log = cluster.members[leader].consensus.log().clone();
     let missed = cluster.members[away].consensus.position().last_index;
     wait_for("the log to be cut", || log.purged().filter(|purged| purged.index > missed)).await;
-    cluster.isolate(away, false);
+    cluster.rejoin(away);
     wait_for("the snapshot", || {
         (cluster.members[away].metrics.snapshots_received.get() > 0
             && pieces(&cluster.members[away]) == pieces(&cluster.members[leader]))
@@ -165,7 +165,7 @@ async fn a_restore_goes_on_when_members_are_away_and_the_leader_crashes() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_restore_that_breaks_off_changes_nothing() {
     let cluster = cluster().await;
     let taker = &cluster.members[(cluster.leader().await + 1) % 3];
@@ -200,7 +200,7 @@ async fn a_restore_that_breaks_off_changes_nothing() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn what_does_not_fit_or_cannot_be_read_by_all_is_refused_at_once() {
     let mut setup = Setup::default();
     setup.tuning.maintenance.quota_bytes = 3 << 20;
@@ -219,7 +219,7 @@ async fn what_does_not_fit_or_cannot_be_read_by_all_is_refused_at_once() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_restore_is_published_as_a_jump() {
     let cluster = cluster().await;
     // A follower could also jump because it installs a snapshot.

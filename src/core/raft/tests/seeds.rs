@@ -1,13 +1,11 @@
 //! A disk that gets the first state of a cluster from a backup.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::harness::*;
 use crate::core::env::simulated_files::{Crash, SimulatedFiles};
-use crate::core::env::tasks::Threads;
 use crate::core::identity::{Level, NodeId};
 use crate::core::mvcc::State;
 use crate::core::mvcc::cluster::ClusterEvent;
@@ -34,7 +32,7 @@ fn founders() -> Founders {
 
 /// Loads a backup, whose last item is `last`.
 fn load(files: &SimulatedFiles, opened: &Opened, last: Result<Item, String>) -> Result<(), SeedError> {
-    let env = env(files.clone(), Arc::new(Threads));
+    let env = env(files.clone());
     let directory =
         DataDirectory::open(env.files.clone(), root()).map_err(|error| SeedError::Disk(error.to_string()))?;
     let head = Head { revision: KEYS + 1, auth_revision: 1, ..Head::default() };
@@ -60,16 +58,16 @@ fn holds_all(opened: &Opened) -> bool {
     opened.machine.applied().is_some()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn after_a_crash_the_disk_holds_all_or_nothing() {
     for count in 0.. {
         let files = SimulatedFiles::new(count);
-        let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+        let opened = open_disk(&env(files.clone())).unwrap();
         files.stop_after(count);
         let loaded = load(&files, &opened, Ok(item(KEYS - 1)));
         let is_whole = !files.stopped();
         files.crash(Crash::Seeded(count));
-        let holds = holds_all(&open_disk(&env(files, Arc::new(Threads))).unwrap());
+        let holds = holds_all(&open_disk(&env(files)).unwrap());
         assert!(holds || loaded.is_err(), "it was loaded, and lost by a crash after {count} operations");
         if is_whole {
             assert!(holds);
@@ -78,10 +76,10 @@ async fn after_a_crash_the_disk_holds_all_or_nothing() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_backup_leaves_the_disk_as_it_was() {
     let files = SimulatedFiles::new(1);
-    let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+    let opened = open_disk(&env(files.clone())).unwrap();
     let unreadable = load(&files, &opened, Err("the end is missing".into())).unwrap_err();
     assert!(matches!(unreadable, SeedError::Content(_)), "{unreadable}");
     // Two changes cannot have one revision and position.
@@ -92,17 +90,17 @@ async fn a_damaged_backup_leaves_the_disk_as_it_was() {
     assert!(holds_all(&opened));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn after_a_crash_an_empty_cluster_has_its_founders_and_their_level_or_neither() {
     for count in 0..40 {
         let files = SimulatedFiles::new(count);
-        let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+        let opened = open_disk(&env(files.clone())).unwrap();
         files.stop_after(count % 3);
         let begun = seed::begin_empty(&opened, founders()).await;
         opened.log.close().await;
         files.crash(Crash::Seeded(count));
         drop(opened);
-        let opened = open_disk(&env(files.clone(), Arc::new(Threads))).unwrap();
+        let opened = open_disk(&env(files.clone())).unwrap();
         let held = opened.log.first_last();
         assert!(held == Some((0, 1)) || (held.is_none() && begun.is_err()), "{count}: {held:?}");
         assert_eq!(opened.recovered.membership.is_some(), held.is_some());

@@ -3,7 +3,6 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,16 +12,15 @@ use super::harness::*;
 use crate::config::Tuning;
 use crate::core::env::files::Files;
 use crate::core::env::simulated_files::SimulatedFiles;
-use crate::core::env::tasks::Threads;
 use crate::core::identity::{ClusterId, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::command::{Command, Compact, Request};
 use crate::core::proto::peer;
+use crate::core::raft::Consensus;
 use crate::core::raft::codec;
 use crate::core::raft::snapshot::{Builder, SnapshotFile};
 use crate::core::raft::store::Store;
 use crate::core::raft::types::{self, Entry, EntryPayload, SnapshotMeta, StoredMembership};
-use crate::core::raft::{Consensus, Lane};
 use crate::core::storage::snapshot::SnapshotHeader;
 use crate::core::storage::{self, LogId, Snapshots};
 
@@ -60,7 +58,7 @@ async fn only_in_snapshot(consensus: &Consensus) {
             consensus.cut_all_of_log().await;
             // Polls, because a snapshot that was running holds fewer entries, and entries on their way to a
             // peer are not cut yet.
-            tokio::time::sleep(Duration::from_millis(5)).await;
+            advance(Duration::from_millis(5)).await;
         }
     };
     tokio::time::timeout(PATIENCE, all).await.expect("a snapshot of everything");
@@ -82,7 +80,7 @@ pub(super) async fn one_lags() -> (Cluster, usize) {
     let cluster = Cluster::with(3, small_logs()).await;
     let leader = cluster.leader().await;
     let away = (leader + 1) % 3;
-    cluster.isolate(away, true);
+    cluster.isolate(away);
     outgrow(&cluster, leader).await;
     for member in [leader, (leader + 2) % 3] {
         only_in_snapshot(&cluster.members[member].consensus).await;
@@ -90,10 +88,10 @@ pub(super) async fn one_lags() -> (Cluster, usize) {
     (cluster, away)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_member_that_lags_catches_up_by_snapshot() {
     let (cluster, away) = one_lags().await;
-    cluster.isolate(away, false);
+    cluster.rejoin(away);
     cluster.converge().await;
     received(&cluster.members[away]).await;
     // After the snapshot, the member gets events as usual.
@@ -102,7 +100,7 @@ async fn a_member_that_lags_catches_up_by_snapshot() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_damaged_snapshot_that_somebody_needs_is_made_anew() {
     let (cluster, away) = one_lags().await;
     // Either member may become the leader.
@@ -111,18 +109,18 @@ async fn a_damaged_snapshot_that_somebody_needs_is_made_anew() {
         let file = member.consensus.snapshots().files().newest().unwrap().unwrap();
         member.files.corrupt(&file.path, 5_000).unwrap();
     }
-    cluster.isolate(away, false);
+    cluster.rejoin(away);
     cluster.converge().await;
     received(&cluster.members[away]).await;
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_transfer_that_breaks_off_goes_on_where_it_was() {
     let mut cluster = Cluster::with(3, small_logs()).await;
     let leader = cluster.leader().await;
     let away = (leader + 1) % 3;
-    cluster.isolate(away, true);
+    cluster.isolate(away);
     let value = "x".repeat(100_000);
     for number in 0..40 {
         cluster.members[leader].consensus.propose(put(&format!("big-{number}"), &value)).await.unwrap();
@@ -130,10 +128,10 @@ async fn a_transfer_that_breaks_off_goes_on_where_it_was() {
     only_in_snapshot(&cluster.members[leader].consensus).await;
     // No connection carries the whole snapshot, so it arrives only if each transfer continues the previous
     // one.
-    cluster.net.snapshot_bytes.store(1_500_000, Ordering::Relaxed);
-    cluster.isolate(away, false);
+    cluster.link(leader, away, SNAPSHOTS, |link| link.requests.breaks_after = Some(1_500_000));
+    cluster.rejoin(away);
     cluster.converge().await;
-    let connections = cluster.net.snapshot_connections.load(Ordering::Relaxed);
+    let connections = cluster.link(leader, away, SNAPSHOTS, |link| link.connections);
     assert!(connections >= 3, "{connections} connections carried more than they may");
     received(&cluster.members[away]).await;
     cluster.members[away].stop().await;
@@ -143,7 +141,7 @@ async fn a_transfer_that_breaks_off_goes_on_where_it_was() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn what_is_kept_behind_a_snapshot_is_bounded_in_bytes_and_goes_where_room_is_scarce() {
     let tuning = Tuning { log_entries_kept: 1_000, ..small_logs().tuning };
     let cluster = Cluster::with(3, Setup { tuning, ..Setup::default() }).await;
@@ -217,7 +215,7 @@ fn made(cluster: ClusterId, last: LogId) -> Vec<u8> {
     snapshots.raw(&file).unwrap().read(0, verified.length as usize).unwrap().to_vec()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn snapshots_that_no_leader_can_have_sent_are_refused_and_leave_nothing() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -244,7 +242,7 @@ async fn snapshots_that_no_leader_can_have_sent_are_refused_and_leave_nothing() 
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_disk_that_is_nearly_full_makes_no_snapshot_and_stops_nobody() {
     let cluster = Cluster::with(1, small_logs()).await;
     let member = &cluster.members[0];
@@ -262,10 +260,10 @@ async fn a_disk_that_is_nearly_full_makes_no_snapshot_and_stops_nobody() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn the_end_of_a_log_that_a_snapshot_contradicts_is_cut() {
     let files = SimulatedFiles::new(9);
-    let env = env(files.clone(), Arc::new(Threads));
+    let env = env(files.clone());
     let opened = open_disk(&env).unwrap();
     append_twelve(&opened.log).await;
     // Entry 8 of term 3 is committed, so the entries of term 2 after some index never were.
@@ -297,12 +295,12 @@ async fn append_twelve(log: &storage::Log) {
 
 /// This member may have acknowledged the entries in a damaged snapshot. The disk is lost, unless the log
 /// holds them as well.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_snapshot_is_needless_if_the_log_has_all_of_it() {
     let path = |term, index| root().join("snapshots").join(format!("{term:016x}-{index:016x}.snapshot"));
     for (term, index, needless) in [(2, 8, true), (2, 11, true), (2, 12, false), (3, 8, false)] {
         let files = SimulatedFiles::new(12);
-        let env = env(files.clone(), Arc::new(Threads));
+        let env = env(files.clone());
         let opened = open_disk(&env).unwrap();
         append_twelve(&opened.log).await;
         write_snapshot(&env, CLUSTER, LogId { term: 2, index: 5 });
@@ -353,10 +351,9 @@ fn write_snapshot(env: &crate::core::env::Env, cluster: ClusterId, last: LogId) 
 }
 
 /// openraft may be notified late that a snapshot was made.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_received_snapshot_may_replace_one_that_was_just_made() {
-    let (_, Setup { tasks, .. }) = stuck_setup();
-    let env = env(SimulatedFiles::new(13), tasks);
+    let env = env(SimulatedFiles::new(13));
     let opened = open_disk(&env).unwrap();
     let (machine, store) = (&opened.machine, &opened.snapshots);
     let last = types::log_id(LogId { term: 1, index: 1 });
@@ -364,7 +361,7 @@ async fn a_received_snapshot_may_replace_one_that_was_just_made() {
     let mut builder = Builder::new(machine.pin(), store.clone());
     let mut made = Box::pin(builder.build_snapshot());
     assert!(futures::poll!(&mut made).is_pending());
-    assert!(!machine.is_pinned(), "it is written");
+    wait_for("it to be written", || (!machine.is_pinned()).then_some(())).await;
     let received = LogId { term: 1, index: 8 };
     write_snapshot(&env, CLUSTER, received);
     let file = store.files().newest().unwrap();
@@ -375,10 +372,10 @@ async fn a_received_snapshot_may_replace_one_that_was_just_made() {
     opened.log.close().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_snapshot_of_another_cluster_is_not_loaded() {
     let files = SimulatedFiles::new(10);
-    let env = env(files.clone(), Arc::new(Threads));
+    let env = env(files.clone());
     let opened = open_disk(&env).unwrap();
     write_snapshot(&env, ClusterId(8), LogId { term: 3, index: 8 });
     opened.log.close().await;
@@ -389,10 +386,10 @@ async fn a_snapshot_of_another_cluster_is_not_loaded() {
 }
 
 /// This happens if the volume has no room for the engine's files. The snapshot is sound, so nothing is lost.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn an_engine_that_cannot_be_written_now_is_no_loss() {
     let files = SimulatedFiles::new(11);
-    let env = env(files.clone(), Arc::new(Threads));
+    let env = env(files.clone());
     let opened = open_disk(&env).unwrap();
     write_snapshot(&env, CLUSTER, LogId { term: 3, index: 8 });
     let snapshots =
@@ -421,7 +418,7 @@ async fn a_member_answers_while_its_state_is_replaced() {
             None
         }))
     });
-    begun.recv_timeout(Duration::from_secs(5)).unwrap();
+    begun.recv_timeout(harness::waiting::DEADLINE).unwrap();
     // During the installation, these calls return at once, and none of them reads half a state.
     assert_eq!(machine.with_state(crate::core::mvcc::State::revision), 1);
     assert!(machine.range(&get("k")).await.is_err());
@@ -464,11 +461,12 @@ fn a_part_of_a_state_is_not_believed() {
 
 /// The leader writes the answer of a member into a mark. If the disk lacked the entry later, it would count
 /// as rolled back.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn the_answer_to_a_snapshot_waits_for_what_it_claims() {
-    let (stuck, cluster, leader, target) = Cluster::with_stuck_follower().await;
+    let cluster = Cluster::start(3).await;
+    let [leader, target, _] = cluster.roles().await;
+    cluster.stall_log(target);
     let (leader, target) = (&cluster.members[leader], &cluster.members[target]);
-    stuck.send_replace(true);
     leader.consensus.propose(put("k", "not on the target's disk")).await.unwrap();
     let last = leader.consensus.committed().unwrap();
     wait_for("the target to know the commit", || (target.consensus.committed() >= Some(last)).then_some(()))
@@ -479,7 +477,7 @@ async fn the_answer_to_a_snapshot_waits_for_what_it_claims() {
     let mut sent = Box::pin(send(target, leader.id, &bytes, last.term));
     let early = tokio::time::timeout(Duration::from_secs(1), &mut sent).await;
     assert!(early.is_err(), "answered before it was on disk: {early:?}");
-    stuck.send_replace(false);
+    cluster.resume_disks();
     sent.await.unwrap();
     assert!(target.consensus.log().on_disk().1 >= Some(last));
     cluster.stop().await;
@@ -487,25 +485,24 @@ async fn the_answer_to_a_snapshot_waits_for_what_it_claims() {
 
 /// The first entry of a leader may be lost with its leadership, and in an idle cluster no other entry reaches
 /// its index.
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn a_read_index_is_committed() {
     let (cluster, away) = one_lags().await;
     let old = cluster.leader().await;
     let next = 3 - old - away;
-    let id = |member: usize| cluster.members[member].id;
     // The lagging member votes and answers heartbeats, but gets no entry before it has the snapshot.
     for (from, third) in [(next, old), (old, next)] {
-        cluster.net.misdirect(id(from), id(away), Lane::Snapshot, &cluster.members[third]);
+        cluster.misdirect(from, away, SNAPSHOTS, third);
     }
-    cluster.isolate(away, false);
-    cluster.isolate(old, true);
+    cluster.rejoin(away);
+    cluster.isolate(old);
     cluster.leader_among(&[next, away]).await;
     let consensus = &cluster.members[next].consensus;
     let committed = consensus.committed().unwrap().index;
     assert!(committed < consensus.position().last_index, "its first entry is not committed");
     let read = consensus.read_index().await;
     assert!(!read.as_ref().is_ok_and(|index| *index > committed), "{read:?}, and {committed} is committed");
-    cluster.isolate(old, false);
+    cluster.rejoin(old);
     consensus.barrier().await.unwrap();
     cluster.stop().await;
 }

@@ -10,8 +10,8 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use tokio::sync::watch;
 
 use super::harness::{CLUSTER, env};
+use crate::core::env::Env;
 use crate::core::env::simulated_files::SimulatedFiles;
-use crate::core::env::{Env, tasks::Threads};
 use crate::core::metrics::Metrics;
 use crate::core::raft::adapters::log_store::LogStore;
 use crate::core::raft::adapters::state_machine::StateMachine;
@@ -101,16 +101,16 @@ impl StoreBuilder<TypeConfig, LogStore, Receiving, Kept> for Stores {
 }
 
 async fn run(sled: bool) {
-    let env = env(SimulatedFiles::new(1), Arc::new(Threads));
+    let env = env(SimulatedFiles::new(1));
     Suite::test_all(Stores { sled, env, made: 0.into() }).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn the_storage_suite_passes_in_memory() {
     run(false).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn the_storage_suite_passes_on_sled() {
     run(true).await;
 }

@@ -1,20 +1,18 @@
 //! A leader begins a timeline of uploads.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::corruption_tests::at_level;
-use super::harness::{env, put, wait_for};
+use super::harness::*;
 use crate::config::{Backups, Keeping, Tuning};
 use crate::core::backups::place::Places;
 use crate::core::duties::{self, Surroundings, Volume};
 use crate::core::env::Files as _;
 use crate::core::env::simulated_files::SimulatedFiles;
-use crate::core::env::tasks::Threads;
 use crate::core::identity::Level;
 
-#[tokio::test(flavor = "multi_thread")]
+#[apply(story!)]
 async fn writes_of_a_term_belong_to_its_timeline_although_they_came_first() {
     let (cluster, leader) = at_level(Level::NEWEST).await;
     let consensus = &cluster.members[leader].consensus;
@@ -23,7 +21,7 @@ async fn writes_of_a_term_belong_to_its_timeline_although_they_came_first() {
 
     let files = SimulatedFiles::new(1);
     files.create_dir_all(Path::new("/backups")).unwrap();
-    let env = env(files, Arc::new(Threads));
+    let env = env(files);
     let mut tuning = Tuning::default();
     tuning.maintenance.backups =
         Some(Backups { to: "/backups".parse().unwrap(), every: Duration::from_hours(1), keep: 1 });

@@ -10,7 +10,7 @@
 //! * `state`: the engine's directory; `offline`: reads it, or a snapshot, without changing a file
 
 mod divided;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 mod journal;
 mod memory;
 pub(crate) mod offline;

@@ -125,8 +125,8 @@ fn open_engine(
 /// Opens the engine of the small state. sled cannot run in a simulation.
 #[cfg_attr(not(feature = "simulation"), allow(unused_variables))]
 fn open_small(files: &dyn Files, directory: &Path) -> Result<Arc<dyn Engine>> {
-    #[cfg(feature = "simulation")]
-    if crate::core::env::simulated::is_running() {
+    #[cfg(any(test, feature = "simulation"))]
+    if crate::core::env::simulated::is_virtual() {
         files.create_dir_all(directory)?;
         return Ok(Arc::new(super::journal::JournalEngine::open(files, directory)?));
     }

@@ -224,7 +224,7 @@ impl Shared {
 
     /// Waits until the writer has ended a step. A simulation has only one thread, so there the caller does the step.
     fn wait_for_writer(&self, tables: &mut MutexGuard<'_, Tables>) {
-        if simulated::is_running() {
+        if simulated::is_virtual() {
             MutexGuard::unlocked(tables, || self.write_frozen());
         } else {
             workers::may_block(|| self.written.wait(tables));

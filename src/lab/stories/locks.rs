@@ -1,25 +1,6 @@
-//! etcd's lock and election services on real members, with the calls of any etcd client.
+//! etcd's lock and election services on whole members, with the calls of any etcd client.
 
-#![allow(dead_code)]
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::disallowed_methods,
-    missing_docs
-)]
-
-#[path = "../../examples/election.rs"]
-mod election_example;
-#[path = "locks/held.rs"]
 mod held;
-#[path = "../../examples/lock.rs"]
-mod lock_example;
-#[path = "../../examples/pages.rs"]
-mod pages_example;
-#[path = "locks/parts.rs"]
-mod parts;
-#[path = "locks/repeated.rs"]
 mod repeated;
 
 use std::time::Duration;
@@ -29,26 +10,20 @@ use harness::waiting::Looks;
 use http_body_util::Full;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message as _;
-use setstone::client::{Client, Compact, Consistency, Kv, Range, Remote};
-use setstone::proto::v3electionpb::election_client::ElectionClient;
-use setstone::proto::v3lockpb::lock_client::LockClient;
-use setstone::proto::{v3electionpb as epb, v3lockpb as pb};
-use setstone::testing::TestCluster;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
-/// Long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+use super::Cluster;
+use crate::client::{Client, Compact, Consistency, Kv, Range, Remote};
+use crate::core::env::Network as _;
+use crate::core::proto::v3electionpb::election_client::ElectionClient;
+use crate::core::proto::v3lockpb::lock_client::LockClient;
+use crate::core::proto::{v3electionpb as epb, v3lockpb as pb};
+use crate::lab::world::{MOMENT, PATIENCE, apply, assert_took, soon, story};
 
-pub(crate) async fn channel(cluster: &TestCluster, index: usize) -> Channel {
-    let address = cluster.node(index).unwrap().addresses().client;
-    crate::support::channel(address).await
-}
-
-async fn locks(cluster: &TestCluster, index: usize) -> LockClient<Channel> {
-    LockClient::new(channel(cluster, index).await)
+fn locks(cluster: &Cluster, index: usize) -> LockClient<Channel> {
+    LockClient::new(cluster.channel(index))
 }
 
 async fn lease(client: &Remote, ttl: i64) -> i64 {
@@ -63,10 +38,6 @@ fn request(name: &str, lease: i64) -> pb::LockRequest {
 fn ask(mut by: LockClient<Channel>, name: &str, lease: i64) -> JoinHandle<Result<Bytes, Status>> {
     let request = request(name, lease);
     tokio::spawn(async move { by.lock(request).await.map(|response| response.into_inner().key) })
-}
-
-async fn soon<T>(what: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, what).await.expect("in time")
 }
 
 async fn unlock(by: &mut LockClient<Channel>, key: &Bytes) {
@@ -94,13 +65,13 @@ async fn queued(client: &Remote, name: &str, count: usize) -> Vec<Bytes> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_lock_goes_round_in_the_order_of_the_queue_whichever_member_is_asked() {
-    let cluster = TestCluster::start(3).await.unwrap();
+    let cluster = Cluster::start(3).await;
     let client = cluster.client();
     let mut waiting = Vec::new();
     for number in 0..9 {
-        waiting.push(ask(locks(&cluster, number % 3).await, "round", lease(&client, 60).await));
+        waiting.push(ask(locks(&cluster, number % 3), "round", lease(&client, 60).await));
         // One request after another, so that the order is known.
         queued(&client, "round", number + 1).await;
     }
@@ -109,21 +80,21 @@ async fn a_lock_goes_round_in_the_order_of_the_queue_whichever_member_is_asked()
         let key = soon(&mut call).await.unwrap().unwrap();
         assert_eq!(key, order[number]);
         assert_eq!(queue(&client, "round").await, order[number..], "those behind it wait");
-        unlock(&mut locks(&cluster, (number + 1) % 3).await, &key).await;
+        unlock(&mut locks(&cluster, (number + 1) % 3), &key).await;
     }
     assert_eq!(queue(&client, "round").await, [] as [Bytes; 0]);
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn only_the_one_behind_is_woken_and_one_that_gives_up_is_passed_over() {
-    let cluster = TestCluster::start(3).await.unwrap();
+    let cluster = Cluster::start(3).await;
     let client = cluster.client();
-    let mut by = locks(&cluster, 1).await;
+    let mut by = locks(&cluster, 1);
     let held = by.lock(request("pass", lease(&client, 60).await)).await.unwrap().into_inner().key;
-    let gives_up = ask(locks(&cluster, 1).await, "pass", lease(&client, 60).await);
+    let gives_up = ask(locks(&cluster, 1), "pass", lease(&client, 60).await);
     queued(&client, "pass", 2).await;
-    let mut last = ask(locks(&cluster, 2).await, "pass", lease(&client, 60).await);
+    let mut last = ask(locks(&cluster, 2), "pass", lease(&client, 60).await);
     let order = queued(&client, "pass", 3).await;
     // The client of the second request disconnects.
     gives_up.abort();
@@ -138,11 +109,11 @@ async fn only_the_one_behind_is_woken_and_one_that_gives_up_is_passed_over() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_deadline_ends_the_wait_and_takes_the_key_away() {
-    let cluster = TestCluster::start(1).await.unwrap();
+    let cluster = Cluster::start(1).await;
     let client = cluster.client();
-    let mut by = locks(&cluster, 0).await;
+    let mut by = locks(&cluster, 0);
     by.lock(request("late", lease(&client, 60).await)).await.unwrap();
     // tonic would enforce the deadline on the client, so send the call without it.
     let message = request("late", lease(&client, 60).await).encode_to_vec();
@@ -153,12 +124,13 @@ async fn a_deadline_ends_the_wait_and_takes_the_key_away() {
         .header("grpc-timeout", "300m")
         .body(Full::new(Bytes::from(body)))
         .unwrap();
-    let address = cluster.node(0).unwrap().addresses().client;
-    let stream = TokioIo::new(tokio::net::TcpStream::connect(address).await.unwrap());
+    let stream = TokioIo::new(cluster.outside.connect(cluster.address(0)).await.unwrap());
     let (mut requests, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.unwrap();
     let connection = tokio::spawn(connection);
+    let (begin, deadline) = (tokio::time::Instant::now(), Duration::from_millis(300));
     let response = soon(requests.send_request(call)).await.unwrap();
+    assert_took(begin, deadline..=deadline + MOMENT);
     let status = Status::from_header_map(response.headers()).unwrap();
     assert_eq!((status.code(), status.message()), (Code::DeadlineExceeded, "context deadline exceeded"));
     connection.abort();
@@ -166,18 +138,18 @@ async fn a_deadline_ends_the_wait_and_takes_the_key_away() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_lease_that_ends_ends_the_wait_and_passes_the_lock_on() {
-    let cluster = TestCluster::start(3).await.unwrap();
+    let cluster = Cluster::start(3).await;
     let client = cluster.client();
-    let mut by = locks(&cluster, 0).await;
+    let mut by = locks(&cluster, 0);
     // This lease is not kept alive.
     let short = lease(&client, 2).await;
     by.lock(request("ends", short)).await.unwrap();
     let revoked = lease(&client, 60).await;
-    let waits = ask(locks(&cluster, 1).await, "ends", revoked);
+    let waits = ask(locks(&cluster, 1), "ends", revoked);
     queued(&client, "ends", 2).await;
-    let last = ask(locks(&cluster, 2).await, "ends", lease(&client, 60).await);
+    let last = ask(locks(&cluster, 2), "ends", lease(&client, 60).await);
     let order = queued(&client, "ends", 3).await;
     client.revoke(revoked).await.unwrap();
     let status = soon(waits).await.unwrap().unwrap_err();
@@ -188,16 +160,16 @@ async fn a_lease_that_ends_ends_the_wait_and_passes_the_lock_on() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_member_that_stops_sends_away_who_waits_there() {
-    let mut cluster = TestCluster::start(3).await.unwrap();
+    let mut cluster = Cluster::start(3).await;
     let client = cluster.client();
-    let mut by = locks(&cluster, 0).await;
+    let mut by = locks(&cluster, 0);
     let held = by.lock(request("stop", lease(&client, 60).await)).await.unwrap().into_inner().key;
     let mine = lease(&client, 60).await;
-    let waits = ask(locks(&cluster, 2).await, "stop", mine);
+    let waits = ask(locks(&cluster, 2), "stop", mine);
     queued(&client, "stop", 2).await;
-    let mut observer = ElectionClient::new(channel(&cluster, 2).await)
+    let mut observer = ElectionClient::new(cluster.channel(2))
         .observe(epb::LeaderRequest { name: "stop".into() })
         .await
         .unwrap()
@@ -210,18 +182,18 @@ async fn a_member_that_stops_sends_away_who_waits_there() {
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: server stopped"));
     assert_eq!(queued(&client, "stop", 1).await, std::slice::from_ref(&held), "its key went with it");
     // The client repeats the request at another member.
-    let again = ask(locks(&cluster, 1).await, "stop", mine);
+    let again = ask(locks(&cluster, 1), "stop", mine);
     queued(&client, "stop", 2).await;
     unlock(&mut by, &held).await;
     soon(again).await.unwrap().unwrap();
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn the_same_lease_is_one_holder_and_a_lock_without_one_gets_one() {
-    let cluster = TestCluster::start(1).await.unwrap();
+    let cluster = Cluster::start(1).await;
     let client = cluster.client();
-    let mut by = locks(&cluster, 0).await;
+    let mut by = locks(&cluster, 0);
     let mine = lease(&client, 60).await;
     let key = by.lock(request("same", mine)).await.unwrap().into_inner().key;
     assert_eq!(by.lock(request("same", mine)).await.unwrap().into_inner().key, key);
@@ -252,16 +224,16 @@ async fn seen(observer: &mut Streaming<epb::LeaderResponse>) -> (String, i64) {
     (String::from_utf8(kv.value.to_vec()).unwrap(), kv.create_revision)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn an_election_passes_leadership_on_and_everybody_sees_who_leads() {
-    let cluster = TestCluster::start(3).await.unwrap();
+    let cluster = Cluster::start(3).await;
     let client = cluster.client();
-    let mut on = ElectionClient::new(channel(&cluster, 0).await);
-    let mut other = ElectionClient::new(channel(&cluster, 1).await);
+    let mut on = ElectionClient::new(cluster.channel(0));
+    let mut other = ElectionClient::new(cluster.channel(1));
     // No leader has been elected yet.
     let name = epb::LeaderRequest { name: "e".into() };
     let mut observer =
-        ElectionClient::new(channel(&cluster, 2).await).observe(name.clone()).await.unwrap().into_inner();
+        ElectionClient::new(cluster.channel(2)).observe(name.clone()).await.unwrap().into_inner();
 
     let one = lease(&client, 60).await;
     let first = on.campaign(campaign("e", one, "a")).await.unwrap().into_inner().leader.unwrap();
@@ -291,7 +263,7 @@ async fn an_election_passes_leadership_on_and_everybody_sees_who_leads() {
 
     // A waiting candidate is told when its lease ends.
     let ended = lease(&client, 60).await;
-    let mut by = ElectionClient::new(channel(&cluster, 1).await);
+    let mut by = ElectionClient::new(cluster.channel(1));
     let waits = tokio::spawn(async move { by.campaign(campaign("e", ended, "x")).await });
     queued(&client, "e", 2).await;
     client.revoke(ended).await.unwrap();

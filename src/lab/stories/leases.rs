@@ -1,45 +1,32 @@
-//! Leases on real members: etcd's rules over the network, through the leader and followers, while leaders
+//! Leases on whole members: etcd's rules over the network, through the leader and followers, while leaders
 //! change.
-
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::disallowed_methods,
-    missing_docs
-)]
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use harness::waiting::within;
-use setstone::Config;
-use setstone::client::{
-    Client, Connection, Consistency, Endpoint, KeptLease, Options, Put, Range, Remote, Txn, TxnOp,
-};
-use setstone::config::Data;
-use setstone::proto::etcdserverpb as pb;
-use setstone::proto::etcdserverpb::lease_client::LeaseClient;
-use setstone::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use setstone::testing::TestCluster;
+use harness::waiting::until;
 use tokio::time::Instant;
 use tonic::codec::CompressionEncoding;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
-use crate::locks::channel;
-use crate::support::started;
+use super::Cluster;
+use crate::client::{Client, Consistency, KeptLease, Put, Range, Txn, TxnOp};
+use crate::core::proto::etcdserverpb as pb;
+use crate::core::proto::etcdserverpb::lease_client::LeaseClient;
+use crate::core::proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use crate::lab::world::{MOMENT, advance, apply, assert_took, soon, story};
 
-/// Long enough for a busy machine.
-const DEADLINE: Duration = Duration::from_secs(30);
+/// Longest time from the end of a lease until a client sees that its keys are gone.
+const EXPIRY: Duration = Duration::from_millis(600);
 
 fn put(key: &str, lease: i64) -> Put {
     Put { key: key.to_owned().into(), value: "v".into(), lease, ..Put::default() }
 }
 
 fn prefix(prefix: &str) -> Range {
-    let range_end = setstone::client::prefix_end(prefix.as_bytes());
+    let range_end = crate::client::prefix_end(prefix.as_bytes());
     Range { key: prefix.to_owned().into(), range_end, ..Range::default() }
 }
 
@@ -48,30 +35,18 @@ async fn count(client: &impl Client, of: &str) -> i64 {
     client.get(range, Consistency::Linearizable).await.unwrap().value.count
 }
 
-/// Waits until no key has this prefix. Returns the time when that was seen.
-async fn gone(client: &impl Client, of: &str) -> Instant {
-    within(DEADLINE, &format!("{of} is gone"), async || (count(client, of).await == 0).then(Instant::now))
-        .await
+/// Waits until no key has this prefix, and asserts that a lease of `seconds` from `begin` on explains the time.
+async fn expires(client: &impl Client, of: &str, begin: Instant, seconds: u64) {
+    let ttl = Duration::from_secs(seconds);
+    tokio::time::sleep_until(begin + ttl - MOMENT).await;
+    until(&format!("{of} is gone"), async || (count(client, of).await == 0).then_some(())).await;
+    assert_took(begin, ttl..=ttl + EXPIRY);
 }
 
-/// Returns a connection for each member, and the index of the leader.
-async fn members(cluster: &TestCluster) -> (Vec<Connection>, usize) {
-    let connections: Vec<Connection> = (0..cluster.size())
-        .map(|index| {
-            let address = cluster.node(index).unwrap().addresses().client.to_string();
-            Connection::new(Endpoint::list(&address).unwrap()[0].clone(), &Options::default())
-        })
-        .collect();
-    let leader =
-        within(DEADLINE, "somebody leads", async || connections[0].status().await.unwrap().value.leader)
-            .await;
-    (connections, usize::from(leader.ordinal()))
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn every_member_grants_renews_and_tells() {
-    let cluster = TestCluster::start(3).await.unwrap();
-    let (members, leader) = members(&cluster).await;
+    let cluster = Cluster::start(3).await;
+    let (members, leader) = ([0, 1, 2].map(|member| cluster.connection(member)), cluster.leader().await);
     for (index, member) in members.iter().enumerate() {
         let granted = member.grant(0, 60).await.unwrap().value;
         assert!(granted.id > 0 && granted.ttl == 60, "{granted:?}");
@@ -81,7 +56,7 @@ async fn every_member_grants_renews_and_tells() {
         for other in &members {
             assert_eq!(other.keep_alive(granted.id).await.unwrap().value, 60);
             let life = other.time_to_live(granted.id, true).await.unwrap().value;
-            assert!([59, 60].contains(&life.ttl) && life.granted == 60, "{life:?}");
+            assert!(life.ttl == 59 && life.granted == 60, "{life:?}");
             assert_eq!(life.keys, [key.as_str()], "a member that was asked has applied what the leader had");
             assert_eq!(other.time_to_live(4_711, true).await.unwrap().value.ttl, -1);
             assert_eq!(other.keep_alive(4_711).await.unwrap().value, 0, "an unknown lease is no error");
@@ -96,10 +71,10 @@ async fn every_member_grants_renews_and_tells() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_lease_ends_after_its_time_and_not_before_with_thousands_of_keys_at_one_revision() {
     const KEYS: usize = 5_000;
-    let cluster = TestCluster::start(3).await.unwrap();
+    let cluster = Cluster::start(3).await;
     let client = cluster.client();
     let lease = client.grant(0, 60).await.unwrap().value.id;
     for chunk in (0..KEYS).collect::<Vec<_>>().chunks(100) {
@@ -113,12 +88,10 @@ async fn a_lease_ends_after_its_time_and_not_before_with_thousands_of_keys_at_on
     let before = client.put(put("one/key", short)).await.unwrap().header.revision;
     let renewed = Instant::now();
     assert_eq!(client.keep_alive(short).await.unwrap().value, 2);
-    let ended = gone(&client, "one/").await;
-    assert!(ended - renewed >= Duration::from_secs(2), "{:?}: too early", ended - renewed);
-    assert!(ended - renewed < Duration::from_secs(6), "{:?}: very late", ended - renewed);
+    expires(&client, "one/", renewed, 2).await;
 
     // Move the many keys to a lease that expires.
-    let ending = client.grant(0, 5).await.unwrap().value.id;
+    let (begin, ending) = (Instant::now(), client.grant(0, 5).await.unwrap().value.id);
     for chunk in (0..KEYS).collect::<Vec<_>>().chunks(100) {
         let success =
             chunk.iter().map(|number| TxnOp::Put(put(&format!("many/{number:04}"), ending))).collect();
@@ -126,12 +99,13 @@ async fn a_lease_ends_after_its_time_and_not_before_with_thousands_of_keys_at_on
     }
     let last = client.get(prefix("many/"), Consistency::Linearizable).await.unwrap().value.revision;
     assert_eq!(client.time_to_live(lease, true).await.unwrap().value.keys.len(), 0, "they hang on one lease");
-    gone(&client, "many/").await;
+    expires(&client, "many/", begin, 5).await;
     let range = Range { count_only: true, ..prefix("many/") };
     let now = client.get(range, Consistency::Linearizable).await.unwrap().header.revision;
     assert_eq!(now, last + 1, "all at one revision");
     assert!(before < last);
-    for (index, member) in members(&cluster).await.0.iter().enumerate() {
+    for index in 0..3 {
+        let member = &cluster.connection(index);
         let was = Range { revision: last, count_only: true, ..prefix("many/") };
         let was = member.get(was, Consistency::Linearizable).await.unwrap().value.count;
         assert_eq!((was, count(member, "many/").await), (KEYS as i64, 0), "member {index}");
@@ -141,21 +115,20 @@ async fn a_lease_ends_after_its_time_and_not_before_with_thousands_of_keys_at_on
 
 /// Events as kube-apiserver stores them: a lease with the events' time to live plus five per cent, a thousand
 /// objects on it, and neither keep-alives nor a revocation.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_lease_that_a_thousand_objects_share_ends_by_itself() {
-    let cluster = TestCluster::start(3).await.unwrap();
+    let cluster = Cluster::start(3).await;
     let client = cluster.client();
-    let lease = client.grant(0, 10).await.unwrap().value.id;
-    let begin = Instant::now();
+    let (begin, lease) = (Instant::now(), client.grant(0, 10).await.unwrap().value.id);
     futures::stream::iter(0..1_000)
         .for_each_concurrent(64, |number| {
             let client = client.clone();
             async move {
-                let compare = setstone::client::Compare {
+                let compare = crate::client::Compare {
                     key: format!("/registry/events/{number}").into(),
                     range_end: "".into(),
-                    result: setstone::client::CompareResult::Equal,
-                    operand: setstone::client::Operand::Mod(0),
+                    result: crate::client::CompareResult::Equal,
+                    operand: crate::client::Operand::Mod(0),
                 };
                 let success = vec![TxnOp::Put(put(&format!("/registry/events/{number}"), lease))];
                 let txn = Txn { compares: vec![compare], success, ..Txn::default() };
@@ -164,59 +137,57 @@ async fn a_lease_that_a_thousand_objects_share_ends_by_itself() {
         })
         .await;
     assert_eq!(count(&client, "/registry/events/").await, 1_000);
-    let ended = gone(&client, "/registry/events/").await;
-    assert!(ended - begin >= Duration::from_secs(10), "{:?}", ended - begin);
+    expires(&client, "/registry/events/", begin, 10).await;
     assert_eq!(client.leases().await.unwrap().value, [] as [i64; 0]);
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_new_leader_begins_leases_anew_and_ends_them_soon_after() {
-    let mut cluster = TestCluster::start(3).await.unwrap();
-    let (_, leader) = members(&cluster).await;
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
     let client = cluster.client();
     let lease = client.grant(0, 3).await.unwrap().value.id;
     client.put(put("k", lease)).await.unwrap();
     // Let some of the lease's time pass. The next leader must restore it.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    advance(Duration::from_secs(2)).await;
     let stopped = Instant::now();
     cluster.stop(leader).await;
     assert_eq!(count(&client, "k").await, 1);
-    let ended = gone(&client, "k").await;
-    assert!(ended - stopped >= Duration::from_secs(3) - Duration::from_millis(100), "{:?}", ended - stopped);
-    assert!(ended - stopped < Duration::from_secs(10), "{:?}", ended - stopped);
+    expires(&client, "k", stopped, 3).await;
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_kept_lease_outlives_its_leader_and_is_lost_when_it_is_revoked() {
-    let mut cluster = TestCluster::start(3).await.unwrap();
+    let mut cluster = Cluster::start(3).await;
     let client = cluster.client();
     let lease = KeptLease::grant(client.clone(), Duration::from_secs(2)).await.unwrap();
     client.put(put("kept", lease.id())).await.unwrap();
     for _ in 0..2 {
-        let (_, leader) = members(&cluster).await;
+        let leader = cluster.leader().await;
         cluster.stop(leader).await;
         // Longer than the time to live: the lease must still exist afterwards.
-        tokio::time::sleep(Duration::from_secs(3)).await;
+        advance(Duration::from_secs(3)).await;
         assert!(!lease.is_lost());
         assert_eq!(count(&client, "kept").await, 1);
-        cluster.start_again(leader).await.unwrap();
+        cluster.start_again(leader).await;
     }
     let adopted = KeptLease::adopt(client.clone(), lease.id()).await.unwrap();
     client.revoke(lease.id()).await.unwrap();
     for lease in [&lease, &adopted] {
-        tokio::time::timeout(DEADLINE, lease.lost()).await.unwrap();
+        soon(lease.lost()).await;
         assert!(lease.is_lost());
     }
     assert!(KeptLease::adopt(client.clone(), lease.id()).await.is_err());
 
     // Dropping a lease does not revoke it. It expires by itself.
+    let begin = Instant::now();
     let dropped = KeptLease::grant(client.clone(), Duration::from_secs(2)).await.unwrap();
     client.put(put("dropped", dropped.id())).await.unwrap();
     drop(dropped);
     assert_eq!(count(&client, "dropped").await, 1);
-    gone(&client, "dropped").await;
+    expires(&client, "dropped", begin, 2).await;
     // A revocation deletes the keys at once.
     let lease = KeptLease::grant(client.clone(), Duration::from_mins(1)).await.unwrap();
     client.put(put("revoked", lease.id())).await.unwrap();
@@ -225,22 +196,22 @@ async fn a_kept_lease_outlives_its_leader_and_is_lost_when_it_is_revoked() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_lease_is_lost_when_nobody_answers_for_as_long_as_it_lives() {
-    let cluster = TestCluster::start(1).await.unwrap();
+    let cluster = Cluster::start(1).await;
     let client = cluster.client();
     let begin = Instant::now();
     let lease = KeptLease::grant(client, Duration::from_secs(2)).await.unwrap();
     cluster.shutdown().await;
-    tokio::time::timeout(DEADLINE, lease.lost()).await.unwrap();
-    assert!(begin.elapsed() >= Duration::from_secs(2));
+    soon(lease.lost()).await;
+    assert_eq!(begin.elapsed(), Duration::from_secs(2));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn one_stream_keeps_many_leases_and_ends_so_that_its_client_goes_on_elsewhere() {
     const LEASES: i64 = 2_000;
-    let mut cluster = TestCluster::start(3).await.unwrap();
-    let (_, leader) = members(&cluster).await;
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
     let client = Arc::new(cluster.client());
     futures::stream::iter(1..=LEASES)
         .for_each_concurrent(64, |id| {
@@ -252,7 +223,7 @@ async fn one_stream_keeps_many_leases_and_ends_so_that_its_client_goes_on_elsewh
         .await;
     let before = client.status().await.unwrap().value.index;
     for member in [leader, (leader + 1) % 3] {
-        let mut leases = LeaseClient::new(channel(&cluster, member).await);
+        let mut leases = LeaseClient::new(cluster.channel(member));
         let requests = futures::stream::iter((0..=LEASES).map(|id| pb::LeaseKeepAliveRequest { id }));
         let answers = leases.lease_keep_alive(requests).await.unwrap().into_inner();
         let answers: Vec<_> = answers.map(Result::unwrap).collect().await;
@@ -264,7 +235,7 @@ async fn one_stream_keeps_many_leases_and_ends_so_that_its_client_goes_on_elsewh
     let written = client.status().await.unwrap().value.index - before;
     assert!(written < 100, "{written} entries of the log for {LEASES} keep-alives, twice");
     // A member that stops must report it on the stream.
-    let mut leases = LeaseClient::new(channel(&cluster, leader).await);
+    let mut leases = LeaseClient::new(cluster.channel(leader));
     let (requests, queue) = tokio::sync::mpsc::channel(8);
     requests.send(pb::LeaseKeepAliveRequest { id: 1 }).await.unwrap();
     let queue = tokio_stream::wrappers::ReceiverStream::new(queue);
@@ -277,10 +248,10 @@ async fn one_stream_keeps_many_leases_and_ends_so_that_its_client_goes_on_elsewh
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn clients_may_compress_the_messages_of_every_service() {
-    let cluster = TestCluster::start(1).await.unwrap();
-    let channel = channel(&cluster, 0).await;
+    let cluster = Cluster::start(1).await;
+    let channel = cluster.channel(0);
     let gzip = CompressionEncoding::Gzip;
     let mut leases = LeaseClient::new(channel.clone()).send_compressed(gzip).accept_compressed(gzip);
     leases.lease_grant(pb::LeaseGrantRequest { id: 7, ttl: 60 }).await.unwrap();
@@ -296,50 +267,43 @@ async fn clients_may_compress_the_messages_of_every_service() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn nobody_promises_without_a_quorum() {
-    let mut cluster = TestCluster::start(3).await.unwrap();
-    let (members, leader) = members(&cluster).await;
+    let mut cluster = Cluster::start(3).await;
+    let (members, leader) = ([0, 1, 2].map(|member| cluster.connection(member)), cluster.leader().await);
     let lease = members[leader].grant(0, 60).await.unwrap().value.id;
     for other in (0..3).filter(|other| *other != leader) {
         cluster.stop(other).await;
     }
-    let alone = Remote::new(&members[leader].endpoint().to_string(), &Options::default()).unwrap();
+    let alone = &members[leader];
     assert!(alone.keep_alive(lease).await.is_err());
     assert!(alone.time_to_live(lease, false).await.is_err());
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn what_is_written_down_outlasts_a_restart_and_a_renewal_takes_it_back() {
-    let directory = tempfile::tempdir().unwrap();
-    let start = async || {
-        let mut config = Config::in_memory("leases");
-        config.data = Data::Directory(directory.path().to_owned());
-        config.tuning.lease_checkpoint = Some(Duration::from_secs(1));
-        started(config).await
-    };
-    let node = start().await;
-    let (left, renewed) = (100, 101);
+    let mut cluster =
+        Cluster::with(1, |config| config.tuning.lease_checkpoint = Some(Duration::from_secs(1))).await;
+    let (client, left, renewed) = (cluster.client(), 100, 101);
     for lease in [left, renewed] {
-        node.client().grant(lease, 100).await.unwrap();
+        client.grant(lease, 100).await.unwrap();
     }
-    let has_aged = async || node.client().time_to_live(left, false).await.unwrap().value.ttl <= 95;
-    within(DEADLINE, "time passes", async || has_aged().await.then_some(())).await;
-    assert_eq!(node.client().keep_alive(renewed).await.unwrap().value, 100);
-    node.shutdown().await;
-    let node = start().await;
-    let life = async |lease| node.client().time_to_live(lease, false).await.unwrap().value.ttl;
+    advance(Duration::from_secs(20)).await;
+    assert_eq!(client.keep_alive(renewed).await.unwrap().value, 100);
+    cluster.stop(0).await;
+    cluster.start_again(0).await;
+    let life = async |lease| client.time_to_live(lease, false).await.unwrap().value.ttl;
     let (of_left, of_renewed) = (life(left).await, life(renewed).await);
-    assert!((80..98).contains(&of_left), "{of_left}: written down");
-    assert!(of_renewed >= 98, "{of_renewed}: renewed since");
-    node.shutdown().await;
+    assert!((79..=81).contains(&of_left), "{of_left}: written down");
+    assert!(of_renewed >= 99, "{of_renewed}: renewed since");
+    cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn hostile_requests_are_refused_and_change_nothing() {
-    let cluster = TestCluster::start(1).await.unwrap();
-    let mut leases = LeaseClient::new(channel(&cluster, 0).await);
+    let cluster = Cluster::start(1).await;
+    let mut leases = LeaseClient::new(cluster.channel(0));
     for (id, ttl, code) in [
         (0, i64::MAX, tonic::Code::OutOfRange),
         (0, 9_000_000_001, tonic::Code::OutOfRange),

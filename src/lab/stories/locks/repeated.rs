@@ -4,18 +4,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use harness::waiting::within;
-use setstone::client::{Client, Kv, Leadership, Lock, Remote};
-use setstone::proto::v3electionpb::ProclaimRequest;
-use setstone::proto::v3electionpb::election_client::ElectionClient;
-use setstone::proto::v3lockpb::lock_client::LockClient;
-use setstone::testing::TestCluster;
 use tokio::task::JoinHandle;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use super::{PATIENCE, ask, campaign, channel, lease, queue, queued, soon};
-use crate::auth::held::{Member, stop_all};
-use crate::auth::phases::open_cluster;
+use super::{ask, campaign, lease, queue, queued};
+use crate::client::{Client, Kv, Leadership, Lock, Remote};
+use crate::core::proto::v3electionpb::ProclaimRequest;
+use crate::core::proto::v3electionpb::election_client::ElectionClient;
+use crate::core::proto::v3lockpb::lock_client::LockClient;
+use crate::lab::stories::Cluster;
+use crate::lab::world::{PATIENCE, PEER_PORTS, apply, soon, story};
 
 #[derive(Clone, Copy, Debug)]
 enum Service {
@@ -36,10 +35,6 @@ impl Service {
     }
 }
 
-async fn connect(member: &Member) -> Channel {
-    crate::support::channel(member.address()).await
-}
-
 /// Waits until the cluster has applied an entry after `index`.
 async fn applied_after(client: &impl Client, index: u64) {
     let applied = async || (client.status().await.unwrap().value.applied_index > index).then_some(());
@@ -51,46 +46,46 @@ async fn adopted(client: &Remote, key: &Bytes) {
     within(PATIENCE, "the second call writes the key", is_adopted).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_late_call_leaves_the_key_and_the_value_of_its_repetition() {
     for service in [Service::Lock, Service::Election] {
-        let (_directory, mut members) = open_cluster(3).await;
-        let leader = members[0].node().client().status().await.unwrap().value.leader.unwrap();
-        let (leads, lags) = (usize::from(leader.ordinal()), usize::from(leader.ordinal() + 1) % 3);
-        let client = members[leads].node().client();
+        let mut cluster = Cluster::start(3).await;
+        let leads = cluster.leader().await;
+        let lags = (leads + 1) % 3;
+        let client = cluster.node(leads).client();
         let lease = client.grant(0, 600).await.unwrap().value.id;
-        let mut election = ElectionClient::new(connect(&members[leads]).await);
+        let mut election = ElectionClient::new(cluster.channel(leads));
         let leader =
             election.campaign(campaign("job", lease, "v")).await.unwrap().into_inner().leader.unwrap();
         let proclaim = ProclaimRequest { leader: Some(leader.clone()), value: "newer".into() };
         election.proclaim(proclaim).await.unwrap();
 
         // This member proposes, but sees the result only when its caller has given up.
-        members[lags].hold();
+        cluster.links_to(lags, &PEER_PORTS, |link| link.requests.is_held = true);
         let index = client.status().await.unwrap().value.applied_index;
-        let late = service.ask(connect(&members[lags]).await, "job", lease);
+        let late = service.ask(cluster.channel(lags), "job", lease);
         applied_after(&client, index).await;
         assert!(!late.is_finished());
         late.abort();
-        let metrics = members[lags].node().metrics();
+        let metrics = cluster.node(lags).metrics();
         let is_cancelled = |line: &str| line.contains("\"Canceled\"") && line.ends_with(" 1");
         within(PATIENCE, "the member notices", async || {
             metrics.encode().lines().any(is_cancelled).then_some(())
         })
         .await;
-        members[lags].release();
+        cluster.links_to(lags, &PEER_PORTS, |link| link.requests.is_held = false);
         // A member that stops waits for its calls to clean up.
-        members[lags].stop().await;
+        cluster.stop(lags).await;
 
         let kept = Kv::get(&client, &leader.key).await.unwrap().expect("the holder has lost its key");
         assert_eq!((kept.create_revision, &kept.value[..]), (leader.rev, &b"newer"[..]), "{service:?}");
-        stop_all(&mut members).await;
+        cluster.shutdown().await;
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn of_two_waiting_calls_either_may_end_and_the_other_keeps_the_place() {
-    let mut cluster = TestCluster::start(3).await.unwrap();
+    let mut cluster = Cluster::start(3).await;
     let client = cluster.client();
     let mut waiting = Vec::new();
     for (service, first_at, second_at) in
@@ -99,9 +94,9 @@ async fn of_two_waiting_calls_either_may_end_and_the_other_keeps_the_place() {
         let name = format!("{service:?}{first_at}");
         let holder = Lock::acquire(client.clone(), &name, Duration::from_mins(10)).await.unwrap();
         let mine = lease(&client, 600).await;
-        let first = service.ask(channel(&cluster, first_at).await, &name, mine);
+        let first = service.ask(cluster.channel(first_at), &name, mine);
         let key = queued(&client, &name, 2).await.remove(1);
-        let second = service.ask(channel(&cluster, second_at).await, &name, mine);
+        let second = service.ask(cluster.channel(second_at), &name, mine);
         adopted(&client, &key).await;
         waiting.push((name, holder, key, if first_at == 1 { first } else { second }));
     }
@@ -114,9 +109,9 @@ async fn of_two_waiting_calls_either_may_end_and_the_other_keeps_the_place() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_recipe_that_is_cancelled_at_any_step_takes_nothing_from_the_next() {
-    let cluster = TestCluster::start(1).await.unwrap();
+    let cluster = Cluster::start(1).await;
     let (client, ttl) = (cluster.client(), Duration::from_mins(10));
     for steps in 1..30 {
         let mut cancelled = Box::pin(Leadership::campaign(client.clone(), "job", "old", ttl));

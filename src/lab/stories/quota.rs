@@ -1,41 +1,46 @@
 //! `compact-near-quota`: history does not fill the store, and the alarm of the quota ends with its cause.
 
 use futures::future::join_all;
-use harness::waiting::{DEADLINE, until};
-use setstone::client::{
-    Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Options, Range, Refusal, Remote,
-};
-use setstone::config::Data;
-use setstone::proto::content::item::Item as Kind;
-use setstone::proto::content::{Change, Head, Item, Repeat};
-use setstone::{Config, Error, Node};
-use tokio::time::Instant;
+use harness::waiting::until;
 
-use crate::members::{Members, connection_to};
+use super::Cluster;
+use crate::client::{Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Range, Refusal};
+use crate::config::Data;
+use crate::config::MemberConfig;
+use crate::core::env::simulated::noise;
+use crate::core::proto::content::item::Item as Kind;
+use crate::core::proto::content::{Change, Head, Item, Repeat};
+use crate::lab::world::{apply, story};
+use crate::{Error, Node};
 
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;
 
-/// Starts all members, and waits until they serve.
-async fn start(configs: &[Config], quota: usize, is_on: bool) -> Vec<Node> {
-    let mut nodes = Vec::new();
-    for config in configs {
-        let builder = Node::builder().config(config.clone()).set("quota-backend-bytes", quota.to_string());
-        nodes.push(builder.set("compact-near-quota", is_on.to_string()).start().await.unwrap());
-    }
-    for node in &nodes {
-        node.ready(Instant::now() + DEADLINE).await.unwrap();
-    }
-    nodes
+fn set_quota(config: &mut MemberConfig, quota: usize, is_on: bool) {
+    (config.tuning.maintenance.quota_bytes, config.compact_near_quota) = (quota as i64, is_on);
 }
 
-async fn stop(nodes: Vec<Node>) {
-    join_all(nodes.iter().map(Node::shutdown)).await;
+async fn start(size: u16, quota: usize, is_on: bool) -> Cluster {
+    Cluster::with(size, |config| set_quota(config, quota, is_on)).await
+}
+
+async fn start_in_memory(quota: usize) -> Cluster {
+    let mut cluster = Cluster::new(1);
+    cluster.configs[0].data = Data::Memory;
+    restart(&mut cluster, quota, true).await;
+    cluster
+}
+
+/// Starts the only member with other settings.
+async fn restart(cluster: &mut Cluster, quota: usize, is_on: bool) {
+    cluster.stop(0).await;
+    set_quota(&mut cluster.configs[0], quota, is_on);
+    cluster.start_again(0).await;
 }
 
 /// Writes a value. Returns the revision, or `None` for NOSPACE. Tries again after other errors, such as an election.
 async fn write(store: &Embedded, key: &str, bytes: usize) -> Option<i64> {
-    let attempt = async || match Kv::put(store, key, vec![b'v'; bytes]).await {
+    let attempt = async || match Kv::put(store, key, noise(1, bytes)).await {
         Ok(revision) => Some(Some(revision)),
         Err(Error::Refused(Refusal::NoSpace)) => Some(None),
         Err(_) => None,
@@ -87,11 +92,10 @@ async fn is_compacted(store: &Embedded, revision: i64) -> bool {
     until("an answer to a read", read).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn overwriting_never_fills_the_store_and_recent_history_stays() {
-    let members = Members::new(1);
-    let nodes = start(&members.configs, 4 * MIB, true).await;
-    let store = nodes[0].client();
+    let cluster = start(1, 4 * MIB, true).await;
+    let store = cluster.node(0).client();
     overwrite(&store, 1, 12, MIB).await;
     assert!(Kv::delete(&store, "k0").await.unwrap());
     for _ in 0..192 {
@@ -101,36 +105,34 @@ async fn overwriting_never_fills_the_store_and_recent_history_stays() {
     }
     assert!(is_compacted(&store, 100).await);
     assert_eq!(alarms(&store).await, []);
-    stop(nodes).await;
+    cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn many_writers_of_small_values_never_fill_a_store_in_memory() {
-    let nodes = start(&[Config::in_memory("alone")], 128 * KIB, true).await;
-    overwrite(&nodes[0].client(), 100, 40, 100).await;
-    assert!(is_compacted(&nodes[0].client(), 2_000).await);
-    stop(nodes).await;
+    let cluster = start_in_memory(128 * KIB).await;
+    overwrite(&cluster.node(0).client(), 100, 40, 100).await;
+    assert!(is_compacted(&cluster.node(0).client(), 2_000).await);
+    cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn writes_through_a_follower_are_not_refused_across_a_change_of_the_leader() {
-    let members = Members::new(3);
-    let mut nodes = start(&members.configs, 2 * MIB, true).await;
-    let leader = until("a leader", async || nodes[0].client().status().await.ok()?.value.leader).await;
-    let leader = nodes.remove(usize::from(leader.ordinal()));
-    let store = nodes[0].client();
+    let cluster = start(3, 2 * MIB, true).await;
+    let leader = cluster.leader().await;
+    let (store, leader) = (cluster.node((leader + 1) % 3).client(), cluster.node(leader));
     overwrite(&store, 4, 20, 64 * KIB).await;
     tokio::join!(overwrite(&store, 4, 20, 64 * KIB), leader.shutdown());
     assert_eq!(alarms(&store).await, []);
-    stop(nodes).await;
+    cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn live_data_raises_the_alarm_and_its_deletion_ends_it() {
-    let nodes = start(&[Config::in_memory("alone")], 2 * MIB, true).await;
-    let store = nodes[0].client();
+    let cluster = start_in_memory(2 * MIB).await;
+    let store = cluster.node(0).client();
     assert_eq!(fill(&store, |number| format!("k{number}")).await, 31);
-    assert_eq!(alarms(&store).await, [alarm_of(&nodes[0]).await]);
+    assert_eq!(alarms(&store).await, [alarm_of(cluster.node(0)).await]);
     assert!(!is_compacted(&store, 2).await, "a compaction would have freed nothing");
 
     assert_eq!(store.delete_prefix("k1").await.unwrap(), 11);
@@ -138,73 +140,66 @@ async fn live_data_raises_the_alarm_and_its_deletion_ends_it() {
     assert_eq!(write(&store, "large", MIB).await, None, "it does not fit beside the live data");
     assert_eq!(alarms(&store).await, [], "smaller writes still fit");
     overwrite(&store, 1, 20, 64 * KIB).await;
-    stop(nodes).await;
+    cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn without_the_setting_the_alarm_stays_and_a_restart_with_it_ends_the_alarm() {
-    let directory = tempfile::tempdir().unwrap();
-    let configs = [Config { data: Data::Directory(directory.path().into()), ..Config::in_memory("alone") }];
-    let nodes = start(&configs, 4 * MIB, false).await;
-    let store = nodes[0].client();
+    let mut cluster = start(1, 4 * MIB, false).await;
+    let store = cluster.node(0).client();
     assert!(fill(&store, |_| "k".into()).await < 100);
     until("an event names the cure", async || {
         store.events().await.ok()?.value.into_iter().find(|event| event.text.contains("--compact-near-quota"))
     })
     .await;
-    stop(nodes).await;
 
-    let nodes = start(&configs, 64 * MIB, false).await;
-    assert_eq!(write(&nodes[0].client(), "k", 1).await, None);
-    assert!(!is_compacted(&nodes[0].client(), 1).await);
-    stop(nodes).await;
+    restart(&mut cluster, 64 * MIB, false).await;
+    assert_eq!(write(&cluster.node(0).client(), "k", 1).await, None);
+    assert!(!is_compacted(&cluster.node(0).client(), 1).await);
 
     // The store is above this quota, so the member must compact first.
-    let nodes = start(&configs, MIB, true).await;
-    wait_for_alarms(&nodes[0].client(), &[]).await;
-    overwrite(&nodes[0].client(), 1, 20, 64 * KIB).await;
-    stop(nodes).await;
+    restart(&mut cluster, MIB, true).await;
+    wait_for_alarms(&cluster.node(0).client(), &[]).await;
+    overwrite(&cluster.node(0).client(), 1, 20, 64 * KIB).await;
+    cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_higher_quota_ends_the_alarm() {
-    let members = Members::new(1);
-    let nodes = start(&members.configs, 2 * MIB, true).await;
-    fill(&nodes[0].client(), |number| format!("k{number}")).await;
-    assert_eq!(alarms(&nodes[0].client()).await.len(), 1);
-    stop(nodes).await;
+    let mut cluster = start(1, 2 * MIB, true).await;
+    fill(&cluster.node(0).client(), |number| format!("k{number}")).await;
+    assert_eq!(alarms(&cluster.node(0).client()).await.len(), 1);
 
-    let nodes = start(&members.configs, 4 * MIB, true).await;
-    wait_for_alarms(&nodes[0].client(), &[]).await;
-    assert!(!is_compacted(&nodes[0].client(), 2).await);
-    stop(nodes).await;
+    restart(&mut cluster, 4 * MIB, true).await;
+    wait_for_alarms(&cluster.node(0).client(), &[]).await;
+    assert!(!is_compacted(&cluster.node(0).client(), 2).await);
+    cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn alarms_that_a_client_has_raised_stay() {
-    let members = Members::new(3);
-    let nodes = start(&members.configs, 2 * MIB, true).await;
+    let cluster = start(3, 2 * MIB, true).await;
     // The leader disarms in the order of the ids, so the end of the last member's alarm shows that it left the others.
-    let store = nodes[2].client();
+    let store = cluster.node(2).client();
     fill(&store, |number| format!("k{number}")).await;
-    let by_hand = [Alarm { kind: AlarmKind::NoSpace, member: NodeId(0) }, alarm_of(&nodes[0]).await];
+    let by_hand = [Alarm { kind: AlarmKind::NoSpace, member: NodeId(0) }, alarm_of(cluster.node(0)).await];
     for alarm in by_hand {
         until("a raised alarm", async || store.set_alarm(alarm, true).await.ok()).await;
     }
-    assert_eq!(alarms(&store).await, [by_hand[0], by_hand[1], alarm_of(&nodes[2]).await]);
+    assert_eq!(alarms(&store).await, [by_hand[0], by_hand[1], alarm_of(cluster.node(2)).await]);
     until("a deletion", async || store.delete_prefix("k").await.ok()).await;
     wait_for_alarms(&store, &by_hand).await;
     assert_eq!(write(&store, "k", 1).await, None);
 
     for alarm in by_hand {
-        until("a disarmed alarm", async || nodes[1].client().set_alarm(alarm, false).await.ok()).await;
+        until("a disarmed alarm", async || cluster.node(1).client().set_alarm(alarm, false).await.ok()).await;
     }
     assert_eq!(alarms(&store).await, []);
     assert!(write(&store, "k", 1).await.is_some());
-    stop(nodes).await;
+    cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[apply(story!)]
 async fn a_store_that_follows_an_etcd_keeps_its_history_until_the_cut_over() {
     const SOURCE: u64 = 7;
     let change = |revision: i64| Change {
@@ -212,18 +207,17 @@ async fn a_store_that_follows_an_etcd_keeps_its_history_until_the_cut_over() {
         create_revision: 2,
         version: revision - 1,
         key: "k".into(),
-        value: vec![b'v'; 64 * KIB].into(),
+        value: noise(1, 64 * KIB),
         ..Change::default()
     };
     let item = |revision| Item { item: Some(Kind::Change(change(revision))) };
-    let nodes = start(&[Config::in_memory("alone")], 2 * MIB, true).await;
-    let (store, address) = (nodes[0].client(), nodes[0].addresses().client.to_string());
-    let connection = connection_to(&nodes[0]);
+    let cluster = start_in_memory(2 * MIB).await;
+    let (store, connection) = (cluster.node(0).client(), cluster.connection(0));
     let items = futures::stream::iter([Ok(vec![item(2)])]);
     let head = Head { revision: 2, bytes: 64 * KIB as u64, ..Head::default() };
     connection.restore(head, Some(SOURCE), items).await.unwrap();
 
-    let remote = Remote::new(&address, &Options::default()).unwrap();
+    let remote = cluster.client();
     let repeat = |revision| Repeat { source: SOURCE, items: vec![item(revision)], ..Repeat::default() };
     let mut revision = 3;
     let refusal = loop {
@@ -234,13 +228,13 @@ async fn a_store_that_follows_an_etcd_keeps_its_history_until_the_cut_over() {
         assert!(revision < 100, "the store has taken three times its quota");
     };
     assert!(refusal.to_string().contains("space"), "{refusal}");
-    assert_eq!(alarms(&store).await, [alarm_of(&nodes[0]).await]);
+    assert_eq!(alarms(&store).await, [alarm_of(cluster.node(0)).await]);
     assert!(!is_compacted(&store, 2).await);
 
-    assert_eq!(nodes[0].health().status["follows"], "7");
+    assert_eq!(cluster.node(0).health().status["follows"], "7");
     remote.open_for_writes(0).await.unwrap();
-    assert!(nodes[0].health().status["follows"].is_null());
+    assert!(cluster.node(0).health().status["follows"].is_null());
     wait_for_alarms(&store, &[]).await;
     overwrite(&store, 1, 40, 64 * KIB).await;
-    stop(nodes).await;
+    cluster.shutdown().await;
 }

@@ -2,15 +2,15 @@
 //!
 //! Some crates read the clock directly instead of using `env`: hyper for the `date` header, and h2 to decide
 //! how long it remembers a stream that was reset. With real time, the traffic on the simulated network would
-//! depend on the speed of the machine, and not only on the seed. So programs with the feature `simulation`
-//! define the C library's `clock_gettime`, which `std::time` calls. Threads that do not simulate still get
+//! depend on the speed of the machine, and not only on the seed. So the library's tests, and programs with the
+//! feature `simulation`, define the C library's `clock_gettime`, which `std::time` calls. Threads that do not simulate still get
 //! the kernel's time.
 
 use std::cell::Cell;
 
 use rustix::time::{ClockId, clock_gettime as kernel_time};
 
-use super::world::BEGIN_UNIX_MILLIS;
+use super::BEGIN_UNIX_MILLIS;
 
 /// Start of the monotonic clock. It is late enough to subtract some hours from an instant.
 const BEGIN_MONOTONIC_MILLIS: u64 = 1_000_000_000;

@@ -1,5 +1,6 @@
 //! `RangeStream`, which returns a range in parts.
 
+use harness::waiting::soon;
 use setstone::client::{Client, Compact, Kv, Txn, TxnOp};
 use setstone::limits;
 use setstone::proto::etcdserverpb as pb;
@@ -8,7 +9,7 @@ use setstone::testing::TestCluster;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::{channel, soon};
+use crate::channel;
 
 fn range(key: &str, end: &str) -> pb::RangeRequest {
     pb::RangeRequest {

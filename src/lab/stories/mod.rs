@@ -1,0 +1,9 @@
+//! Tests of whole members on virtual time. `cluster` runs the members; each other file has the stories of one subject.
+
+mod cluster;
+mod disks;
+mod leases;
+mod locks;
+mod quota;
+
+pub(crate) use cluster::Cluster;
