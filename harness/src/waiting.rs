@@ -51,7 +51,7 @@ pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     within(Duration::from_secs(20), what, async || holds().then_some(())).await;
 }
 
-/// Waits for a future, for at most [`DEADLINE`].
+/// Waits for a future, for at most 30 seconds.
 pub async fn soon<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(DEADLINE, future).await.expect("not in time")
+    tokio::time::timeout(Duration::from_secs(30), future).await.expect("not in time")
 }

@@ -176,14 +176,14 @@ impl Member {
 
 /// The operating system's network, with ports that were bound in advance.
 #[derive(Debug, Default)]
-pub(crate) struct BoundPorts {
+struct BoundPorts {
     system: Tcp,
     ports: Mutex<BTreeMap<SocketAddr, Box<dyn Listener>>>,
 }
 
 impl BoundPorts {
     /// Binds a free port, and keeps the listener until a member binds the port by number.
-    pub(crate) async fn bind_free_port(&self) -> Result<SocketAddr, Error> {
+    async fn bind_free_port(&self) -> Result<SocketAddr, Error> {
         let bind_error = |error: io::Error| Error::Start(format!("cannot bind a port on 127.0.0.1: {error}"));
         let listener = self.system.bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.map_err(bind_error)?;
         let address = listener.local_address().map_err(bind_error)?;

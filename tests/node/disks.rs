@@ -20,7 +20,6 @@ use setstone::env::simulated_files::SimulatedFiles;
 use setstone::env::tasks::Threads;
 use setstone::testing::TestCluster;
 use setstone::{Config, Error, Node};
-use tokio::time::Instant;
 
 use crate::process::{self, refused};
 use crate::support::{ClientPort as _, SETSTONE};

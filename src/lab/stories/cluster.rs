@@ -122,7 +122,7 @@ impl Cluster {
 
     /// Waits until exactly one member says that it leads, and returns it.
     pub(crate) async fn leader(&self) -> usize {
-        self.leader_among(&Vec::from_iter(0..self.nodes.len())).await
+        self.leader_among(&(0..self.nodes.len()).collect::<Vec<_>>()).await
     }
 
     /// The same among some of the members.
@@ -132,7 +132,7 @@ impl Cluster {
             status["disk"]["node"].is_string() && status["consensus"]["leader"] == status["disk"]["node"]
         };
         let only =
-            async || <[usize; 1]>::try_from(Vec::from_iter(members.iter().copied().filter(leads))).ok();
+            async || <[usize; 1]>::try_from(members.iter().copied().filter(leads).collect::<Vec<_>>()).ok();
         harness::waiting::until("a leader", only).await[0]
     }
 

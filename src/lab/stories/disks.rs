@@ -79,7 +79,7 @@ async fn a_slow_member_keeps_its_clients_only_with_the_setting() {
     for serve_when_slow in [true, false] {
         let mut cluster = Cluster::new(3);
         cluster.configs[0].serve_when_slow = serve_when_slow;
-        cluster.world.hosts[0].tasks.flush = 3 * limits::SLOW_SYNC.as_millis() as u64;
+        cluster.world.hosts[0].tasks.flush = 2 * limits::SLOW_SYNC.as_millis() as u64;
         for member in 0..3 {
             cluster.launch(member).await;
         }

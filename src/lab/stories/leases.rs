@@ -38,6 +38,7 @@ async fn count(client: &impl Client, of: &str) -> i64 {
 /// Waits until no key has this prefix, and asserts that a lease of `seconds` from `begin` on explains the time.
 async fn expires(client: &impl Client, of: &str, begin: Instant, seconds: u64) {
     let ttl = Duration::from_secs(seconds);
+    // Skips virtual time, in which polls would only cost CPU. An early end still fails the lower bound.
     tokio::time::sleep_until(begin + ttl - MOMENT).await;
     until(&format!("{of} is gone"), async || (count(client, of).await == 0).then_some(())).await;
     assert_took(begin, ttl..=ttl + EXPIRY);

@@ -133,7 +133,7 @@ impl Connection {
             wire: wire.clone(),
             link: link.clone(),
             outward,
-            arrival: Box::pin(tokio::time::sleep(Duration::ZERO)),
+            arrival: Box::pin(tokio::time::sleep(Duration::ZERO)), // Reset to the next virtual arrival.
             dice: Dice::new(dice.next()),
         })
     }

@@ -79,9 +79,10 @@ impl Net {
     pub(super) async fn connect(&self, from: IpAddr, to: SocketAddr) -> io::Result<Connection> {
         let shared = self.link((from, to));
         let Link { requests, answers, .. } = *shared.lock();
+        // The round trip of TCP's handshake, in virtual time.
         tokio::time::sleep(requests.delay + answers.delay + Duration::from_millis(2)).await;
         while shared.lock().reach == Reach::Silent {
-            tokio::time::sleep(RETRANSMISSION).await;
+            tokio::time::sleep(RETRANSMISSION).await; // Virtual time, until TCP tries again.
         }
         let (state, mut link) = (&mut *self.state.lock(), shared.lock());
         let target = link.detour.unwrap_or(to);

@@ -92,7 +92,7 @@ pub(crate) fn dice() -> Dice {
 
 /// Lets virtual time pass, while all tasks run.
 pub(crate) async fn advance(time: Duration) {
-    tokio::time::sleep(time).await;
+    tokio::time::sleep(time).await; // Unlike `tokio::time::advance`, this fires each timer at its own time.
 }
 
 /// Advances the clock to the first millisecond in which `condition` returns a value.

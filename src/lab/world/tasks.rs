@@ -50,6 +50,7 @@ impl SimulatedTasks {
     async fn wait_for_flushes(&self, count: u64) {
         let longest = self.flush * count.min(STEP_FLUSHES);
         if longest > 0 {
+            // The virtual time that the flushes take.
             tokio::time::sleep(Duration::from_millis(self.dice.within(longest * 3 / 4, longest))).await;
         }
     }
@@ -64,6 +65,7 @@ impl SimulatedTasks {
 
     async fn take_time(&self) {
         let latency = self.latency.load(Ordering::Relaxed);
+        // The virtual time that the step takes.
         tokio::time::sleep(Duration::from_micros(self.dice.within(latency / 2, latency))).await;
         wait_while(&self.stuck).await;
     }
@@ -102,6 +104,6 @@ impl Tasks for SimulatedTasks {
 
 async fn wait_while(stuck: &AtomicBool) {
     while stuck.load(Ordering::Relaxed) {
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        tokio::time::sleep(Duration::from_millis(5)).await; // Virtual time. The flag wakes no task.
     }
 }

@@ -10,8 +10,8 @@ async fn start(setup: Setup) -> (Cluster, usize, [usize; 2]) {
     let cluster = Cluster::with(3, setup).await;
     cluster.members[0].consensus.propose(put("k", "v")).await.unwrap();
     cluster.converge().await;
-    let leader = cluster.leader().await;
-    (cluster, leader, [1, 2].map(|next| (leader + next) % 3))
+    let [leader, followers @ ..] = cluster.roles().await;
+    (cluster, leader, followers)
 }
 
 /// Makes large packets get lost.

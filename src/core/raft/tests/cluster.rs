@@ -222,6 +222,8 @@ async fn shutdown_answers_what_waits_and_leaves_nothing() {
     assert_took(started, Duration::ZERO..=MOMENT);
     assert!(cluster.members[leader].lacks_tasks());
     assert_eq!(consensus.propose(put("late", "v")).await.unwrap_err(), Error::Stopped);
+    // The port of the stopped member is free.
+    cluster.hosts[leader].listen(DATA).unwrap();
     cluster.members.remove(leader);
     cluster.stop().await;
 }

@@ -11,9 +11,9 @@ use crate::core::mvcc::auth::Principal;
 use crate::core::raft::store::Store;
 use crate::core::raft::types::{self, Vote};
 
-/// Starts a cluster with this round trip and flush time, in milliseconds.
+/// Starts a cluster with this round trip and shortest flush time, in milliseconds.
 async fn start(size: u16, round_trip: u64, flush: u64) -> Cluster {
-    let cluster = Cluster::with(size, Setup { flush, ..Setup::default() }).await;
+    let cluster = Cluster::with(size, Setup { flush: (4 * flush).div_ceil(3), ..Setup::default() }).await;
     let delay = Duration::from_millis(round_trip / 2);
     for member in 0..size.into() {
         cluster
@@ -44,7 +44,7 @@ async fn serves_and_replaces_its_leader(size: u16, round_trip: u64, flush: u64) 
     join_all(cluster.members.iter().map(call)).await;
     wait_for("the end of the lease", || leader.leases().is_empty().then_some(())).await;
     assert_eq!(leader.position().term, term, "an election without a cause");
-    let (times, flush) = (leader.times(), flush * 3 / 4);
+    let times = leader.times();
     assert!(times.flush >= Duration::from_millis(flush) && times.peers.len() == usize::from(size) - 1);
     for peer in times.peers {
         assert!(peer.round_trip >= Duration::from_millis(round_trip), "{:?}", peer.round_trip);
