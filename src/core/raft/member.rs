@@ -3,7 +3,6 @@
 //! outside: `gate` and `service`.
 
 use std::collections::BTreeMap;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -75,6 +74,7 @@ fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, Error> {
         cluster_name: mine.cluster.to_string(),
         // `timers` sends heartbeats and starts elections, so these three are only upper bounds.
         enable_tick: false,
+        enable_elect: false,
         heartbeat_interval: deadline,
         election_timeout_min: deadline + 1,
         election_timeout_max: lease,
@@ -84,18 +84,14 @@ fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, Error> {
         // of entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A peer gets entries as long as the log holds what it lacks, however many that are, and a snapshot
-        // after that.
-        replication_lag_threshold: u64::MAX,
-        // A restarted leader that continues without a vote has served stale reads.
+        // A restarted leader would campaign at once, without a pre-vote, and depose its successor.
         enable_leader_restore: Some(false),
         broadcast_submitted_on_append: Some(true),
-        // A leader without a quorum falls silent, so that the followers that it still reaches can elect another one.
-        // Must be at least two leases.
-        quorum_loss_probe_interval: Some(2 * lease),
+        // `timers` holds back only the heartbeats of a leader without a quorum. This would hold back its entries too.
+        quorum_loss_probe_interval: None,
         // The leader notices within 100 ms that a peer is back, so no write waits longer for a quorum.
         // `PEER_REDIAL_MAX` bounds the cost of trying a peer that is away so often.
-        backoff: "50ms 100ms ...100ms".into(),
+        backoff: Some("50ms 100ms ...100ms".into()),
         ..Config::default()
     }
     .validate()
@@ -306,13 +302,10 @@ impl Consensus {
         self.inner.machine.own_writes().forget();
         self.inner.tasks.close();
         self.inner.tasks.wait().await;
-        // openraft panics if a call that waited for its end was dropped in the meantime. It has ended in that
-        // case, too.
-        match AssertUnwindSafe(self.inner.raft.shutdown()).catch_unwind().await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "consensus did not stop cleanly"),
-            Err(_) => tracing::warn!("consensus ended while calls waited for it"),
+        if let Err(error) = self.inner.raft.try_shutdown().await {
+            tracing::warn!(%error, "consensus did not stop cleanly");
         }
+        self.inner.peer_state.stopped.cancel();
         self.inner.log.close().await;
     }
 }

@@ -13,14 +13,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::{mpsc, watch};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::adapters::log_store::durable;
 use super::handle::Consensus;
 use super::messages::peer_levels;
 use super::messages::wire;
@@ -160,7 +159,7 @@ impl Raft for Service {
         let follower = consensus.clone();
         let answers = consensus.raft().stream_append(requests).map(move |answer| {
             let answer = answer.map_err(stopped)?;
-            if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
+            if !matches!(answer, Err(AppendError::HigherVote(_))) {
                 follower.note_leader();
             }
             let response = AppendResponse { boot, boot_random, ..wire::appended_to_wire(&answer) };
@@ -185,7 +184,7 @@ impl Raft for Service {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
         let mut request = wire::vote_request_from_wire(&message).map_err(|error| malformed(&error))?;
-        consensus.admit_vote(&mut request);
+        consensus.admit_vote(&mut request, message.leader_transfer);
         let response = consensus.raft().vote(request).await.map_err(stopped)?;
         Ok(Response::new(wire::vote_response_to_wire(&response)))
     }
@@ -241,10 +240,6 @@ impl Raft for Service {
         let (vote, received) =
             snapshot::receive(consensus.snapshots(), head, level, &mut chunks, committed).await?;
         let response = consensus.raft().install_full_snapshot(vote, received).await.map_err(stopped)?;
-        // openraft skips a snapshot if it has already accepted its entries, and answers before those are on
-        // disk. The leader writes the answer into a mark, and a mark must never claim an entry that a crash
-        // can remove.
-        durable(|done| consensus.log().barrier(done)).await.map_err(stopped)?;
         transfer.complete();
         let (boot, boot_random) = consensus.boot();
         let vote = Some(wire::vote_to_wire(&response.vote));

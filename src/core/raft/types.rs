@@ -25,7 +25,9 @@ impl openraft::RaftTypeConfig for TypeConfig {
     // At most one leader per term, as in the Raft paper.
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<RequestBatch, NodeId, PeerNode>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<NodeId, PeerNode>;
+    type Payload = EntryPayload;
     type Entry = openraft::Entry<CommittedLeaderIdOf<Self>, Self::Payload>;
     type AsyncRuntime = consensus::Runtime;
     type Responder<T>
@@ -47,7 +49,7 @@ pub(crate) type Vote = openraft::alias::VoteOf<TypeConfig>;
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub(crate) type LeaderId = openraft::alias::LeaderIdOf<TypeConfig>;
 pub(crate) type CommittedLeaderId = openraft::alias::CommittedLeaderIdOf<TypeConfig>;
-pub(crate) type EntryPayload = openraft::EntryPayload<RequestBatch, NodeId, PeerNode>;
+pub(crate) type EntryPayload = openraft::EntryPayload<RequestBatch, Membership>;
 pub(crate) type Membership = openraft::Membership<NodeId, PeerNode>;
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;

@@ -8,7 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use openraft::OptionalSend;
-use openraft_rt::{AsyncRuntime, Select2, Select3, Select4};
+use openraft::rt::{AsyncRuntime, Select2, Select3, Select4};
 use openraft_rt_tokio::TokioRuntime as Tokio;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;

@@ -13,7 +13,7 @@ use crate::core::mvcc::cluster::{ClusterCommand, Mark};
 use crate::core::mvcc::command::{Command, Request};
 use crate::core::raft::codec;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::types::{EntryPayload, LogId};
+use crate::core::raft::types::EntryPayload;
 
 /// Shortest time between two entries with marks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -92,9 +92,7 @@ impl Consensus {
             .iter()
             .filter_map(|(id, matched)| {
                 let boot = if *id == mine.node { mine.boot } else { seen.get(id)?.0 };
-                // An entry of an earlier term may be known from a vote (`peers::probes`), which names no boot.
-                let is_answered = |matched: &LogId| matched.leader_id.term == metrics.vote.leader_id.term;
-                let matched = matched.filter(|matched| *id == mine.node || is_answered(matched))?;
+                let matched = (*matched)?;
                 let mark = Mark {
                     boot,
                     vote_term: metrics.vote.leader_id.term,

@@ -4,12 +4,13 @@
 //! be both quick on a fast network and patient on a slow one.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{VoteRequest, VoteResponse};
-use tokio::time::{MissedTickBehavior, sleep};
+use tokio::time::{Instant, MissedTickBehavior, sleep};
 
 use crate::core::identity::NodeId;
 use crate::core::raft::handle::Consensus;
@@ -22,14 +23,36 @@ const TURN: Duration = Duration::from_millis(100);
 const STEPS_PER_YIELD: u32 = 3;
 /// Number of election steps for which a member in quarantine leaves the election to the others.
 const QUARANTINE_STEPS: u32 = 4;
+/// Length of a leader's quiet period, in the longest timeouts: one for the followers to miss it, two for their election.
+const QUIET_TIMEOUTS: u32 = 3;
 
-/// Sends heartbeats whenever this member leads.
+/// Sends heartbeats whenever this member leads, except in its quiet periods.
 pub(in crate::core::raft) async fn send_heartbeats(consensus: Consensus, interval: Duration) {
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while consensus.wait_until_leader().await && consensus.raft().trigger().heartbeat().await.is_ok() {
+    let longest = consensus.inner.liveness.longest_timeout();
+    let (mut term, mut had_quorum) = (0, Instant::now());
+    while consensus.wait_until_leader().await {
+        let now = consensus.leader_and_term().1;
+        if std::mem::replace(&mut term, now) != now || consensus.leader_is_alive() {
+            had_quorum = Instant::now();
+        }
+        let is_quiet = is_quiet(had_quorum.elapsed(), longest);
+        consensus.inner.peer_state.is_quiet.store(is_quiet, Ordering::Relaxed);
+        if consensus.raft().trigger().heartbeat().await.is_err() {
+            return;
+        }
         ticks.tick().await;
     }
+}
+
+/// Returns whether a leader that has had no quorum for `time` holds back its heartbeats, so that the followers that it
+/// still reaches can elect another one. `longest` is the longest timeout that a follower can have.
+///
+/// Its entries are still sent: a follower that lacks them cannot be elected, and its answer restores the quorum.
+fn is_quiet(time: Duration, longest: Duration) -> bool {
+    let periods = |time: Duration| time.as_millis() / (QUIET_TIMEOUTS * longest).as_millis();
+    time.checked_sub(longest).is_some_and(|time| periods(time).is_multiple_of(2))
 }
 
 /// Notes each change of this member's vote as a step of an election.
@@ -168,11 +191,15 @@ impl Consensus {
     }
 
     /// Prepares a candidate's request for openraft, which refuses it during a leader's lease. That lease is longer than
-    /// this member's timeout, and a request that is marked as a transfer passes it. No read relies on the lease.
-    pub(in crate::core::raft) fn admit_vote(&self, request: &mut VoteRequest<TypeConfig>) {
-        if !self.leader_is_alive() {
-            request.leadership_transfer = true;
+    /// this member's timeout, and a request that is marked as a transfer from that leader passes it. No read relies on
+    /// the lease.
+    pub(in crate::core::raft) fn admit_vote(&self, request: &mut VoteRequest<TypeConfig>, is_transfer: bool) {
+        let has_no_leader = !self.leader_is_alive();
+        if has_no_leader {
             self.inner.liveness.last_vote.note();
+        }
+        if has_no_leader || is_transfer {
+            request.leadership_transfer_from = self.log().vote().map(types::vote);
         }
     }
 }
@@ -180,6 +207,13 @@ impl Consensus {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_leader_without_a_quorum_alternates_between_silence_and_heartbeats() {
+        let quiet =
+            [0, 4, 5, 19, 20, 34, 35].map(|at| is_quiet(Duration::from_secs(at), Duration::from_secs(5)));
+        assert_eq!(quiet, [false, false, true, true, false, false, true]);
+    }
 
     #[test]
     fn followers_replace_their_leader_in_turn() {

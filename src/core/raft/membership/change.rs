@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{ClientWriteError, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
 use openraft::{ChangeMembers, Instant as _};
 
@@ -15,7 +15,7 @@ use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::types::{LogId, Metrics, PeerNode, TypeConfig};
+use crate::core::raft::types::{EntryPayload, LogId, Membership, Metrics, PeerNode, TypeConfig};
 
 /// What the leader knows about the members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,7 +24,8 @@ pub struct MembersSeen {
     pub configs: Vec<BTreeSet<NodeId>>,
     /// All members.
     pub members: BTreeSet<NodeId>,
-    /// Whether the membership is committed, and this member is not carrying out a change of it.
+    /// Whether the membership and this leader's first entry are committed, and no change is under way. openraft accepts
+    /// a change only then.
     pub committed: bool,
     /// The log entry of the membership.
     pub at: Option<LogId>,
@@ -53,6 +54,7 @@ impl Consensus {
             configs: membership.get_joint_config().clone(),
             members: membership.nodes().map(|(id, _)| *id).collect(),
             committed: !is_changing
+                && metrics.local_committed.is_some_and(|id| id.leader_id.term == metrics.current_term)
                 && metrics.membership_config.log_id() == metrics.committed_membership_config.log_id(),
             at: *metrics.membership_config.log_id(),
             answering: answering.chain([mine]).collect(),
@@ -137,12 +139,22 @@ impl Consensus {
         seen: &MembersSeen,
     ) -> Result<(), Error> {
         let _changing = Arc::clone(&self.inner.changing);
-        let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: seen.at };
-        match self.inner.raft.change_membership_if(change, retain, [unchanged]).await {
-            Ok(_) => Ok(()),
-            Err(RaftError::APIError(error)) => Err(change_error(&error)),
-            Err(RaftError::Fatal(_)) => Err(Error::Stopped),
+        let follows = |at| [Precondition::LastMembershipLogId { last_membership_log_id: at }];
+        let (raft, mut at) = (&self.inner.raft, seen.at);
+        // openraft skips the joint step where the quorums intersect. `tests/membership_model` checks starts and
+        // recoveries only with that step.
+        if let ChangeMembers::ReplaceAllVoters(voters) = &change
+            && let [before] = &seen.configs[..]
+            && before != voters
+        {
+            let current = raft.metrics().borrow_watched().membership_config.clone();
+            let nodes: BTreeMap<_, _> = current.nodes().map(|(id, node)| (*id, node.clone())).collect();
+            let joint = Membership::new(vec![before.clone(), voters.clone()], nodes)
+                .map_err(|error| Error::Invalid(error.to_string()))?;
+            let appended = raft.append_membership(joint, EntryPayload::Blank, follows(at)).await;
+            at = Some(appended.map_err(change_error)?.log_id);
         }
+        raft.change_membership_if(change, retain, follows(at)).await.map(drop).map_err(change_error)
     }
 }
 
@@ -163,9 +175,13 @@ pub(in crate::core::raft) fn caught_up(metrics: &Metrics) -> impl Iterator<Item 
     matched.filter(move |(_, index)| *index >= least)
 }
 
-fn change_error(error: &ClientWriteError<TypeConfig>) -> Error {
+fn change_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Error {
     match error {
-        ClientWriteError::ForwardToLeader(_) => Error::NoLeader,
-        other => Error::Invalid(other.to_string()),
+        RaftError::APIError(
+            ClientWriteError::ForwardToLeader(_)
+            | ClientWriteError::ChangeMembershipError(ChangeMembershipError::UncommittedLeaderLog(_)),
+        ) => Error::NoLeader,
+        RaftError::APIError(other) => Error::Invalid(other.to_string()),
+        RaftError::Fatal(_) => Error::Stopped,
     }
 }

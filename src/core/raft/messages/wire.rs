@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, ConflictHint, VoteRequest, VoteResponse};
 use tonic::{Code, Status};
 
 use super::boots::WrongMessage;
@@ -22,8 +20,8 @@ use crate::core::raft::codec::{self, CodecError};
 use crate::core::raft::entry_times::WriteTimes;
 use crate::core::raft::types::{self, Entry, LogId, TypeConfig, Vote};
 
-/// A peer's answer to one append, in the form of openraft's stream.
-pub(crate) type Appended = Result<Option<LogId>, StreamAppendError<TypeConfig>>;
+/// A peer's answer to one append.
+pub(crate) type Appended = Result<Option<LogId>, AppendError<TypeConfig>>;
 
 pub(crate) fn log_id_to_wire(id: &LogId) -> peer::LogId {
     peer::LogId { term: id.leader_id.term, index: id.index }
@@ -114,8 +112,12 @@ pub(crate) fn appended_to_wire(appended: &Appended) -> peer::AppendResponse {
     let outcome = match appended {
         Ok(None) => Outcome::Success(peer::Blank {}),
         Ok(Some(id)) => Outcome::Partial(log_id_to_wire(id)),
-        Err(StreamAppendError::Conflict(_)) => Outcome::Conflict(peer::Blank {}),
-        Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
+        Err(AppendError::Conflict { hint, .. }) => Outcome::Conflict(peer::Conflict {
+            log: hint
+                .as_ref()
+                .map(|hint| peer::LogSample { ids: hint.log_ids.iter().map(log_id_to_wire).collect() }),
+        }),
+        Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
     };
     peer::AppendResponse { outcome: Some(outcome), boot: 0, boot_random: 0, cut_off: false }
 }
@@ -129,28 +131,15 @@ pub(crate) fn appended_from_wire(
     Ok(match response.outcome.ok_or(CodecError::Missing("outcome"))? {
         Outcome::Success(_) => Ok(None),
         Outcome::Partial(id) => Ok(Some(log_id_from_wire(&id))),
-        Outcome::Conflict(_) => {
-            Err(StreamAppendError::Conflict(prev.ok_or(CodecError::Missing("entry that conflicts"))?))
+        Outcome::Conflict(conflict) => {
+            let log_id = prev.ok_or(CodecError::Missing("entry that conflicts"))?;
+            // The peer has cut its log before that entry. openraft computes with these indexes.
+            let log = conflict.log.filter(|log| log.ids.iter().all(|id| id.index < log_id.index));
+            let hint = log.map(|log| ConflictHint::new(log.ids.iter().map(log_id_from_wire).collect()));
+            Err(AppendError::Conflict { log_id, hint })
         }
-        Outcome::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_from_wire(&vote))),
+        Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_wire(&vote))),
     })
-}
-
-/// Converts openraft's answer to a single append into the form of the stream.
-pub(crate) fn appended_of(
-    response: &AppendEntriesResponse<TypeConfig>,
-    prev: Option<LogId>,
-    last: Option<LogId>,
-) -> Appended {
-    match response {
-        AppendEntriesResponse::Success => Ok(last),
-        AppendEntriesResponse::PartialSuccess(id) => Ok(*id),
-        // A request without a previous entry starts at the beginning of the log, where nothing can conflict.
-        AppendEntriesResponse::Conflict => {
-            prev.map_or(Ok(None), |prev| Err(StreamAppendError::Conflict(prev)))
-        }
-        AppendEntriesResponse::HigherVote(vote) => Err(StreamAppendError::HigherVote(*vote)),
-    }
 }
 
 pub(crate) fn vote_request_to_wire(
@@ -161,7 +150,7 @@ pub(crate) fn vote_request_to_wire(
         envelope: Some(envelope),
         vote: Some(vote_to_wire(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id_to_wire),
-        leader_transfer: request.leadership_transfer,
+        leader_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
@@ -175,9 +164,7 @@ pub(crate) fn vote_request_from_wire(
             vote.term
         )));
     }
-    let mut value = VoteRequest::new(vote_from_wire(vote), request.last.as_ref().map(log_id_from_wire));
-    value.leadership_transfer = request.leader_transfer;
-    Ok(value)
+    Ok(VoteRequest::new(vote_from_wire(vote), request.last.as_ref().map(log_id_from_wire)))
 }
 
 pub(crate) fn vote_response_to_wire(response: &VoteResponse<TypeConfig>) -> peer::VoteResponse {

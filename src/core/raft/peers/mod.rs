@@ -4,7 +4,6 @@
 //! * `network`: openraft's messages
 //! * `dialogue`: the streams of heartbeats and read indexes
 //! * `pipeline`: the appends that are on their way to a peer
-//! * `probes`: where a new leader begins in the log of each voter
 //! * `peer_state`: what a leader learns from its peers' answers
 //! * `leader`: what a member knows about its leader
 //! * `liveness`: whether leader and peers are alive, by timeouts that follow measurements
@@ -18,4 +17,3 @@ pub(super) mod majority;
 pub mod network;
 pub(super) mod peer_state;
 mod pipeline;
-mod probes;

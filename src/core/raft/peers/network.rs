@@ -5,6 +5,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::OptionFuture;
@@ -14,8 +15,8 @@ use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unr
 use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory};
 use prometheus_client::metrics::counter::Counter;
@@ -32,6 +33,7 @@ use super::connections::{client, with_deadline};
 use super::dialogue::Dialogue;
 use super::peer_state::{PeerState, Silence};
 use super::pipeline::Pipeline;
+use crate::core::error::Error;
 use crate::core::identity::{Level, NodeId};
 use crate::core::limits;
 use crate::core::metrics::{Metrics, PeerLabel, PeerTraffic};
@@ -40,7 +42,7 @@ use crate::core::proto::peer::raft_client::RaftClient;
 use crate::core::raft::machine::Machine;
 use crate::core::raft::messages::boots::{Boots, Sender};
 use crate::core::raft::messages::peer_levels;
-use crate::core::raft::messages::wire;
+use crate::core::raft::messages::wire::{self, Appended};
 use crate::core::raft::snapshot::{self, SnapshotFile};
 use crate::core::raft::types::{EntryPayload, LogId, PeerNode, TypeConfig, Vote};
 
@@ -200,7 +202,8 @@ impl Peer {
         deadline: Duration,
         call: impl Future<Output = Result<T, tonic::Status>>,
     ) -> Result<T, RpcError> {
-        match tokio::time::timeout(deadline, call).await {
+        let call = self.state.stopped.run_until_cancelled(tokio::time::timeout(deadline, call));
+        match call.await.ok_or_else(|| unreachable(&Error::Stopped))? {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(status)) => {
                 self.metrics.failures.inc();
@@ -217,7 +220,7 @@ impl Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         deadline: Duration,
-    ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
+    ) -> Result<Appended, RpcError> {
         let message = wire::append_to_wire(self.envelope(), &request);
         self.metrics.traffic.sent.inc_by(message.encoded_len() as u64);
         let call = std::mem::take(&mut self.heartbeats).ask(self.channel.clone(), message);
@@ -239,14 +242,9 @@ impl Peer {
 #[error("the log was cut behind entry {}, which the peer needs", .0.as_ref().map_or(0, |id| id.index))]
 struct CutEntries(Option<LogId>);
 
-/// Whether a request carries no entries although there are entries after the one that it names.
-///
-/// openraft sends such requests if the log was cut while it continued an old replication task. It would
-/// repeat them every 10 ms, forever, because it does not reconsider a task that always has something to send.
-/// After an error, or at the end of the stream, it does, and sends a snapshot.
-fn lacks_entries(request: &AppendEntriesRequest<TypeConfig>) -> bool {
-    let end = request.prev_log_id.as_ref().map(|id| id.index);
-    request.entries.is_empty() && request.leader_commit.as_ref().map(|id| id.index) > end
+/// Returns whether the log is cut behind the entry that follows `known`.
+fn is_behind(known: Option<LogId>, cut: Option<u64>) -> bool {
+    cut > known.map(|id| id.index)
 }
 
 /// One stream of appends.
@@ -273,27 +271,26 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> 
         }
     }
 
-    /// Sends requests until there is an answer for openraft. `None` if the peer ended the stream without an error.
+    /// Sends requests until there is an answer for openraft. `None` if the stream has ended without an error.
     async fn next_answer(
         &mut self,
         responses: &mut tonic::Streaming<peer::AppendResponse>,
-    ) -> Option<Result<StreamAppendResult<TypeConfig>, RpcError>> {
-        loop {
+    ) -> Option<Result<Appended, RpcError>> {
+        // openraft waits for the end of a stream that it no longer needs, so that end must not depend on the peer.
+        while !self.pipeline.is_done() {
             let (deadline, reported) = (self.pipeline.deadline(), self.reported);
-            let is_behind = |cut: &Option<u64>| *cut > reported.map(|id| id.index);
             tokio::select! {
                 biased;
-                true = self.cut.wait_for(is_behind).map(|cut| cut.is_ok()) => {
+                true = self.cut.wait_for(|cut| is_behind(reported, *cut)).map(|cut| cut.is_ok()) => {
                     return Some(Err(unreachable(&CutEntries(reported))));
                 }
-                response = responses.next() => match self.take(response?) {
-                    Ok(Ok(matching)) if !self.pipeline.may_report(matching) => {}
-                    Ok(Ok(matching)) => {
+                response = responses.next() => {
+                    let answer = self.take(response?);
+                    if let Ok(Ok(matching)) = answer {
                         self.reported = matching;
-                        return Some(Ok(Ok(matching)));
                     }
-                    answer => return Some(answer),
-                },
+                    return Some(answer);
+                }
                 request = self.pipeline.next_request(), if self.outgoing.is_some() => match request {
                     Some(request) => self.send(&request),
                     None => self.outgoing = None,
@@ -304,12 +301,10 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> 
                 }
             }
         }
+        None
     }
 
-    fn take(
-        &mut self,
-        response: Result<peer::AppendResponse, tonic::Status>,
-    ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
+    fn take(&mut self, response: Result<peer::AppendResponse, tonic::Status>) -> Result<Appended, RpcError> {
         let response = response.map_err(|status| self.peer.call_error(&status))?;
         let unasked = || unreachable(&tonic::Status::internal("an answer to no request"));
         let request = self.pipeline.answered().ok_or_else(unasked)?;
@@ -329,8 +324,10 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        let last = wire::last_of(&request);
+    ) -> Result<Appended, RpcError> {
+        if self.state.is_quiet.load(Ordering::Relaxed) {
+            return Err(unreachable(&Error::NoLeader));
+        }
         let answer = self.send_heartbeat(request, option.soft_ttl()).await;
         match &answer {
             Ok(_) => self.silence.ended(),
@@ -339,19 +336,14 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 self.state.round_trips.forget(self.target);
             }
         }
-        Ok(match answer? {
-            Ok(id) if id == last => AppendEntriesResponse::Success,
-            Ok(id) => AppendEntriesResponse::PartialSuccess(id),
-            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-        })
+        answer
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<Appended, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -359,19 +351,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             return openraft::network::stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            // openraft pauses after a failure only when it hands out the first request. So this takes a
-            // request before the call: otherwise openraft would repeat a call to an unreachable peer without
-            // a pause.
-            let Some(mut first) = input.next().await else {
+            let Some(first) = input.next().await else {
                 return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
             };
-            if lacks_entries(&first) {
+            // Saves a call for each commit that openraft announces while the peer receives a snapshot.
+            if is_behind(first.prev_log_id, *self.state.cut.borrow()) {
                 return Err(unreachable(&CutEntries(first.prev_log_id)));
             }
-            if let Some(known) = self.state.probes.answer(self.target, &mut first) {
-                return Ok(Box::pin(futures::stream::iter([Ok(Ok(Some(known)))])) as BoxStream<'s, _>);
-            }
-            let input = input.take_while(|request| futures::future::ready(!lacks_entries(request)));
             let mut pipeline = Pipeline::new(input, &self.state);
             let first = pipeline.send(first);
             let (sender, mut outgoing) = mpsc::unbounded_channel();
@@ -403,7 +389,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 let open = matches!(answer, Ok(Ok(_))).then_some((appends, responses));
                 Some((answer, open))
             });
-            Ok(Box::pin(answers) as BoxStream<'s, _>)
+            Ok(Box::pin(answers.take_until(self.state.stopped.cancelled())) as BoxStream<'s, _>)
         })
     }
 
@@ -419,9 +405,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             .within(RPCTypes::Vote, deadline, client.vote(with_deadline(message, deadline)))
             .await?
             .into_inner();
-        let answer = wire::vote_response_from_wire(&response).map_err(|error| unreachable(&error))?;
-        self.state.probes.note(self.target, &request, &answer);
-        Ok(answer)
+        wire::vote_response_from_wire(&response).map_err(|error| unreachable(&error))
     }
 
     async fn full_snapshot(

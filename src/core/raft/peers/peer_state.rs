@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
-use super::probes::Probes;
 use crate::core::identity::{NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::raft::messages::peer_levels::PeerLevels;
@@ -24,8 +25,10 @@ pub(crate) struct PeerState {
     pub(crate) round_trips: RoundTrips,
     /// How long the peers take to answer.
     pub(crate) delays: Delays,
-    /// Where the logs of the voters ended when they elected this member.
-    pub(crate) probes: Probes,
+    /// Whether this leader holds back its heartbeats, because it has no quorum (`leadership::timers`).
+    pub(crate) is_quiet: Arc<AtomicBool>,
+    /// Cancelled when openraft has stopped. It lets its calls to peers finish, and they would keep the disk open.
+    pub(crate) stopped: CancellationToken,
     /// The highest entry that clients of followers wait for.
     pub(crate) awaited: AwaitedEntry,
     /// Followers that cannot reach this leader.

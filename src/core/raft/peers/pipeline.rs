@@ -1,14 +1,7 @@
-//! The appends that are on their way to one peer: which request is sent when, and which answers openraft gets.
+//! The appends that are on their way to one peer, and which request is sent when.
 //!
-//! **Answers.** openraft stamps a request with the time at which it hands it out. It takes an answer as one to all
-//! requests up to the entry in it, and confirms the leader at the latest of their stamps (`InflightAppendQueue`). A
-//! request that only carries a commit ends at the same entry as the append before it. So a late answer to the append
-//! would confirm the leader at a time at which it may have been deposed, and a read would be stale. Therefore openraft
-//! gets an answer only if every request that it has handed out up to that entry is answered. One task takes the requests
-//! and passes on the answers, so that no request is handed out between this check and openraft's use of the answer.
-//!
-//! **Commits.** While requests are unanswered, another one is taken only if the log has new entries. A request without
-//! entries would hold back the answer before it. When all are answered, such a request waits up to
+//! While requests are unanswered, another one is taken only if the log has new entries: each answer advances the
+//! commit, so a request that only carries it would soon be outdated. When all are answered, such a request waits up to
 //! [`limits::COMMIT_DELAY`] for the next entries, which carry the commit too. It does not wait if a client of a follower
 //! needs the commit.
 
@@ -34,8 +27,6 @@ pub(super) struct Sent {
     pub(super) prev: Option<LogId>,
     /// Its last entry.
     end: Option<LogId>,
-    /// The same, or the end of an earlier request that it has replaced.
-    lowest_end: Option<LogId>,
     /// Size of its entries.
     bytes: usize,
 }
@@ -111,7 +102,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
     /// Notes that `request` is sent. It replaces a delayed one.
     pub(super) fn send(&mut self, request: Append) -> Append {
         let (prev, end) = (request.prev_log_id, wire::last_of(&request));
-        let lowest_end = self.delayed.take().map_or(end, |delayed| delayed.request.prev_log_id);
+        self.delayed = None;
         let sizes = request.entries.iter().map(|entry| match &entry.payload {
             EntryPayload::Normal(batch) => batch.encoded.len(),
             EntryPayload::Blank | EntryPayload::Membership(_) => 0,
@@ -120,7 +111,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
         if self.sent.is_empty() {
             self.since = Instant::now();
         }
-        self.sent.push_back(Sent { prev, end, lowest_end, bytes });
+        self.sent.push_back(Sent { prev, end, bytes });
         request
     }
 
@@ -131,12 +122,9 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
         Some(sent)
     }
 
-    /// Returns whether openraft may learn that the peer has the entries up to `matching`. If not, it learns that from
-    /// a later answer.
-    pub(super) fn may_report(&self, matching: Option<LogId>) -> bool {
-        let delayed = self.delayed.as_ref().map(|delayed| delayed.request.prev_log_id);
-        let unanswered = self.sent.front().map(|sent| sent.lowest_end).or(delayed);
-        unanswered.is_none_or(|end| end > matching)
+    /// Returns whether the last request has been answered.
+    pub(super) fn is_done(&self) -> bool {
+        self.input.is_none() && self.delayed.is_none() && self.sent.is_empty()
     }
 
     /// Returns when the peer counts as hanging. The pings of the connection find a transfer that makes no progress.

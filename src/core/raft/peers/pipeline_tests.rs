@@ -7,7 +7,6 @@ use std::ops::Range;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::stream::BoxStream;
-use proptest::prelude::*;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
@@ -43,17 +42,14 @@ struct Leader {
     pipeline: Pipeline<BoxStream<'static, Append>>,
     state: PeerState,
     input: Option<mpsc::UnboundedSender<Append>>,
-    /// The last entry of each request that the pipeline has taken.
-    taken: mpsc::UnboundedReceiver<Option<LogId>>,
 }
 
 impl Leader {
     fn new() -> Self {
-        let ((input, requests), (note, taken)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let requests = UnboundedReceiverStream::new(requests)
-            .inspect(move |request| note.send(wire::last_of(request)).unwrap());
+        let (input, requests) = mpsc::unbounded_channel();
+        let requests = UnboundedReceiverStream::new(requests);
         let state = PeerState::default();
-        Self { pipeline: Pipeline::new(requests.boxed(), &state), state, input: Some(input), taken }
+        Self { pipeline: Pipeline::new(requests.boxed(), &state), state, input: Some(input) }
     }
 
     fn offer(&self, seen: Seen) {
@@ -81,7 +77,6 @@ async fn entries_do_not_wait_for_answers() {
     }
     for index in 1..=5 {
         assert_eq!(leader.pipeline.answered().unwrap().prev, Some(id(index - 1)));
-        assert!(leader.pipeline.may_report(Some(id(index))));
     }
     assert!(leader.pipeline.answered().is_none());
 }
@@ -116,14 +111,13 @@ async fn each_answer_has_its_own_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_commit_does_not_hold_back_the_answer_before_it() {
+async fn a_commit_waits_for_the_answers_before_it() {
     let mut leader = Leader::new();
     leader.state.awaited.raise(4);
     leader.offer((5..6, 3));
     leader.offer((6..6, 4));
     assert_eq!((leader.now(), leader.now()), (Some((5..6, 3)), None));
     leader.pipeline.answered().unwrap();
-    assert!(leader.pipeline.may_report(Some(id(5))));
     assert_eq!(leader.now(), Some((6..6, 4)));
 }
 
@@ -170,62 +164,7 @@ async fn a_delayed_commit_is_sent_at_the_end() {
     leader.offer((5..5, 4));
     leader.input = None;
     assert_eq!(leader.now(), Some((5..5, 4)));
-    assert!(leader.pipeline.next_request().await.is_none());
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Step {
-    Entry,
-    Commit,
-    Await,
-    Send,
-    Answer,
-}
-
-/// Runs the steps against a model of openraft's stamps, which are the numbers of the requests here.
-fn check_stamps(steps: Vec<Step>) {
-    let (mut leader, mut end, mut reported) = (Leader::new(), 1, None);
-    // Stamp and last entry of the requests that openraft has handed out, and of those that were sent.
-    let (mut stamps, mut sent, mut now) = (VecDeque::new(), VecDeque::new(), 0);
-    let finish = [Step::Await, Step::Send, Step::Answer].repeat(steps.len() + 1);
-    for step in steps.into_iter().chain(finish) {
-        match step {
-            Step::Entry => {
-                leader.offer((end..end + 1, 0));
-                end += 1;
-            }
-            Step::Commit => leader.offer((end..end, end - 1)),
-            Step::Await => leader.state.awaited.raise(end),
-            Step::Send => {
-                let request = leader.now();
-                while let Ok(last) = leader.taken.try_recv() {
-                    now += 1;
-                    stamps.push_back((now, last));
-                }
-                sent.extend(request.map(|(entries, _)| (now, Some(id(entries.end - 1)))));
-            }
-            Step::Answer => {
-                let Some((sent_at, matching)) = sent.pop_front() else { continue };
-                leader.pipeline.answered().unwrap();
-                if leader.pipeline.may_report(matching) {
-                    reported = matching;
-                    while let Some((stamp, _)) = stamps.pop_front_if(|(_, last)| *last <= matching) {
-                        assert!(stamp <= sent_at, "the answer to {sent_at} confirms the leader at {stamp}");
-                    }
-                }
-            }
-        }
-    }
-    assert!(end == 1 || reported == Some(id(end - 1)), "an answer is lost: {reported:?}");
-}
-
-proptest! {
-    #[test]
-    fn no_answer_confirms_a_later_request(steps in prop::collection::vec(
-        prop::sample::select(&[Step::Entry, Step::Commit, Step::Await, Step::Send, Step::Answer][..]),
-        0..60,
-    )) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-        runtime.unwrap().block_on(async { check_stamps(steps) });
-    }
+    assert!(leader.pipeline.next_request().await.is_none() && !leader.pipeline.is_done());
+    leader.pipeline.answered().unwrap();
+    assert!(leader.pipeline.is_done());
 }

@@ -1,9 +1,7 @@
 //! Heartbeats and read indexes: their answers, and the gRPC service `Confirmations`, which takes them on streams.
 
-use std::time::Duration;
-
 use futures::{StreamExt as _, TryStreamExt as _};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use prost::Message as _;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -13,33 +11,31 @@ use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::proto::confirmations::confirmations_server::{Confirmations, ConfirmationsServer};
 use crate::core::proto::peer::{AppendRequest, AppendResponse, LogId, ReadIndexRequest, ReadIndexResponse};
+use crate::core::raft::adapters::log_store::durable;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::messages::wire;
+use crate::core::raft::messages::wire::{self, Appended};
 use crate::core::raft::types::{self, TypeConfig};
 
-/// Hands a heartbeat to openraft, which answers after the flush of all entries before it. A read needs up to eight
+/// Hands a heartbeat to openraft, which takes no message while it saves a vote or cuts the log. A read needs up to eight
 /// heartbeats in a row, so a slow disk is not awaited. One that hangs is, so that the leader learns of it.
 ///
 /// The answer only says that this member has granted no later vote. openraft hands a vote to the log before it grants it.
 async fn take_heartbeat(
     consensus: &Consensus,
     request: AppendEntriesRequest<TypeConfig>,
-) -> Result<AppendEntriesResponse<TypeConfig>, Status> {
-    let (log, vote, is_empty) =
-        (consensus.log(), types::stored_vote(&request.vote), request.entries.is_empty());
+) -> Result<Appended, Status> {
+    let (log, vote, prev, is_empty) =
+        (consensus.log(), types::stored_vote(&request.vote), request.prev_log_id, request.entries.is_empty());
     let mut answer = std::pin::pin!(consensus.raft().append_entries(request));
-    match tokio::time::timeout(limits::HEARTBEAT_FLUSH_WAIT, &mut answer).await {
-        Ok(answer) => answer.map_err(stopped),
-        Err(_) if is_empty && log.vote() == Some(vote) && is_flushing(log.disk_times().pending) => {
-            Ok(AppendEntriesResponse::Success)
-        }
-        Err(_) => answer.await.map_err(stopped),
+    let answer = match tokio::time::timeout(limits::HEARTBEAT_FLUSH_WAIT, &mut answer).await {
+        Ok(answer) => answer,
+        Err(_) if is_empty && log.vote() == Some(vote) && !log.disk_times().pending.is_zero() => Ok(Ok(prev)),
+        Err(_) => answer.await,
+    };
+    if log.disk_times().pending >= limits::SLACK_MAX / 2 {
+        durable(|done| log.barrier(done)).await.map_err(stopped)?;
     }
-}
-
-/// Returns whether a write that has waited this long is on its way to a disk that works.
-fn is_flushing(pending: Duration) -> bool {
-    !pending.is_zero() && pending < limits::SLACK_MAX / 2
+    answer.map_err(stopped)
 }
 
 impl Service {
@@ -58,12 +54,11 @@ impl Service {
         traffic.received.inc_by(message.encoded_len() as u64);
         let cut_off = consensus.is_cut_off_from(NodeId(from));
         let request = wire::append_from_wire(message).map_err(|error| malformed(&error))?;
-        let (prev, last) = (request.prev_log_id, wire::last_of(&request));
         let response = take_heartbeat(consensus, request).await?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
             consensus.note_leader();
         }
-        let answer = wire::appended_to_wire(&wire::appended_of(&response, prev, last));
+        let answer = wire::appended_to_wire(&response);
         let (boot, boot_random) = consensus.boot();
         let answer = AppendResponse { boot, boot_random, cut_off, ..answer };
         traffic.sent.inc_by(answer.encoded_len() as u64);

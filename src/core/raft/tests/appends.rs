@@ -15,7 +15,7 @@ use crate::core::raft::{Sender, store::Store};
 use crate::core::storage::LogId;
 
 #[apply(story!)]
-async fn a_task_whose_entries_were_cut_ends() {
+async fn a_peer_behind_the_cut_is_not_called_and_a_stop_ends_the_stream() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let (leader, follower) = (&cluster.members[leader], &cluster.members[(leader + 1) % 3]);
@@ -26,13 +26,14 @@ async fn a_task_whose_entries_were_cut_ends() {
         (position.term, position.applied_index)
     };
     let (boot, boot_random) = leader.consensus.boot();
+    let state = PeerState::default();
     let mut factory = Factory::new(
         Sender { cluster: CLUSTER, node: leader.id, boot, boot_random },
         leader.dialer.clone(),
         Boots::default(),
         leader.consensus.snapshots().clone(),
         leader.consensus.machine().clone(),
-        PeerState::default(),
+        state.clone(),
         crate::core::metrics::Metrics::new(),
     );
     let node =
@@ -46,10 +47,13 @@ async fn a_task_whose_entries_were_cut_ends() {
     };
     let option = || RPCOption::new(std::time::Duration::from_secs(5));
 
-    let requests = [last, last - 1, last].map(without_entries);
-    let answers = peer.stream_append(futures::stream::iter(requests), option()).await.unwrap();
-    let answers: Vec<_> = answers.collect().await;
-    assert!(matches!(answers[..], [Ok(Ok(_))]), "it ends before the request that lacks entries: {answers:?}");
+    state.cut.send_replace(Some(last));
+    let requests = futures::stream::iter([without_entries(last)]).chain(futures::stream::pending());
+    let mut answers = peer.stream_append(requests, option()).await.unwrap();
+    assert!(matches!(answers.next().await, Some(Ok(Ok(_)))));
+    state.stopped.cancel();
+    assert!(answers.next().await.is_none());
+    drop(answers);
 
     let requests = [last - 1, last].map(without_entries);
     let refused = peer.stream_append(futures::stream::iter(requests), option()).await.err().unwrap();

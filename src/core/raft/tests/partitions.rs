@@ -1,12 +1,13 @@
 //! Members that cannot reach each other.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::harness::*;
 use crate::core::env::simulated_files::Crash;
-use crate::core::limits::{ELECTION_MAX, ELECTION_MIN};
+use crate::core::limits::{ELECTION_MAX, ELECTION_MIN, SLACK_MAX};
 use crate::core::raft::store::Store;
 
 #[apply(story!)]
@@ -192,5 +193,43 @@ async fn a_leader_that_is_only_silent_gets_one_more_election_timeout() {
     cluster.partition(old);
     cluster.leader_among(&cluster.others(old)).await;
     assert_took(begin, ELECTION_MAX + ELECTION_MIN..=ELECTION_MAX + ELECTION_MIN + MOMENT);
+    cluster.stop().await;
+}
+
+/// The follower lacks an entry of the leader, so it cannot be elected in its place.
+#[apply(story!)]
+async fn a_leader_without_a_quorum_serves_as_soon_as_a_follower_returns() {
+    let mut cluster = Cluster::start(3).await;
+    let [leader, returns, stays_away] = cluster.roles().await;
+    cluster.members[stays_away].stop().await;
+    let leader = &cluster.members[leader].consensus;
+    cluster.isolate(returns);
+    assert!(leader.propose(put("k", "unknown")).await.unwrap_err().is_outcome_unknown());
+    let is_quiet = || leader.inner.peer_state.is_quiet.load(Ordering::Relaxed);
+    wait_for("the quiet period", || is_quiet().then_some(())).await;
+    let begin = Instant::now();
+    cluster.rejoin(returns);
+    wait_for("the quorum", || leader.members_seen()).await;
+    leader.propose(put("k", "v")).await.unwrap();
+    assert_took(begin, Duration::ZERO..=ELECTION_MAX);
+    cluster.members[stays_away].restart().await;
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_leader_without_a_quorum_lets_its_last_follower_vote_for_another() {
+    let cluster = Cluster::start(5).await;
+    let old = leader_after_write(&cluster).await;
+    let others = cluster.others(old);
+    let [follower, away, ..] = others[..] else { unreachable!() };
+    let begin = Instant::now();
+    cluster.partition(away);
+    for (other, port) in others[2..].iter().flat_map(|other| PEER_PORTS.map(|port| (*other, port))) {
+        cluster.link(old, other, port, |link| link.reach = Reach::Silent);
+        cluster.link(other, old, port, |link| link.reach = Reach::Silent);
+    }
+    cluster.leader_among(&[follower, others[2], others[3]]).await;
+    let quiet_from = ELECTION_MAX + (ELECTION_MAX + SLACK_MAX);
+    assert_took(begin, quiet_from..=quiet_from + 2 * (ELECTION_MAX + ELECTION_MIN));
     cluster.stop().await;
 }

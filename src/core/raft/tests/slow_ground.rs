@@ -113,19 +113,26 @@ async fn a_voter_lets_an_earlier_candidate_go_first_but_not_for_ever() {
 
 #[apply(story!)]
 async fn a_new_leader_does_not_search_the_log_of_its_voter() {
-    let mut cluster = Cluster::start(3).await;
-    let (old, value) = (cluster.leader().await, "v".repeat(10_000));
-    for _ in 0..200 {
-        cluster.members[old].consensus.propose(put("k", &value)).await.unwrap();
+    const VALUE_BYTES: usize = 10_000;
+    for lacked in [0, 1] {
+        let mut cluster = Cluster::start(3).await;
+        let [old, ahead, behind] = cluster.roles().await;
+        for number in 0..200 {
+            if number == 200 - lacked {
+                cluster.converge().await;
+                cluster.isolate(behind);
+            }
+            cluster.members[old].consensus.propose(put("k", &"v".repeat(VALUE_BYTES))).await.unwrap();
+        }
+        cluster.members[old].stop().await;
+        cluster.rejoin(behind);
+        let others = [&cluster.members[ahead], &cluster.members[behind]];
+        write_eventually(others[0]).await;
+        for (from, to) in [(others[0], others[1]), (others[1], others[0])] {
+            let sent = from.metrics.peer_traffic(to.id.0).sent.get();
+            assert!(sent < 2 * VALUE_BYTES as u64, "{sent} bytes for {lacked} entries");
+        }
+        cluster.members[old].restart().await;
+        cluster.stop().await;
     }
-    cluster.converge().await;
-    cluster.members[old].stop().await;
-    let others = [1, 2].map(|next| &cluster.members[(old + next) % 3]);
-    write_eventually(others[0]).await;
-    for (from, to) in [(others[0], others[1]), (others[1], others[0])] {
-        let sent = from.metrics.peer_traffic(to.id.0).sent.get();
-        assert!(sent < 5 * value.len() as u64, "{sent}");
-    }
-    cluster.members[old].restart().await;
-    cluster.stop().await;
 }
