@@ -28,15 +28,20 @@ const BYTES: usize = 1 << 10;
 /// What one read shows: the number of keys, and the value of the first.
 type Content = (i64, Vec<u8>);
 
+/// Returns a value that does not compress, and that begins with the letter of its content.
+fn value_of(letter: u8) -> Vec<u8> {
+    [vec![letter], harness::noise(BYTES - 1)].concat()
+}
+
 fn content(letter: u8) -> Content {
-    (KEYS as i64, vec![letter; BYTES])
+    (KEYS as i64, value_of(letter))
 }
 
 /// The keys of a content, some at a time.
 fn items(letter: u8) -> Vec<Vec<Item>> {
     let item = |number: usize| {
         let revision = number as i64 + 2;
-        let (key, value) = (format!("k/{number:04}").into(), vec![letter; BYTES].into());
+        let (key, value) = (format!("k/{number:04}").into(), value_of(letter).into());
         let change =
             Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
         Item { item: Some(Kind::Change(change)) }
@@ -215,8 +220,11 @@ async fn a_restore_that_loses_its_member_or_its_client_changes_nothing() {
     let file = file.to_str().unwrap();
     // Large enough that much is left to send when the client stops.
     for number in 0..40 {
-        let put =
-            Put { key: format!("large/{number}").into(), value: vec![7; 1 << 20].into(), ..Put::default() };
+        let put = Put {
+            key: format!("large/{number}").into(),
+            value: harness::noise(1 << 20).into(),
+            ..Put::default()
+        };
         until("a write succeeds", async || world.remote.put(put.clone()).await.ok()).await;
     }
     succeeds(&mut setstone(&["--endpoints", &pods[0], "snapshot", "save", file]));
@@ -266,7 +274,7 @@ async fn a_founder_is_killed_while_it_starts_from_a_backup() {
     }
     world.ready().await;
     let (pairs, _) = world.agreed().await;
-    let found = pairs.iter().filter(|pair| pair.key.starts_with(b"k/") && pair.value == vec![b's'; BYTES]);
+    let found = pairs.iter().filter(|pair| pair.key.starts_with(b"k/") && pair.value == value_of(b's'));
     assert_eq!(found.count(), KEYS);
     tokio::time::timeout(Duration::from_secs(60), world.stop()).await.unwrap();
 }

@@ -53,7 +53,7 @@ pub async fn write(store: &Remote, number: u64) -> Result<(), Error> {
         }
         4 if number % 200 == 4 => {
             store
-                .put(Put { key: "large".into(), value: vec![7; 1_400_000].into(), ..Put::default() })
+                .put(Put { key: "large".into(), value: harness::noise(1_400_000).into(), ..Put::default() })
                 .await?;
         }
         _ => {

@@ -287,7 +287,7 @@ async fn a_followed_store_with_a_large_file_and_revisions_above_the_largest_requ
         create_revision: 2,
         version: 1,
         key: format!("0{sub}").into(),
-        value: vec![7; bytes].into(),
+        value: harness::noise(bytes).into(),
         ..Change::default()
     };
     let items = [put(0, 1), put(1, 5 * MIB)].map(|put| Item { item: Some(item::Item::Change(put)) }).into();

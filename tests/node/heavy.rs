@@ -208,8 +208,9 @@ async fn a_list_that_is_being_sent_outlives_the_compaction_of_its_revision() {
 async fn a_flood_of_writes_waits_and_none_fails() {
     let node = member(1 << 30).await;
     let heavy = kv(&node).await;
+    let value = bytes::Bytes::from(harness::noise(64 << 10));
     let put = |number| {
-        let (mut heavy, value) = (heavy.clone(), vec![b'v'; 64 << 10].into());
+        let (mut heavy, value) = (heavy.clone(), value.clone());
         async move { heavy.put(pb::PutRequest { key: key(number).into(), value, ..Default::default() }).await }
     };
     assert_eq!(try_join_all((0..1_500).map(put)).await.unwrap().len(), 1_500);

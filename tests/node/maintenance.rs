@@ -250,7 +250,7 @@ async fn a_snapshot_is_the_store_as_it_was_when_it_was_asked_for() {
     let node = Node::start(config).await.unwrap();
     let store = node.client();
     for number in 0..300 {
-        Kv::put(&store, format!("k{number}"), vec![7; 10_000]).await.unwrap();
+        Kv::put(&store, format!("k{number}"), harness::noise(10_000)).await.unwrap();
     }
     let remote = node.remote();
     let (here, there) = (store.snapshot().await.unwrap(), remote.snapshot().await.unwrap());

@@ -18,9 +18,6 @@ use crate::core::proto::etcdserverpb::lease_client::LeaseClient;
 use crate::core::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use crate::lab::world::{MOMENT, advance, apply, assert_took, soon, story};
 
-/// Longest time from the end of a lease until a client sees that its keys are gone.
-const EXPIRY: Duration = Duration::from_millis(600);
-
 fn put(key: &str, lease: i64) -> Put {
     Put { key: key.to_owned().into(), value: "v".into(), lease, ..Put::default() }
 }
@@ -41,7 +38,7 @@ async fn expires(client: &impl Client, of: &str, begin: Instant, seconds: u64) {
     // Skips virtual time, in which polls would only cost CPU. An early end still fails the lower bound.
     tokio::time::sleep_until(begin + ttl - MOMENT).await;
     until(&format!("{of} is gone"), async || (count(client, of).await == 0).then_some(())).await;
-    assert_took(begin, ttl..=ttl + EXPIRY);
+    assert_took(begin, ttl..=ttl + MOMENT);
 }
 
 #[apply(story!)]

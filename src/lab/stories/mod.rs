@@ -3,6 +3,7 @@
 mod cluster;
 mod disks;
 mod leases;
+mod levels;
 mod locks;
 mod quota;
 
