@@ -164,7 +164,7 @@ impl Load {
     }
 }
 
-async fn kill(world: &World, ordinal: Ordinal) {
+pub async fn kill(world: &World, ordinal: Ordinal) {
     let pid = world.pod(ordinal).pid.unwrap();
     signal_to(pid, Signal::KILL);
     until("the process is replaced", async || world.pod(ordinal).pid.filter(|new| *new != pid)).await;

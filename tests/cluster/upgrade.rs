@@ -11,6 +11,7 @@ use std::process::Command;
 
 use harness::command::{command, succeeds};
 use harness::waiting::{self, until};
+use rustix::process::Signal;
 use setstone::backups;
 use setstone::client::Client as _;
 use setstone::env::real_files::RealFiles;
@@ -18,7 +19,10 @@ use setstone::identity::{Level, Ordinal};
 use setstone::mvcc::command::Put;
 use setstone::proto::content::item;
 
+use super::backups::kill;
 use super::load::Load;
+use super::scaling::members;
+use super::volumes::lost;
 use super::world::World;
 use crate::support::SETSTONE;
 
@@ -196,6 +200,44 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
         }
         world.stop().await;
     }
+}
+
+/// The release has another version of openraft. In each mix, the new leader must find the end of a shorter log.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binaries, and is slow"]
+async fn a_mix_with_the_release_survives_faults_under_either_leader() {
+    let programs = Programs::unpack(LATEST);
+    let (old, new) = (&*programs.released, Path::new(SETSTONE));
+    for mix in [[old, new, new], [new, old, old]] {
+        programs.choose_each(mix, "1h");
+        let world = World::with(&[], |options| options.binary = programs.current()).await;
+        let load = Load::start(&world, "load");
+        for [leader, behind] in [[0, 1], [1, 0], [1, 2]] {
+            lead(&world, leader).await;
+            kill(&world, behind).await;
+            world.signal(behind, Signal::STOP);
+            load.more(100).await;
+            kill(&world, leader).await;
+            world.signal(behind, Signal::CONT);
+            load.more(100).await;
+            world.ready().await;
+        }
+        for [leader, loses] in [[0, 1], [1, 0]] {
+            lead(&world, leader).await;
+            lost(&world, &load, loses, false).await;
+        }
+        load.stop_and_check(&world).await;
+        world.stop().await;
+    }
+}
+
+/// Makes the member of this pod the leader.
+async fn lead(world: &World, ordinal: Ordinal) {
+    until(&format!("pod {ordinal} leads"), async || {
+        let id = members(&world.remote).await?.get(&ordinal)?.0;
+        world.remote.move_leader(id).await.ok()
+    })
+    .await;
 }
 
 /// Rolls from a release to this version, back, and forward again. Then lets the level rise.

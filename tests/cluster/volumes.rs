@@ -73,7 +73,7 @@ async fn healed(world: &World, ordinal: Ordinal, before: &Members, begin: Instan
 }
 
 /// Deletes a volume before its pod returns, after a clean stop or a kill.
-async fn lost(world: &World, load: &Load, ordinal: Ordinal, running: bool) {
+pub async fn lost(world: &World, load: &Load, ordinal: Ordinal, running: bool) {
     let (before, begin) = (members(&world.remote).await.unwrap(), Instant::now());
     if running {
         world.playground.delete_volume(ordinal).await.unwrap();
