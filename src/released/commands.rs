@@ -5,13 +5,13 @@ use std::convert::Infallible;
 use bytes::Bytes;
 use setstone_client::mvcc::command::{Compact, DeleteRange, Outcome, Put, Refusal, Txn};
 
+use super::restore_commands::RestoreCommand;
 use crate::core::error::Error;
 use crate::core::identity::{Level, NodeId, Ordinal, OrdinalRange};
 use crate::core::mvcc::alarm::Alarm;
 use crate::core::mvcc::auth::{By, Permission, Principal};
 use crate::core::mvcc::cluster::{Adding, ClusterEvent, Mark, TooManyPods};
 use crate::core::mvcc::lease::Granted;
-use crate::core::mvcc::restore::{Repeat, RestoreHead, RestoreItem, RestoreMode};
 
 /// The core's types of the same names.
 mod live {
@@ -20,7 +20,6 @@ mod live {
     pub(super) use crate::core::mvcc::cluster::ClusterCommand;
     pub(super) use crate::core::mvcc::command::{Command, Outcome, Rejection, Reply, Request};
     pub(super) use crate::core::mvcc::lease::LeaseCommand;
-    pub(super) use crate::core::mvcc::restore::RestoreCommand;
 }
 
 /// The released types cannot hold a value of the core.
@@ -105,14 +104,6 @@ frozen! {
         RoleDelete { name: String },
         RoleGrantPermission { name: String, permission: Permission },
         RoleRevokePermission { name: String, key: Bytes, range_end: Bytes },
-    }
-    RestoreCommand {
-        Begin { id: u64, mode: RestoreMode, head: RestoreHead },
-        Piece { id: u64, number: u64, items: Vec<RestoreItem> },
-        End { id: u64, pieces: u64, digest: u32, event: ClusterEvent },
-        Abandon { id: u64, pieces: u64 },
-        Repeat(repeat: Repeat),
-        Open { revision: i64, event: ClusterEvent },
     }
     #[derive(Copy, Default, PartialOrd, Ord)]
     #[repr(u8)]

@@ -21,6 +21,7 @@ pub mod node;
 mod peer_services;
 pub mod proto;
 pub mod raft;
+mod restore_commands;
 pub mod storage;
 mod store;
 pub mod transport;

@@ -55,10 +55,8 @@ pub mod lease {
 }
 
 pub mod restore {
-    pub use crate::core::mvcc::restore::{
-        Change, Repeat, RestoreHead, RestoreItem, RestoreMode, Source, digest,
-    };
-    pub use crate::released::commands::RestoreCommand;
+    pub use crate::core::mvcc::restore::{Change, Repeat, RestoreHead, RestoreMode, Source};
+    pub use crate::released::restore_commands::{RestoreCommand, RestoreItem, digest};
 }
 
 #[derive(Debug, Default)]

@@ -34,7 +34,7 @@ use std::io;
 use std::path::Path;
 
 pub(crate) use self::fit::{check_fit, check_quota, counted_bytes};
-pub(crate) use self::limit_items::item_of_limit;
+pub(crate) use self::limit_items::{item_of_limit, limit_of_item};
 pub use self::live::{Survey, survey};
 pub use self::root::{Empty, with_root};
 pub use self::stream::stream;

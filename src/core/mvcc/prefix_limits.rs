@@ -6,7 +6,6 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::auth::{Access, Permission};
 use super::tally::Tally;
 use crate::core::identity::Level;
 use crate::core::limits;
@@ -30,6 +29,17 @@ impl Amount {
     /// Returns the amount after `before`, which is a part of it, has become `after`.
     pub(super) fn changed(self, before: Self, after: Self) -> Self {
         Self { keys: self.keys + after.keys - before.keys, bytes: self.bytes + after.bytes - before.bytes }
+    }
+
+    /// Returns both numbers as backups store them: the keys, then the bytes, each big-endian.
+    pub(crate) fn encode(self) -> Bytes {
+        [self.keys, self.bytes].map(u64::to_be_bytes).concat().into()
+    }
+
+    /// Reads the result of [`Amount::encode`]; `None` if the length is wrong.
+    pub(crate) fn decode(encoded: &[u8]) -> Option<Self> {
+        let (&[keys, bytes], []) = encoded.as_chunks() else { return None };
+        Some(Self { keys: u64::from_be_bytes(keys), bytes: u64::from_be_bytes(bytes) })
     }
 }
 
@@ -76,26 +86,6 @@ impl Limit {
             numbers.into_iter().find(|(_, most, used, after)| *most > 0 && after > most.max(used))?;
         let (prefix, more) = (self.prefix.escape_ascii(), after - used);
         Some(format!("\"{prefix}\" may have {most} {unit} and has {used}; the write would add {more}"))
-    }
-
-    /// Returns the limit as the only permission of a role without a name, which is how a content carries it. The
-    /// released types of items cannot get another kind, and no real role lacks a name.
-    pub(crate) fn to_permission(&self) -> Permission {
-        let range_end = [self.most.keys, self.most.bytes].map(u64::to_be_bytes).concat().into();
-        Permission { access: Access::Read, key: self.prefix.clone(), range_end }
-    }
-
-    /// Returns the limit in such a permission.
-    pub(crate) fn from_permission(key: &[u8], range_end: &[u8]) -> Option<Self> {
-        let (&[keys, bytes], []) = range_end.as_chunks() else { return None };
-        let most = Amount { keys: u64::from_be_bytes(keys), bytes: u64::from_be_bytes(bytes) };
-        Some(Self { prefix: Bytes::copy_from_slice(key), most })
-    }
-
-    /// Returns the limit that a role of a content stands for.
-    pub(crate) fn from_role(name: &str, permissions: &[Permission]) -> Option<Self> {
-        let ("", [permission]) = (name, permissions) else { return None };
-        Self::from_permission(&permission.key, &permission.range_end)
     }
 
     pub(super) fn tally(&self) -> Tally {

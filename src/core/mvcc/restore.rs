@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use super::auth::{Permission, User};
 use super::cluster::ClusterEvent;
+use super::prefix_limits::Limit;
 /// One change of a key.
 pub use super::record::Entry as Change;
 use super::sums;
@@ -56,7 +57,7 @@ pub struct RestoreHead {
 
 /// A part of the content.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RestoreItem {
+pub(crate) enum RestoreItem {
     /// A lease.
     Lease {
         /// Id of the lease; not 0.
@@ -64,7 +65,9 @@ pub enum RestoreItem {
         /// Time to live in seconds.
         ttl: i64,
     },
-    /// A role with its permissions. One without a name stands for the limit of a prefix.
+    /// The limit of a prefix.
+    Limit(Limit),
+    /// A role with its permissions.
     Role(String, Vec<Permission>),
     /// A user. Its roles come before it.
     User(String, User),
@@ -147,11 +150,15 @@ pub struct Repeat {
 }
 
 /// Returns the digest of a content after one more item. That of no items is 0.
-pub fn digest(digest: u32, item: &RestoreItem) -> u32 {
+pub(crate) fn digest(digest: u32, item: &RestoreItem) -> u32 {
     let number = |digest, number: i64| crc32c::crc32c_append(digest, &number.to_le_bytes());
     let bytes = |digest, bytes: &[u8]| crc32c::crc32c_append(number(digest, bytes.len() as i64), bytes);
     match item {
         RestoreItem::Lease { id, ttl } => number(number(digest, *id), *ttl),
+        // Members of all versions must agree, and the released ones begin a limit with two zeros.
+        RestoreItem::Limit(limit) => {
+            bytes(bytes(number(number(digest, 0), 0), &limit.prefix), &limit.most.encode())
+        }
         RestoreItem::Role(name, permissions) => {
             permissions.iter().fold(bytes(digest, name.as_bytes()), |digest, one| {
                 bytes(bytes(number(digest, one.access as i64), &one.key), &one.range_end)

@@ -21,7 +21,9 @@ pub use self::batch::encode_batch;
 pub(crate) use self::batch::{Inbound, Outbound, decode_batch, encode_request};
 pub use self::error::CodecError;
 pub(crate) use self::level::of as level_of;
-pub(crate) use self::restore::{head_from_content, item_from_content, repeat_from_content};
+pub(crate) use self::restore::{
+    head_from_content, item_from_content, item_to_content, plain_item_from_content, repeat_from_content,
+};
 use self::restore::{restore_from_log, restore_to_log};
 pub(crate) use self::stamp::Stamp;
 use super::types::{self, EntryPayload, Membership, PeerNode, RequestBatch, StoredMembership};

@@ -16,8 +16,11 @@ pub struct Head {
     #[prost(uint64, tag = "5")]
     pub bytes: u64,
 }
-/// Items come in this order: leases by id as an unsigned number, roles and users by name, and changes by revision. Changes up to the
-/// compacted revision may include some that compaction has not removed yet.
+/// Items come in this order: leases by id as an unsigned number, prefix limits by prefix, roles and users by name, and changes by revision.
+/// Changes up to the compacted revision may include some that compaction has not removed yet.
+///
+/// A prefix limit is a `role` with an empty name and exactly one permission, of the type READ. Its `key` is the prefix. Its `range_end` has 16
+/// bytes: the maximum number of keys, then that of bytes, each as a big-endian unsigned 64-bit number. 0 means no maximum.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Item {
     #[prost(oneof = "item::Item", tags = "1, 2, 3, 4")]

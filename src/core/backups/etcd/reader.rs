@@ -12,7 +12,7 @@ use crate::core::backups::bolt::{Cursor, Database};
 use crate::core::backups::{BackupError, Content, item_of_limit, wire};
 use crate::core::env::Files;
 use crate::core::env::files::{Lock, Open};
-use crate::core::mvcc::prefix_limits::Limit;
+use crate::core::mvcc::prefix_limits::{Amount, Limit};
 use crate::core::proto::content::{Change, Head, Item, Lease, item};
 use crate::core::proto::mvccpb::KeyValue;
 use crate::core::proto::{authpb, content};
@@ -239,9 +239,8 @@ fn read(kind: Kind, key: &Bytes, value: Bytes, newest: i64) -> Result<Option<ite
             item::Item::Lease(Lease { id, ttl })
         }
         Kind::Limit => {
-            let limit =
-                Limit::from_permission(key, &value).ok_or_else(|| damaged("a limit has the wrong length"))?;
-            return Ok(item_of_limit(&limit).item);
+            let most = Amount::decode(&value).ok_or_else(|| damaged("a limit has the wrong length"))?;
+            return Ok(item_of_limit(&Limit { prefix: key.to_vec().into(), most }).item);
         }
         Kind::Role => {
             let authpb::Role { name, key_permission } = authpb::Role::decode(value).map_err(damaged)?;

@@ -76,7 +76,7 @@ impl Writer {
     /// Returns an error if the item is out of order, or if the file cannot be written.
     pub fn add(&mut self, item: Item) -> Result<()> {
         if let Some(limit) = limit_of_item(&item) {
-            return self.put(keys::LIMITS, &limit.prefix, &limit.to_permission().range_end);
+            return self.put(keys::LIMITS, &limit.prefix, &limit.most.encode());
         }
         match item.item {
             Some(item::Item::Lease(lease)) => {

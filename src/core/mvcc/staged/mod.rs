@@ -77,10 +77,8 @@ impl Staged {
             self.restoring.digest = digest(self.restoring.digest, item);
             match item {
                 RestoreItem::Lease { id, ttl } => small.push(self.add_lease(*id, *ttl, index)?),
-                RestoreItem::Role(name, permissions) => match Limit::from_role(name, permissions) {
-                    Some(limit) => small.push(self.add_limit(limit)?),
-                    None => self.add_role(name, permissions, &mut auth)?,
-                },
+                RestoreItem::Limit(limit) => small.push(self.add_limit(limit.clone())?),
+                RestoreItem::Role(name, permissions) => self.add_role(name, permissions, &mut auth)?,
                 RestoreItem::User(name, user) => self.add_user(name, user, &mut auth)?,
                 RestoreItem::Change(change) => entries.push(self.add_change(change)?),
             }

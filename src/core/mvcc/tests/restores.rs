@@ -36,8 +36,7 @@ fn saved(store: &Store, mode: RestoreMode) -> (RestoreHead, Vec<RestoreItem>) {
         mode != RestoreMode::Rewrite || found.is_some_and(|found| found.modified == change.revision)
     };
     let changes = changes.filter(is_newest).map(RestoreItem::Change);
-    let limits =
-        state.limits().iter().map(|(limit, _)| RestoreItem::Role(String::new(), vec![limit.to_permission()]));
+    let limits = state.limits().iter().map(|(limit, _)| RestoreItem::Limit(limit.clone()));
     (head, leases.chain(limits).chain(roles).chain(users).chain(changes).collect())
 }
 

@@ -9,7 +9,7 @@ use crate::core::mvcc::check;
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::Command;
 use crate::core::mvcc::lease::LeaseCommand;
-use crate::core::mvcc::prefix_limits::{LIMITS_LEVEL, Limit};
+use crate::core::mvcc::prefix_limits::LIMITS_LEVEL;
 use crate::core::mvcc::restore::{RestoreCommand, RestoreItem};
 use crate::core::mvcc::timeline::TIMELINE_LEVEL;
 
@@ -44,7 +44,7 @@ pub(crate) fn of(command: &Command) -> Level {
 }
 
 fn is_limit(item: &RestoreItem) -> bool {
-    matches!(item, RestoreItem::Role(name, permissions) if Limit::from_role(name, permissions).is_some())
+    matches!(item, RestoreItem::Limit(_))
 }
 
 /// Members of the first level take `RaiseLevel` for an ordinary event.
@@ -87,15 +87,14 @@ fn of_auth(command: &AuthCommand) -> Level {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::mvcc::prefix_limits::Amount;
+    use crate::core::mvcc::prefix_limits::{Amount, Limit};
 
     #[test]
     fn a_piece_needs_the_level_of_limits_only_if_it_has_one() {
         let limit = Limit { prefix: "a/".into(), most: Amount { keys: 1, bytes: 0 } };
-        let level = |name: &str| {
-            let items = vec![RestoreItem::Role(name.into(), vec![limit.to_permission()])];
-            of(&Command::Restore(RestoreCommand::Piece { id: 1, number: 0, items }))
-        };
-        assert_eq!([level(""), level("reader")], [LIMITS_LEVEL, Level::RESTORE]);
+        let level =
+            |item| of(&Command::Restore(RestoreCommand::Piece { id: 1, number: 0, items: vec![item] }));
+        let items = [RestoreItem::Limit(limit), RestoreItem::Role("reader".into(), Vec::new())];
+        assert_eq!(items.map(level), [LIMITS_LEVEL, Level::RESTORE]);
     }
 }

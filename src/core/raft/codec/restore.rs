@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::error::CodecError;
 use super::{event_from_log, event_to_log};
+use crate::core::backups::{item_of_limit, limit_of_item};
 use crate::core::mvcc::Revision;
 use crate::core::mvcc::auth::{Access, Permission, User};
 use crate::core::mvcc::restore::{Change, Repeat, RestoreCommand, RestoreHead, RestoreItem, RestoreMode};
@@ -80,7 +81,7 @@ pub(crate) fn repeat_from_content(repeat: content::Repeat) -> Result<Repeat, Cod
                 repeat.leases.insert(id, ttl);
             }
             RestoreItem::Change(change) => repeat.changes.push(change),
-            RestoreItem::Role(..) | RestoreItem::User(..) => {
+            RestoreItem::Limit(_) | RestoreItem::Role(..) | RestoreItem::User(..) => {
                 return Err(CodecError::Missing("lease or change"));
             }
         }
@@ -96,6 +97,14 @@ pub(crate) fn head_from_content(head: &content::Head) -> RestoreHead {
 
 /// Decodes an item of a content.
 pub(crate) fn item_from_content(item: content::Item) -> Result<RestoreItem, CodecError> {
+    match limit_of_item(&item) {
+        Some(limit) => Ok(RestoreItem::Limit(limit)),
+        None => plain_item_from_content(item),
+    }
+}
+
+/// Decodes an item as the kind that its message names.
+pub(crate) fn plain_item_from_content(item: content::Item) -> Result<RestoreItem, CodecError> {
     Ok(match item.item.ok_or(CodecError::Missing("item"))? {
         Kind::Lease(content::Lease { id, ttl }) => RestoreItem::Lease { id, ttl },
         Kind::Role(authpb::Role { name, key_permission }) => {
@@ -132,8 +141,10 @@ fn text(what: &'static str, bytes: &Bytes) -> Result<String, CodecError> {
     String::from_utf8(bytes.to_vec()).map_err(|_| CodecError::Text(what))
 }
 
-fn item_to_content(item: RestoreItem) -> content::Item {
+/// Encodes an item of a content.
+pub(crate) fn item_to_content(item: RestoreItem) -> content::Item {
     let kind = match item {
+        RestoreItem::Limit(limit) => return item_of_limit(&limit),
         RestoreItem::Lease { id, ttl } => Kind::Lease(content::Lease { id, ttl }),
         RestoreItem::Role(name, permissions) => {
             let permission = |Permission { access, key, range_end }| authpb::Permission {
@@ -161,4 +172,24 @@ fn item_to_content(item: RestoreItem) -> content::Item {
         }),
     };
     content::Item { item: Some(kind) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::mvcc::prefix_limits::{Amount, Limit};
+    use crate::core::mvcc::restore::digest;
+
+    #[test]
+    fn a_limit_keeps_its_released_bytes_and_digest() {
+        let limit = RestoreItem::Limit(Limit { prefix: "a/".into(), most: Amount { keys: 2, bytes: 259 } });
+        let range_end = Bytes::from_static(&[0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 1, 3]);
+        let permission = Permission { access: Access::Read, key: "a/".into(), range_end };
+        let released = RestoreItem::Role(String::new(), vec![permission.clone()]);
+        assert_eq!(item_to_content(limit.clone()), item_to_content(released.clone()));
+        assert_eq!(digest(7, &limit), digest(7, &released));
+        assert_eq!(item_from_content(item_to_content(released)).unwrap(), limit);
+        let named = RestoreItem::Role("reader".into(), vec![permission]);
+        assert_eq!(item_from_content(item_to_content(named.clone())).unwrap(), named);
+    }
 }
