@@ -6,7 +6,7 @@
 //!
 //! | Files | Purpose |
 //! |---|---|
-//! | `serve`, `config`, `settings`, `variables`, `services`, `signals` | run a member |
+//! | `serve`, `config`, `settings`, `services`, `signals` | run a member |
 //! | `etcd` | run a member with etcd's command line |
 //! | `etcdctl`, `write_out` | commands, flags and variables of etcdctl; its output formats |
 //! | `get`, `put`, `del`, `txn`, `txn_script`, `watch`, `watch_lines`, `compact`, `lease`, `lock`, `lock_guard`, `elect` | read and write data |

@@ -1,6 +1,6 @@
 //! Linearizable reads: one read index for all readers that wait (`docs/design/read.md`).
 //!
-//! After the barrier, a read is local: `machine::reads` answers it from the applied state, and `machine::reading`
+//! After the barrier, a read is local: `machine::queries` answers it from the applied state, and `machine::long_read`
 //! continues an answer of any size.
 //!
 //! * `read_index`: the rounds in which the leader confirms an index
