@@ -1,4 +1,4 @@
-//! Every link in the documentation leads somewhere, the README leads to every page, and the table of versions is true.
+//! Checks the pages against each other and against the code: links, versions, metrics, unsafe code and module names.
 
 #![allow(
     clippy::unwrap_used,
@@ -8,7 +8,7 @@
     missing_docs
 )]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use setstone::identity::Level;
@@ -208,4 +208,161 @@ fn the_program_names_its_version_and_levels_as_documented() {
     assert!(
         print(&["etcdctl", "version"]).starts_with(&format!("setstone version: {number}\nAPI version: "))
     );
+}
+
+/// Returns every page with its path from the root.
+fn pages() -> Vec<(String, String)> {
+    sources(&[""], "md")
+}
+
+/// Returns the files below these folders that have the extension, each with its path from the root.
+fn sources(folders: &[&str], extension: &str) -> Vec<(String, String)> {
+    let mut paths = Vec::new();
+    for folder in folders {
+        files(&root().join(folder), extension, &mut paths);
+    }
+    let name = |path: &Path| path.strip_prefix(root()).unwrap().to_str().unwrap().to_owned();
+    paths.iter().map(|path| (name(path), std::fs::read_to_string(path).unwrap())).collect()
+}
+
+/// Returns the parts of a text that stand in backticks.
+fn code_spans(text: &str) -> impl Iterator<Item = &str> {
+    text.split('`').skip(1).step_by(2)
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+}
+
+#[test]
+fn commit_hashes_are_only_in_the_pages_on_upgrades_and_security() {
+    let is_hash = |word: &str| {
+        [7, 8, 40].contains(&word.len())
+            && word.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'))
+            && word.contains(char::is_alphabetic)
+            && word.contains(char::is_numeric)
+    };
+    let releases = versions().0;
+    let mut wrong = Vec::new();
+    for (page, text) in pages() {
+        if !["docs/upgrading.md", "SECURITY.md"].contains(&&*page) {
+            // Examples have other hexadecimal numbers, so only a release's hash counts there.
+            let quoted = prose(&text).into_iter().flat_map(code_spans).filter(|span| is_hash(span));
+            let known = releases.iter().map(|release| &*release.commit).filter(|hash| text.contains(hash));
+            wrong.extend(quoted.chain(known).map(|hash| format!("{page}: {hash}")));
+        }
+    }
+    assert!(wrong.is_empty(), "name the version or the level instead: {wrong:#?}");
+}
+
+/// `tests/manifests` compares the metrics that have etcd's names with etcd's.
+#[test]
+fn every_metric_of_our_own_is_in_a_page() {
+    let manual = pages().into_iter().filter(|(page, _)| {
+        page == "SECURITY.md" || Path::new(page).parent().is_some_and(|folder| folder == Path::new("docs"))
+    });
+    let manual: String = manual.map(|(_, text)| text).collect();
+    let documented: BTreeSet<&str> = words(&manual).collect();
+    let sources = sources(&["src/core"], "rs");
+    let registries = sources.iter().filter(|(path, _)| path.starts_with("src/core/metrics"));
+    let names: BTreeSet<&str> = registries
+        .flat_map(|(_, text)| text.split("\nmod tests {").next().unwrap().split('"'))
+        .filter(|literal| literal.starts_with("setstone_") && words(literal).count() == 1)
+        .collect();
+    assert!(names.len() > 40, "{names:?}");
+    // The registry appends these suffixes to the names of counters and infos.
+    let is_documented = |name: &str| {
+        ["", "_total", "_info"].iter().any(|suffix| documented.contains(&*format!("{name}{suffix}")))
+    };
+    let missing: Vec<_> = names.into_iter().filter(|name| !is_documented(name)).collect();
+    assert!(missing.is_empty(), "add these to docs/monitoring.md: {missing:#?}");
+}
+
+#[test]
+fn the_security_page_lists_the_files_with_unsafe_code() {
+    let page = std::fs::read_to_string(root().join("SECURITY.md")).unwrap();
+    let section = page.split("\n## ").find(|section| section.starts_with("Unsafe code\n")).unwrap();
+    let listed: BTreeSet<_> = code_spans(section).filter(|span| span.contains("src/")).collect();
+    // The workspace denies unsafe code, so a file that has some must name the lint.
+    let sources = sources(&["src", "client/src"], "rs");
+    let found = sources.iter().filter(|(_, text)| words(text).any(|word| word == "unsafe_code"));
+    assert_eq!(listed, found.map(|(path, _)| &**path).collect());
+}
+
+/// The source of every module of both packages, by a path such as `/src/core/raft`.
+struct Modules(BTreeMap<String, String>);
+
+impl Modules {
+    fn read() -> Self {
+        let module = |file: &str| format!("/{}", file.trim_end_matches(".rs").trim_end_matches("/mod"));
+        let sources = sources(&["src", "client/src"], "rs");
+        let mut all: BTreeMap<_, _> = sources.into_iter().map(|(file, text)| (module(&file), text)).collect();
+        // The core's folders re-export the client's modules, and list them with their own.
+        let clients = all.keys().filter_map(|path| path.strip_prefix("/client/src"));
+        for path in clients.map(|path| format!("/src/core{path}")).collect::<Vec<_>>() {
+            all.entry(path).or_default();
+        }
+        Self(all)
+    }
+
+    /// Returns the sources of the modules whose paths end with these segments.
+    fn ending_with(&self, segments: &[&str]) -> Vec<&str> {
+        let suffix = format!("/{}", segments.join("/"));
+        self.0.iter().filter(|(path, _)| path.ends_with(&suffix)).map(|(_, text)| &**text).collect()
+    }
+
+    /// Returns whether a span such as `raft::machine::Applied` starts at one of our modules, and then leads nowhere.
+    fn is_dead_path(&self, span: &str) -> bool {
+        let segments = span.split("::").skip_while(|segment| ["crate", "super", "self"].contains(segment));
+        let segments: Vec<_> = segments.take_while(|segment| is_snake_case(segment)).collect();
+        let [first, .., last] = segments[..] else { return false };
+        let parents = self.ending_with(&segments[..segments.len() - 1]);
+        let declares = |text: &&str| {
+            [format!("fn {last}("), format!("fn {last}<"), format!("mod {last} {{")]
+                .iter()
+                .any(|item| text.contains(item))
+        };
+        !self.ending_with(&[first]).is_empty()
+            && self.ending_with(&segments).is_empty()
+            && !parents.iter().any(declares)
+    }
+
+    /// Returns the names that are no modules, in a list or table whose other names are modules below `module`.
+    fn dead_entries<'a>(&self, module: &str, paragraph: &'a str) -> Vec<&'a str> {
+        let rows = paragraph.lines().filter_map(|line| line.strip_prefix("* ").or(line.strip_prefix("| ")));
+        // An entry is "`name`, `name`: text", also after a semicolon, or a cell that has only names.
+        let entries =
+            rows.flat_map(|row| row.split([';', '|'])).map(|entry| entry.split(": ").next().unwrap());
+        let only_names =
+            |entry: &&str| entry.split('`').step_by(2).all(|gap| gap.trim_matches([' ', ',']).is_empty());
+        let names = entries.filter(only_names).flat_map(code_spans).filter(|name| is_snake_case(name));
+        let is_below = |name: &&str| {
+            self.0
+                .keys()
+                .any(|path| path.starts_with(&format!("{module}/")) && path.ends_with(&format!("/{name}")))
+        };
+        let (found, dead): (Vec<_>, Vec<_>) = names.filter(|name| *name != "mod").partition(is_below);
+        if found.len() > dead.len() { dead } else { Vec::new() }
+    }
+}
+
+fn is_snake_case(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '_'))
+}
+
+#[test]
+fn module_comments_name_only_modules_that_exist() {
+    let modules = Modules::read();
+    assert!(modules.is_dead_path("machine::no_such_module") && !modules.is_dead_path("raft::machine"));
+    assert_eq!(modules.dead_entries("/src/core", "* `api`, `raft`: two; `gone`: the third"), ["gone"]);
+    let mut wrong = Vec::new();
+    for (module, text) in &modules.0 {
+        let lines = text.lines().filter_map(|line| line.strip_prefix("//!"));
+        let comment = lines.map(str::trim).collect::<Vec<_>>().join("\n");
+        let paths = comment.lines().flat_map(code_spans).filter(|span| modules.is_dead_path(span));
+        let entries = comment.split("\n\n").flat_map(|paragraph| modules.dead_entries(module, paragraph));
+        wrong.extend(paths.chain(entries).map(|name| format!("{module}: {name}")));
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
