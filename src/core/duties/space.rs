@@ -222,6 +222,10 @@ impl Monitor {
         } else {
             proposed.saturating_add(bytes_until_check(space.free, needed))
         });
+        let snapshots = self.consensus.snapshots();
+        if low || space.free < floor.saturating_add(usage.room_for_copy()) || snapshots.wants_room() {
+            snapshots.release_for_room(self.segment).await;
+        }
         if low || usage.is_tight(space.free, floor) || self.consensus.snapshots().wants_room() {
             self.reclaim(usage).await;
         }

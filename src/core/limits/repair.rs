@@ -17,6 +17,13 @@ pub(crate) const SCRUB_PAUSE_ROUNDS: u32 = 10;
 pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_mins(30);
 /// Time between two attempts of a starting member to get the state of another one.
 pub(crate) const REPAIR_RETRY: Duration = Duration::from_secs(1);
+/// Time for which a damaged member asks the same member for the rest of a snapshot, without getting any. It covers a new
+/// connection. After that, starting over with another member is better.
+pub(crate) const REPAIR_RESUME: Duration = Duration::from_secs(10);
+/// Time for which a reader without progress keeps a replaced snapshot, or the log. It covers the restart of a pod.
+pub(crate) const HOLD_PATIENCE: Duration = Duration::from_mins(1);
+/// Time between two attempts at the transfer of a snapshot. It is openraft's pause for a peer that is away.
+pub(crate) const TRANSFER_RETRY: Duration = Duration::from_millis(100);
 /// Time by which a damaged member tries for its turn later than the member before it. It covers two round trips between
 /// regions. With longer ones the members collide more often, and try again.
 pub(crate) const REPAIR_STAGGER: Duration = Duration::from_millis(200);

@@ -39,6 +39,7 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
     let (mut newest, mut saved_before) = (consensus.snapshots().newest_index(), 0);
     loop {
         ticks.tick().await;
+        consensus.snapshots().remove_unheld().await;
         let saved = consensus.machine().saved_in_log();
         if std::mem::replace(&mut newest, consensus.snapshots().newest_index()) != newest {
             saved_before = saved;
@@ -70,7 +71,7 @@ impl Consensus {
     /// The last `log_entries_kept` entries of the snapshot stay. They take no more bytes than lie between two
     /// snapshots, because entries can be large.
     ///
-    /// A leader also keeps what a peer lacks. Otherwise a peer that receives one snapshot while the leader makes the next
+    /// A leader also keeps what a peer lacks while that makes progress. Otherwise a peer that receives one snapshot while the leader makes the next
     /// would need that one too, and so on. For a learner, `duties::space` sets the bound. A voter is served better by a
     /// snapshot once the log has twice its size; that is also the bound on a volume that is not watched.
     pub(super) fn last_needless_entry(&self, tuning: &Tuning) -> Option<u64> {
@@ -86,17 +87,28 @@ impl Consensus {
         self.first_entries_that_peers_lack().into_iter().map(needless).fold(old, Ord::min)
     }
 
-    /// Returns that entry for each peer, and whether the peer votes; nothing if this member does not lead. A silent peer
-    /// counts for as long as it may need to load the snapshot.
+    /// Returns that entry for each peer that will continue with it, and whether the peer votes; nothing if this member
+    /// does not lead. A silent peer counts for as long as it may need to load the snapshot.
     fn first_entries_that_peers_lack(&self) -> Vec<(u64, bool)> {
-        let patience =
-            self.inner.liveness.longest_timeout() + snapshot::slowest_pass(self.snapshots().bytes());
+        let pass = snapshot::slowest_pass(self.snapshots().bytes());
+        // Read first: a transfer notes the position of its peer before it ends.
+        let mut lacking = self.snapshots().receivers();
+        let (state, last) = (&self.inner.peer_state, self.log().last().map(|id| id.index));
+        let cut = self.log().purged().map(|id| id.index).max(*state.cut.borrow());
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
-        let Some(matched) = metrics.replication.as_ref() else { return Vec::new() };
+        let matched = |id| metrics.replication.as_ref()?.get(&id).map(LogIdOptionExt::next_index);
+        // A peer that has all entries is not stuck, however long it has had them.
+        state.positions.retain(|id| matched(id).is_some_and(|lacked| Some(lacked) <= last));
+        let heard = heard_within(&metrics, self.inner.liveness.longest_timeout() + pass);
+        lacking.extend(heard.filter(|id| *id != self.id()).filter_map(|id| {
+            let (lacked, since) = state.positions.note(id, matched(id)?);
+            (since < limits::HOLD_PATIENCE + pass).then_some((id, lacked))
+        }));
         let is_voter = |id| metrics.membership_config.voter_ids().any(|voter| voter == id);
-        let peers = heard_within(&metrics, patience).filter(|id| *id != self.id());
-        peers.filter_map(|id| Some((matched.get(&id)?.next_index(), is_voter(id)))).collect()
+        // The log is of no use to a peer that lacks an entry before its beginning.
+        let served = lacking.into_iter().filter(|(id, lacked)| matched(*id).is_some() && Some(*lacked) > cut);
+        served.map(|(id, lacked)| (lacked, is_voter(id))).collect()
     }
 
     /// Whether this member has applied an entry since its newest snapshot.

@@ -7,15 +7,19 @@
 //!
 //! * `build`: makes a snapshot
 //! * `name`: what members call one
-//! * `sending`: sends one
+//! * `holding`: keeps one for its readers
+//! * `transfer`: reads a held one for a peer
+//! * `sending`: sends one to a follower
 //! * `fetching`: takes one from a peer, without a leader
-//! * `scrubbing`: reads the newest one in steps
+//! * `scrubbing`: reads one in steps
 
 mod build;
 mod fetching;
+pub(crate) mod holding;
 mod name;
 mod scrubbing;
 mod sending;
+mod transfer;
 
 use std::io;
 use std::sync::Arc;
@@ -24,7 +28,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
-use tokio::sync::{OwnedMutexGuard, Semaphore};
+use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
@@ -43,8 +47,10 @@ use crate::core::storage::{self, Snapshots};
 pub use build::Builder;
 pub(super) use build::is_full;
 pub(super) use fetching::{Chunks, fetch, offer, stream};
+pub(crate) use holding::{HoldEnded, slowest_pass};
 pub(crate) use scrubbing::Scrubbed;
-pub(crate) use sending::{send, slowest_pass};
+pub(crate) use sending::send;
+pub(crate) use transfer::Transfer;
 
 /// A snapshot in openraft's form.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
@@ -105,8 +111,8 @@ pub struct Store {
     is_damaged: AtomicBool,
     /// Whether the engine and the volume can share files, as far as this process knows.
     can_link: AtomicBool,
-    /// One permit for the snapshot that is verified for a damaged peer.
-    offering: Arc<Semaphore>,
+    holds: holding::Holds,
+    offers: fetching::Offers,
 }
 
 fn io_error(error: impl std::fmt::Display) -> io::Error {
@@ -121,8 +127,13 @@ impl Store {
         tasks: Arc<dyn Tasks>,
         metrics: Metrics,
     ) -> Result<Self, SnapshotError> {
+        let (newest, holds) = (newest_of(&snapshots)?, holding::Holds::default());
+        if let Some(file) = newest.as_ref().and_then(|(newest, _)| newest.snapshot.0.as_ref()) {
+            // An earlier process may have held them.
+            holds.set_replaced(snapshots.before(file)?);
+        }
         Ok(Self {
-            newest: Mutex::new(newest_of(&snapshots)?),
+            newest: Mutex::new(newest),
             snapshots,
             lineage: Mutex::new(lineage),
             tasks,
@@ -134,7 +145,8 @@ impl Store {
             wants_room: AtomicBool::new(false),
             is_damaged: AtomicBool::new(false),
             can_link: AtomicBool::new(false),
-            offering: Arc::new(Semaphore::new(1)),
+            holds,
+            offers: fetching::Offers::default(),
         })
     }
 
@@ -239,15 +251,18 @@ impl Store {
         self.is_damaged.load(Ordering::Relaxed)
     }
 
-    /// Notes that a snapshot is damaged, unless a newer one has replaced it.
-    fn note_damage(&self, file: &storage::snapshot::SnapshotFile, error: &SnapshotError) {
-        if self.newest().is_some_and(|newest| newest.snapshot.0.as_ref() == Some(file)) {
+    /// Notes that a snapshot is damaged, which ends its holds. Returns whether it is the newest one.
+    fn note_damage(&self, file: &storage::snapshot::SnapshotFile, error: &SnapshotError) -> bool {
+        let is_newest = self.newest().is_some_and(|newest| newest.snapshot.0.as_ref() == Some(file));
+        if is_newest {
             warn_unusable(error);
             self.is_damaged.store(true, Ordering::Relaxed);
         }
+        self.holds.end(file, HoldEnded::Damaged);
+        is_newest
     }
 
-    /// The newest snapshot. Its file exists until there is a newer one.
+    /// The newest snapshot. To read it, [hold](Self::hold_newest) it.
     pub(crate) fn newest(&self) -> Option<Snapshot> {
         self.newest.lock().as_ref().map(|(snapshot, _)| snapshot.clone())
     }
@@ -308,14 +323,15 @@ impl Store {
         Ok(())
     }
 
-    /// Makes a complete snapshot the newest one, and removes the older ones. Blocks. Two calls never overlap:
-    /// an installation waits until this member makes no snapshot.
+    /// Makes a complete snapshot the newest one, and removes the older ones that no reader holds. Blocks. Two calls never
+    /// overlap: an installation waits until this member makes no snapshot.
     fn set_newest(
         &self,
         meta: SnapshotMeta,
         file: storage::snapshot::SnapshotFile,
     ) -> Result<Snapshot, MachineError> {
-        self.snapshots.remove_before(&file)?;
+        let _removing = self.holds.removing.lock();
+        let replaced = self.snapshots.before(&file)?;
         if let Ok(_turn) = self.receiving.turn.try_lock() {
             // This member has advanced without the transfer that broke off.
             self.snapshots.forget_incoming()?;
@@ -326,6 +342,8 @@ impl Store {
         self.is_damaged.store(false, Ordering::Relaxed);
         self.wants_room.store(false, Ordering::Relaxed);
         self.metrics.snapshot_bytes.set(lengths.all as i64);
+        self.holds.set_replaced(replaced);
+        self.remove_unheld_now()?;
         Ok(snapshot)
     }
 }

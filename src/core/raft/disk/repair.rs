@@ -76,7 +76,11 @@ impl Damaged {
 impl Consensus {
     /// Offers a snapshot that holds the entry `at_least` to a damaged member. If the newest one is older, this makes
     /// another, which a later call offers.
-    pub(in crate::core::raft) async fn offer_state(&self, at_least: u64) -> Result<StateOffer, Status> {
+    pub(in crate::core::raft) async fn offer_state(
+        &self,
+        peer: NodeId,
+        at_least: u64,
+    ) -> Result<StateOffer, Status> {
         let machine = self.machine();
         if machine.is_damaged() {
             return Err(Status::unavailable("its state is damaged, too"));
@@ -92,7 +96,7 @@ impl Consensus {
             self.make_snapshot().await;
             return Err(Status::unavailable("it is making a snapshot"));
         }
-        snapshot::offer(self.snapshots(), self.id(), self.level()).await
+        snapshot::offer(self.snapshots(), (self.id(), peer), at_least, self.level()).await
     }
 
     /// Returns whether the next start can replace a damaged state: from this disk, or from another member.

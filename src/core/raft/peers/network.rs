@@ -18,7 +18,7 @@ use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
     VoteResponse,
 };
-use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory};
+use openraft::{LogIdOptionExt as _, OptionalSend, RPCTypes, RaftNetworkFactory};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use prost::Message as _;
@@ -235,6 +235,46 @@ impl Peer {
         self.state.complaints.note(self.target, response.cut_off);
         wire::appended_from_wire(response, request.prev_log_id).map_err(|error| unreachable(&error))
     }
+
+    /// Sends one snapshot, over as many connections as it takes. Returns the peer's vote and boot.
+    ///
+    /// After an error openraft would choose the newest snapshot, and the peer would begin at zero. Sending it the older
+    /// one instead is no option: openraft takes a success as proof that the peer has the snapshot that it chose.
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        snapshot: &snapshot::Snapshot,
+    ) -> Result<(Vote, (u64, u64)), tonic::Status> {
+        let transfer = snapshot::Transfer::to_follower(&self.snapshots, self.target, snapshot)?;
+        loop {
+            if self.machine.quarantines(self.mine.node) {
+                return Err(tonic::Status::unavailable(
+                    "this member's store differs from that of the majority",
+                ));
+            }
+            let (client, cluster) = (client(self.channel.clone()), self.machine.level());
+            let may_read = |reads| self.state.levels.check(self.target, reads, cluster);
+            let attempt = self.snapshots.metrics().sending_snapshot(self.target.0);
+            let sent =
+                snapshot::send(&self.snapshots, client, self.envelope(), vote, &transfer, cluster, may_read);
+            let status = match sent.await {
+                Ok(answer) => {
+                    attempt.complete();
+                    // The hold ends here, and openraft reports the peer's position a little later.
+                    self.state.positions.note(self.target, snapshot.meta.last_log_id.next_index());
+                    return Ok(answer);
+                }
+                Err(status) => status,
+            };
+            drop(attempt);
+            tracing::debug!(target = %self.target, %status, "a snapshot was not sent");
+            self.note_refusal(&status);
+            if !transfer.survives(&status) || self.state.stopped.is_cancelled() {
+                return Err(status);
+            }
+            tokio::time::sleep(limits::TRANSFER_RETRY).await;
+        }
+    }
 }
 
 /// The log no longer holds an entry that a peer needs.
@@ -415,35 +455,14 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        if self.machine.quarantines(NodeId(self.envelope().from)) {
-            let why = "this member's store differs from that of the majority";
-            return Err(StreamingError::Unreachable(Unreachable::from_string(why)));
-        }
-        let cluster = self.machine.level();
-        let may_read = |reads| self.state.levels.check(self.target, reads, cluster);
-        let transfer = self.snapshots.metrics().sending_snapshot(self.target.0);
-        let send = snapshot::send(
-            &self.snapshots,
-            client(self.channel.clone()),
-            self.envelope(),
-            vote,
-            snapshot,
-            cluster,
-            may_read,
-        );
-        tokio::select! {
-            closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = send => {
-                let (vote, (boot, boot_random)) = sent.map_err(|status| {
-                    tracing::debug!(target = %self.target, %status, "a snapshot was not sent");
-                    self.note_refusal(&status);
-                    StreamingError::Unreachable(Unreachable::from_string(status.message()))
-                })?;
-                transfer.complete();
-                self.check_boot(boot, boot_random).map_err(StreamingError::from)?;
-                Ok(SnapshotResponse::new(vote))
-            }
-        }
+        let (vote, (boot, boot_random)) = tokio::select! {
+            closed = cancel => return Err(StreamingError::Closed(closed)),
+            sent = self.send_snapshot(vote, &snapshot) => sent.map_err(|status| {
+                StreamingError::Unreachable(Unreachable::from_string(status.message()))
+            })?,
+        };
+        self.check_boot(boot, boot_random).map_err(StreamingError::from)?;
+        Ok(SnapshotResponse::new(vote))
     }
 
     async fn transfer_leader(

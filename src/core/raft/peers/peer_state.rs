@@ -21,6 +21,8 @@ pub(crate) struct PeerState {
     pub(crate) appended: watch::Sender<u64>,
     /// Index of the last entry that `housekeeping` has decided to cut off the log. It only rises.
     pub(crate) cut: watch::Sender<Option<u64>>,
+    /// How far the peers have come in the log.
+    pub(crate) positions: Positions,
     /// How far away the peers are.
     pub(crate) round_trips: RoundTrips,
     /// How long the peers take to answer.
@@ -56,6 +58,27 @@ impl AwaitedEntry {
     /// Follows the index.
     pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
         self.0.subscribe()
+    }
+}
+
+/// The first entry that each peer lacks, and since when it does. Shared.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Positions(Arc<Mutex<BTreeMap<NodeId, (u64, Instant)>>>);
+
+impl Positions {
+    /// Notes that a peer has all entries before `lacked`. Returns the first entry that it lacks, and for how long it has.
+    pub(crate) fn note(&self, peer: NodeId, lacked: u64) -> (u64, Duration) {
+        let (mut peers, now) = (self.0.lock(), Instant::now());
+        let position = peers.entry(peer).or_insert((lacked, now));
+        if lacked > position.0 {
+            *position = (lacked, now);
+        }
+        (position.0, now.duration_since(position.1))
+    }
+
+    /// Forgets all but the peers that are `behind`.
+    pub(crate) fn retain(&self, behind: impl Fn(NodeId) -> bool) {
+        self.0.lock().retain(|peer, _| behind(*peer));
     }
 }
 

@@ -3,6 +3,7 @@
 use tonic::{Request, Response, Status};
 
 use super::{Service, split_request};
+use crate::core::identity::NodeId;
 use crate::core::proto::peer::Blank;
 use crate::core::proto::repairs::repairs_server::{Repairs, RepairsServer};
 use crate::core::proto::repairs::{FetchStateRequest, OfferStateRequest, StateOffer, StaysRequest};
@@ -21,7 +22,8 @@ impl Repairs for Service {
     async fn offer_state(&self, request: Request<OfferStateRequest>) -> Result<Response<StateOffer>, Status> {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
-        consensus.offer_state(message.at_least).await.map(Response::new)
+        let peer = NodeId(message.envelope.map_or(0, |envelope| envelope.from));
+        consensus.offer_state(peer, message.at_least).await.map(Response::new)
     }
 
     async fn fetch_state(

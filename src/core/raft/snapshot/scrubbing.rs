@@ -1,47 +1,55 @@
-//! Reading the newest snapshot in steps, for the scrub.
+//! Reading a snapshot in steps, for the scrub.
 
 use super::Store;
+use super::holding::{HeldReader, Hold};
 use crate::core::storage::SnapshotReader;
 use crate::core::storage::engine::is_bad_sector;
-use crate::core::storage::snapshot::{SnapshotError, SnapshotFile};
+use crate::core::storage::snapshot::SnapshotError;
 
 /// The snapshot that is being read; none before the first step.
-#[derive(Debug, Default)]
-pub(crate) struct Scrubbed(Option<(SnapshotFile, SnapshotReader)>);
+#[derive(Default)]
+pub(crate) struct Scrubbed(Option<HeldReader<Option<SnapshotReader>>>);
 
 impl Store {
-    /// Reads about `bytes` more bytes of the newest snapshot. Returns whether more follows. A snapshot that was replaced
-    /// meanwhile is not read on. Blocks.
+    /// Reads about `bytes` more bytes of the snapshot that was the newest at the first step. Returns whether more follows.
+    /// Blocks.
     ///
     /// # Errors
-    /// Returns the damage. Another snapshot then replaces this one.
+    /// Returns the damage of the newest snapshot. Another snapshot then replaces it.
     pub(crate) fn scrub_step(&self, scrubbed: &mut Scrubbed, bytes: u64) -> Result<bool, SnapshotError> {
-        let Some(newest) = self.newest().and_then(|newest| newest.snapshot.0) else { return Ok(false) };
-        let is_replaced = || self.newest().is_none_or(|now| now.snapshot.0.as_ref() != Some(&newest));
-        match self.read_on(&newest, scrubbed, bytes) {
-            Err(SnapshotError::Io { source, .. })
+        let begun = scrubbed.0.take().or_else(|| self.hold_newest().map(|hold| hold.attach(None)));
+        let Some(mut reader) = begun else { return Ok(false) };
+        let hold = reader.hold().clone();
+        match reader.step(|reader| self.read_on(&hold, reader, bytes)) {
+            Ok(Ok(true)) => {
+                scrubbed.0 = Some(reader);
+                Ok(true)
+            }
+            Ok(Ok(false)) | Err(_) => Ok(false),
+            Ok(Err(SnapshotError::Io { source, .. }))
                 if source.kind() != std::io::ErrorKind::NotFound && !is_bad_sector(&source) =>
             {
                 tracing::warn!(%source, "the newest snapshot could not be verified");
                 Ok(false)
             }
-            Err(_) if is_replaced() => Ok(false),
-            read => read.inspect_err(|error| self.note_damage(&newest, error)),
+            Ok(Err(error)) if self.note_damage(hold.file(), &error) => Err(error),
+            // The newest snapshot may share the damaged file, so the next step begins to read that one.
+            Ok(Err(_)) => Ok(true),
         }
     }
 
     fn read_on(
         &self,
-        newest: &SnapshotFile,
-        scrubbed: &mut Scrubbed,
+        hold: &Hold,
+        reader: &mut Option<SnapshotReader>,
         bytes: u64,
     ) -> Result<bool, SnapshotError> {
-        let (file, reader) = match &mut scrubbed.0 {
+        let reader = match reader {
             Some(begun) => begun,
-            none => none.insert((newest.clone(), self.snapshots.read(newest)?)),
+            none => none.insert(self.snapshots.read(hold.file())?),
         };
         let mut read = 0;
-        while file == newest && read < bytes {
+        while read < bytes {
             let Some((key, value)) = reader.next_pair()? else { break };
             read += (key.len() + value.len()) as u64;
         }

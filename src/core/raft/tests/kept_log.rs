@@ -25,7 +25,7 @@ async fn held_transfer() -> HeldTransfer {
 }
 
 /// Makes a snapshot after more entries than the log usually keeps. Returns the index of the previous snapshot.
-async fn next_snapshot(leader: &Consensus) -> Option<u64> {
+pub(super) async fn next_snapshot(leader: &Consensus) -> Option<u64> {
     let previous = leader.snapshots().newest_index();
     for _ in 0..20 {
         leader.propose(put("k", "v")).await.unwrap();
@@ -35,7 +35,7 @@ async fn next_snapshot(leader: &Consensus) -> Option<u64> {
     previous
 }
 
-async fn cut_beyond(leader: &Consensus, index: Option<u64>) {
+pub(super) async fn cut_beyond(leader: &Consensus, index: Option<u64>) {
     wait_for("the log to be cut", || leader.log().purged().filter(|purged| Some(purged.index) > index)).await;
 }
 

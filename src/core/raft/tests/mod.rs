@@ -14,6 +14,7 @@ mod dialogues;
 mod digests;
 mod disks;
 mod harness;
+mod holds;
 mod index_copies;
 mod kept_log;
 mod lanes;

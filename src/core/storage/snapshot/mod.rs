@@ -260,14 +260,17 @@ impl Snapshots {
     /// Removes every other snapshot up to the entry of this one, durably. This one has its final name, so it is known to
     /// be sound.
     pub fn remove_before(&self, kept: &SnapshotFile) -> Result<()> {
+        self.remove(&self.before(kept)?)
+    }
+
+    /// Returns every other snapshot up to the entry of this one. Fails if this one is not there.
+    pub(crate) fn before(&self, kept: &SnapshotFile) -> Result<Vec<SnapshotFile>> {
         let listed = self.list()?;
         if !listed.contains(kept) {
             let source = io::Error::from(io::ErrorKind::NotFound);
             return Err(SnapshotError::Io { path: kept.path.clone(), source });
         }
-        let older: Vec<_> =
-            listed.into_iter().filter(|listed| listed.id <= kept.id && listed != kept).collect();
-        self.remove(&older)
+        Ok(listed.into_iter().filter(|listed| listed.id <= kept.id && listed != kept).collect())
     }
 
     /// Removes snapshots durably. Used for damaged ones once they are not needed.

@@ -1,10 +1,11 @@
 //! The space that snapshots and backups take on the volume.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use super::unnamed::UnnamedFiles;
-use super::{Result, SnapshotError, Snapshots, WRITING_SUFFIX, linked};
+use super::{Result, SnapshotError, SnapshotFile, Snapshots, WRITING_SUFFIX, linked};
 use crate::core::env::files::{File, Open};
 use crate::core::limits;
 use crate::core::storage::RETIRED_PREFIX;
@@ -76,12 +77,37 @@ impl Snapshots {
     /// Returns the bytes of the files that linked snapshots keep, and the state has removed. What cannot be measured
     /// counts as shared.
     pub(crate) fn unshared_bytes(&self) -> u64 {
-        let is_unshared = |path: &Path| {
-            !linked::is_content_file(path) && self.files.is_linked(path).is_ok_and(|linked| !linked)
-        };
         // Also those that are being removed.
         let linked = self.paths_in(&self.directory).filter(|path| linked::is_linked(path));
-        linked.map(|snapshot| self.bytes_in(&snapshot, is_unshared)).sum()
+        let files = linked.flat_map(|snapshot| self.paths_in(&snapshot));
+        let (mut seen, mut unshared) = (BTreeSet::new(), BTreeSet::new());
+        for path in files.filter(|path| !linked::is_content_file(path)) {
+            let Some(file) = self.name_and_length(&path) else { continue };
+            // While an older snapshot is held, the second link of a file need not be the state's.
+            let in_state = parent_of(&self.directory).join("state/pages").join(&file.0);
+            let is_only_in_snapshots =
+                !seen.insert(file.clone()) && self.files.exists(&in_state).is_ok_and(|exists| !exists);
+            if is_only_in_snapshots || self.files.is_linked(&path).is_ok_and(|linked| !linked) {
+                unshared.insert(file);
+            }
+        }
+        unshared.iter().map(|(_, bytes)| bytes).sum()
+    }
+
+    /// Returns the bytes of a snapshot that a `newer` one does not share.
+    pub(crate) fn bytes_beyond(&self, snapshot: &SnapshotFile, newer: &SnapshotFile) -> u64 {
+        if !snapshot.shares_files() {
+            return self.length(snapshot).unwrap_or(u64::MAX);
+        }
+        let files = |of: &SnapshotFile| -> BTreeSet<_> {
+            self.paths_in(&of.path).filter_map(|path| self.name_and_length(&path)).collect()
+        };
+        files(snapshot).difference(&files(newer)).map(|(_, bytes)| bytes).sum()
+    }
+
+    /// Returns what all links of a file of pages have in common.
+    fn name_and_length(&self, path: &Path) -> Option<(PathBuf, u64)> {
+        Some((path.file_name()?.into(), self.files.about(path).ok()?.bytes))
     }
 
     fn bytes_in(&self, directory: &Path, counts: impl Fn(&Path) -> bool) -> u64 {
