@@ -1,0 +1,142 @@
+# Publishes a release when a version tag is pushed. "Releasing" in CONTRIBUTING.md lists the repository's settings.
+# Nothing is published until all checks have passed. Each part is a job, so that a failed one can be run again alone.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: publish-${{ github.ref }}
+
+env:
+  TAG: ${{ github.ref_name }}
+  IMAGE: ${{ vars.IMAGE }}
+  CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
+  REGISTRY_USER: ${{ vars.REGISTRY_USER }}
+  RUST_VERSION: 1.95.0
+  HELM_VERSION: v3.22.2
+
+jobs:
+  settings:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: packages/publish check
+        env:
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+          CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
+      - uses: azure/setup-helm@v4
+        with:
+          version: ${{ env.HELM_VERSION }}
+      - run: packages/chart "$IMAGE"
+
+  tests:
+    needs: settings
+    uses: ./.github/workflows/ci.yml
+
+  packages:
+    needs: settings
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      # All history, because cargo fetches from this checkout, and the binary takes its version from the tag.
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+          fetch-depth: 0
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26.8"
+          cache: false
+      - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
+      # As root, because the checks install packages and create namespaces.
+      - name: Build the archives, install the crates, and use both
+        run: |
+          sudo apt-get update -q
+          sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/all packages cargo-install
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: target/packages
+          if-no-files-found: error
+
+  image:
+    needs: [tests, packages]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: docker/setup-buildx-action@v3
+      - run: packages/publish image
+        env:
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+
+  chart:
+    needs: image
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: azure/setup-helm@v4
+        with:
+          version: ${{ env.HELM_VERSION }}
+      - run: packages/publish chart
+        env:
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+
+  # The crates follow the image and the chart, because an uploaded crate can never be replaced.
+  client-crate:
+    needs: chart
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
+      - run: packages/publish setstone-client
+        env:
+          CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
+
+  crate:
+    needs: client-crate
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
+      - run: packages/publish setstone
+        env:
+          CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
+
+  archives:
+    needs: crate
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages
+          path: target/packages
+      - run: packages/publish archives
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
