@@ -6,6 +6,7 @@ use super::{code, sources};
 
 const PATCHES: &str = "tests/planted";
 const BUGS: &str = "src/core/env/simulated/bugs.rs";
+const SCENARIOS: &str = "src/lab/simulation/scenarios/mod.rs";
 const PLANTING: &str = "src/lab/simulation/planting.rs";
 
 fn root() -> &'static Path {
@@ -68,11 +69,11 @@ fn every_patch_applies() {
 #[test]
 fn every_bug_is_planted_or_retired() {
     let (mut files, patches) = (code_in("src"), patches());
-    files.retain(|(file, _)| file != Path::new(PLANTING) && file != Path::new(BUGS));
+    files.retain(|(file, _)| [PLANTING, BUGS, SCENARIOS].iter().all(|list| file != Path::new(list)));
     let at_seams: Vec<&str> = files.iter().flat_map(|(_, code)| named_bugs(code)).collect();
     let (declared, planting) = (code(&read(BUGS)), read(PLANTING));
     let (patched, retired) = planting.split_once("const RETIRED").unwrap();
-    let seeds = read("tests/simulation/planted.rs");
+    let scenarios = read(SCENARIOS);
     let variants = declared.split("\nbugs! {").nth(1).unwrap().split('}').next().unwrap();
     let bugs: Vec<&str> = variants.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
     assert!(bugs.len() > 20, "the bugs were not found: {bugs:?}");
@@ -81,11 +82,15 @@ fn every_bug_is_planted_or_retired() {
         assert_eq!(has_patch, named_bugs(patched).any(|name| name == bug), "{bug} in {PLANTING}");
         let is_planted = has_patch || at_seams.contains(&bug);
         assert_ne!(is_planted, named_bugs(retired).any(|name| name == bug), "{bug}: plant or retire it");
-        assert_eq!(
-            is_planted,
-            named_bugs(&seeds).any(|name| name == bug),
-            "{bug} in tests/simulation/planted.rs"
-        );
+        assert_eq!(is_planted, named_bugs(&scenarios).any(|name| name == bug), "{bug} in {SCENARIOS}");
+    }
+}
+
+#[test]
+fn every_patch_has_a_scenario() {
+    let scenarios = read(SCENARIOS);
+    for (name, _) in patches().iter().filter(|(name, _)| name != "_base") {
+        assert!(scenarios.contains(&format!("::{name}) =>")), "{name} in {SCENARIOS}");
     }
 }
 

@@ -70,7 +70,7 @@ const _: () = {
 };
 
 /// Engine key of the id of the last applied entry.
-const APPLIED_KEY: &[u8] = b"ra";
+pub(crate) const APPLIED_KEY: &[u8] = b"ra";
 /// Engine key of the newest applied membership.
 const MEMBERSHIP_KEY: &[u8] = b"rm";
 /// Time between two checks whether the running snapshot is complete. Waiting is rare: only the stop

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 
 use clap::Args;
@@ -13,10 +13,8 @@ use tracing_subscriber::prelude::*;
 use crate::cli::exit::{Exit, Failure};
 use crate::core::env::simulated::Bug;
 use crate::core::env::simulated::variation::Cure;
+use crate::lab::simulation::scenarios::{self, Flaw, Scenario};
 use crate::lab::simulation::{self, Changes, Options, Report, planting};
-
-/// Number of seeds within which the simulator must find the planted bug.
-const BUG_SEEDS: u64 = 300;
 
 /// Simulate whole clusters with faults, in one thread. Time, network, DNS and disks are simulated, and a seed
 /// determines everything
@@ -26,33 +24,42 @@ Examples:
   setstone simulate --seed 17 --trace            runs one seed, and prints every event
   setstone simulate --seeds 0..1000 --jobs 2 --ledger seeds.txt
                                                  runs many seeds; an interrupted run can be continued
-  setstone simulate --bugs --jobs 2              plants each bug, and prints the seed that finds it
+  setstone simulate --bug NoReadIndex --trace    plants a bug in the scenario that shows it
+  setstone simulate --scenarios --bugs --jobs 2  runs each scenario, without and with its bugs
 
 The first line of output names the seed. Exits with 1 if the simulator finds an error.")]
+#[allow(clippy::struct_excessive_bools)] // They are flags.
 pub(super) struct Arguments {
     /// Run one seed
-    #[arg(long, conflicts_with = "seeds", required_unless_present_any = ["seeds", "bugs"])]
+    #[arg(long, conflicts_with = "seeds", required_unless_present_any = ["seeds", "bugs", "scenarios", "scenario", "bug", "revert"])]
     pub seed: Option<u64>,
     /// Run the seeds from A up to, but not including, B
     #[arg(long, value_name = "A..B", value_parser = parse_range)]
     pub seeds: Option<(u64, u64)>,
     /// Print every event. `RUST_LOG` adds the log of the members
-    #[arg(long, requires = "seed")]
+    #[arg(long, conflicts_with_all = ["seeds", "bugs", "scenarios"])]
     pub trace: bool,
     /// Number of seeds to run in parallel
     #[arg(long, default_value_t = 1)]
     pub jobs: usize,
-    /// Plant this bug, to test whether the simulator finds it
+    /// Plant this bug, to test whether the simulator finds it. Without a seed, run its scenario
     #[arg(long, value_parser = parse_bug)]
     pub bug: Option<Bug>,
-    /// Run without the cure of a known fault, to test whether the simulator finds the fault
+    /// Run without the cure of a known fault, to test whether the simulator finds the fault. Without a seed, run
+    /// its scenario
     #[arg(long, value_name = "CURE", value_parser = parse_cure, conflicts_with = "bugs")]
     pub revert: Option<Cure>,
     /// Run on fast ground, whatever ground the seed draws
-    #[arg(long, conflicts_with = "bugs")]
+    #[arg(long, conflicts_with_all = ["bugs", "scenarios", "scenario"])]
     pub fast_ground: bool,
-    /// Plant every bug, one after the other, until a seed finds it
-    #[arg(long, conflicts_with_all = ["seed", "seeds", "bug", "ledger"])]
+    /// Run this scenario in place of the seed's plan. The seed then decides only small differences in timing
+    #[arg(long, value_name = "NAME", value_parser = parse_scenario)]
+    pub scenario: Option<&'static Scenario>,
+    /// Run every scenario. Each must pass
+    #[arg(long, conflicts_with_all = ["bug", "revert", "ledger", "traces"])]
+    pub scenarios: bool,
+    /// Run the scenario of every bug and cure that this build can plant or revert. Each must fail with its own complaint
+    #[arg(long, conflicts_with_all = ["bug", "ledger", "traces"])]
     pub bugs: bool,
     /// Write the events of each seed to its own file in this directory
     #[arg(long, value_name = "DIR", requires = "seeds")]
@@ -64,7 +71,10 @@ pub(super) struct Arguments {
 
 impl Arguments {
     fn changes(&self) -> Changes {
-        Changes { reverted: self.revert, fast_ground: self.fast_ground }
+        let flaw = self.bug.map(Flaw::Planted).or(self.revert.map(Flaw::Reverted));
+        let of_flaw =
+            flaw.filter(|_| self.seed.is_none() && self.seeds.is_none()).and_then(scenarios::showing);
+        Changes { reverted: self.revert, fast_ground: self.fast_ground, scenario: self.scenario.or(of_flaw) }
     }
 }
 
@@ -78,25 +88,35 @@ fn parse_bug(text: &str) -> Result<Bug, String> {
         let names: Vec<_> = planting::plantable().iter().map(ToString::to_string).collect();
         return Err(format!("not one of {}", names.join(", ")));
     };
-    planting::check(bug).map(|()| bug)
+    planting::check(Flaw::Planted(bug)).map(|()| bug)
 }
 
 fn parse_cure(text: &str) -> Result<Cure, String> {
     let cure = clap::ValueEnum::from_str(text, false)
         .map_err(|_| format!("not one of {:?}", <Cure as clap::ValueEnum>::value_variants()))?;
-    planting::check_patched(text).map(|()| cure)
+    planting::check(Flaw::Reverted(cure)).map(|()| cure)
+}
+
+fn parse_scenario(text: &str) -> Result<&'static Scenario, String> {
+    scenarios::ALL.iter().find(|scenario| scenario.name == text).ok_or_else(|| {
+        let names: Vec<_> = scenarios::ALL.iter().map(|scenario| scenario.name).collect();
+        format!("not one of {}", names.join(", "))
+    })
 }
 
 pub(super) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
-    match (arguments.seed, arguments.seeds) {
-        (Some(seed), _) => one(seed, arguments, out),
-        (None, Some(range)) => sweep(range, arguments, out),
-        (None, None) => bugs(arguments.jobs, out),
+    match arguments.seeds {
+        _ if arguments.bugs || arguments.scenarios => trials(arguments, out),
+        Some(range) => sweep(range, arguments, out),
+        None => one(arguments.seed.unwrap_or(0), arguments, out),
     }
 }
 
 fn one(seed: u64, arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
     writeln!(out, "seed {seed}")?;
+    if let Some(scenario) = arguments.changes().scenario {
+        writeln!(out, "scenario {}", scenario.name)?;
+    }
     out.flush()?;
     if arguments.trace
         && let Some(filter) = std::env::var("RUST_LOG").ok().and_then(|text| text.parse::<Targets>().ok())
@@ -119,8 +139,11 @@ fn one(seed: u64, arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Fa
 
 /// Returns the first error of a run, shortened to one line.
 fn symptom(report: &Report) -> Option<String> {
-    let first = report.wrong.first()?;
-    Some(first.chars().take(200).collect::<String>().replace('\n', " "))
+    report.wrong.first().map(|first| shortened(first))
+}
+
+fn shortened(complaint: &str) -> String {
+    complaint.chars().take(200).collect::<String>().replace('\n', " ")
 }
 
 /// Formats the result of a seed as a line of the ledger: names and values, followed by the verdict.
@@ -246,31 +269,63 @@ fn in_parallel<T: Sync, R: Send>(
     })
 }
 
-/// Plants every bug, and writes a table of the seeds that find them.
-fn bugs(jobs: usize, out: &mut dyn Write) -> Result<Exit, Failure> {
-    writeln!(
-        out,
-        "| Bug | What it does | Found by seed | Seeds tried | First symptom |\n|---|---|---|---|---|"
-    )?;
+/// One run of a scenario. With a flaw, a check must make the complaint; without one, none may complain.
+struct Trial {
+    scenario: &'static Scenario,
+    seed: u64,
+    flaw: Option<(Flaw, &'static str)>,
+}
+
+impl Trial {
+    /// Returns whether the run ends as it must, and its row of the table.
+    fn run(&self) -> (bool, String) {
+        let Self { scenario, seed, flaw } = *self;
+        let (bug, reverted) = match flaw {
+            Some((Flaw::Planted(bug), _)) => (Some(bug), None),
+            Some((Flaw::Reverted(cure), _)) => (None, Some(cure)),
+            None => (None, None),
+        };
+        let changes = Changes { reverted, fast_ground: false, scenario: Some(scenario) };
+        let report = simulation::run_with(seed, Options { echo: false, bug }, changes);
+        let first = symptom(&report);
+        let (is_right, said) = match flaw {
+            None => (first.is_none(), first),
+            Some((_, expected)) => {
+                let is_expected = |wrong: &&String| expected.split('|').any(|part| wrong.contains(part));
+                let found = report.wrong.iter().find(is_expected).map(|wrong| shortened(wrong));
+                (found.is_some(), found.or(first))
+            }
+        };
+        let flaw = flaw.map(|(flaw, _)| format!("`{flaw}`")).unwrap_or_default();
+        let verdict = if is_right { "ok" } else { "FAILED" };
+        let said = said.unwrap_or_default();
+        (is_right, format!("| {flaw} | `{}` | {seed} | {verdict} | {said} |", scenario.name))
+    }
+}
+
+/// Runs the scenarios for `--scenarios` and `--bugs`, and writes a table of their results.
+fn trials(arguments: &Arguments, out: &mut dyn Write) -> Result<Exit, Failure> {
+    writeln!(out, "| Flaw | Scenario | Seed | Result | Complaint |\n|---|---|---|---|---|")?;
     out.flush()?;
-    let missed = AtomicU64::new(0);
-    let find = |bug: &Bug| {
-        let wrong = |seed| symptom(&simulation::run(seed, Options { echo: false, bug: Some(*bug) }));
-        let found = (0..BUG_SEEDS).find_map(|seed| Some((seed, wrong(seed)?)));
-        let what = bug.what().trim();
-        found.map_or_else(
-            || {
-                missed.fetch_add(1, Ordering::Relaxed);
-                format!("| `{bug}` | {what} | none | {BUG_SEEDS} | |")
-            },
-            |(seed, symptom)| format!("| `{bug}` | {what} | {seed} | {} | {symptom} |", seed + 1),
-        )
-    };
-    in_parallel(jobs, &planting::plantable(), find, &mut |row| {
+    let seeds: Vec<u64> = arguments
+        .seeds
+        .map_or_else(|| vec![arguments.seed.unwrap_or(0)], |(first, end)| (first..end).collect());
+    let is_chosen = |one: &&Scenario| arguments.scenario.is_none_or(|chosen| chosen.name == one.name);
+    let mut todo = Vec::new();
+    for scenario in scenarios::ALL.iter().filter(is_chosen) {
+        let flaws =
+            scenario.shows.iter().filter(|(flaw, _)| arguments.bugs && planting::check(*flaw).is_ok());
+        for flaw in arguments.scenarios.then_some(None).into_iter().chain(flaws.copied().map(Some)) {
+            todo.extend(seeds.iter().map(|&seed| Trial { scenario, seed, flaw }));
+        }
+    }
+    let mut has_failed = false;
+    in_parallel(arguments.jobs, &todo, Trial::run, &mut |(is_right, row)| {
+        has_failed |= !is_right;
         writeln!(out, "{row}")?;
         Ok(out.flush()?)
     })?;
-    Ok(if missed.into_inner() == 0 { Exit::Ok } else { Exit::Failed })
+    Ok(if has_failed { Exit::Failed } else { Exit::Ok })
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::later::Restore;
-use super::shared::{Enabled, Phase, Shared};
+use super::shared::{Enabled, Phase, Process, Shared};
 use super::world::{Dice, Pod};
 use crate::client::{
-    Answer, Client, Compact, Connection, Consistency, Dial, Options, Put, Range, Watch, Watched,
+    Answer, Client, Compact, Connection, Consistency, Dial, Endpoint, Options, Put, Range, Watch, Watched,
 };
 use crate::core::env::simulated::mix;
 use crate::core::error::Error;
@@ -84,51 +84,63 @@ impl Call {
 /// Calls the processes at all addresses. Never returns.
 pub(super) async fn run(shared: &Shared, place: &Pod) {
     if shared.plan.has_users {
-        let dial = Dial::Env(place.env(&shared.now, &shared.zone));
-        let options = Options { timeout: shared.ground.stretched(PATIENCE), dial, ..Options::default() };
         let dice = Dice::new(mix(shared.plan.seed) ^ 0x616e_6f6e);
-        let calls = shared.addresses().into_iter().map(|address| call_at(shared, address, &options, &dice));
+        let calls = shared.addresses().into_iter().map(|address| call_at(shared, place, address, &dice));
         futures::future::join_all(calls).await;
     }
     std::future::pending::<()>().await;
 }
 
-/// Calls by address, because a name may lead to another pod.
-async fn call_at(shared: &Shared, address: IpAddr, options: &Options, dice: &Dice) {
-    let member = match format!("{address}:2379").parse() {
-        Ok(endpoint) => Connection::new(endpoint, options),
-        Err(error) => return shared.complain(format!("{address}: {error}")),
-    };
+/// Makes all harmless calls at one pod, side by side.
+pub(super) async fn call_once(shared: &Shared, place: &Pod, pod: u16) {
+    let Some(process) = shared.processes.borrow().get(&pod).cloned() else { return };
+    let Some(member) = connect(shared, place, process.address) else { return };
+    futures::future::join_all(Call::HARMLESS.map(|call| check(shared, &member, &process, call))).await;
+}
+
+/// Connects by address, because a name may lead to another pod.
+fn connect(shared: &Shared, place: &Pod, address: IpAddr) -> Option<Connection> {
+    let dial = Dial::Env(place.env(&shared.now, &shared.zone));
+    let options = Options { timeout: shared.ground.stretched(PATIENCE), dial, ..Options::default() };
+    let endpoint = format!("{address}:2379").parse::<Endpoint>();
+    let endpoint = endpoint.inspect_err(|error| shared.complain(format!("{address}: {error}"))).ok()?;
+    Some(Connection::new(endpoint, &options))
+}
+
+async fn call_at(shared: &Shared, place: &Pod, address: IpAddr, dice: &Dice) {
+    let Some(member) = connect(shared, place, address) else { return };
     loop {
         tokio::time::sleep(Duration::from_millis(dice.within(1, PAUSE_MILLIS))).await;
         let Some(process) = shared.process_at(address) else { continue };
-        let before = enabled(shared);
         let calls: &[Call] =
-            if before.is_some() && dice.chance(40) { &Call::HARMFUL } else { &Call::HARMLESS };
+            if enabled(shared).is_some() && dice.chance(40) { &Call::HARMFUL } else { &Call::HARMLESS };
         let Some(&call) = dice.pick(calls) else { return };
-        let revision = match tokio::time::timeout(options.timeout, call.make(&member)).await {
-            Ok(Ok(revision)) => revision,
-            Ok(Err(error))
-                if ["future revision", "member not found"]
-                    .iter()
-                    .any(|text| error.to_string().contains(text)) =>
-            {
-                0
-            }
-            Ok(Err(_)) | Err(_) => {
-                shared.count("calls without a user refused");
-                continue;
-            }
-        };
-        let Some(now) = enabled(shared) else { continue };
-        let must_know = before.is_some_and(|before| !call.is_local() || process.started > before.millis);
-        if must_know || revision > now.revision {
-            shared.complain(format!(
-                "NO USER: process {}, started at {} ms, served {call:?} at revision {revision} to a client without a user; \
-                 authentication is enabled since {} ms and revision {}",
-                process.container, process.started, now.millis, now.revision
-            ));
+        check(shared, &member, &process, call).await;
+    }
+}
+
+/// Makes a call, and complains if the process serves it although it must know better.
+async fn check(shared: &Shared, member: &Connection, process: &Process, call: Call) {
+    let before = enabled(shared);
+    let revision = match tokio::time::timeout(shared.ground.stretched(PATIENCE), call.make(member)).await {
+        Ok(Ok(revision)) => revision,
+        Ok(Err(error))
+            if ["future revision", "member not found"]
+                .iter()
+                .any(|text| error.to_string().contains(text)) =>
+        {
+            0
         }
+        Ok(Err(_)) | Err(_) => return shared.count("calls without a user refused"),
+    };
+    let Some(now) = enabled(shared) else { return };
+    let must_know = before.is_some_and(|before| !call.is_local() || process.started > before.millis);
+    if must_know || revision > now.revision {
+        shared.complain(format!(
+            "NO USER: process {}, started at {} ms, served {call:?} at revision {revision} to a client without a user; \
+             authentication is enabled since {} ms and revision {}",
+            process.container, process.started, now.millis, now.revision
+        ));
     }
 }
 

@@ -18,9 +18,9 @@ const LEASES_END: Duration = Duration::from_secs(20);
 /// Time within which a pod with a replaced disk decides what to wait for.
 const FIND_OUT: Duration = Duration::from_secs(30);
 
-/// Waits until the clients are done, then checks every member. The driver limits the time.
+/// Checks every member, after the clients are done. The driver limits the time.
 pub(super) async fn run(mut caller: Caller, shared: Shared) {
-    while shared.calling.get() > 0 || shared.now.millis() < shared.plan.heal {
+    while shared.now.millis() < shared.plan.heal {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let mut serving = settle(&mut caller, &shared).await;

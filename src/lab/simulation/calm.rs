@@ -1,4 +1,4 @@
-//! The calm phases that end a run on drawn ground. Nothing is faulty but what a phase names, so the cluster must keep the
+//! The calm phases that end some runs. Nothing is faulty but what a phase names, so the cluster must keep the
 //! bounds that follow from its ground.
 
 use std::cell::{Cell, RefCell};
@@ -19,6 +19,8 @@ use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::command::{Put, Range, Txn, TxnOp};
 
+/// Share of the seeds that end with calm phases, in percent.
+const SHARE: u64 = 25;
 /// Pause between two calls.
 const AGAIN: Duration = Duration::from_millis(100);
 /// The lease that nothing renews, and its time to live in seconds.
@@ -40,6 +42,34 @@ const COPIES: u64 = 3;
 /// A failed check.
 type Checked<T = ()> = Result<T, String>;
 
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Phase {
+    Steady,
+    DeadLeader,
+    SlowFollower,
+    CatchUp,
+}
+
+impl Phase {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Steady => "a steady leader",
+            Self::DeadLeader => "a dead leader",
+            Self::SlowFollower => "a follower that cannot keep up",
+            Self::CatchUp => "a follower that catches up",
+        }
+    }
+}
+
+/// Returns the phases of a seed: all of them, or none.
+pub(super) fn phases(seed: u64) -> &'static [Phase] {
+    if Dice::new(mix(seed) ^ 0x7368_6172).chance(SHARE) {
+        &[Phase::Steady, Phase::DeadLeader, Phase::SlowFollower, Phase::CatchUp]
+    } else {
+        &[]
+    }
+}
+
 struct Calm<'a> {
     shared: &'a Shared,
     caller: Caller,
@@ -58,7 +88,7 @@ struct Standing {
 
 /// Runs the phases after all other tests. The driver limits the time that no bound does.
 pub(super) async fn run(shared: &Shared, place: &Pod) {
-    if !shared.ground.is_drawn {
+    if shared.calm.is_empty() {
         return;
     }
     while shared.watching.get() > 0 {
@@ -95,18 +125,19 @@ fn filled(key: &str, bytes: u64) -> Put {
 
 impl Calm<'_> {
     async fn run(&mut self) -> Checked {
-        let standing = self.begin("a steady leader").await;
-        self.steady(&standing).await?;
-        // The other phases take a member away.
-        if standing.voters.len() < 3 || !standing.voters.iter().all(|voter| self.members.contains(voter)) {
-            return Ok(());
+        for phase in self.shared.calm {
+            let standing = self.begin(phase.name()).await;
+            // Most phases take a member away.
+            let is_whole = standing.voters.iter().all(|voter| self.members.contains(voter));
+            match phase {
+                Phase::Steady => self.steady(&standing).await?,
+                _ if standing.voters.len() < 3 || !is_whole => break,
+                Phase::DeadLeader => self.dead_leader(&standing).await?,
+                Phase::SlowFollower => self.slow_follower(&standing).await?,
+                Phase::CatchUp => self.catch_up(&standing).await?,
+            }
         }
-        let standing = self.begin("a dead leader").await;
-        self.dead_leader(&standing).await?;
-        let standing = self.begin("a follower that cannot keep up").await;
-        self.slow_follower(&standing).await?;
-        let standing = self.begin("a follower that catches up").await;
-        self.catch_up(&standing).await
+        Ok(())
     }
 
     fn now(&self) -> u64 {
@@ -341,9 +372,9 @@ impl Calm<'_> {
         let others = without(&self.members, away);
         let mut missed = self.shared.reports.borrow().get(&leader).map_or(0, |report| report.snapshot_bytes);
         self.shared.treat(Treatment::PowerOff(away));
-        for key in ["large.0", "large.1"] {
-            let bytes =
-                if self.dice.chance(50) { LARGEST_VALUE } else { self.dice.within(100_000, LARGEST_VALUE) };
+        for (key, bytes) in
+            [("large.0", self.dice.within(100_000, LARGEST_VALUE)), ("large.1", LARGEST_VALUE)]
+        {
             missed += bytes;
             let connection = self.caller.member(usize::from(leader)).map_err(|error| error.to_string())?;
             // The value may need longer than a call waits. The next write waits behind it.

@@ -116,13 +116,7 @@ impl Damage {
     /// May flip a bit in the tree that a process has just written at its start. Returns whether it did; the process
     /// must end then. No change follows that tree, so only its own end shows whether it is complete.
     pub(super) fn after_start(&self, shared: &Simulation, pod: &Pod) -> bool {
-        self.is_due(shared, pod)
-            && self.flip(
-                shared,
-                pod,
-                &found(pod, &pages(), |name| name.starts_with("tree-")),
-                "bit flip in the tree",
-            )
+        self.is_due(shared, pod) && self.flip(shared, pod, &trees(pod), "bit flip in the tree")
     }
 
     fn is_due(&self, shared: &Simulation, pod: &Pod) -> bool {
@@ -143,6 +137,17 @@ impl Damage {
         shared.trace.add(&format!("FAULT {what}: pod {}, {} at {offset}", pod.ordinal, path.display()));
         true
     }
+}
+
+/// Flips a bit in the middle of a pod's tree of pages.
+pub(super) fn flip_in_tree(pod: &Pod) -> io::Result<()> {
+    let path = trees(pod).pop().ok_or(io::ErrorKind::NotFound)?;
+    let length = pod.files.open(&path, Open::Read)?.length()?;
+    pod.files.corrupt(&path, length / 2)
+}
+
+fn trees(pod: &Pod) -> Vec<PathBuf> {
+    found(pod, &pages(), |name| name.starts_with("tree-"))
 }
 
 fn pages() -> PathBuf {

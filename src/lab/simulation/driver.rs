@@ -9,7 +9,7 @@ use turmoil::Sim;
 use super::fault::{Fault, Volume};
 use super::kubelet::Kubelet;
 use super::later::Backup;
-use super::shared::Shared;
+use super::shared::{CLIENTS, Shared};
 use super::upkeep::Treatment;
 use super::world::{Dice, Pod, STEP_MICROS};
 use super::{os_clock, volumes};
@@ -21,6 +21,8 @@ use crate::lab::playground::controller::Event;
 /// Time within which every member must serve again after healing, in simulated milliseconds. A first
 /// bootstrap under faults waits up to a minute for known pods.
 const LIVENESS_MILLIS: u64 = 120_000;
+/// The same in a scenario, whose faults are few. The audit takes longer if a disk was replaced.
+const SCRIPTED_LIVENESS_MILLIS: u64 = 30_000;
 /// Free space of a volume without faults, in bytes.
 pub(super) const ROOM: u64 = 1 << 40;
 
@@ -134,7 +136,11 @@ impl<'a> Driver<'a> {
         let times = 1 + u64::from(plan.resized.is_some());
         // The audit waits up to a minute for each pod with a replaced disk, one after the other.
         let invariants = self.shared.invariants.borrow();
-        let further = (0..plan.size).filter(|pod| invariants.is_tampered(*pod)).skip(1).count() as u64;
+        let replaced = (0..plan.size).filter(|pod| invariants.is_tampered(*pod)).count() as u64;
+        if self.shared.scenario.is_some() && replaced == 0 {
+            return self.shared.ground.stretch(SCRIPTED_LIVENESS_MILLIS);
+        }
+        let further = replaced.saturating_sub(1);
         self.shared.ground.stretch(times * LIVENESS_MILLIS + further * 60_000)
             + u64::from(plan.size) * plan.names_cached * 3 / 2
     }
@@ -308,8 +314,7 @@ impl<'a> Driver<'a> {
     fn pause(&mut self, now: u64, pod: u16, time: u64) {
         let mut pairs = self.between(&[pod]);
         let place = self.shared.places.borrow().get(&pod).copied();
-        let clients = self.shared.client_addresses();
-        pairs.extend(place.into_iter().flat_map(|place| clients.iter().map(move |to| (place, *to))));
+        pairs.extend(place.map(|place| (place, CLIENTS)));
         for (one, other) in &pairs {
             self.sim.hold(*one, *other);
         }
@@ -373,6 +378,11 @@ impl<'a> Driver<'a> {
             self.shared.trace.add(&format!("FAULT {treatment:?}"));
             self.owed_from = now;
             match treatment {
+                Treatment::Inject(fault) => {
+                    self.shared.count(fault.name());
+                    self.begin(now, fault);
+                }
+                Treatment::Heal => self.heal(),
                 Treatment::Fill(pod) => self.take(Step::Left(pod, self.nearly_full())),
                 Treatment::Room(pod) => self.take(Step::Room(pod)),
                 Treatment::Spoil(pod) => {

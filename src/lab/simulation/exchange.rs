@@ -37,7 +37,7 @@ const AGAIN: Duration = Duration::from_millis(100);
 const LOOK: Duration = Duration::from_millis(50);
 /// Time that one restore may take. Members try for up to a minute.
 const LONGEST: Duration = Duration::from_secs(100);
-/// Pause of a caller after a failed call. The callers share the 16,384 ports of one address, and turmoil never frees
+/// Pause of a caller after a failed call. All clients share the ports of one address, and turmoil never frees
 /// the port of a refused connection (`TcpStream::connect` in 0.7.2).
 const AFTER_FAILURE: Duration = Duration::from_millis(20);
 /// Number of keys that clients write.
@@ -168,8 +168,11 @@ impl Act<'_> {
         for attempt in 1_u64.. {
             let member = dice.below(u64::from(self.shared.plan.size)) as usize;
             let is_after = self.shared.now.millis() >= until;
-            let canceled_after =
-                (!is_after && dice.chance(30)).then(|| dice.below(items.len() as u64 + 1) as usize);
+            let canceled_after = if attempt == 1 {
+                Some(items.len() / 2)
+            } else {
+                (!is_after && dice.chance(30)).then(|| dice.below(items.len() as u64 + 1) as usize)
+            };
             let who = format!("backup@{member}");
             let invoked =
                 self.shared.trace.add(&format!("{who} begins restore {attempt}, {canceled_after:?}"));

@@ -42,7 +42,7 @@ pub(super) struct Ground {
     sites: Vec<Site>,
     /// Length of the queue of a narrow link, in which a small message waits behind the data of other connections.
     pub(super) queue: u64,
-    /// Whether the seed has drawn this ground. Only such runs end with calm phases.
+    /// Whether the run has a ground of its own, which the trace shows.
     pub(super) is_drawn: bool,
 }
 
@@ -75,7 +75,6 @@ impl Ground {
     }
 
     /// Returns a ground with these members.
-    #[cfg(test)]
     pub(super) fn with(sites: &[Site], queue: u64) -> Self {
         Self { sites: sites.to_vec(), queue, is_drawn: true }
     }

@@ -44,6 +44,8 @@ pub struct Invariants {
     members: BTreeSet<u16>,
     /// Last index in the snapshots on each member's disk.
     kept: BTreeMap<u64, u64>,
+    /// Index up to which each ordinal has cut its log.
+    cuts: BTreeMap<u16, u64>,
     /// Time of the last sign of life of each member, in milliseconds, to within the probe interval.
     there: BTreeMap<u64, u64>,
     /// What slow ground adds to [`THERE_MILLIS`].
@@ -140,6 +142,16 @@ impl Invariants {
     /// Returns whether a pod was ever a member of a cluster that had a leader.
     pub fn has_applied(&self, ordinal: u16) -> bool {
         self.members.contains(&ordinal)
+    }
+
+    /// Returns the index of the newest entry that any member has applied.
+    pub(super) fn newest_applied(&self) -> u64 {
+        self.applied.keys().next_back().copied().unwrap_or_default()
+    }
+
+    /// Returns whether a pod has cut an entry off its log.
+    pub(super) fn has_cut(&self, ordinal: u16, index: u64) -> bool {
+        self.cuts.get(&ordinal).is_some_and(|cut| *cut >= index)
     }
 
     /// Returns the number of terms with a leader, and of installed snapshots.
@@ -270,6 +282,7 @@ impl Invariants {
     }
 
     fn cut(&mut self, node: u64, index: u64) {
+        self.cuts.insert(NodeId(node).ordinal(), index);
         let kept = self.kept.get(&node).copied().unwrap_or_default();
         if index > kept && !self.is_tampered(NodeId(node).ordinal()) {
             self.complain(format!(

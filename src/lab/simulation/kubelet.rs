@@ -86,11 +86,11 @@ impl Kubelet {
     /// Cuts the power of a machine. Any part of its unsynced data may survive.
     pub(super) fn power_loss(&mut self, sim: &mut Sim<'_>, ordinal: u16, until: u64) {
         let Some(pod) = self.shared.pods.get(usize::from(ordinal)) else { return };
-        let kept = match self.dice.below(6) {
+        let kept = self.shared.crash.unwrap_or_else(|| match self.dice.below(6) {
             0 => Crash::LoseAll,
             1 => Crash::KeepAll,
             _ => Crash::Seeded(self.dice.next()),
-        };
+        });
         pod.files.crash(kept);
         self.shared.trace.add(&format!("machine {ordinal} is without power until {until}, {kept:?}"));
         self.down.insert(ordinal, until);

@@ -86,9 +86,8 @@ pub(super) async fn witness(shared: &Shared, place: &Pod) {
         matches!(fault, Fault::StuckDisk { .. } | Fault::PowerLoss { .. } | Fault::Partition { .. });
     // On slow ground a call may reach its deadline before the next leader serves.
     let must_know = is_clean && allowance(shared) < limits::REQUEST_TIMEOUT / 2;
-    let writers = sound.iter().map(|member| write(shared, place, *member, must_know));
+    let writers = sound.iter().map(|member| write(shared, place, *member, must_know, shared.plan.heal));
     futures::future::join(futures::future::join_all(writers), renew(shared, place, &sound)).await;
-    shared.calling.set(shared.calling.get().saturating_sub(1));
 }
 
 /// Returns what slow ground adds to the time without service.
@@ -97,13 +96,14 @@ fn allowance(shared: &Shared) -> Duration {
     Duration::from_millis(if shared.ground.is_fast() { 0 } else { bounds.hang + bounds.failover })
 }
 
-/// Checks that a member never goes without a successful write for long. `must_know`: it learns every outcome.
-async fn write(shared: &Shared, place: &Pod, member: usize, must_know: bool) {
+/// Checks that a member never goes without a successful write for long, up to the time `until`. `must_know`: it learns
+/// every outcome.
+pub(super) async fn write(shared: &Shared, place: &Pod, member: usize, must_know: bool, until: u64) {
     let mut caller =
         Caller::new(&format!("sound{member}"), shared.clone(), place, 2 * limits::REQUEST_TIMEOUT);
     let bound = 4 * shared.plan.tuning.election_max + limits::REQUEST_TIMEOUT / 2 + allowance(shared);
     let (mut served, mut number) = (shared.now.millis(), 0);
-    while shared.now.millis() < shared.plan.heal {
+    while shared.now.millis() < until {
         number += 1;
         let call = shared.operations.borrow().len();
         caller.call(member, Action::Put("k0".into(), format!("sound{member}.{number}").into())).await;

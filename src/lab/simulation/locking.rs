@@ -80,8 +80,26 @@ pub(super) async fn lockers(shared: &Shared, place: &Pod) -> Result<(), Error> {
         lockers.push(Locker::new(number, shared.clone(), place)?);
     }
     futures::future::join_all(lockers.iter_mut().map(Locker::run)).await;
-    shared.calling.set(shared.calling.get().saturating_sub(1));
     Ok(())
+}
+
+/// Returns the token of a key that the lock service has granted. The key must exist, unless its lease `is_lost`.
+pub(super) async fn token(
+    shared: &Shared,
+    client: &impl Client,
+    who: &str,
+    key: &Bytes,
+    is_lost: impl Fn() -> bool,
+) -> Result<Option<i64>, Error> {
+    let range = Range { key: key.clone(), ..Range::default() };
+    let found = client.get(range, Consistency::Linearizable).await?.value.kvs.into_iter().next();
+    if is_lost() {
+        return Ok(None);
+    }
+    if found.is_none() {
+        shared.complain(format!("TAKEN: {who} got {key:?}, but that key is gone while its lease lives"));
+    }
+    Ok(found.map(|kv| kv.create_revision))
 }
 
 impl Locker {
@@ -148,25 +166,8 @@ impl Locker {
                 return Err(error);
             }
         };
-        let range = Range { key: key.clone(), ..Range::default() };
-        let found = self.remote.get(range, Consistency::Linearizable).await?.value.kvs.into_iter().next();
-        // The lease may already have expired, and the lock with it.
-        if lease.is_lost() {
-            return Ok(None);
-        }
-        let Some(kv) = found else {
-            self.shared.complain(format!(
-                "TAKEN: {} got {lock}, but its key is gone while its lease lives",
-                self.name
-            ));
-            return Ok(None);
-        };
-        Ok(Some(HeldLock::Service {
-            key,
-            token: kv.create_revision,
-            lease,
-            connection: Box::new(connection),
-        }))
+        let token = token(&self.shared, &self.remote, &self.name, &key, || lease.is_lost()).await?;
+        Ok(token.map(|token| HeldLock::Service { key, token, lease, connection: Box::new(connection) }))
     }
 
     /// Calls one member after another until one grants the lock. Returns the key and that member.

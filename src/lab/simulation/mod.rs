@@ -6,18 +6,21 @@
 //! and a crash may leave it in any state), the sizes of the state engine, and openraft's source of randomness.
 //!
 //! * `plan`, `later`, `fault`: the cluster, the settings and the faults that a seed chooses in advance (pure)
+//! * `scenarios`: scripts that take the place of a plan; `planting`: the flaws that this build can have
+//! * `setup`: what a seed or a scenario decides before a run (pure)
 //! * `ground`: the round trips, flush times and bandwidths of a run, and the bounds that follow from them (pure)
 //! * `world`, `network`, `links`: the implementations of `env`
 //! * `driver`, `calamity`: advance time, inject faults and heal them
 //! * `kubelet`, `process`: run pods as the playground's StatefulSet controller demands
 //! * `volumes`: damages and replaces the disks of machines without power
 //! * `damage`: the sizes of the state engine, and flipped bits in its tree and pages
+//! * `clients`: starts the clients, the audit and the final tests
 //! * `workload`: clients that read and write, the tenants, which take leases, and the archivist, which keeps
 //!   the state at every revision and compacts the store
 //! * `watching`, `locking`: clients that watch, and clients that take locks
 //! * `lasting`: a fault on a minority that lasts, and the check that the other members serve meanwhile
 //! * `audit`: checks every member once the faults are healed
-//! * `calm`: last phases of a run, in which the cluster must keep the bounds of its ground
+//! * `calm`: last phases of some runs, in which the cluster must keep the bounds of its ground
 //! * `permissions`, `permission_check`: users with few rights, and the check that they can use these and no
 //!   others
 //! * `anonymous`: a client without a user, which must get nothing
@@ -43,6 +46,7 @@ mod audit;
 mod calamity;
 mod calm;
 pub mod check;
+mod clients;
 pub(crate) mod consensus;
 mod damage;
 pub mod disaster;
@@ -74,7 +78,9 @@ mod queue_jumper;
 mod recount;
 mod restoring;
 mod runtime;
+pub(crate) mod scenarios;
 mod seeded;
+mod setup;
 mod shared;
 pub mod trace;
 mod upkeep;
@@ -99,23 +105,19 @@ use crate::core::env::simulated::{Bug, Seen, Simulating, mix};
 pub use crate::lab::world::os_clock;
 use damage::Damage;
 use driver::Driver;
-use ground::Ground;
 use history::Outcome;
 use invariants::Invariants;
 use later::Backup;
 use leases::{End, Ledger};
 use links::Links;
 use network::Zone;
-use plan::Plan;
-use shared::{Phase, Shared, Simulation};
+use scenarios::Scenario;
+use setup::Setup;
+use shared::{CLIENTS, Phase, Shared, Simulation};
 use trace::Trace;
 use upkeep_check::Book;
-use watching::Observer;
-use workload::Caller;
 use world::{Now, Pod, SimulatedOwner};
 
-/// Interval at which clients look whether they may begin.
-const AGAIN: Duration = Duration::from_millis(100);
 /// Timeout for one answer during the audit.
 const AUDIT: Duration = Duration::from_secs(5);
 
@@ -133,8 +135,10 @@ pub struct Options {
 pub(crate) struct Changes {
     /// Cure to revert.
     pub(crate) reverted: Option<Cure>,
-    /// Runs on fast ground and without calm phases, as the seeds that draw no ground do.
+    /// Runs on fast ground and without calm phases.
     pub(crate) fast_ground: bool,
+    /// Scenario to run in place of the seed's plan.
+    pub(crate) scenario: Option<&'static Scenario>,
 }
 
 /// Result of a run.
@@ -179,16 +183,15 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
     let _clocks = os_clock::Simulated::begin();
     let now = Now::default();
     let trace = Rc::new(Trace::new(now.clone(), options.echo));
-    let plan = Plan::of(seed);
-    let ground = if changes.fast_ground { Ground::default() } else { Ground::of(seed, plan.size) };
-    let plan = ground.fit(plan);
+    let scenario = changes.scenario;
+    let Setup { plan, ground, sizes, crash, calm } = scenario
+        .map_or_else(|| Setup::drawn(seed, changes.fast_ground), |scenario| Setup::of(scenario, seed));
     let invariants =
         Rc::new(RefCell::new(Invariants::of(if plan.follows { 1 } else { plan.size }).on(&ground)));
     let leases = Rc::new(RefCell::new(Ledger::default()));
     let book = Rc::new(RefCell::new(Book::default()));
     let sink = sink(trace.clone(), invariants.clone(), leases.clone(), book.clone(), now.clone());
     let _simulating = Simulating::begin(mix(seed), options.bug, sink);
-    let sizes = damage::sizes(seed);
     Variation { sizes, reverted: changes.reverted }.set();
     let zone = Zone::new(now.clone(), plan.names_cached);
     let links = Arc::new(Links::new(ground.clone(), now.clone()));
@@ -206,8 +209,6 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
         runtimes: RefCell::default(),
         reports: RefCell::default(),
         heard: RefCell::default(),
-        // Besides the plan's clients, the archivist and the tenants call.
-        calling: Cell::new(plan.clients + 2 + plan.more_callers()),
         may_call: Cell::new(!plan.begins_as_follower()),
         states: RefCell::default(),
         owner: Arc::new(SimulatedOwner::new(plan.size, plan.seed)),
@@ -220,7 +221,7 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
         rounds: RefCell::default(),
         phase: Cell::new(Phase::Running),
         watchings: RefCell::default(),
-        watching: Cell::new(plan.watchers),
+        watching: Cell::new(if scenario.is_some() { 0 } else { plan.watchers }),
         holdings: RefCell::default(),
         settled: Cell::new(None),
         book,
@@ -231,6 +232,9 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
         waiting_for: RefCell::new("the end of the calls".into()),
         plan,
         ground,
+        crash,
+        calm,
+        scenario,
         links,
     });
     trace.add(&format!("plan {:?} {sizes:?}", shared.plan));
@@ -334,16 +338,6 @@ fn report(seed: u64, shared: &Shared) -> Report {
     }
 }
 
-/// Runs all watchers, which share one address.
-async fn watch(shared: &Shared, place: &Pod) -> Result<(), crate::core::error::Error> {
-    let mut observers = Vec::new();
-    for number in 0..shared.plan.watchers {
-        observers.push(Observer::new(&format!("w{number}"), shared.clone(), place)?.run());
-    }
-    futures::future::join_all(observers).await;
-    Ok(())
-}
-
 fn build<'a>(shared: &Shared) -> turmoil::Sim<'a> {
     let plan = &shared.plan;
     let mut sim = turmoil::Builder::new()
@@ -353,6 +347,7 @@ fn build<'a>(shared: &Shared) -> turmoil::Sim<'a> {
         .min_message_latency(Duration::from_millis(1))
         .max_message_latency(Duration::from_millis(plan.latency))
         .tcp_capacity(64 << 10)
+        .ephemeral_ports(3_000..=u16::MAX)
         .build();
     for address in shared.addresses() {
         let shared = shared.clone();
@@ -361,39 +356,6 @@ fn build<'a>(shared: &Shared) -> turmoil::Sim<'a> {
             process::run(shared.clone(), address)
         });
     }
-    // Every client has an address of its own.
-    for (number, address) in (0..).zip(shared.client_addresses()) {
-        let place = Pod::new(100 + number, plan.seed);
-        let shared = shared.clone();
-        let clients = plan.clients;
-        sim.client(address, async move {
-            let moves = shared.plan.begins_as_follower() && number == clients + 4;
-            while !shared.may_call.get() && !moves {
-                tokio::time::sleep(AGAIN).await;
-            }
-            match number.checked_sub(clients) {
-                None => Caller::new(&format!("c{number}"), shared, &place, workload::patience()).run().await,
-                Some(0) => Caller::new("archive", shared, &place, workload::patience()).archive().await,
-                Some(1) => workload::tenants(&shared, &place).await,
-                Some(2) => watch(&shared, &place).await?,
-                Some(3) => {
-                    let audit =
-                        audit::run(Caller::new("audit", shared.clone(), &place, AUDIT), shared.clone());
-                    tokio::select! {
-                        biased;
-                        () = audit => {}
-                        () = anonymous::run(&shared, &place) => {}
-                    }
-                    exchange::run(&shared, &place).await;
-                    calm::run(&shared, &place).await;
-                }
-                Some(_) if lasting::has(shared.plan.seed) => lasting::witness(&shared, &place).await,
-                Some(_) if moves => moving::run(&shared, &place).await?,
-                Some(4) if shared.plan.lockers > 0 => locking::lockers(&shared, &place).await?,
-                Some(_) => permissions::users(&shared, &place).await?,
-            }
-            Ok(())
-        });
-    }
+    sim.client(CLIENTS, clients::run(shared.clone()));
     sim
 }

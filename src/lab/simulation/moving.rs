@@ -57,33 +57,60 @@ enum Progress {
 /// Moves the store. The clients wait until the cluster follows.
 pub(super) async fn run(shared: &Shared, place: &Pod) -> Result<(), Error> {
     let Some(Backup::Follow { until }) = shared.plan.backup else { return Ok(()) };
-    let dice = |salt: u64| Dice::new(mix(shared.plan.seed) ^ salt);
-    let origin = Origin::new(dice(0x6f72_6967), shared.plan.keys);
-    let moving = Move {
-        shared,
-        dice: dice(0x6d6f_7665),
-        origin: RefCell::new(origin),
-        sent: RefCell::default(),
-        reached: Cell::new(0),
-        progress: Cell::new(Progress::Following),
-    };
+    let moving = Move::new(shared);
     for _ in 0..moving.dice.within(1, LOADED) {
         moving.write();
     }
-    moving.load(Caller::new("move", shared.clone(), place, patience())).await;
-    shared.leases.borrow_mut().follows(true);
-    shared.may_call.set(true);
+    moving.begin(place).await;
     let remote = |name: &str| Ok::<_, Error>(Observer::new(name, shared.clone(), place)?.into_remote());
     let (one, other, last) = (remote("move0")?, remote("move1")?, remote("move2")?);
     futures::join!(moving.repeat(&one), moving.repeat(&other), async {
         moving.write_until(until).await;
         moving.open(&last).await;
     });
-    shared.calling.set(shared.calling.get().saturating_sub(1));
     Ok(())
 }
 
-impl Move<'_> {
+/// Loads a store, runs `meanwhile` with the id and the time to live of one of its leases, and opens the cluster.
+pub(super) async fn follow_while(
+    shared: &Shared,
+    place: &Pod,
+    meanwhile: impl AsyncFnOnce(i64, i64),
+) -> Result<(), Error> {
+    let moving = Move::new(shared);
+    let (lease, ttl) = loop {
+        moving.write();
+        // A leader notices the opening within a second, so it could end no shorter lease early.
+        if let Some(found) = moving.origin.borrow().leases().into_iter().find(|(_, ttl)| *ttl > 1) {
+            break found;
+        }
+    };
+    moving.begin(place).await;
+    meanwhile(lease, ttl).await;
+    moving.open(&Observer::new("move0", shared.clone(), place)?.into_remote()).await;
+    Ok(())
+}
+
+impl<'a> Move<'a> {
+    fn new(shared: &'a Shared) -> Self {
+        let dice = |salt: u64| Dice::new(mix(shared.plan.seed) ^ salt);
+        Self {
+            shared,
+            dice: dice(0x6d6f_7665),
+            origin: RefCell::new(Origin::new(dice(0x6f72_6967), shared.plan.keys)),
+            sent: RefCell::default(),
+            reached: Cell::new(0),
+            progress: Cell::new(Progress::Following),
+        }
+    }
+
+    /// Makes the cluster follow, and lets the clients begin.
+    async fn begin(&self, place: &Pod) {
+        self.load(Caller::new("move", self.shared.clone(), place, patience())).await;
+        self.shared.leases.borrow_mut().follows(true);
+        self.shared.may_call.set(true);
+    }
+
     /// Makes a revision of the followed store, and a call of the history.
     fn write(&self) {
         let mut origin = self.origin.borrow_mut();

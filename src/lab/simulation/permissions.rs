@@ -28,7 +28,7 @@ const AGAIN: Duration = Duration::from_millis(50);
 
 /// Ways to revoke a user's right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Taking {
+pub(super) enum Taking {
     RoleOfUser,
     PermissionOfRole,
     Role,
@@ -36,7 +36,7 @@ enum Taking {
 }
 
 /// A round that is running.
-struct UnderWay {
+pub(super) struct UnderWay {
     place: usize,
     user: String,
     role: String,
@@ -47,7 +47,7 @@ struct UnderWay {
 }
 
 /// Client that grants and revokes rights.
-struct Warden {
+pub(super) struct Warden {
     shared: Shared,
     dice: Dice,
     options: Options,
@@ -57,7 +57,7 @@ struct Warden {
 
 /// Runs one user after another, until the simulation heals.
 pub(super) async fn users(shared: &Shared, place: &Pod) -> Result<(), Error> {
-    let warden = Warden::new(shared.clone(), place)?;
+    let warden = Warden::new(shared.clone(), place, None)?;
     warden.enable().await;
     let mut number = 0;
     while warden.goes_on() {
@@ -65,12 +65,12 @@ pub(super) async fn users(shared: &Shared, place: &Pod) -> Result<(), Error> {
         warden.round(number).await;
         tokio::time::sleep(AGAIN).await;
     }
-    shared.calling.set(shared.calling.get().saturating_sub(1));
     Ok(())
 }
 
 impl Warden {
-    fn new(shared: Shared, place: &Pod) -> Result<Self, Error> {
+    /// Returns a warden that calls `only` one member, or any. Its users call all.
+    pub(super) fn new(shared: Shared, place: &Pod, only: Option<u16>) -> Result<Self, Error> {
         let env = place.env(&shared.now, &shared.zone);
         let dice = Dice::new(mix(shared.plan.seed ^ 0x7573_6572));
         let options = Options {
@@ -84,16 +84,18 @@ impl Warden {
             .map(at)
             .collect::<Result<_, _>>()
             .map_err(|error| Error::Invalid(error.to_string()))?;
-        let remote = Remote::with_random(endpoints.clone(), &options, std::sync::Arc::new(dice.clone()))?;
+        let own = (0..).zip(&endpoints).filter(|(ordinal, _)| only.is_none_or(|only| only == *ordinal));
+        let own = own.map(|(_, endpoint)| endpoint.clone()).collect();
+        let remote = Remote::with_random(own, &options, std::sync::Arc::new(dice.clone()))?;
         Ok(Self { shared, dice, options, endpoints, remote })
     }
 
     fn goes_on(&self) -> bool {
-        self.shared.now.millis() < self.shared.plan.heal
+        self.shared.scenario.is_some() || self.shared.now.millis() < self.shared.plan.heal
     }
 
     /// Adds the root user and enables authentication. Each step may already have been done.
-    async fn enable(&self) {
+    pub(super) async fn enable(&self) {
         let root = "root";
         self.until_done(|| self.remote.user_add(root, Some(root)), "already exists").await;
         self.until_done(|| self.remote.role_add(root), "already exists").await;
@@ -143,17 +145,24 @@ impl Warden {
 
     /// Runs one user, from its creation to its end.
     async fn round(&self, number: u64) {
-        let (user, role) = (format!("u{number}"), format!("r{number}"));
-        let key = Bytes::from(format!("{PREFIX}{number}"));
         let access =
             *self.dice.pick(&[Access::Read, Access::Write, Access::ReadWrite]).unwrap_or(&Access::Read);
+        if let Some(under_way) = self.give(number, access).await {
+            futures::future::join(self.tries(&under_way), self.takes(&under_way)).await;
+        }
+    }
+
+    /// Adds a user with a right to one key. Returns `None` if an outcome is unknown.
+    pub(super) async fn give(&self, number: u64, access: Access) -> Option<UnderWay> {
+        let (user, role) = (format!("u{number}"), format!("r{number}"));
+        let key = Bytes::from(format!("{PREFIX}{number}"));
         let permission = Permission { access, key: key.clone(), range_end: Bytes::new() };
         let is_there = self.certainly(|| self.remote.user_add(&user, Some(&user))).await
             && self.certainly(|| self.remote.role_add(&role)).await
             && self.certainly(|| self.remote.role_grant_permission(&role, permission.clone())).await;
         let asked = self.shared.trace.add(&format!("{user} is to be given {access:?} of {key:?}"));
         if !is_there || !self.certainly(|| self.remote.user_grant_role(&user, &role)).await {
-            return;
+            return None;
         }
         let answered = self.shared.trace.add(&format!("{user} was given {access:?} of {key:?}"));
         self.shared.count("rights given");
@@ -171,16 +180,21 @@ impl Warden {
         let options = Options { credentials, ..self.options.clone() };
         let members: Vec<Connection> =
             self.endpoints.iter().map(|at| Connection::new(at.clone(), &options)).collect();
-        let under_way = UnderWay { place, user, role, key, members, is_over: Cell::new(false) };
-        futures::future::join(self.tries(&under_way), self.takes(&under_way)).await;
+        Some(UnderWay { place, user, role, key, members, is_over: Cell::new(false) })
     }
 
     /// Revokes the right in one of the ways, and lets the user continue for a while.
     async fn takes(&self, under_way: &UnderWay) {
-        let UnderWay { place, user, role, key, .. } = under_way;
         tokio::time::sleep(Duration::from_millis(self.dice.within(20, 1_500))).await;
         let all = [Taking::RoleOfUser, Taking::PermissionOfRole, Taking::Role, Taking::User];
-        let taking = *self.dice.pick(&all).unwrap_or(&Taking::User);
+        self.take(under_way, *self.dice.pick(&all).unwrap_or(&Taking::User)).await;
+        tokio::time::sleep(Duration::from_millis(self.dice.within(50, 1_000))).await;
+        under_way.is_over.set(true);
+    }
+
+    /// Revokes the right. The user then writes at every member.
+    pub(super) async fn take(&self, under_way: &UnderWay, taking: Taking) {
+        let UnderWay { place, user, role, key, .. } = under_way;
         let asked = self.shared.trace.add(&format!("{user} is to lose its right: {taking:?}"));
         self.note(*place, |round| round.taken = Some((asked, None)));
         // An earlier attempt of unknown outcome may have revoked it already.
@@ -200,13 +214,16 @@ impl Warden {
             self.shared.count("rights taken away");
             self.note(*place, |round| round.taken = Some((asked, Some(answered))));
             // A member that does not know of the revocation yet would allow these writes.
-            let everywhere = (under_way.members.iter().zip(1..)).map(|(member, at)| {
-                self.attempt(under_way, member, key, Needs::Write, format!("{user}.late{at}"))
-            });
-            futures::future::join_all(everywhere).await;
+            self.write_everywhere(under_way, "late").await;
         }
-        tokio::time::sleep(Duration::from_millis(self.dice.within(50, 1_000))).await;
-        under_way.is_over.set(true);
+    }
+
+    /// Writes the user's key at all members at once.
+    pub(super) async fn write_everywhere(&self, under_way: &UnderWay, label: &str) {
+        let UnderWay { user, key, members, .. } = under_way;
+        let write =
+            |(member, at)| self.attempt(under_way, member, key, Needs::Write, format!("{user}.{label}{at}"));
+        futures::future::join_all(members.iter().zip(1_u16..).map(write)).await;
     }
 
     /// Tries permitted and forbidden calls through any member.

@@ -197,15 +197,6 @@ impl Plan {
     pub(super) fn begins_as_follower(&self) -> bool {
         matches!(self.backup, Some(Backup::Follow { .. }))
     }
-
-    /// Returns the number of groups of clients that only some plans have: those that take locks, the users, those
-    /// that move a store, and those that call beside a lasting fault.
-    pub(super) fn more_callers(&self) -> u16 {
-        [self.lockers > 0, self.has_users, self.begins_as_follower(), lasting::has(self.seed)]
-            .into_iter()
-            .map(u16::from)
-            .sum()
-    }
 }
 
 /// Returns faults that scale the set down and back up, in some plans with an unavailable API server.

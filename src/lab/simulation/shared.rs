@@ -3,7 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,16 +22,18 @@ use super::lock_check::Holding;
 use super::network::Zone;
 use super::permission_check::Round;
 use super::plan::{Mode, Plan};
-use super::seeded;
+use super::scenarios::Scenario;
 use super::trace::Trace;
 use super::upkeep::Treatment;
 use super::upkeep_check::Book;
 use super::watch_check::Watching;
 use super::world::{Now, Pod, SimulatedOwner};
+use super::{calm, seeded};
 use crate::client::Credentials;
 use crate::config::{AuthConfig, Cluster, Config, Data, SizeFrom, Tuning};
 use crate::core::env::Lookup;
 use crate::core::env::simulated::{self, Bug};
+use crate::core::env::simulated_files::Crash;
 use crate::core::identity::{ClusterId, NodeId, PodFacts};
 use crate::core::limits;
 use crate::lab::playground::pod::ContainerId;
@@ -41,6 +43,8 @@ pub(super) type Shared = Rc<Simulation>;
 
 /// Data directory of every pod, on its own volume.
 pub(super) const DATA: &str = "/data";
+/// Address of all clients. Each host of turmoil costs time at every step, and so does each pair of hosts.
+pub(super) const CLIENTS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 1, 1));
 /// Number of addresses in addition to one for each pod, so that new pods get new addresses.
 const SPARE_ADDRESSES: u16 = 3;
 
@@ -92,6 +96,11 @@ pub(super) struct Enabled {
 pub(super) struct Simulation {
     pub(super) plan: Plan,
     pub(super) ground: Ground,
+    /// See [`Setup`](super::setup::Setup).
+    pub(super) crash: Option<Crash>,
+    pub(super) calm: &'static [calm::Phase],
+    /// The scenario whose script takes the place of the plan's clients.
+    pub(super) scenario: Option<&'static Scenario>,
     pub(super) links: Arc<Links>,
     pub(super) now: Now,
     pub(super) zone: Zone,
@@ -109,8 +118,6 @@ pub(super) struct Simulation {
     /// Latest report of each member, by ordinal.
     pub(super) reports: RefCell<BTreeMap<u16, Report>>,
     pub(super) heard: RefCell<Vec<Heard>>,
-    /// Number of clients that still call.
-    pub(super) calling: Cell<u16>,
     /// Whether clients may begin. If the cluster begins as a follower, it must have its content before.
     pub(super) may_call: Cell<bool>,
     /// State at every revision that a client has read.
@@ -241,6 +248,9 @@ impl Simulation {
             return AuthConfig::default();
         }
         let auth = later::auth(self.plan.seed);
+        if self.scenario.is_some() {
+            return AuthConfig { token_ttl: limits::TOKEN_TTL, ..auth };
+        }
         // A token must outlast the call for which a client has asked for it.
         let call = if self.ground.is_fast() { 0 } else { self.ground.bounds(&self.plan).call };
         AuthConfig { token_ttl: auth.token_ttl + Duration::from_millis(call), ..auth }
@@ -269,13 +279,6 @@ impl Simulation {
         (0..self.plan.size + SPARE_ADDRESSES)
             .map(|number| IpAddr::from([10, 0, 0, 10 + number as u8]))
             .collect()
-    }
-
-    /// Returns the addresses of the clients, in a network apart from the pods'.
-    pub(super) fn client_addresses(&self) -> Vec<IpAddr> {
-        // The last addresses belong to clients that only some plans have.
-        let more = 4 + self.plan.more_callers();
-        (0..self.plan.clients + more).map(|number| IpAddr::from([10, 0, 1, number as u8])).collect()
     }
 
     /// Publishes the correct addresses of all names.

@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use super::audit::{compare, newest_of, rejoins};
+use super::fault::Fault;
 use super::shared::Shared;
 use super::workload::Caller;
 use crate::client::AlarmKind;
@@ -19,9 +20,13 @@ const AGAIN: Duration = Duration::from_millis(100);
 const NO_SPACE: &str = "database space exceeded";
 const CORRUPT: &str = "corrupt cluster";
 
-/// What the audit can request the driver to do to a pod.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What the audit or a script can request the driver to do to a pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
+    /// Begins a fault.
+    Inject(Fault),
+    /// Ends all faults.
+    Heal,
     /// Nearly fills the pod's volume.
     Fill(u16),
     /// Frees the pod's volume again.

@@ -92,7 +92,8 @@ fn flippable(files: &SimulatedFiles, part: Part, dice: &Dice) -> Option<(PathBuf
     }
 }
 
-fn identity(files: &SimulatedFiles) -> Option<DiskIdentity> {
+/// Returns the identity on a volume, if it has a sound one.
+pub(super) fn identity(files: &SimulatedFiles) -> Option<DiskIdentity> {
     IdentityFile::new(Arc::new(files.clone()), Path::new(DATA)).load().ok()?
 }
 

@@ -5,6 +5,7 @@ use std::io;
 use futures::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use prost::Message as _;
 
 use super::lease_ends::Before;
 use crate::core::env::simulated::{self, Bug, Seen};
@@ -12,12 +13,13 @@ use crate::core::identity::NodeId;
 use crate::core::mvcc::alarm::AlarmKind;
 use crate::core::mvcc::auth::{Access, AuthCommand, Principal};
 use crate::core::mvcc::command::{Command, LogPosition, Request};
-use crate::core::mvcc::layout;
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::restore::RestoreCommand;
+use crate::core::mvcc::{State, layout};
+use crate::core::proto::log::Applied;
 use crate::core::raft::adapters::state_machine::StateMachine;
 use crate::core::raft::codec;
-use crate::core::raft::machine::{EngineHistory, Machine};
+use crate::core::raft::machine::{APPLIED_KEY, EngineHistory, Machine};
 use crate::core::raft::snapshot::{Builder, Snapshot, SnapshotFile};
 use crate::core::raft::types::{
     self, Entry, EntryPayload, LogId, Replies, SnapshotMeta, StoredMembership, TypeConfig,
@@ -168,17 +170,21 @@ impl RaftStateMachine<TypeConfig> for WatchedState {
 }
 
 impl WatchedState {
-    /// Installs a snapshot again, without most of its history.
+    /// Installs a snapshot again, without every second record up to the compacted revision. The member would refuse a gap
+    /// in newer revisions, and a content that contradicts its digest. So the digest is left out, as older versions do.
     fn install_half(&self, snapshot: &SnapshotFile) -> io::Result<()> {
         let Some(file) = &snapshot.0 else { return Ok(()) };
         let mut reader = self.inner.snapshots.files().read(file).map_err(io::Error::other)?;
-        let mut records = 0;
-        let mut half = std::iter::from_fn(|| reader.next_pair().transpose()).filter(|pair| {
-            let is_record = pair.as_ref().is_ok_and(|(key, _)| key.first() == Some(&layout::HISTORY));
-            records += u32::from(is_record);
-            !is_record || records <= 2
-        });
-        Ok(self.machine().install(&mut half)?)
+        let (from, to) = layout::history_span(self.machine().with_state(State::compacted));
+        let (mut half, mut is_skipped) = (Vec::new(), false);
+        while let Some((key, mut value)) = reader.next_pair().map_err(io::Error::other)? {
+            if key == APPLIED_KEY {
+                value = Applied { digest: Vec::new(), ..Applied::decode(value)? }.encode_to_vec().into();
+            }
+            is_skipped = !is_skipped && key >= from && key < to;
+            half.extend((!is_skipped).then_some((key, value)));
+        }
+        Ok(self.machine().install(&mut half.into_iter().map(Ok))?)
     }
 }
 

@@ -119,7 +119,6 @@ impl Caller {
             }
             tokio::time::sleep(Duration::from_millis(self.dice.within(20, 200))).await;
         }
-        shared.calling.set(shared.calling.get().saturating_sub(1));
     }
 
     /// Takes leases, attaches keys to them, and keeps them alive for a while. Then it revokes them or lets
@@ -130,7 +129,9 @@ impl Caller {
         while shared.now.millis() < shared.plan.heal {
             taken += 1;
             let lease = number * 1_000 + taken;
-            let Some(ttl) = self.grant(lease).await else { continue };
+            let Some(ttl) = self.grant(self.any_member(), lease, self.dice.within(1, 3) as i64).await else {
+                continue;
+            };
             for key in 0..self.dice.below(4) {
                 let (key, value) = (format!("l{lease}.{key}").into(), self.value());
                 self.call(self.any_member(), Action::PutOn(key, value, lease)).await;
@@ -161,9 +162,8 @@ impl Caller {
     }
 
     /// Grants a lease. Returns its time to live in seconds, if the answer arrived.
-    async fn grant(&self, lease: i64) -> Option<i64> {
-        let connection = self.members.get(self.any_member())?;
-        let (asked, ttl) = (self.shared.now.millis(), self.dice.within(1, 3) as i64);
+    pub(super) async fn grant(&self, member: usize, lease: i64, ttl: i64) -> Option<i64> {
+        let (connection, asked) = (self.members.get(member)?, self.shared.now.millis());
         match connection.grant(lease, ttl).await {
             Ok(granted) => {
                 self.shared
@@ -218,7 +218,6 @@ impl Caller {
             let pause = self.dice.within(0, shared.plan.pause);
             tokio::time::sleep(Duration::from_millis(pause)).await;
         }
-        shared.calling.set(shared.calling.get().saturating_sub(1));
     }
 
     /// Makes one call. Returns the ordinal of the member that executed it, which differs from `member` if the
@@ -329,7 +328,6 @@ pub(super) async fn tenants(shared: &Shared, place: &Pod) {
         .collect();
     let rented = tenants.iter_mut().zip(1..).map(|(tenant, number)| tenant.rent(number));
     futures::future::join_all(rented).await;
-    shared.calling.set(shared.calling.get().saturating_sub(1));
 }
 
 pub(super) fn is_compacted(error: &Error) -> bool {

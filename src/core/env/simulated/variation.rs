@@ -21,7 +21,7 @@ pub(crate) struct Sizes {
     pub(crate) verified_bytes: Option<u64>,
 }
 
-/// The cure of a fault that released versions had. A patch in `tests/planted` takes it back.
+/// The cure of a fault that earlier versions had. A patch in `tests/planted` takes it back.
 #[cfg(feature = "simulation")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 #[value(rename_all = "verbatim")]
@@ -34,7 +34,7 @@ pub(crate) enum Cure {
     SickDisks,
     /// A member sends a write again to the next leader.
     SendAgain,
-    /// openraft gets no answer of a peer that it would take for one to a later request.
+    /// A late answer of a peer confirms no later read. openraft has this cure, so no patch takes it back.
     LateAnswers,
     /// A heartbeat and a vote have time for slow links and disks, and not only 75 and 300 ms.
     FixedDeadlines,
@@ -42,6 +42,12 @@ pub(crate) enum Cure {
     AssumedRate,
     /// A stream of entries that is behind the cut of the log ends, so that openraft does not postpone the cut.
     PostponedPurge,
+    /// A call of the lock service does not withdraw a key that a repeated call has adopted.
+    Adoption,
+    /// A founder stores its identity before it has a state.
+    IdentityFirst,
+    /// The snapshots of a founder get the cluster id of the last attempt at a first bootstrap.
+    SecondAttempt,
 }
 
 /// The differences of one run.

@@ -1,0 +1,45 @@
+//! Each scenario passes, and fails with the listed complaint if a flaw is planted. `.ci/planted` builds a simulator that
+//! has all flaws.
+
+use super::simulate;
+
+/// Runs scenarios with the seeds of `SCENARIO_SEEDS`, or with seed 0. Returns the table of results.
+fn table(flag: &str) -> String {
+    let jobs = std::thread::available_parallelism().unwrap().to_string();
+    let seeds = std::env::var("SCENARIO_SEEDS").unwrap_or_else(|_| "0..1".into());
+    let output = simulate(&[flag, "--jobs", &jobs, "--seeds", &seeds]);
+    let table = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "{table}{}", String::from_utf8_lossy(&output.stderr));
+    table
+}
+
+#[test]
+fn every_scenario_passes() {
+    assert!(table("--scenarios").contains("| `clients_stay_with_a_deposed_leader` |"));
+}
+
+#[test]
+#[ignore = "needs the patches"]
+fn every_flaw_causes_its_complaint() {
+    let table = table("--bugs");
+    for patch in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/planted")).unwrap() {
+        let flaw = patch.unwrap().file_name().into_string().unwrap().replace(".patch", "");
+        assert!(flaw == "_base" || table.contains(&format!("| `{flaw}` |")), "{flaw} is not in\n{table}");
+    }
+}
+
+#[test]
+fn a_bug_without_a_seed_runs_in_its_scenario() {
+    let output = simulate(&["--bug", "NoReadIndex"]);
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(text.starts_with("seed 0\nscenario one_disk_after_another_hangs\n"), "{text}");
+    assert!(text.contains("\nSTALE: "), "{text}");
+}
+
+#[test]
+fn a_retired_cure_is_refused_with_the_name_of_its_test() {
+    let output = simulate(&["--seed", "0", "--revert", "LateAnswers"]);
+    let text = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success() && text.contains("cargo test late_answers_to_an_earlier"), "{text}");
+}
