@@ -106,12 +106,18 @@ async fn a_sync_that_fails_while_starting_ends_the_process_with_a_message() {
 #[tokio::test]
 #[ignore = "needs strace"]
 async fn a_member_serves_without_the_calls_that_some_file_systems_lack() {
-    for (calls, error) in [("sync_file_range", "EINVAL"), ("statfs,fstatfs", "ENOSYS")] {
+    for (calls, error) in
+        [("sync_file_range", "EINVAL"), ("statfs,fstatfs", "ENOSYS"), ("statfs,fstatfs", "EPERM")]
+    {
         let disk = Disk(tempfile::tempdir().unwrap());
         let words = format!("strace -D -f -o /dev/null -e trace={calls} -e inject={calls}:error={error}");
         let under: Vec<_> = words.split(' ').map(str::to_owned).collect();
-        let member = process::start_under(&under, &disk.data(), &[]).await;
+        let mut member = process::start_under(&under, &disk.data(), &["--log-before-snapshot", "1MiB"]).await;
         Kv::put(&member.remote(), "k", "acknowledged").await.unwrap();
+        for _ in 0..2 {
+            Kv::put(&member.remote(), "large", harness::noise(1 << 20)).await.unwrap();
+        }
+        member.says("a snapshot was made").await;
         member.remote().defragment().await.unwrap();
         assert_eq!(member.terminate().await, 0);
         disk.assert_nothing_is_lost().await;

@@ -35,7 +35,8 @@ struct RealFile(fs::File);
 const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// The space of a file system that has no size, such as ramfs, or FUSE without `statfs`. Only a write shows that it is full.
+/// Stands for unknown space: the file system has no size, as ramfs, or `statfs` fails with any error. Only a write then shows
+/// that the volume is full.
 const NO_SIZE: Space = Space { total: u64::MAX, free: u64::MAX };
 
 /// Number of [`RealFile`]s. It is the process's, as the limit on descriptors is.
@@ -296,11 +297,8 @@ impl Files for RealFiles {
     }
 
     fn space(&self, path: &Path) -> io::Result<Space> {
-        let volume = match uninterrupted(|| rustix::fs::statvfs(path)) {
-            Err(error) if error.kind() == io::ErrorKind::Unsupported => return Ok(NO_SIZE),
-            Ok(volume) if volume.f_blocks == 0 => return Ok(NO_SIZE),
-            volume => volume?,
-        };
+        let volume = uninterrupted(|| rustix::fs::statvfs(path));
+        let Some(volume) = volume.ok().filter(|volume| volume.f_blocks > 0) else { return Ok(NO_SIZE) };
         Ok(Space {
             total: volume.f_blocks.saturating_mul(volume.f_frsize),
             free: volume.f_bavail.saturating_mul(volume.f_frsize),
