@@ -131,6 +131,7 @@ async fn a_volume_that_has_lost_its_identity() {
     let (code, text) = refused(directory.path(), &[]).await;
     assert_eq!(code, DISK, "{text}");
     assert!(text.contains("has no identity") && text.contains("log"), "{text}");
+    assert!(text.contains("copy identity.spare to identity"), "{text}");
     assert_eq!(tree(directory.path()), before);
     std::fs::write(directory.path().join("identity"), identity).unwrap();
     let node = Node::start(alone(directory.path())).await.unwrap();
@@ -162,7 +163,11 @@ async fn formats_of_another_version_and_damaged_identities() {
     edit(&damaged.join("identity"), |bytes| *bytes.last_mut().unwrap() ^= 1);
     let foreign = change("identity-foreign");
     edit(&foreign.join("identity"), |bytes| bytes[0] ^= 1);
+    let unproven = change("identity-unproven");
+    edit(&unproven.join("identity"), |bytes| *bytes.last_mut().unwrap() ^= 1);
+    std::fs::remove_file(unproven.join("identity.spare")).unwrap();
     for (path, words) in [
+        (unproven, ["give it an empty volume", "--salvage"]),
         (identity, ["at level 9", "this is Setstone"]),
         (log, ["log", "version 9"]),
         (damaged, ["identity", "damaged"]),

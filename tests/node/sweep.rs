@@ -1,5 +1,5 @@
-//! Every kind of damage to every file of a data directory. A member then has the same content, repairs itself, or
-//! refuses with a reason. It never serves other content.
+//! Every kind of damage to every file of a data directory. A member of three then serves again by itself. The only member
+//! has the same content, or refuses with a reason. No member ever serves other content.
 //!
 //! `SWEEP_SEED` chooses other trials and places. The ignored tests try every file, in a larger store.
 
@@ -204,6 +204,11 @@ async fn the_log_of_one_of_three_members() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_identity_of_one_of_three_members() {
+    sweep_one_of_three(10, 1, |name| name == Path::new("identity")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes long; `.ci/all damage` runs it"]
 async fn every_file_of_the_only_member() {
     // With so many changes, a stop writes a copy of the key index.
@@ -213,6 +218,5 @@ async fn every_file_of_the_only_member() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes long; `.ci/all damage` runs it"]
 async fn every_kind_of_file_of_one_of_three_members() {
-    // A member refuses a disk without a sound identity, which the other sweep shows.
-    sweep_one_of_three(PAGES, 12, |name| name.components().count() > 1).await;
+    sweep_one_of_three(PAGES, 12, |_| true).await;
 }

@@ -6,6 +6,9 @@
 //! To replace the file, a process writes `identity.new`, fsyncs it, renames it over `identity`, and fsyncs
 //! the directory. So the file always has either the old or the new content. All functions block: they run at
 //! the start and when the state of the disk changes, on threads that may block.
+//!
+//! `identity.spare` is a second record of whose volume this is: the same identity as that of a lost disk, without what
+//! changes at each start. It never claims more, because a version that does not know the file may have used the disk since.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -29,6 +32,8 @@ pub(crate) const MAGIC: &[u8; 8] = b"SETIDENT";
 const HEADER_BYTES: usize = 20;
 const NAME: &str = "identity";
 const NEW_NAME: &str = "identity.new";
+/// Name of the second record.
+pub(crate) const SPARE_NAME: &str = "identity.spare";
 
 /// Why the identity cannot be read or written. The disk is unchanged.
 #[derive(Debug, thiserror::Error)]
@@ -111,7 +116,33 @@ impl IdentityFile {
 
     /// Reads the identity. Returns `None` if there is no file.
     pub fn load(&self) -> Result<Option<DiskIdentity>, IdentityError> {
-        let path = self.path();
+        self.read(NAME)?.map(|bytes| self.decode(&bytes)).transpose()
+    }
+
+    /// Returns the identity of a lost disk from the second record; `None` if that is missing or cannot be read.
+    pub(crate) fn load_spare(&self) -> Option<DiskIdentity> {
+        let spare = self.decode(&self.read(SPARE_NAME).ok()??).ok()?;
+        matches!(spare.state, DiskState::Lost { .. }).then_some(spare)
+    }
+
+    /// Returns whether an error of [`Self::load`] proves damage. A level that is too high does so only if the checksum
+    /// shows that one of its bits has flipped.
+    pub(crate) fn is_damage(&self, error: &IdentityError) -> bool {
+        match error {
+            IdentityError::NotAnIdentity { .. } | IdentityError::Damaged { .. } => true,
+            IdentityError::Format { found, .. } => {
+                let bytes = self.read(NAME).ok().flatten().unwrap_or_default();
+                let (header, body) = bytes.split_at_checked(HEADER_BYTES).unwrap_or_default();
+                let was = |level: u32| header.ends_with(&checksum_of(level, body).to_le_bytes());
+                *found == 0
+                    || (1..=Level::NEWEST.0).any(|level| (level ^ found).is_power_of_two() && was(level))
+            }
+            IdentityError::Io { .. } | IdentityError::BootExhausted { .. } => false,
+        }
+    }
+
+    fn read(&self, name: &str) -> Result<Option<Vec<u8>>, IdentityError> {
+        let path = self.directory.join(name);
         if !self.files.exists(&path).map_err(|error| self.io(error))? {
             return Ok(None);
         }
@@ -129,7 +160,7 @@ impl IdentityFile {
             }
         }
         bytes.truncate(filled);
-        self.decode(&bytes).map(Some)
+        Ok(Some(bytes))
     }
 
     /// Replaces the identity. The file is durable when this returns.
@@ -138,7 +169,19 @@ impl IdentityFile {
         if bytes.len() > limits::IDENTITY_BYTES {
             return Err(self.damaged(format!("{} bytes, more than {}", bytes.len(), limits::IDENTITY_BYTES)));
         }
-        self.replace(&bytes).map_err(|error| self.io(error))
+        // First, so that a crash leaves no record of an earlier disk beside the identity.
+        self.store_spare(identity).and_then(|()| self.replace(NAME, &bytes)).map_err(|error| self.io(error))
+    }
+
+    /// Writes the second record, unless it is up to date.
+    fn store_spare(&self, identity: &DiskIdentity) -> io::Result<()> {
+        let state = DiskState::Lost { reason: "its identity file was damaged".into(), successor: None };
+        let spare = DiskIdentity { state, boot: 0, last_stop: None, ..identity.clone() };
+        let bytes = encode(&spare, self.level().0);
+        if self.read(SPARE_NAME).is_ok_and(|stored| stored.as_ref() == Some(&bytes)) {
+            return Ok(());
+        }
+        self.replace(SPARE_NAME, &bytes)
     }
 
     /// Raises the boot counter of `identity` on disk, and draws the random number of this boot. Called once
@@ -156,7 +199,7 @@ impl IdentityFile {
         Ok((raised, Boot { number, random: random.next_u64() }))
     }
 
-    fn replace(&self, bytes: &[u8]) -> io::Result<()> {
+    fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let new = self.directory.join(NEW_NAME);
         if self.files.exists(&new)? {
             self.files.remove_file(&new)?;
@@ -165,7 +208,7 @@ impl IdentityFile {
         file.write_at(bytes, 0)?;
         file.sync_data()?;
         drop(file);
-        self.files.rename(&new, &self.path())?;
+        self.files.rename(&new, &self.directory.join(name))?;
         self.files.sync_dir(&self.directory)
     }
 

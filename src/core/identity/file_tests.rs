@@ -253,3 +253,40 @@ fn each_start_raises_the_boot_durably() {
     let last = DiskIdentity { boot: u64::MAX, ..prepared() };
     assert!(matches!(file.raise_boot(&last, &Seven), Err(IdentityError::BootExhausted { .. })));
 }
+
+#[test]
+fn every_flipped_bit_is_damage_and_the_spare_still_names_the_disk() {
+    let (disk, file) = setup();
+    for level in 1..=Level::NEWEST.0 {
+        file.raise_level(&prepared(), Level(level)).unwrap();
+        let good = bytes_of(&disk);
+        for bit in 0..good.len() * 8 {
+            let mut bad = good.clone();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            put(&disk, &bad);
+            assert!(file.is_damage(&file.load().unwrap_err()), "level {level}, bit {bit}");
+        }
+        let next = IdentityFile::new(Arc::new(disk.clone()), Path::new("/data"));
+        let spare = next.load_spare().unwrap();
+        assert!(matches!(spare.state, DiskState::Lost { .. }));
+        assert_eq!(DiskIdentity { state: prepared().state, boot: 5, ..spare }, prepared());
+        assert_eq!(next.level(), Level(level));
+    }
+    for newer in Level::NEWEST.0 + 1..20 {
+        put(&disk, &encode(&prepared(), newer));
+        assert!(!file.is_damage(&file.load().unwrap_err()), "{newer}");
+    }
+}
+
+#[test]
+fn the_spare_follows_the_identity_and_is_mended_by_a_start() {
+    let (disk, file) = setup();
+    file.store(&prepared()).unwrap();
+    let successor = DiskIdentity { node_id: NodeId::new(2, 40), ..prepared() };
+    file.store(&successor).unwrap();
+    assert_eq!(file.load_spare().unwrap().node_id, successor.node_id);
+    disk.0.corrupt(Path::new("/data/identity.spare"), 30).unwrap();
+    assert_eq!(file.load_spare(), None);
+    file.raise_boot(&successor, &Seven).unwrap();
+    assert_eq!(file.load_spare().unwrap().node_id, successor.node_id);
+}

@@ -18,8 +18,8 @@ mod range;
 mod request;
 
 pub use disk::{Boot, DiskIdentity, DiskState, LastStop};
-pub(crate) use file::MAGIC as IDENTITY_MAGIC;
 pub use file::{IDENTITY_FORMAT, IdentityError, IdentityFile};
+pub(crate) use file::{MAGIC as IDENTITY_MAGIC, SPARE_NAME as SPARE_IDENTITY};
 pub use lineage::Lineage;
 pub use members::{Member, Membership};
 pub(crate) use members::{is_address_of, is_name_of};

@@ -117,19 +117,7 @@ impl LocalDisk {
         consensus: Gate,
     ) -> Result<Self, Error> {
         let identity_file = IdentityFile::new(env.files.clone(), directory.root());
-        let identity = identity_file.load().map_err(start_error)?;
-        if identity.is_none()
-            && let crate::core::storage::directory::Contents::Remains(names) =
-                directory.contents().map_err(start_error)?
-        {
-            return Err(Error::Disk(format!(
-                "{} has no identity file, but it is not empty: a store may have files in {}. Nothing was changed. \
-                 If they are this member's, correct --data-dir or the mount, or restore the missing files. \
-                 If not, move just these out of the directory",
-                directory.root().display(),
-                names.join(", ")
-            )));
-        }
+        let identity = super::owner::identify(&identity_file, &directory, config)?;
         check_import(&directory, identity.as_ref(), config)?;
         let options = Options {
             segment_bytes: config.tuning.log_segment_bytes,
@@ -221,7 +209,11 @@ impl LocalDisk {
             inner.identity = Some(identity.clone());
         }
         match identity.state {
-            DiskState::Lost { .. } => {
+            DiskState::Lost { ref reason, .. } => {
+                tracing::warn!(
+                    reason,
+                    "the disk is lost; it takes no part in the cluster, and nothing was deleted"
+                );
                 let held = self.held_by_lost_disk();
                 self.inner.lock().at_boot = held;
                 return Ok(());

@@ -71,9 +71,8 @@ pub(super) async fn place(
     directory: &DataDirectory,
     addresses: Addresses,
 ) -> Result<Neighbourhood, Error> {
-    let identity = IdentityFile::new(env.files.clone(), directory.root())
-        .load()
-        .map_err(|error| Error::Disk(error.to_string()))?;
+    let file = IdentityFile::new(env.files.clone(), directory.root());
+    let identity = super::owner::identify(&file, directory, config)?;
     if initial.force_new {
         request_recovery(env, directory, identity.as_ref())?;
     } else {

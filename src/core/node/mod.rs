@@ -17,6 +17,7 @@
 //! * `world`: binds the production implementations of `env`; `api_server` reads the `StatefulSet` and its pods
 //!   from Kubernetes, and `api_objects` interprets what it reads
 //! * `disk`: this node's own disk; `data_dir`: what an operator does with it from outside
+//! * `owner`: whose volume the data directory is
 //! * `auth`: password hashing and tokens, from the configuration
 //! * `dial`: connections to peers, for consensus
 //! * `neighbourhood`: the place of this process among its peers; `initial`: in an initial cluster
@@ -54,6 +55,7 @@ mod member_list;
 mod members;
 mod memory;
 mod neighbourhood;
+mod owner;
 mod pods;
 mod ports;
 mod quiet;

@@ -348,6 +348,17 @@ impl Store {
     }
 }
 
+/// Returns whether an error in reading a snapshot is that of its files, and not of the volume or the version.
+fn is_unusable(error: &SnapshotError) -> bool {
+    match error {
+        SnapshotError::Damaged(_) | SnapshotError::Invalid(_) => true,
+        SnapshotError::Io { source, .. } => {
+            source.kind() == io::ErrorKind::NotFound || storage::engine::is_bad_sector(source)
+        }
+        SnapshotError::Version { .. } => false,
+    }
+}
+
 fn warn_unusable(error: &SnapshotError) {
     tracing::warn!(%error, "the newest snapshot cannot be used; another one is made from the state, which is complete");
 }
@@ -358,12 +369,8 @@ fn newest_of(snapshots: &Snapshots) -> Result<Option<(Snapshot, Lengths)>, Snaps
     let Some(file) = snapshots.newest()? else { return Ok(None) };
     let meta = match snapshots.read(&file).and_then(|reader| meta_of(reader.header())) {
         Ok(meta) => meta,
-        Err(error @ (SnapshotError::Damaged(_) | SnapshotError::Invalid(_))) => {
+        Err(error) if is_unusable(&error) => {
             warn_unusable(&error);
-            return Ok(None);
-        }
-        Err(SnapshotError::Io { path, source }) if source.kind() == io::ErrorKind::NotFound => {
-            warn_unusable(&SnapshotError::Io { path, source });
             return Ok(None);
         }
         Err(error) => return Err(error),

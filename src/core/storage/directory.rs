@@ -1,7 +1,7 @@
 //! The layout of a data directory, its lock, and how it is retired (docs/design/disk.md).
 //!
 //! ```text
-//! identity   lock   request   log/   snapshots/   state/   incoming/   retired-…/   member/ (see `etcd_files`)
+//! identity   identity.spare   lock   request   log/   snapshots/   state/   incoming/   retired-…/   member/ (see `etcd_files`)
 //! ```
 //!
 //! This module reports which files exist; `identity` decides what the disk *is* (blank, member, lost …).

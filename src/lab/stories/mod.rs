@@ -1,10 +1,12 @@
 //! Tests of whole members on virtual time. `cluster` runs the members; each other file has the stories of one subject.
 
 mod cluster;
+mod damage;
 mod disks;
 mod leases;
 mod levels;
 mod locks;
 mod quota;
+mod transfers;
 
 pub(crate) use cluster::Cluster;

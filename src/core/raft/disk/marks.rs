@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::identity::NodeId;
+use crate::core::identity::{Level, NodeId};
 use crate::core::mvcc::cluster::{ClusterCommand, Mark};
 use crate::core::mvcc::command::Command;
-use crate::core::raft::codec;
+use crate::core::raft::codec::{self, CodecError};
 use crate::core::raft::types::RequestBatch;
 
 /// Adds a mark, unless `marks` holds a higher one of the same member.
@@ -18,14 +18,22 @@ pub(in crate::core::raft) fn add(marks: &mut BTreeMap<NodeId, Mark>, id: NodeId,
 }
 
 /// Adds the marks that a log entry holds. A mark is true from the moment it is written, so the entry need not
-/// be committed.
-pub(super) fn add_from(batch: &RequestBatch, marks: &mut BTreeMap<NodeId, Mark>) -> Result<(), String> {
-    for request in codec::decode_batch(batch).map_err(|error| error.to_string())?.0 {
-        if let Command::Cluster(ClusterCommand::Marks(found)) = request.command {
-            for (id, mark) in found {
-                add(marks, id, mark);
+/// be committed. Returns the level to which the entry raises the cluster, if it does.
+pub(super) fn add_from(
+    batch: &RequestBatch,
+    marks: &mut BTreeMap<NodeId, Mark>,
+) -> Result<Option<Level>, CodecError> {
+    let mut raised = None;
+    for request in codec::decode_batch(batch)?.0 {
+        match request.command {
+            Command::Cluster(ClusterCommand::Marks(found)) => {
+                for (id, mark) in found {
+                    add(marks, id, mark);
+                }
             }
+            Command::Cluster(ClusterCommand::RaiseLevel { level, .. }) => raised = raised.max(Some(level)),
+            _ => {}
         }
     }
-    Ok(())
+    Ok(raised)
 }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::marks;
 use super::rebuild::{self, NoSource, Source};
 use crate::core::env::{Env, Tasks};
-use crate::core::identity::{Lineage, Membership, NodeId};
+use crate::core::identity::{Level, Lineage, Membership, NodeId};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 use crate::core::mvcc::cluster::Mark;
@@ -22,8 +22,8 @@ use crate::core::raft::codec;
 use crate::core::raft::machine::{EngineHistory, IndexCopies, Machine, MachineError, When};
 use crate::core::raft::snapshot;
 use crate::core::raft::types::{self, EntryPayload, LogId, StoredMembership};
-use crate::core::storage::engine::EngineError;
 use crate::core::storage::engine::state::{self, EngineKind, OpenedState};
+use crate::core::storage::engine::{EngineError, is_bad_sector};
 use crate::core::storage::log::{OpenError as LogError, Options};
 use crate::core::storage::snapshot::SnapshotError;
 use crate::core::storage::{self, DataDirectory, Engine as _, Log, MemoryEngine, Snapshots};
@@ -172,6 +172,14 @@ fn refused(error: impl std::fmt::Display) -> OpenError {
     OpenError::Refused(error.to_string())
 }
 
+/// Refuses a disk that fails to read. That may pass, and may have struck other members too, so the disk is not lost.
+fn unreadable(mut reason: String) -> OpenError {
+    reason.push_str(
+        ". Nothing was changed. If this lasts and the cluster runs without this member, give it an empty volume",
+    );
+    OpenError::Refused(reason)
+}
+
 fn refused_at(path: &Path) -> impl Fn(std::io::Error) -> OpenError {
     move |error| refused(format_args!("{}: {error}", path.display()))
 }
@@ -187,6 +195,7 @@ pub(crate) fn open(
 ) -> Result<Opening, OpenError> {
     let (log, found) = Log::open(env, &directory.log(), options).map_err(|error| match error {
         LogError::Damaged(_) | LogError::Missing(_) => OpenError::Lost(error.to_string()),
+        LogError::Io { ref source, .. } if is_bad_sector(source) => unreadable(error.to_string()),
         _ => refused(error),
     })?;
     if found.cut > 0 {
@@ -232,7 +241,7 @@ impl Parts {
                     Ok(source) => self.rebuild(env, &path, source, &why)?,
                     Err(NoSource::Refused(reason)) => return Err(OpenError::Refused(reason)),
                     Err(NoSource::Damaged { reason, at_least, may_pass }) => {
-                        let otherwise = if may_pass { OpenError::Refused } else { OpenError::Lost };
+                        let otherwise = if may_pass { unreadable } else { OpenError::Lost };
                         let damaged = self.damaged(env, reason.clone(), at_least);
                         return damaged.map(Box::new).map(Opening::Damaged).ok_or_else(|| otherwise(reason));
                     }
@@ -240,9 +249,10 @@ impl Parts {
             }
         };
         state::note_whole(&*env.files, &path, self.engine).map_err(refused_at(&path))?;
-        let marks = machine.with_state(|state| state.cluster().marks.clone());
+        let cluster = machine.with_state(|state| (state.cluster().marks.clone(), state.cluster().level));
         let applied = machine.applied().map(|id| id.index);
-        let recovered = recover(&self.log, applied, &machine.membership(), marks).map_err(refused)?;
+        let recovered = recover(&self.log, applied, &machine.membership(), cluster)
+            .inspect_err(|_| drop(machine.engine().close()))?;
         let (machine, snapshots) = (Arc::new(machine), Arc::new(self.store(env).map_err(refused)?));
         let Self { log, committed, engine, .. } = self;
         Ok(Opening::Open(Box::new(Opened { log, committed, machine, snapshots, recovered, engine })))
@@ -307,8 +317,9 @@ impl Parts {
         }
         let engine = Arc::new(MemoryEngine::new());
         engine.commit(small).ok()?;
-        let marks = State::load(&EngineHistory(engine)).ok()?.cluster().marks.clone();
-        let recovered = recover(&self.log, Some(newest.id.index), &membership, marks).ok()?;
+        let state = State::load(&EngineHistory(engine)).ok()?;
+        let cluster = (state.cluster().marks.clone(), state.cluster().level);
+        let recovered = recover(&self.log, Some(newest.id.index), &membership, cluster).ok()?;
         let store = self.store(env).ok()?;
         let has_others = recovered.membership.as_ref()?.members.len() > 1;
         has_others.then_some(Damaged { parts: self, reason, recovered, at_least, store, saved: newest.id })
@@ -346,12 +357,15 @@ fn fits(log: &Log, applied: Option<LogId>) -> bool {
 
 /// Returns the last membership and all marks: those of a state that ends with the entry `applied`, and then those of the
 /// log.
+///
+/// An entry that cannot be decoded was altered before it got its checksum, and no start could apply it. So the disk is
+/// lost, unless the cluster's `level` has risen to that of a newer version before the entry.
 fn recover(
     log: &Log,
     applied: Option<u64>,
     stored: &StoredMembership,
-    mut marks: BTreeMap<NodeId, Mark>,
-) -> Result<Recovered, String> {
+    (mut marks, mut level): (BTreeMap<NodeId, Mark>, Level),
+) -> Result<Recovered, OpenError> {
     let mut membership = (!stored.voter_ids().collect::<Vec<_>>().is_empty())
         .then(|| types::identity_membership(stored.membership()));
     let mut next = applied.map_or(0, |index| index + 1);
@@ -360,14 +374,20 @@ fn recover(
     }
     let end = log.last().map_or(0, |last| last.index + 1);
     while next < end {
-        let entries = log.read(next..end, limits::APPEND_BYTES).map_err(|error| error.to_string())?;
+        let entries = log.read(next..end, limits::APPEND_BYTES).map_err(refused)?;
         let Some(last) = entries.last() else { break };
         next = last.id.index + 1;
         for entry in entries {
-            let payload = codec::decode_payload(entry.payload).map_err(|error| error.to_string())?;
-            match payload {
+            let undecodable = move |error: codec::CodecError| {
+                let reason = format!("entry {} of the log cannot be decoded: {error}", entry.id);
+                if level > Level::NEWEST { OpenError::Refused(reason) } else { OpenError::Lost(reason) }
+            };
+            match codec::decode_payload(entry.payload).map_err(undecodable)? {
                 EntryPayload::Membership(found) => membership = Some(types::identity_membership(&found)),
-                EntryPayload::Normal(batch) => marks::add_from(&batch, &mut marks)?,
+                EntryPayload::Normal(batch) => {
+                    level =
+                        marks::add_from(&batch, &mut marks).map_err(undecodable)?.unwrap_or(level).max(level);
+                }
                 EntryPayload::Blank => {}
             }
         }

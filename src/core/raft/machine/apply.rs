@@ -117,8 +117,12 @@ impl Machine {
     }
 
     fn prepare(&self, id: LogId, batch: &RequestBatch, has_proposed: bool) -> Result<Prepared, MachineError> {
-        let (requests, stamps, frames) =
-            codec::decode_batch(batch).map_err(|error| MachineError::Record("log entry", error))?;
+        let (requests, stamps, frames) = codec::decode_batch(batch).map_err(|error| {
+            // The member restarts. That start finds the entry too, and gives up the disk.
+            tracing::warn!(entry = id.index, %error, "an entry of the log cannot be decoded");
+            self.mark_damaged();
+            MachineError::Record("log entry", error)
+        })?;
         let term = id.leader_id.term;
         let are_own = self.own_writes.begin_entry(term, &stamps);
         let stamps = || stamps.iter().zip(&are_own);

@@ -1,9 +1,8 @@
 //! Reading a snapshot in steps, for the scrub.
 
-use super::Store;
 use super::holding::{HeldReader, Hold};
+use super::{Store, is_unusable};
 use crate::core::storage::SnapshotReader;
-use crate::core::storage::engine::is_bad_sector;
 use crate::core::storage::snapshot::SnapshotError;
 
 /// The snapshot that is being read; none before the first step.
@@ -26,10 +25,8 @@ impl Store {
                 Ok(true)
             }
             Ok(Ok(false)) | Err(_) => Ok(false),
-            Ok(Err(SnapshotError::Io { source, .. }))
-                if source.kind() != std::io::ErrorKind::NotFound && !is_bad_sector(&source) =>
-            {
-                tracing::warn!(%source, "the newest snapshot could not be verified");
+            Ok(Err(error)) if !is_unusable(&error) => {
+                tracing::warn!(%error, "the newest snapshot could not be verified");
                 Ok(false)
             }
             Ok(Err(error)) if self.note_damage(hold.file(), &error) => Err(error),

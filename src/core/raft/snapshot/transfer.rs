@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tonic::Status;
 
 use super::holding::{HeldReader, Hold};
-use super::{Store, name, unavailable};
+use super::{Store, is_unusable, name, unavailable};
 use crate::core::env::run_blocking;
 use crate::core::limits;
 use crate::core::proto::peer::SnapshotChunk;
@@ -87,17 +87,13 @@ impl Transfer {
             let _turn = turn;
             hold.step(|| snapshots.verify(hold.file()))
         };
-        let verified = blocking(store, verify).await?.map_err(unavailable)?;
-        let error = verified.map(drop).inspect_err(|error| {
-            if !matches!(error, SnapshotError::Io { source, .. } if !is_missing_or_bad(source)) {
-                store.note_damage(self.hold.file(), error);
-            }
-        });
-        error.map_err(unavailable)
+        self.noting_damage(store, blocking(store, verify).await?.map_err(unavailable)?).map(drop)
     }
 
     fn noting_damage<T>(&self, store: &Store, read: Result<T, SnapshotError>) -> Result<T, Status> {
-        if let Err(error @ SnapshotError::Damaged(_)) = &read {
+        if let Err(error) = &read
+            && is_unusable(error)
+        {
             store.note_damage(self.hold.file(), error);
         }
         read.map_err(unavailable)
@@ -136,10 +132,6 @@ impl Transfer {
             Some((chunk, (tasks, transfer, outgoing)))
         }))
     }
-}
-
-fn is_missing_or_bad(error: &std::io::Error) -> bool {
-    error.kind() == std::io::ErrorKind::NotFound || crate::core::storage::engine::is_bad_sector(error)
 }
 
 async fn blocking<T: Send + 'static>(

@@ -205,6 +205,18 @@ fn another_one_of_the_same_entry_gives_back_what_the_first_has_kept() {
 }
 
 #[test]
+fn files_that_two_snapshots_keep_count_once_and_go_with_neither_alone() {
+    let world = World::new(1);
+    let (snapshots, engine) = (open(&world.files), engine(&world.files));
+    let [held, next] = [10, 11].map(|index| make(&snapshots, &engine, index).unwrap());
+    assert!(snapshots.unshared_bytes() < 20_000 && snapshots.bytes_beyond(&held, &next) < 20_000);
+    engine.defragment().unwrap();
+    let (kept, all) = (snapshots.unshared_bytes(), snapshots.length(&held).unwrap());
+    assert!((150_000..all + 20_000).contains(&kept), "{kept} of {all}");
+    assert!(snapshots.bytes_beyond(&held, &make(&snapshots, &engine, 12).unwrap()) > 150_000);
+}
+
+#[test]
 fn the_power_goes_after_every_write_and_sync() {
     let (mut stop, mut complete) = (0, false);
     while !complete {
