@@ -13,8 +13,8 @@
 
 #[path = "node/addresses.rs"]
 mod addresses;
-#[path = "node/backup_room.rs"]
-mod backup_room;
+#[path = "node/backups.rs"]
+mod backups;
 #[path = "node/compression.rs"]
 mod compression;
 #[path = "node/disks.rs"]

@@ -41,7 +41,7 @@ Examples:
 
 `save` needs exactly one endpoint. A backup gets its name only when it is complete and verified. An
 interrupted download cannot be resumed, because the store has changed: start it again. With --data-dir it
-reads the files of a stopped member, changes none of them, and needs room for the backup in TMPDIR.
+reads the files of a stopped member, changes none of them, and keeps temporary files in TMPDIR.
 
 Object stores take their settings from the usual variables, such as AWS_ACCESS_KEY_ID, AWS_REGION and
 AWS_ENDPOINT.")]

@@ -1,6 +1,7 @@
 //! Compression of values, as zstd frames that state their raw length (`docs/design/compression.md`).
 
 use std::cell::RefCell;
+use std::io::Cursor;
 
 use bytes::Bytes;
 use zstd::bulk::{Compressor, Decompressor};
@@ -49,9 +50,19 @@ pub(crate) fn raw_length(frame: &[u8]) -> Option<usize> {
 pub(crate) fn decompress(frame: &[u8], most: usize) -> Option<Bytes> {
     let stated = raw_length(frame).filter(|length| *length <= most)?;
     let mut raw = Vec::with_capacity(stated);
-    let length =
-        DECOMPRESSOR.with_borrow_mut(|zstd| zstd.as_mut()?.decompress_to_buffer(frame, &mut raw).ok())?;
-    (length == stated).then(|| raw.into())
+    decompress_to(frame, stated, &mut raw)?;
+    Some(raw.into())
+}
+
+/// Appends the bytes in a frame to `out`, and returns them; `None` if the frame is damaged, or has another `length`.
+pub(crate) fn decompress_to<'a>(frame: &[u8], length: usize, out: &'a mut Vec<u8>) -> Option<&'a [u8]> {
+    raw_length(frame).filter(|stated| *stated == length)?;
+    out.reserve(length);
+    let start = out.len();
+    let mut end = Cursor::new(&mut *out);
+    end.set_position(start as u64);
+    DECOMPRESSOR.with_borrow_mut(|zstd| zstd.as_mut()?.decompress_to_buffer(frame, &mut end).ok())?;
+    out.get(start..).filter(|raw| raw.len() == length)
 }
 
 #[cfg(test)]

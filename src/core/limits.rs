@@ -417,8 +417,8 @@ pub const AUTO_COMPACTION_REVISION_INTERVAL: Duration = Duration::from_mins(5);
 pub const CORRUPT_CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Time for another member to hash its store. A slower member is left out of the comparison.
 pub const CORRUPT_CHECK_TIMEOUT: Duration = Duration::from_mins(1);
-/// Maximum number of snapshots that clients download from one member concurrently. Each takes the size of the
-/// store on its disk. Further clients wait for their turn.
+/// Maximum number of snapshots that clients download from one member concurrently. Each keeps up to two processors
+/// busy. Further clients wait for their turn.
 pub const SNAPSHOT_CLIENTS: usize = 4;
 /// Size of one part of a snapshot for a client, in bytes. As in etcd.
 pub const SNAPSHOT_PIECE_BYTES: usize = 32 << 10;

@@ -185,6 +185,8 @@ pub struct Metrics {
     pub state_rebuild_seconds: Gauge<f64, std::sync::atomic::AtomicU64>,
     /// `setstone_disk_free_bytes`: free space on the data volume, in bytes; 0 if the check is disabled.
     pub disk_free_bytes: Gauge,
+    /// `setstone_disk_needed_bytes`: free space below which this member refuses writes, in bytes; 0 if it does not check.
+    pub(crate) disk_needed_bytes: Gauge,
     /// `setstone_backup_time_seconds`: time of the newest backup that the members made by themselves, in seconds
     /// since the Unix epoch, as far as this member knows; 0 if there is none.
     pub backup_time: Gauge,
@@ -418,6 +420,10 @@ impl Metrics {
                 Gauge::default(),
             ),
             disk_free_bytes: r.gauge("setstone_disk_free_bytes", "Free space on the data volume, in bytes"),
+            disk_needed_bytes: r.gauge(
+                "setstone_disk_needed_bytes",
+                "Free space on the data volume below which writes are refused, in bytes",
+            ),
             backup_time: r.gauge(
                 "setstone_backup_time_seconds",
                 "Time of the newest automatic backup, in seconds since the Unix epoch",

@@ -85,6 +85,11 @@ impl State {
         }
     }
 
+    pub fn changes_to_load(&self, copy: Option<(Area, i64)>) -> u64 {
+        let left = self.to_load(copy);
+        left.changes + left.bytes / 1_024
+    }
+
     pub fn refuses(&self, command: &Command) -> Option<Refusal> {
         self.forbids(&command.clone().into())
     }

@@ -110,6 +110,12 @@ async fn fill(side: &mut Side) {
     for number in 0..5 {
         done(side, None, Call::Put(put(format!("large/{number}"), vec![number; 1_000_000], 0))).await;
     }
+    // Compressed values with a history, some with a lease, among empty ones.
+    for number in 0..200 {
+        let (value, lease) =
+            (harness::prose(number, 6_000 * (number % 4) as usize), 7 * (number % 3 / 2) as i64);
+        done(side, None, Call::Put(put(format!("pod/{}", number % 70), value, lease))).await;
+    }
     let deleted = pb::DeleteRangeRequest { key: "key/5".into(), range_end: "key/6".into(), prev_kv: false };
     done(side, None, Call::Delete(deleted)).await;
     done(side, None, Call::Compact(pb::CompactionRequest { revision: 900, physical: false })).await;

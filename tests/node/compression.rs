@@ -1,16 +1,12 @@
 //! Compression, as the operator of a member sees it.
 
-use std::sync::atomic::Ordering;
-
 use harness::prose;
 use harness::waiting::{DEADLINE, eventually};
 use setstone::client::{Client, Kv, Refusal};
-use setstone::proto::content::item::Item as Kind;
-use setstone::proto::content::{Change, Head, Item};
 use setstone::{Config, Error, Node};
 use tokio::time::Instant;
 
-use crate::members::{MIB, Members, connection_to};
+use crate::members::{MIB, Members};
 use crate::support::{bytes_of, member_status};
 
 const POD_BYTES: usize = 12_000;
@@ -72,29 +68,5 @@ async fn a_log_of_compressed_zeros_is_cut_by_its_raw_size() {
     let mut members = Members::new(1).started().await;
     members.fill_with(0, "k", 30, &vec![0; 100_000]).await;
     eventually("a snapshot", || members.node(0).metrics().snapshots_made.get() > 0).await;
-    members.stop_all().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restore_may_use_the_room_that_a_compressed_store_keeps_for_a_copy() {
-    let mut members = Members::new(1).started().await;
-    members.fill_with(0, "k", 140, &vec![0; 1 << 20]).await;
-    // The floor of 20 MiB, room for a copy, and less than the backup. The log cannot give back its last segments, which
-    // take up to 24 MiB of that.
-    let volume = &members.volumes[0];
-    volume.total.store(volume.used() + (20 + 140 + 44) * MIB, Ordering::Relaxed);
-    let value = bytes::Bytes::from(harness::noise(1 << 20));
-    let item = |revision: i64| {
-        let (key, value) = (format!("r{revision}").into(), value.clone());
-        let change =
-            Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
-        Ok(vec![Item { item: Some(Kind::Change(change)) }])
-    };
-    let head = Head { revision: 65, bytes: 64 * MIB, ..Head::default() };
-    connection_to(members.node(0))
-        .restore(head, None, futures::stream::iter((2..=65).map(item)))
-        .await
-        .unwrap();
-    assert_eq!(members.content(0).await.len(), 64);
     members.stop_all().await;
 }

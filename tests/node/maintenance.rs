@@ -270,8 +270,8 @@ async fn a_snapshot_is_the_store_as_it_was_when_it_was_asked_for() {
             assert_eq!((&*change.key, change.value.len()), (format!("k{number}").as_bytes(), 10_000));
         }
     }
-    let left = std::fs::read_dir(directory.path().join("data/snapshots")).unwrap().count();
-    assert_eq!(left, 0, "nothing of it stays on the member's disk");
+    let left = || std::fs::read_dir(directory.path().join("data/snapshots")).unwrap().count();
+    until("only the newest snapshot", async || (left() == 1).then_some(())).await;
     node.shutdown().await;
 }
 

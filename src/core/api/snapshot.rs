@@ -98,7 +98,7 @@ async fn permitted_backup(api: &Context, caller: &Caller) -> Result<Backup, Fail
 }
 
 /// The snapshot between two pieces. It is dropped if the client takes no piece within
-/// [`limits::SNAPSHOT_STALL`]: its file uses disk space, and nothing else reveals a client that has
+/// [`limits::SNAPSHOT_STALL`]: it keeps another client from its turn, and nothing else reveals a client that has
 /// stopped reading.
 struct HeldBackup {
     /// `None` while a piece is read from it, and after the time-out.

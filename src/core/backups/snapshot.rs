@@ -1,4 +1,4 @@
-//! Setstone's snapshots as the content of a store: saved files, and the pinned state of a member.
+//! Setstone's snapshots as the content of a store: saved files, and the snapshots of a member.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -31,7 +31,7 @@ pub fn head(saved: &SavedState, revision: i64, bytes: u64) -> Head {
 }
 
 /// The items before the changes: leases, limits, roles and users.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct SmallItems {
     leases: std::vec::IntoIter<(i64, i64)>,
     others: std::vec::IntoIter<item::Item>,
@@ -91,7 +91,12 @@ fn user(name: &str, user: &User) -> authpb::User {
 
 /// Returns a change of the history as an item.
 pub fn change(entry: Entry) -> Item {
-    let change = Change {
+    Item { item: Some(item::Item::Change(bare_change(entry))) }
+}
+
+/// Returns a change of the history as a message.
+pub(crate) fn bare_change(entry: Entry) -> Change {
+    Change {
         revision: entry.revision.main,
         sub: entry.revision.sub,
         deleted: entry.tombstone,
@@ -100,8 +105,7 @@ pub fn change(entry: Entry) -> Item {
         lease: entry.lease,
         key: entry.key,
         value: entry.value,
-    };
-    Item { item: Some(item::Item::Change(change)) }
+    }
 }
 
 /// Reads a saved snapshot.

@@ -2,11 +2,9 @@
 //! are therefore refused before that, first by this member, then by all members through a NOSPACE alarm.
 //! Deletes and compaction remain possible.
 //!
-//! The reserved space is enough for the next segments of the log, and for one copy of the store: a peer's snapshot, a
-//! defragmentation, a backup or a restore. The log and old snapshots may use the room of that copy until it gets
+//! The reserved space is enough for the next segments of the log, and for one copy of the store as it is stored: a peer's
+//! snapshot, a defragmentation or a restore. The log and old snapshots may use the room of that copy until it gets
 //! scarce; then the member gives it back. The member disarms the alarm once there is space again.
-//!
-//! Writes go before backups: the member discards the files of backups if it would refuse writes because of them.
 //!
 //! If the member that raised the alarm is unreachable for long, the leader disarms the alarm. New writes do
 //! not reach that volume meanwhile, and the other members would otherwise refuse writes until an operator
@@ -45,12 +43,10 @@ fn floor(total: u64, reserve: u64, segment: u64) -> u64 {
 /// What a member has on its volume, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Usage {
-    /// Size of one copy of the store.
+    /// Size of one copy of the store, with its values as they are stored.
     store: u64,
-    /// Copies that are being made. The room for one is reserved for them and the backups.
+    /// Copies that are being made. The room for one is reserved for them.
     copying: u64,
-    /// Files of backups that clients fetch.
-    backups: u64,
     /// What a new snapshot frees in the log.
     long_log: u64,
     /// What a new snapshot frees in the old one.
@@ -64,13 +60,7 @@ impl Usage {
 
     /// Returns the part of the room for one copy that no copy takes yet.
     fn room_for_copy(self) -> u64 {
-        self.store.saturating_sub(self.copying).saturating_sub(self.backups)
-    }
-
-    /// Returns whether the store could grow without the files of backups, and cannot with them.
-    fn lacks_room_of_backups(self, free: u64, floor: u64) -> bool {
-        let without = Self { backups: 0, ..self };
-        free < self.needed(floor) && free.saturating_add(self.backups) >= without.needed(floor)
+        self.store.saturating_sub(self.copying)
     }
 
     /// Returns the number of bytes that must be free, or else the store must not grow.
@@ -83,17 +73,16 @@ impl Usage {
         free < floor.saturating_add(self.room_for_copy()).saturating_add(self.reclaimable())
     }
 
-    /// Returns the size of the largest backup that can be restored. Each byte goes to the log and to the state.
+    /// Returns the stored size of the largest content that can be restored. Each byte goes to the log and to the state.
     fn restorable(self, free: u64, floor: u64) -> u64 {
-        free.saturating_add(self.reclaimable()).saturating_add(self.backups).saturating_sub(floor) / 2
+        free.saturating_add(self.reclaimable()).saturating_sub(floor) / 2
     }
 }
 
-/// Returns whether space is low. `low` is the previous result. Space that was low must exceed the need by an
-/// eighth. Otherwise a store at the limit would switch back and forth with each compaction.
-fn is_low(free: u64, needed: u64, low: bool) -> bool {
-    let enough = if low { needed.saturating_add(needed / 8) } else { needed };
-    free < enough
+/// Returns the free space below which space is low. `low` is the previous result. Space that was low must exceed the need
+/// by an eighth. Otherwise a store at the limit would switch back and forth with each compaction.
+fn enough(needed: u64, low: bool) -> u64 {
+    if low { needed.saturating_add(needed / 8) } else { needed }
 }
 
 /// Returns whether a new snapshot of `next` bytes, which replaces one of `snapshot` bytes, frees more of a
@@ -193,9 +182,12 @@ impl Monitor {
         };
         let floor = floor(space.total, self.reserve, self.segment);
         let needed = usage.needed(floor);
-        let low = is_low(space.free, needed, self.low);
+        let low = space.free < enough(needed, self.low);
         // 0 stands for a volume whose free space is not known.
-        self.consensus.metrics().disk_free_bytes.set(i64::try_from(space.free).unwrap_or(0));
+        let gauge =
+            |bytes: u64| if space.free == u64::MAX { 0 } else { i64::try_from(bytes).unwrap_or(i64::MAX) };
+        self.consensus.metrics().disk_free_bytes.set(gauge(space.free));
+        self.consensus.metrics().disk_needed_bytes.set(gauge(enough(needed, low)));
         if low != self.low {
             if low {
                 tracing::warn!(
@@ -212,9 +204,6 @@ impl Monitor {
         room.set_low(low);
         room.set_for_copies(RoomForCopies {
             restorable: usage.restorable(space.free, floor),
-            // Writes are refused anyway then, and the operator may need a backup most.
-            floor: if low { 0 } else { floor },
-            reclaimable: usage.reclaimable(),
             is_watched: space.free < u64::MAX,
         });
         room.note_check(if low {
@@ -246,12 +235,11 @@ impl Monitor {
         }
     }
 
-    /// Returns size and free space of the volume, and what this member has on it. Discards the backups first if writes
-    /// need their room.
+    /// Returns size and free space of the volume, and what this member has on it.
     async fn measure(&self) -> Result<(Space, Usage), String> {
         let (machine, snapshots) = (self.consensus.machine(), self.consensus.snapshots());
         let mut usage = Usage {
-            store: machine.figures().history_bytes,
+            store: machine.figures().stored_bytes,
             copying: machine.other_content_bytes(),
             ..Usage::default()
         };
@@ -263,26 +251,14 @@ impl Monitor {
         }
         let (files, directory) = (self.volume.files.clone(), self.volume.directory.clone());
         let (snapshots, kept) = (snapshots.files().clone(), snapshots.bytes());
-        let (reserve, segment, low) = (self.reserve, self.segment, self.low);
+        let (reserve, segment) = (self.reserve, self.segment);
         let asked = run_blocking(&*self.volume.tasks, move || {
-            // A backup may grow or end meanwhile.
-            let before = snapshots.backups().bytes();
-            let mut space = files.space(&directory)?;
-            usage.backups = before.max(snapshots.backups().bytes());
+            let space = files.space(&directory)?;
             let floor = floor(space.total, reserve, segment);
             // The files are listed only if their sizes can matter.
             if (Usage { unshared: kept, ..usage }).is_tight(space.free, floor) {
                 usage.copying += snapshots.copies_in_progress();
                 usage.unshared += if links { snapshots.unshared_bytes() } else { 0 };
-            }
-            if !low && usage.lacks_room_of_backups(space.free, floor) {
-                tracing::warn!(
-                    free = space.free,
-                    bytes = usage.backups,
-                    "the backups in progress fail, because writes need their room; enlarge the volume"
-                );
-                snapshots.backups().discard();
-                space.free += std::mem::take(&mut usage.backups);
             }
             std::io::Result::Ok((space, usage))
         });
@@ -397,17 +373,6 @@ mod tests {
     }
 
     #[test]
-    fn backups_are_discarded_only_if_that_keeps_the_store_writable() {
-        let with = |backups| Usage { store: 100, backups, ..Usage::default() };
-        assert_eq!((with(60).needed(10), with(150).needed(10)), (50, 10));
-        assert!(with(150).lacks_room_of_backups(9, 10));
-        assert!(!with(150).lacks_room_of_backups(10, 10));
-        assert!(!with(100).lacks_room_of_backups(9, 10), "the volume is too full without them");
-        assert!(!with(0).lacks_room_of_backups(0, 10));
-        assert_eq!(with(100).restorable(110, 10), 100, "a restore goes before them, too");
-    }
-
-    #[test]
     fn it_is_over_only_when_there_is_a_little_more() {
         for (free, was_low, low) in [
             (800, false, false),
@@ -418,7 +383,7 @@ mod tests {
             (0, false, true),
             (u64::MAX, true, false),
         ] {
-            assert_eq!(is_low(free, 800, was_low), low, "{free} of 800, before: {was_low}");
+            assert_eq!(free < enough(800, was_low), low, "{free} of 800, before: {was_low}");
         }
     }
 

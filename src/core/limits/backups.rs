@@ -58,7 +58,7 @@ pub(crate) const BACKUP_GRANTS: usize = 1 << 20;
 pub(crate) const QUOTING_ERROR_BYTES: usize = 4 << 10;
 
 /// Time for which a client may read nothing of its snapshot. A client that writes into a pipe stalls while an upload
-/// behind it is repeated. After this time, the member frees the disk space and the client's turn.
+/// behind it is repeated. After this time, it loses its turn, and its hold on the snapshot.
 pub(crate) const SNAPSHOT_STALL: Duration = Duration::from_mins(10);
 /// Maximum time for which a request for a snapshot waits for its turn. It is above [`SNAPSHOT_STALL`], so that
 /// clients that have stopped reading cannot make it fail.

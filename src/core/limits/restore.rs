@@ -1,4 +1,4 @@
-//! Limits of restores, and of the room for backups.
+//! Limits of restores.
 
 use std::time::Duration;
 
@@ -14,9 +14,6 @@ pub const RESTORE_PIECE_ITEMS: usize = 4_096;
 /// A backup may exceed the quota by the quota divided by this. A full store exceeds it a little, because each member
 /// admits writes without knowing those that the others are admitting.
 pub(crate) const RESTORE_QUOTA_EXCESS: u64 = 4;
-/// Maximum time for which a backup waits until the log has given back the room of its file. It covers a snapshot, which
-/// reads a store of the default quota at 100 MB/s.
-pub(crate) const BACKUP_ROOM_PATIENCE: Duration = Duration::from_secs(30);
 /// Time without a new piece after which a restore is abandoned. It is longer than any election.
 pub const RESTORE_IDLE: Duration = Duration::from_mins(2);
 /// Interval at which the leader looks for an idle restore.

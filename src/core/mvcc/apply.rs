@@ -100,6 +100,8 @@ impl State {
         let saved = record::encode(&pending, frames, &mut applied.changes.puts, &mut applied.events);
         self.history_bytes += applied.changes.size() + saved;
         self.saved_bytes += saved;
+        self.uncopied.changes += pending.len() as u64;
+        self.uncopied.bytes += applied.changes.size();
         self.history_tally += pending.iter().map(Tally::of_change).sum();
         self.auth_tally += self.auth.tally_change(&auth);
         if self.compacted != compacted {

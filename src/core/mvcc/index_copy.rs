@@ -13,7 +13,7 @@ use prost::encoding::encode_varint;
 use super::index::Span;
 use super::lease::KeyLeases;
 use super::record::take_varint;
-use super::state::Progress;
+use super::state::{Progress, ToLoad};
 use super::versions::Versions;
 use super::{Area, State};
 
@@ -26,9 +26,6 @@ pub struct IndexCopy<'a> {
     /// The items in order.
     pub items: &'a mut dyn Iterator<Item = (Bytes, Bytes)>,
 }
-
-/// Bytes that a start reads in the time that a small change takes.
-const CHANGE_BYTES: u64 = 1 << 10;
 
 /// Some items of a copy.
 #[derive(Debug, Default)]
@@ -71,15 +68,24 @@ impl State {
         copied
     }
 
-    /// Returns about how many changes a start has to read from the history, with the copy of this area at this revision
-    /// or without one. If values are large, each change counts as several.
-    pub fn changes_to_load(&self, copy: Option<(Area, i64)>) -> u64 {
-        let after = |revision: i64| (self.revision - revision.max(0)).max(0) as u64;
-        let all = after(self.compacted) + self.index.live() as u64;
-        let usable =
-            copy.filter(|(area, revision)| *area == self.area && self.removed_through() <= *revision);
-        let changes = usable.map_or(all, |(_, revision)| after(revision));
-        changes.saturating_mul(1 + self.history_bytes / all.max(1) / CHANGE_BYTES)
+    /// Returns what a start has to read from the history, with the newest copy, which has this area and revision, or
+    /// without one.
+    pub(crate) fn to_load(&self, copy: Option<(Area, i64)>) -> ToLoad {
+        if copy.is_some_and(|(area, revision)| area == self.area && self.removed_through() <= revision) {
+            return self.uncopied;
+        }
+        ToLoad { changes: self.history_tally.count, bytes: self.stored_bytes() }
+    }
+
+    /// Returns what a copy that begins now adds to the newest one.
+    pub(crate) fn uncopied(&self) -> ToLoad {
+        self.uncopied
+    }
+
+    /// Notes that a copy is complete. `copied` is what [`Self::uncopied`] returned before it began.
+    pub(crate) fn note_copied(&mut self, copied: ToLoad) {
+        let ToLoad { changes, bytes } = &mut self.uncopied;
+        (*changes, *bytes) = (changes.saturating_sub(copied.changes), bytes.saturating_sub(copied.bytes));
     }
 
     /// Returns the revision up to which compaction may have removed changes from the engine.

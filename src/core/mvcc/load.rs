@@ -225,7 +225,9 @@ impl Small {
         let mut records = HistoryReader::default();
         let view = area.of(history);
         scan(&view, &from, &[layout::HISTORY + 1], &mut |key, value| {
-            loader.state.history_bytes += (key.len() + value.len()) as u64;
+            let bytes = (key.len() + value.len()) as u64;
+            loader.state.history_bytes += bytes;
+            loader.state.uncopied.bytes += bytes;
             records.read_stored(key, value, &mut |stored| loader.add(&stored))
         })?;
         records.finish().map_err(|(head, damage)| damaged(&layout::record_key(head), damage.into()))?;
@@ -287,7 +289,7 @@ impl HistoryReader {
     }
 
     /// Like [`Self::read`], but decompresses nothing.
-    pub(super) fn read_stored(
+    pub(crate) fn read_stored(
         &mut self,
         key: &Bytes,
         value: &Bytes,
@@ -384,6 +386,7 @@ impl Loader {
         let saved = (stored.value_length() - entry.value.len()) as u64;
         self.state.history_bytes += saved;
         self.state.saved_bytes += saved;
+        self.state.uncopied.changes += 1;
         let last = std::mem::replace(&mut self.last, entry.revision);
         self.key_leases.set(&entry.key, entry.lease);
         self.state.history_tally += Tally::of_stored(stored);

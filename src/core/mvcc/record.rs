@@ -60,10 +60,42 @@ struct Compressed {
 
 /// An entry as its record holds it.
 #[derive(Debug)]
-pub(super) struct Stored {
+pub(crate) struct Stored {
     /// The entry. Its value may be a frame.
     pub(super) entry: Entry,
     compressed: Option<Compressed>,
+}
+
+/// The value of an entry as its record holds it.
+#[derive(Debug, Default)]
+pub(crate) struct StoredValue {
+    bytes: Bytes,
+    /// If the bytes are a frame: what the entry states about it, and the CRC32C of the key.
+    compressed: Option<(Compressed, u32)>,
+}
+
+impl From<Bytes> for StoredValue {
+    fn from(bytes: Bytes) -> Self {
+        Self { bytes, compressed: None }
+    }
+}
+
+impl StoredValue {
+    /// Returns the length of the raw value in bytes.
+    pub(crate) fn length(&self) -> usize {
+        self.bytes.len() + self.compressed.map_or(0, |(compressed, _)| compressed.saved)
+    }
+
+    /// Appends the raw value to `out`.
+    pub(crate) fn append_to(&self, out: &mut Vec<u8>) -> Result<(), Damage> {
+        let Some((Compressed { checksum: found, .. }, of_key)) = self.compressed else {
+            out.extend_from_slice(&self.bytes);
+            return Ok(());
+        };
+        let raw = compression::decompress_to(&self.bytes, self.length(), out).ok_or(Damage::Truncated)?;
+        let expected = crc32c::crc32c_append(of_key, raw);
+        if found == expected { Ok(()) } else { Err(Damage::Checksum { expected, found }) }
+    }
 }
 
 impl From<Entry> for Stored {
@@ -97,14 +129,22 @@ impl Stored {
         checksum ^ !effect
     }
 
+    /// Returns the entry with an empty value, and the value.
+    pub(crate) fn into_parts(self) -> (Entry, StoredValue) {
+        let Self { mut entry, compressed } = self;
+        let compressed = compressed.map(|compressed| (compressed, crc32c::crc32c(&entry.key)));
+        let bytes = std::mem::take(&mut entry.value);
+        (entry, StoredValue { bytes, compressed })
+    }
+
     /// Returns the entry with its raw value.
     pub(super) fn into_entry(self) -> Result<Entry, Damage> {
-        let Some(Compressed { checksum: found, .. }) = self.compressed else { return Ok(self.entry) };
-        let length = self.value_length();
-        let value = compression::decompress(&self.entry.value, length).filter(|value| value.len() == length);
-        let entry = Entry { value: value.ok_or(Damage::Truncated)?, ..self.entry };
-        let expected = entry.checksum();
-        if found == expected { Ok(entry) } else { Err(Damage::Checksum { expected, found }) }
+        if self.compressed.is_none() {
+            return Ok(self.entry);
+        }
+        let ((entry, value), mut raw) = (self.into_parts(), Vec::new());
+        value.append_to(&mut raw)?;
+        Ok(Entry { value: raw.into(), ..entry })
     }
 }
 

@@ -1,6 +1,10 @@
 //! The small state of a snapshot, read without the history. Backups in another format are made from it.
 
+use bytes::Bytes;
+
+use super::area::Area;
 use super::auth::{Auth, Pieces};
+use super::layout;
 use super::prefix_limits::Limit;
 use super::sealed::Damage;
 use super::small::{self, Item};
@@ -28,6 +32,22 @@ pub struct SavedStateReader {
 }
 
 impl SavedStateReader {
+    /// Reads the present content in the items of a snapshot that are no records. Returns its area, too.
+    pub(crate) fn of_snapshot(items: &[(Bytes, Bytes)]) -> Result<(Self, Area), Damage> {
+        let named = items.iter().find(|(key, _)| key == layout::AREA);
+        let area = match named.map(|(key, value)| small::read(key, value)).transpose()? {
+            Some(Item::Area(area, _)) => area,
+            _ => Area::FIRST,
+        };
+        let mut reader = Self::default();
+        for (key, value) in items {
+            if let Some(key) = area.strip(key).filter(|key| key.first() == Some(&layout::SMALL)) {
+                reader.read(&key, value)?;
+            }
+        }
+        Ok((reader, area))
+    }
+
     /// Reads an item.
     ///
     /// # Errors

@@ -36,6 +36,8 @@ pub struct State {
     pub(super) history_bytes: u64,
     /// The part of that size which compression saves.
     pub(super) saved_bytes: u64,
+    /// The records that this process has loaded or written, and that no copy of the key index covers.
+    pub(super) uncopied: ToLoad,
     /// Tally of all changes in the records.
     pub(super) history_tally: Tally,
     /// Tally of the users and roles.
@@ -64,6 +66,15 @@ pub struct State {
     pub(super) has_leftovers: bool,
     /// The store that this one follows.
     pub(super) following: Option<Source>,
+}
+
+/// A part of the history that a start reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ToLoad {
+    /// Number of changes.
+    pub(crate) changes: u64,
+    /// Size of their records as they are stored, in bytes.
+    pub(crate) bytes: u64,
 }
 
 /// Progress of physical compaction. It is stored in the engine, so that a pass continues after a restart.
@@ -153,6 +164,7 @@ impl State {
             compaction_hashes: CompactionHashes::default(),
             history_bytes: 0,
             saved_bytes: 0,
+            uncopied: ToLoad::default(),
             history_tally: Tally::default(),
             auth_tally: Tally::default(),
             round: None,
@@ -233,7 +245,12 @@ impl State {
         self.saved_bytes
     }
 
-    /// Takes that number from the engine, after [`State::load_after`] has read only the end of the history.
+    /// Returns the size of all records as they are stored, in bytes.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        self.history_bytes.saturating_sub(self.saved_bytes)
+    }
+
+    /// Takes [`Self::saved_bytes`] from the engine, after [`State::load_after`] has read only the end of the history.
     pub(crate) fn resume_saved_bytes(&mut self, bytes: u64) {
         self.saved_bytes = bytes;
     }

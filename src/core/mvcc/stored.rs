@@ -48,6 +48,11 @@ impl State {
         self.staged.as_ref().map_or(0, |staged| staged.content.history_bytes)
     }
 
+    /// Returns the size of these records as they are stored, in bytes.
+    pub(crate) fn staged_stored_bytes(&self) -> u64 {
+        self.staged.as_ref().map_or(0, |staged| staged.content.stored_bytes())
+    }
+
     /// Returns the small state as [`State::small_state`] does, as if the content had never been replaced and
     /// no restore were open. Keys of records must be passed through [`Area::strip`].
     pub fn plain_small_state(&self) -> Vec<(Bytes, Bytes)> {

@@ -63,8 +63,8 @@ impl DataDir {
     }
 
     /// Saves a backup with every write that the stopped member holds, and returns its revision. `place` is as for
-    /// [`Embedded::backup`](crate::client::Embedded::backup). It only reads the directory, and needs room for the
-    /// backup in `TMPDIR`.
+    /// [`Embedded::backup`](crate::client::Embedded::backup). It only reads the directory, and keeps temporary
+    /// files in `TMPDIR`.
     ///
     /// # Errors
     /// [`Error::Locked`] while the member runs, [`Error::Disk`] if its files are damaged, and those of `Embedded::backup`.
@@ -168,10 +168,11 @@ impl Drop for Scratch {
     }
 }
 
-/// The backup of a stopped member, in a temporary directory.
+/// The backup of a stopped member, which is read from its directory while it is written.
 pub(crate) struct Reading {
     pub(crate) saved: Saved,
     _scratch: Scratch,
+    _lock: Option<Box<dyn Lock>>,
 }
 
 impl Reading {
@@ -180,7 +181,7 @@ impl Reading {
         let root = root.to_owned();
         run_blocking(&Threads, move || {
             RealFiles.list(&root).map_err(|error| failed(&root, error))?;
-            let _lock = lock(&root)?;
+            let lock = lock(&root)?;
             let no_scratch = |error| Error::Storage(format!("TMPDIR takes no temporary files: {error}"));
             let scratch = Scratch(scratch().map_err(no_scratch)?);
             let stopped = Stopped {
@@ -190,7 +191,7 @@ impl Reading {
                 scratch: scratch.0.clone(),
             };
             match stopped.save(salvage) {
-                Ok(saved) => Ok(Self { saved, _scratch: scratch }),
+                Ok(saved) => Ok(Self { saved, _scratch: scratch, _lock: lock }),
                 Err(OfflineError::Damaged(why)) => Err(unfit(&root, why)),
                 Err(OfflineError::Failed(why)) => Err(failed(&root, why)),
             }

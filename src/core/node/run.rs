@@ -222,10 +222,7 @@ impl Runner {
             Some(root) => Some(root.hash().await?),
             None => None,
         };
-        let (disk, compresses) = (self.disk.clone(), self.compresses);
-        disk.clone()
-            .blocking(move || disk.plant(seed.as_deref(), root, &founding, founders, compresses))
-            .await
+        self.disk.clone().plant(seed.as_deref(), root, &founding, founders, self.compresses).await
     }
 }
 

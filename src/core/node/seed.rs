@@ -36,9 +36,9 @@ enum Progress {
     Fetching,
     /// Why the last attempt failed.
     Failed(String),
-    /// `None` if the folder is empty, and may be.
-    Ready(Option<Box<Saved>>),
-    /// The backup was opened. Its copy on the volume ends with the content.
+    /// The backup is sound and fits, or the folder is empty and may be.
+    Ready(Box<Opened>),
+    /// The content was taken. Its copy on the volume ends with the content.
     Used,
 }
 
@@ -105,16 +105,11 @@ impl Seed {
             .then(|| "correct --seed, or the access to it".into())
     }
 
-    /// Opens the backup once. It must have been fetched. Blocks.
+    /// Returns the content, once. It must have been fetched.
     pub(super) fn open(&self) -> Result<Opened, String> {
-        let Progress::Ready(saved) = std::mem::replace(&mut *self.progress.lock(), Progress::Used) else {
-            return Err("it was not fetched".into());
-        };
-        match saved {
-            Some(saved) => open(&saved, &self.place, self.settings.jumps),
-            None => {
-                Ok(Opened::empty(format!("the cluster started empty, because {} has no backup", self.place)))
-            }
+        match std::mem::replace(&mut *self.progress.lock(), Progress::Used) {
+            Progress::Ready(opened) => Ok(*opened),
+            Progress::Fetching | Progress::Failed(_) | Progress::Used => Err("it was not fetched".into()),
         }
     }
 
@@ -141,7 +136,8 @@ impl Seed {
         let saved = match folder::fetch(&self.places, &self.place, wanted, now, &self.spool).await {
             // A time or a cluster says that there were backups.
             Err(FetchError::Empty(_)) if may_be_empty && wanted == folder::Wanted::default() => {
-                *self.progress.lock() = Progress::Ready(None);
+                let text = format!("the cluster started empty, because {} has no backup", self.place);
+                *self.progress.lock() = Progress::Ready(Box::new(Opened::empty(text)));
                 return Ok(());
             }
             Err(error @ FetchError::Empty(_)) => {
@@ -149,16 +145,36 @@ impl Seed {
             }
             saved => saved.map_err(|error| error.to_string())?,
         };
-        let (copy, place, quota) = (saved.clone(), self.place.clone(), self.quota);
-        let check = move || backups::check_fit(&mut *open(&copy, &place, jumps)?.content, quota);
-        let checked = run_blocking(&*self.env.tasks, check).await.map_err(|error| error.to_string())?;
-        checked.map_err(|reason| format!("{}: {reason}", saved.path().display()))?;
+        // The digest takes longer than the check of the content, which trusts nothing, and so need not wait for it.
+        let ((verify, unverified), place, quota) =
+            (saved.split_verification(), self.place.clone(), self.quota);
+        let verified = run_blocking(&*self.env.tasks, verify);
+        let checked = run_blocking(&*self.env.tasks, move || check(&unverified, &place, jumps, quota));
+        let both = futures::future::try_join(verified, checked).await;
+        let (verified, checked) = both.map_err(|error| error.to_string())?;
+        let opened = verified.map_err(|error| error.to_string()).and(checked);
+        let opened = opened.map_err(|reason| format!("{}: {reason}", saved.path().display()))?;
         for warning in &saved.warnings {
             tracing::warn!(seed = %self.place, "{warning}");
         }
-        *self.progress.lock() = Progress::Ready(Some(Box::new(saved)));
+        *self.progress.lock() = Progress::Ready(Box::new(opened));
         Ok(())
     }
+}
+
+/// Reads a backup once, and returns its content if that is sound and fits the quota. Blocks.
+fn check(saved: &Saved, place: &Place, jumps: Option<bool>, quota: i64) -> Result<Opened, String> {
+    let mut opened = open(saved, place, jumps)?;
+    if opened.mode == RestoreMode::Rewrite || saved.file().is_none() {
+        // The survey of the existing keys has read and measured it.
+        let bytes = opened.content.head().bytes;
+        return u64::try_from(quota)
+            .map_or(Ok(()), |quota| backups::check_quota(bytes, quota))
+            .map(|()| opened);
+    }
+    backups::check_fit(&mut *opened.content, quota)?;
+    drop(opened);
+    open(saved, place, jumps)
 }
 
 /// Opens the content of a backup. Blocks.

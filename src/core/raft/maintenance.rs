@@ -1,43 +1,17 @@
-//! Maintenance of this member's store at a client's request: backups, hashes and defragmentation.
+//! Maintenance of this member's store at a client's request: hashes and defragmentation.
 
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use super::backups::backup_file;
 use super::handle::Consensus;
-use super::machine::MachineError;
-use super::snapshot;
 use super::store::StoreHash;
-use super::store::backup::Backup;
 use crate::core::env::run_blocking;
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
-use crate::core::limits;
 use crate::core::mvcc::command::Refusal;
 use crate::core::mvcc::{HashForm, layout};
 use crate::core::storage::engine::EngineError;
-use crate::core::storage::snapshot::SnapshotError;
 
 impl Consensus {
-    /// Makes a snapshot of the local state for a client.
-    pub(super) async fn make_backup(&self) -> Result<Backup, Error> {
-        let turn = timeout(limits::SNAPSHOT_TURN, async {
-            let turn = self.inner.backups.clone().acquire_owned().await.map_err(|_| Error::Stopped)?;
-            Ok::<_, Error>((turn, self.wait_for_backup_room().await))
-        });
-        let turn = self.inner.cancel.run_until_cancelled(turn).await.ok_or(Error::Stopped)?;
-        let (turn, writing) = turn.map_err(|_| Error::TooManyRequests)??;
-        let pin = self.inner.machine.pin_for_backup()?;
-        let (revision, taken) = (pin.revision, Instant::now());
-        let (snapshots, cluster) = (self.inner.snapshots.clone(), self.inner.mine.cluster);
-        let files = snapshots.files().clone();
-        // The job goes on if the client gives up, so it holds the lock.
-        let (file, _) = self.blocking(move || (backup_file::write(&files, cluster, &pin), writing)).await?;
-        let file = file.map_err(|error| backup_error(&error))?;
-        let mut backup = Backup::of_file(file, snapshots.tasks().clone(), revision, turn);
-        backup.taken = taken;
-        Ok(backup)
-    }
-
     /// Returns a checksum of everything that clients have stored in the local state, and its revision.
     pub(super) async fn hash_whole(&self) -> Result<(u32, i64), Error> {
         let pin = self.inner.machine.pin_for_backup()?;
@@ -49,7 +23,7 @@ impl Consensus {
                 }
                 Ok(())
             });
-            visited.map(|()| (crc, pin.revision)).map_err(|error| backup_error(&error))
+            visited.map(|()| (crc, pin.revision)).map_err(|error| error.of_whole_read())
         };
         let started = Instant::now();
         let hash = self.blocking(hash).await?;
@@ -96,22 +70,12 @@ impl Consensus {
         })
     }
 
-    async fn blocking<T: Send + 'static>(
+    /// Runs a job that may block.
+    pub(super) async fn blocking<T: Send + 'static>(
         &self,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
         let tasks = self.inner.snapshots.tasks().clone();
         run_blocking(&*tasks, job).await.map_err(|error| Error::Storage(error.to_string()))
-    }
-}
-
-fn backup_error(error: &MachineError) -> Error {
-    match error {
-        MachineError::Torn => Error::NotServing("a snapshot was installed during the read; try again".into()),
-        error if snapshot::is_full(error) => Refusal::NoSpace.into(),
-        MachineError::Engine(EngineError::Damaged(_)) | MachineError::Snapshot(SnapshotError::Damaged(_)) => {
-            error.of_damaged_store()
-        }
-        error => Error::Storage(error.to_string()),
     }
 }

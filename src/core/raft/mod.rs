@@ -26,7 +26,7 @@
 //! | | `writes` | writes, and the quota |
 //! | | `leases` | grants, renewals and expiry |
 //! | | `backups` | backups and restores |
-//! | | `maintenance` | a client's requests for a backup, a hash or a defragmentation |
+//! | | `maintenance` | a client's requests for a hash or a defragmentation |
 //! | | `housekeeping` | periodic tasks for the log and the state |
 //! | | `membership` | changes of the members and of the level |
 //! | | `leadership` | elections and hand-overs |

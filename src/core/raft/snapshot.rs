@@ -23,7 +23,7 @@ mod transfer;
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -45,9 +45,8 @@ use crate::core::storage::snapshot::{Arrival, SnapshotError, SnapshotHeader, Sna
 use crate::core::storage::{self, Snapshots};
 
 pub use build::Builder;
-pub(super) use build::is_full;
 pub(super) use fetching::{Chunks, fetch, offer, stream};
-pub(crate) use holding::{HoldEnded, slowest_pass};
+pub(crate) use holding::{Hold, HoldEnded, slowest_pass};
 pub(crate) use scrubbing::Scrubbed;
 pub(crate) use sending::send;
 pub(crate) use transfer::Transfer;
@@ -105,6 +104,8 @@ pub struct Store {
     lacks_room: AtomicBool,
     /// Whether the last attempt to make a snapshot met damage.
     met_damage: AtomicBool,
+    /// Number of attempts that have found the disk full, or met damage.
+    failures: AtomicU64,
     /// Whether a transfer to this member was refused since the newest snapshot, because it found the disk full.
     wants_room: AtomicBool,
     /// Whether the file of the newest snapshot is damaged.
@@ -142,6 +143,7 @@ impl Store {
             predates_defragmentation: AtomicBool::new(false),
             lacks_room: AtomicBool::new(false),
             met_damage: AtomicBool::new(false),
+            failures: AtomicU64::new(0),
             wants_room: AtomicBool::new(false),
             is_damaged: AtomicBool::new(false),
             can_link: AtomicBool::new(false),
@@ -241,6 +243,11 @@ impl Store {
         self.lacks_room() || self.met_damage.load(Ordering::Relaxed)
     }
 
+    /// Number of attempts to make a snapshot that have failed so.
+    pub(super) fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Acquire)
+    }
+
     /// Whether a transfer to this member waits for free space.
     pub(crate) fn wants_room(&self) -> bool {
         self.wants_room.load(Ordering::Relaxed)
@@ -252,7 +259,7 @@ impl Store {
     }
 
     /// Notes that a snapshot is damaged, which ends its holds. Returns whether it is the newest one.
-    fn note_damage(&self, file: &storage::snapshot::SnapshotFile, error: &SnapshotError) -> bool {
+    pub(super) fn note_damage(&self, file: &storage::snapshot::SnapshotFile, error: &SnapshotError) -> bool {
         let is_newest = self.newest().is_some_and(|newest| newest.snapshot.0.as_ref() == Some(file));
         if is_newest {
             warn_unusable(error);
@@ -405,7 +412,7 @@ pub(super) fn save_content(
     if let Some(parent) = parent.filter(|_| machine.level() >= Level::RESTORE) {
         pin.add(crate::core::mvcc::State::restored_item(parent.0));
     }
-    let (file, _) = build::write(&store.snapshots, store.lineage().cluster, &pin)?.finish()?;
+    let file = build::make(store, &pin, true)?;
     let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.membership.clone() };
     store.set_newest(meta, file)
 }

@@ -1,5 +1,6 @@
 //! Tests of whole members on virtual time. `cluster` runs the members; each other file has the stories of one subject.
 
+mod backups;
 mod cluster;
 mod damage;
 mod disks;

@@ -177,12 +177,15 @@ pub(super) struct Element {
     pub(super) value: usize,
 }
 
-/// Appends a leaf or branch page to `out`, without the zeros at its end. `data` has the keys and values of the
-/// elements.
-pub(super) fn encode_page(header: PageHeader, elements: &[Element], data: &[u8], out: &mut Vec<u8>) {
+/// Appends the beginning of a leaf or branch page to `out`. The keys and values of the elements must follow.
+pub(super) fn encode_table(
+    header: PageHeader,
+    elements: impl ExactSizeIterator<Item = Element>,
+    out: &mut Vec<u8>,
+) {
     header.encode(out);
     let mut end = ELEMENT * elements.len();
-    for (number, element) in elements.iter().enumerate() {
+    for (number, element) in elements.enumerate() {
         let position = (end - ELEMENT * number) as u32;
         let key = element.key as u32;
         if header.flags == BRANCH {
@@ -197,5 +200,4 @@ pub(super) fn encode_page(header: PageHeader, elements: &[Element], data: &[u8],
         }
         end += element.key + element.value;
     }
-    out.extend_from_slice(data);
 }

@@ -5,15 +5,18 @@
 //! after it has read each page at most once for each bucket. The writer takes sorted pairs, and writes each
 //! page once. Both hold one page for each level of a tree in memory.
 //!
-//! `format` defines the bytes; `reader` and `writer` use it.
+//! `format` defines the bytes; `reader` and `layout` use it, and `writer` puts a layout into a file.
 
 mod format;
+mod layout;
 mod reader;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+pub(crate) use layout::{Layout, Outline, Pass};
 pub use reader::{Cursor, Database};
+pub(super) use writer::DatabaseFile;
 pub use writer::Writer;
 
 /// Number of bytes at the start of a file that [`is_database`] needs.

@@ -24,6 +24,7 @@ mod status;
 mod writer;
 
 pub use reader::Reader;
-pub(crate) use reader::cluster;
+pub(crate) use reader::{cluster, verify};
 pub use status::{Status, status};
+pub(crate) use writer::Encoder;
 pub use writer::{Origin, Writer};

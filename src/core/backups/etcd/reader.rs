@@ -76,6 +76,14 @@ pub(super) fn open_database(files: &dyn Files, path: &Path) -> Result<(Database,
     Ok((Database::open(file, length)?, lock))
 }
 
+/// Verifies the digest of a file, if it has one.
+pub(crate) fn verify(files: &dyn Files, path: &Path) -> Result<()> {
+    if length_without_digest(files.open(path, Open::Read)?.length()?).is_some() {
+        verify_digest(files, path)?;
+    }
+    Ok(())
+}
+
 /// Returns the id of the cluster that wrote a file; 0 if etcd did. It does not verify the file.
 pub(crate) fn cluster(files: &dyn Files, path: &Path) -> Result<u64> {
     let file = files.open(path, Open::Read)?;

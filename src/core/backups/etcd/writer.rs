@@ -2,12 +2,14 @@
 //! the caller's.
 
 use prost::Message;
+use prost::encoding::{self, WireType};
 
 use super::keys::{self, RevisionKey, StoredLease};
 use crate::core::backups::BackupError;
-use crate::core::backups::bolt;
+use crate::core::backups::bolt::{DatabaseFile, Layout, Pass};
 use crate::core::backups::limit_items::limit_of_item;
 use crate::core::env::files::File;
+use crate::core::mvcc::StoredValue;
 use crate::core::proto::content::{Change, Head, Item, item};
 use crate::core::proto::mvccpb::KeyValue;
 
@@ -16,6 +18,10 @@ type Result<T> = std::result::Result<T, BackupError>;
 /// Version of the form of etcd's data. etcd refuses data of a version above its own, and converts older data
 /// when it starts. The data has not changed since 3.6, so this is the lowest version that records one.
 const STORAGE_VERSION: &[u8] = b"3.6.0";
+
+/// Numbers of the last two fields of `mvccpb.KeyValue`.
+const VALUE_FIELD: u32 = 5;
+const LEASE_FIELD: u32 = 6;
 
 /// Where the content comes from. Nothing of this has an effect on a restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,41 +39,19 @@ pub struct Origin {
 /// Writes items, in the order that `content.proto` states, to a database file.
 #[derive(Debug)]
 pub struct Writer {
-    database: bolt::Writer,
-    /// Present bucket.
-    bucket: &'static [u8],
-    /// Buckets that have no item yet.
-    empty: Vec<&'static [u8]>,
-    /// Buffer for the value of a change.
-    value: Vec<u8>,
+    encoder: Encoder,
+    file: DatabaseFile,
 }
 
 impl Writer {
     /// Starts a file, which must be empty.
     pub fn new(file: Box<dyn File>, head: &Head, origin: Origin) -> Result<Self> {
-        let mut database = bolt::Writer::new(file)?;
-        database.bucket(keys::AUTH)?;
-        database.put(keys::AUTH_ENABLED, &[u8::from(head.auth_enabled)])?;
-        database.put(keys::AUTH_REVISION, &head.auth_revision.to_be_bytes())?;
-        database.bucket(keys::META)?;
-        let compacted = |main: i64| RevisionKey { main, sub: 0, deleted: false }.encode();
-        database.put(keys::INDEX, &origin.index.to_be_bytes())?;
-        if origin.physically_compacted > 0 {
-            database.put(keys::FINISHED, &compacted(origin.physically_compacted))?;
-        }
-        if head.compacted > 0 {
-            database.put(keys::SCHEDULED, &compacted(head.compacted))?;
-        }
-        database.put(keys::CLUSTER, &origin.cluster.to_be_bytes())?;
-        database.put(keys::STORAGE_VERSION, STORAGE_VERSION)?;
-        database.put(keys::TERM, &origin.term.to_be_bytes())?;
-        let empty = vec![keys::LEASE, keys::ROLES, keys::USERS, keys::KEY];
-        Ok(Self { database, bucket: keys::META, empty, value: Vec::new() })
+        Ok(Self { encoder: Encoder::new(Pass::Encode, head, origin)?, file: DatabaseFile::new(file) })
     }
 
     /// Returns the number of bytes written so far.
     pub fn bytes(&self) -> u64 {
-        self.database.bytes()
+        self.encoder.layout.bytes()
     }
 
     /// Adds an item.
@@ -75,6 +59,51 @@ impl Writer {
     /// # Errors
     /// Returns an error if the item is out of order, or if the file cannot be written.
     pub fn add(&mut self, item: Item) -> Result<()> {
+        self.encoder.add(item)?;
+        self.file.take_from(&mut self.encoder.layout)
+    }
+
+    /// Completes the file. Returns it with its length in bytes.
+    pub fn finish(self) -> Result<(Box<dyn File>, u64)> {
+        self.file.finish(self.encoder.finish()?)
+    }
+}
+
+/// Puts items, in the order that `content.proto` states, into the layout of a database.
+#[derive(Debug)]
+pub(crate) struct Encoder {
+    pub(crate) layout: Layout,
+    /// Present bucket.
+    bucket: &'static [u8],
+    /// Buckets that have no item yet.
+    empty: Vec<&'static [u8]>,
+    /// Buffer for the fields around the value of a change.
+    fields: Vec<u8>,
+}
+
+impl Encoder {
+    /// Starts a database.
+    pub(crate) fn new(pass: Pass, head: &Head, origin: Origin) -> Result<Self> {
+        let empty = vec![keys::LEASE, keys::ROLES, keys::USERS, keys::KEY];
+        let mut new = Self { layout: Layout::new(pass)?, bucket: &[], empty, fields: Vec::new() };
+        new.put(keys::AUTH, keys::AUTH_ENABLED, &[u8::from(head.auth_enabled)])?;
+        new.put(keys::AUTH, keys::AUTH_REVISION, &head.auth_revision.to_be_bytes())?;
+        let compacted = |main: i64| RevisionKey { main, sub: 0, deleted: false }.encode();
+        new.put(keys::META, keys::INDEX, &origin.index.to_be_bytes())?;
+        if origin.physically_compacted > 0 {
+            new.put(keys::META, keys::FINISHED, &compacted(origin.physically_compacted))?;
+        }
+        if head.compacted > 0 {
+            new.put(keys::META, keys::SCHEDULED, &compacted(head.compacted))?;
+        }
+        new.put(keys::META, keys::CLUSTER, &origin.cluster.to_be_bytes())?;
+        new.put(keys::META, keys::STORAGE_VERSION, STORAGE_VERSION)?;
+        new.put(keys::META, keys::TERM, &origin.term.to_be_bytes())?;
+        Ok(new)
+    }
+
+    /// Adds an item.
+    pub(crate) fn add(&mut self, item: Item) -> Result<()> {
         if let Some(limit) = limit_of_item(&item) {
             return self.put(keys::LIMITS, &limit.prefix, &limit.most.encode());
         }
@@ -85,47 +114,59 @@ impl Writer {
             }
             Some(item::Item::Role(role)) => self.put(keys::ROLES, &role.name, &role.encode_to_vec()),
             Some(item::Item::User(user)) => self.put(keys::USERS, &user.name, &user.encode_to_vec()),
-            Some(item::Item::Change(change)) => self.change(change),
+            Some(item::Item::Change(mut change)) => {
+                let value = std::mem::take(&mut change.value);
+                self.change(change, value.into())
+            }
             None => Err(BackupError::Unknown("an item has no known kind".into())),
         }
     }
 
-    fn change(&mut self, change: Change) -> Result<()> {
+    /// Adds a change with `value` in the place of its own.
+    pub(crate) fn change(&mut self, change: Change, value: StoredValue) -> Result<()> {
         let key = RevisionKey { main: change.revision, sub: change.sub, deleted: change.deleted };
-        let pair = if change.deleted {
-            KeyValue { key: change.key, ..KeyValue::default() }
-        } else {
-            KeyValue {
-                key: change.key,
-                create_revision: change.create_revision,
-                mod_revision: change.revision,
-                version: change.version,
-                value: change.value,
-                lease: change.lease,
-            }
-        };
-        let mut value = std::mem::take(&mut self.value);
-        value.clear();
-        pair.encode(&mut value).map_err(std::io::Error::other)?;
-        let put = self.put(keys::KEY, &key.encode(), &value);
-        self.value = value;
-        put
+        let mut pair = KeyValue { key: change.key, ..KeyValue::default() };
+        if change.deleted {
+            return self.put(keys::KEY, &key.encode(), &pair.encode_to_vec());
+        }
+        (pair.create_revision, pair.mod_revision) = (change.create_revision, change.revision);
+        pair.version = change.version;
+        self.enter(keys::KEY)?;
+        let fields = &mut self.fields;
+        fields.clear();
+        pair.encode(fields).map_err(std::io::Error::other)?;
+        // etcd hashes these bytes, so they are those that protobuf gives: in order, and without default values.
+        if value.length() > 0 {
+            encoding::encode_key(VALUE_FIELD, WireType::LengthDelimited, fields);
+            encoding::encode_varint(value.length() as u64, fields);
+        }
+        let middle = fields.len();
+        if change.lease != 0 {
+            encoding::int64::encode(LEASE_FIELD, &change.lease, fields);
+        }
+        let (before, after) = fields.split_at(middle);
+        self.layout.put(&key.encode(), before, value, after)
     }
 
     fn put(&mut self, bucket: &'static [u8], key: &[u8], value: &[u8]) -> Result<()> {
+        self.enter(bucket)?;
+        self.layout.put(key, value, StoredValue::default(), &[])
+    }
+
+    fn enter(&mut self, bucket: &'static [u8]) -> Result<()> {
         if self.bucket != bucket {
-            self.database.bucket(bucket)?;
+            self.layout.bucket(bucket)?;
             self.bucket = bucket;
             self.empty.retain(|empty| *empty != bucket);
         }
-        self.database.put(key, value)
+        Ok(())
     }
 
-    /// Completes the file. Returns it with its length in bytes.
-    pub fn finish(mut self) -> Result<(Box<dyn File>, u64)> {
+    /// Adds the buckets without items, and returns the layout.
+    pub(crate) fn finish(mut self) -> Result<Layout> {
         for bucket in self.empty.into_iter().chain(keys::OF_MEMBERS) {
-            self.database.bucket(bucket)?;
+            self.layout.bucket(bucket)?;
         }
-        self.database.finish()
+        Ok(self.layout)
     }
 }

@@ -71,6 +71,18 @@ impl Saved {
         Ok(Box::new(Headed(Head { auth_revision: 0, ..*content.head() }, content)))
     }
 
+    /// Returns a job that verifies the digest of the file and blocks, and this state without that verification. Nothing
+    /// that is read from it may be used before the job has succeeded.
+    pub(crate) fn split_verification(&self) -> (impl FnOnce() -> Result<(), BackupError> + use<>, Self) {
+        let file = self.file.clone();
+        let verify = move || match backups::recognize(&file, file.path())? {
+            Format::Etcd => etcd::verify(&file, file.path()),
+            // Its reader always does.
+            Format::Snapshot => Ok(()),
+        };
+        (verify, Self { is_verified: Arc::new(AtomicBool::new(true)), ..self.clone() })
+    }
+
     fn open(&self) -> Result<Box<dyn Content>, BackupError> {
         let is_verified = self.is_verified.load(Ordering::Relaxed);
         let backup = if is_verified && backups::recognize(&self.file, self.path())? == Format::Etcd {

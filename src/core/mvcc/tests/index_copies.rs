@@ -7,7 +7,7 @@ use super::random::command;
 use super::{Memory, Store, delete, put};
 use crate::core::mvcc::command::Command;
 use crate::core::mvcc::load::LoadError;
-use crate::core::mvcc::{Area, IndexCopy, State};
+use crate::core::mvcc::{Area, IndexCopy, State, ToLoad};
 
 type Items = Vec<(bytes::Bytes, bytes::Bytes)>;
 
@@ -63,11 +63,26 @@ proptest! {
             }
             Err(LoadError::Copy) => {
                 let copy = Some((store.state.area(), revision));
-                prop_assert!(store.state.changes_to_load(copy) == store.state.changes_to_load(None));
+                prop_assert!(store.state.to_load(copy) == store.state.to_load(None));
             }
             Err(error) => prop_assert!(false, "{}", error),
         }
     }
+}
+
+#[test]
+fn what_follows_a_copy_is_counted_by_changes_and_bytes_also_after_a_start() {
+    let mut store = Store::default();
+    store.apply([put("a", "1"), put("b", "1")]);
+    let (uncopied, bytes) = (store.state.uncopied(), store.state.stored_bytes());
+    let (revision, items) = copy(&mut store, vec![vec![put("c", &"v".repeat(20_000)), delete("a", "z")]]);
+    store.state.note_copied(uncopied);
+    let left = ToLoad { changes: 4, bytes: store.state.stored_bytes() - bytes };
+    let all = ToLoad { changes: 6, bytes: store.state.stored_bytes() };
+    for state in [&store.state, &load_after(&store, revision, &items).unwrap()] {
+        assert_eq!(state.to_load(Some((state.area(), revision))), left);
+    }
+    assert_eq!((store.state.to_load(Some((Area(7), revision))), store.state.to_load(None)), (all, all));
 }
 
 #[test]
@@ -114,7 +129,5 @@ fn a_copy_of_another_content_or_a_damaged_one_is_refused() {
         cut[1].1.truncate(end);
         assert!(refused(cut), "{end}");
     }
-    let left = |area| store.state.changes_to_load(Some((area, revision)));
-    assert_eq!((left(store.state.area()), left(Area(7))), (0, store.state.changes_to_load(None)));
     assert!(State::load(&Memory::default()).is_ok());
 }

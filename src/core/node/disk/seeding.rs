@@ -1,5 +1,7 @@
 //! The founder's disk gets the first state of the cluster, before consensus runs.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::{LocalDisk, peer_nodes};
@@ -56,9 +58,9 @@ impl LocalDisk {
     }
 
     /// Gives the disk, which must be prepared and hold nothing, the first state of a cluster: the content of the backup,
-    /// if there is one, and the user `root`, if there is the hash of its password. Blocks.
-    pub(in crate::core::node) fn plant(
-        &self,
+    /// if there is one, and the user `root`, if there is the hash of its password.
+    pub(in crate::core::node) async fn plant(
+        self: Arc<Self>,
         seed: Option<&Seed>,
         root: Option<Bytes>,
         founding: &Prepared,
@@ -79,13 +81,15 @@ impl LocalDisk {
         }
         let head = *content.head();
         let event = self.founding_event(founding, &text);
-        let mut items = std::iter::from_fn(|| content.next().map_err(|error| error.to_string()).transpose());
-        let backup = raft::seed::Seed { head, mode, parent, items: &mut items, event, may_compress };
-        raft::seed::load(&self.env, &self.directory, self.engine, &opened, founders, backup)
+        let items = std::iter::from_fn(move || content.next().map_err(|error| error.to_string()).transpose());
+        let backup = raft::seed::Seed { head, mode, parent, items: Box::new(items), event, may_compress };
+        raft::seed::load(&self.env, self.directory.root(), self.engine, &opened, founders, backup)
+            .await
             .map_err(|error| failed(error.to_string()))?;
         let index = opened.snapshots.newest_index().unwrap_or(0);
         simulated::tell(|| Seen::Kept { node: founding.node_id.0, index });
         tracing::info!("{text}");
-        self.store_level(opened.machine.level())
+        let (disk, level) = (self.clone(), opened.machine.level());
+        self.blocking(move || disk.store_level(level)).await
     }
 }

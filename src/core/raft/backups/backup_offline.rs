@@ -11,8 +11,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::backup_file;
+use super::backup_file::BackupFile;
 use crate::core::env::{Files, Tasks};
+use crate::core::error::Error;
 use crate::core::identity::{ClusterId, IdentityFile, Lineage};
 use crate::core::raft::codec;
 use crate::core::raft::machine::{Holes, Machine, MachineError};
@@ -22,7 +23,7 @@ use crate::core::storage::engine::state::{self, EngineKind};
 use crate::core::storage::engine::{EngineError, offline};
 use crate::core::storage::log::{self, OpenError, Scan};
 use crate::core::storage::snapshot::{self, SnapshotError, SnapshotFile, SnapshotReader};
-use crate::core::storage::{Engine, MemoryEngine, Snapshots};
+use crate::core::storage::{Engine, MemoryEngine};
 
 /// Size of the cache of an engine that is written once and read twice, in bytes.
 const CACHE_BYTES: u64 = 1 << 20;
@@ -32,7 +33,7 @@ pub(crate) struct Stopped {
     pub files: Arc<dyn Files>,
     pub tasks: Arc<dyn Tasks>,
     pub root: PathBuf,
-    /// An empty directory elsewhere, which the caller removes.
+    /// An empty directory elsewhere, which the caller removes when it has read the backup.
     pub scratch: PathBuf,
 }
 
@@ -265,14 +266,14 @@ impl Found<'_> {
     }
 
     fn write(&self, machine: Machine, loss: Option<Loss>) -> Result<Saved, OfflineError> {
-        let Stopped { files, tasks, scratch, .. } = self.stopped;
         let cluster = self.lineage.as_ref().map_or(ClusterId(0), |lineage| lineage.cluster);
         let pin =
             Arc::new(machine).pin_for_backup().map_err(|error| OfflineError::Damaged(error.to_string()))?;
-        let place =
-            Snapshots::open_local(files.clone(), &scratch.join("backup")).map_err(MachineError::from)?;
-        let file = backup_file::write(&place, cluster, &pin)?;
-        Ok(Saved { backup: Backup::of_file(file, tasks.clone(), pin.revision, None), cluster, loss })
+        let (mut file, length) = BackupFile::of_pin(cluster, pin)?;
+        let revision = file.revision();
+        let chunks = Box::new(move || file.next_chunk().map_err(|error| Error::Storage(error.to_string())));
+        let backup = Backup::of_chunks(chunks, length, self.stopped.tasks.clone(), revision, None);
+        Ok(Saved { backup, cluster, loss })
     }
 }
 

@@ -1,12 +1,12 @@
-//! Backups and restores. A client's request for a backup arrives in `maintenance`.
+//! Backups and restores.
 //!
-//! * `backup_file`: writes a pinned state as a file that etcd's tools restore
+//! * `backup_file`: encodes a state as a file that etcd's tools restore, in chunks
 //! * `backup_offline`: a backup from the data directory of a stopped member
-//! * `backup_room`: lets a backup wait for room on the volume
+//! * `backup_online`: a backup from a held snapshot of a running member
 //! * `restore`: restores a backup into the running cluster
 
 pub(super) mod backup_file;
 #[cfg_attr(not(feature = "cli"), allow(dead_code))]
 pub(crate) mod backup_offline;
-mod backup_room;
+mod backup_online;
 pub(super) mod restore;

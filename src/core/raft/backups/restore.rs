@@ -36,7 +36,8 @@ impl Consensus {
         if mode == RestoreMode::Rewrite {
             self.inner.room.check_quota(head.bytes)?;
         }
-        self.inner.room.check_restore(head.bytes).await?;
+        // How far values shrink shows only with the pieces.
+        self.inner.room.check_restore(if self.compresses() { 0 } else { head.bytes }).await?;
         self.check_restore_level().await?;
         let mut restore = Restore::begin(self, by, mode, &head).await?;
         loop {
@@ -138,6 +139,8 @@ struct Restore<'a> {
     bytes: usize,
     /// Size of all items in bytes, as the quota counts it.
     total: u64,
+    /// The most stored bytes for which a check of the volume has found room. Later checks count the earlier pieces as used.
+    room: u64,
     /// Number of pieces that were applied.
     pieces: u64,
     digest: u32,
@@ -162,6 +165,7 @@ impl<'a> Restore<'a> {
             items: Vec::new(),
             bytes: 0,
             total: 0,
+            room: consensus.inner.room.for_copies().restorable,
             pieces: 0,
             digest: 0,
             follows: matches!(mode, RestoreMode::Follow(_)),
@@ -190,6 +194,12 @@ impl<'a> Restore<'a> {
     }
 
     async fn send(&mut self) -> Result<(), Error> {
+        let room = &self.consensus.inner.room;
+        self.room = self.room.max(room.for_copies().restorable);
+        let stored = self.consensus.machine().with_state(State::staged_stored_bytes) + self.bytes as u64;
+        if stored > self.room && self.consensus.compresses() {
+            room.check_restore(stored).await?;
+        }
         let items = std::mem::take(&mut self.items);
         let command = RestoreCommand::Piece { id: self.id, number: self.pieces, items };
         // The user was checked, and is checked again at the end.

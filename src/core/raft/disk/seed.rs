@@ -2,22 +2,28 @@
 //! (docs/design/start.md). It always has the founders and their level, so no client meets a lower level.
 //!
 //! Without a backup these are two entries of the log. With one, the founder builds the state and keeps it as a snapshot. The other
-//! members get it like any other snapshot. It has its name only when it is complete, so no member ever holds a
-//! part of a backup: after a crash the founder has all of it or nothing.
+//! members get it like any other snapshot. It has its name only when it is complete and matches its digest, so no member
+//! ever holds a part of a backup: after a crash the founder has all of it or nothing.
+//!
+//! The history is written once, by an engine in a scratch directory. The snapshot links its files, and then the state does.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
+use futures::{Stream, TryStreamExt as _};
 use prost::Message as _;
 
 use super::open::Opened;
-use crate::core::compression::COMPRESSION_LEVEL;
-use crate::core::env::Env;
+use crate::core::compression::{self, COMPRESSION_LEVEL};
+use crate::core::env::tasks::start_blocking;
+use crate::core::env::{Env, Tasks};
 use crate::core::identity::{ClusterId, Level, NodeId};
 use crate::core::limits;
+use crate::core::mvcc::Frames;
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::command::{Command, Refusal, Rejection, Request};
-use crate::core::mvcc::restore::{RestoreCommand, RestoreMode, digest};
+use crate::core::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, digest};
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::adapters::log_store::{LogStore, durable};
 use crate::core::raft::backups::restore::piece_items;
@@ -25,13 +31,16 @@ use crate::core::raft::codec;
 use crate::core::raft::machine::{Machine, MachineError};
 use crate::core::raft::snapshot;
 use crate::core::raft::types::{self, EntryPayload, Membership, PeerNode};
+use crate::core::storage;
 use crate::core::storage::engine::state::{self, EngineKind};
-use crate::core::storage::{self, DataDirectory};
 
 /// Directory in which the state is built. A data directory that holds only this counts as blank.
 const SCRATCH: &str = "seed.tmp";
 /// Number of the restore, which has no rival.
 const ID: u64 = 1;
+/// Number of pieces that are compressed at a time. Compression is most of the work, so it gets more threads than reading
+/// and applying, which have one each.
+const PACKED_AT_ONCE: usize = 4;
 
 /// Why a cluster cannot start from a backup.
 #[derive(Debug, thiserror::Error)]
@@ -70,13 +79,12 @@ impl Founders {
         let membership = Membership::new(vec![members.keys().copied().collect()], members)
             .map_err(|error| SeedError::Content(format!("the founders are no membership: {error}")))?;
         let raise = Command::Cluster(ClusterCommand::RaiseLevel { level, event });
-        Ok([EntryPayload::Membership(membership), batch_of(raise, false)])
+        Ok([EntryPayload::Membership(membership), batch_of(raise)])
     }
 }
 
-fn batch_of(command: Command, compresses: bool) -> EntryPayload {
-    let (request, _) = codec::Outbound::new(Request::anonymous(command)).encode(compresses);
-    EntryPayload::Normal(codec::encode_batch(&[request]))
+fn batch_of(command: Command) -> EntryPayload {
+    EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(Request::anonymous(command))]))
 }
 
 /// Returns an entry from before the first election, which has term 1.
@@ -95,8 +103,11 @@ pub async fn begin_empty(opened: &Opened, founders: Founders) -> Result<(), Seed
     durable(|done| store.write(entries, done)).await.map_err(|error| SeedError::Disk(error.to_string()))
 }
 
+/// The items of a backup. Reading them blocks.
+pub type Items = Box<dyn Iterator<Item = Result<Item, String>> + Send>;
+
 /// A backup that is to be loaded.
-pub struct Seed<'a> {
+pub struct Seed {
     /// What precedes the items.
     pub head: Head,
     /// Whether the keys keep their revisions.
@@ -104,94 +115,170 @@ pub struct Seed<'a> {
     /// The cluster that the new one replaces. The state keeps it as the number of its restore.
     pub parent: Option<ClusterId>,
     /// The items, in the order that `content.proto` states.
-    pub items: &'a mut dyn Iterator<Item = Result<Item, String>>,
+    pub items: Items,
     /// Event to log.
     pub event: ClusterEvent,
     /// Whether values are compressed, if the founders can read that.
     pub may_compress: bool,
 }
 
-/// Gives an opened disk that holds nothing the content of a backup, in a cluster of these members. Blocks.
+fn disk(error: impl std::fmt::Display) -> SeedError {
+    SeedError::Disk(error.to_string())
+}
+
+/// Starts a job that may block.
+fn start<T: Send + 'static, J: FnOnce() -> Result<T, SeedError> + Send + 'static>(
+    tasks: &dyn Tasks,
+    job: J,
+) -> impl Future<Output = Result<T, SeedError>> + use<T, J> {
+    let done = start_blocking(tasks, job);
+    async { done.await.map_err(disk)? }
+}
+
+/// Gives the opened disk in `root`, which holds nothing, the content of a backup, in a cluster of these members.
 ///
 /// # Errors
 /// After an error the disk holds nothing.
-pub fn load(
+pub async fn load(
     env: &Env,
-    directory: &DataDirectory,
+    root: &Path,
     kind: EngineKind,
     opened: &Opened,
     founders: Founders,
-    seed: Seed<'_>,
+    seed: Seed,
 ) -> Result<(), SeedError> {
-    let disk = |error: &dyn std::fmt::Display| SeedError::Disk(error.to_string());
-    let scratch = directory.root().join(SCRATCH);
-    state::reset_state(&*env.files, &scratch).map_err(|error| disk(&error))?;
-    let engine =
-        state::open_state(&env.files, &*env.tasks, &scratch, kind).map_err(|error| disk(&error))?.engine;
+    let (Env { files, tasks, .. }, scratch) = (env.clone(), root.join(SCRATCH));
+    let open = move || {
+        state::reset_state(&*files, &scratch).map_err(disk)?;
+        Ok(state::open_state(&files, &*tasks, &scratch, kind).map_err(disk)?.engine)
+    };
+    let engine = start(&*env.tasks, open).await?;
     let parent = seed.parent;
-    let built = build(engine.clone(), founders, seed)
-        .and_then(|machine| Ok(snapshot::save_content(&opened.snapshots, &machine, parent)?));
-    let closed = engine.close().map_err(|error| disk(&error));
-    let removed = state::reset_state(&*env.files, &scratch).map_err(|error| disk(&error));
-    let saved = built?;
-    closed.and(removed)?;
-    Ok(snapshot::adopt_content(&opened.snapshots, &opened.machine, &saved)?)
+    let built = build(&env.tasks, engine.clone(), founders, seed).await;
+    let (files, scratch) = (env.files.clone(), root.join(SCRATCH));
+    let (snapshots, machine) = (opened.snapshots.clone(), opened.machine.clone());
+    let adopt = move || {
+        let saved = built.and_then(|built| Ok(snapshot::save_content(&snapshots, &built, parent)?));
+        let closed = engine.close().map_err(disk);
+        let removed = state::reset_state(&*files, &scratch).map_err(disk);
+        let saved = saved?;
+        closed.and(removed)?;
+        Ok(snapshot::adopt_content(&snapshots, &machine, &saved)?)
+    };
+    start(&*env.tasks, adopt).await
 }
 
 /// Applies the entries that would restore the backup into an empty cluster.
-fn build(
+async fn build(
+    tasks: &Arc<dyn Tasks>,
     engine: Arc<dyn storage::Engine>,
     founders: Founders,
-    seed: Seed<'_>,
+    seed: Seed,
 ) -> Result<Arc<Machine>, SeedError> {
     let compresses = seed.may_compress && founders.level >= COMPRESSION_LEVEL;
-    let mut build = Build { machine: Arc::new(Machine::load(engine)?), index: 0, compresses };
-    for payload in founders.payloads()? {
-        build.apply(payload)?;
+    let begin = RestoreCommand::Begin { id: ID, mode: seed.mode, head: codec::head_from_content(&seed.head) };
+    let mut build = start(&**tasks, move || Build::begin(engine, founders, begin)).await?;
+    let packing = tasks.clone();
+    let pack =
+        move |piece: Piece| start(&*packing, move || Ok(if compresses { piece.packed() } else { piece }));
+    let mut packed = Box::pin(pieces(tasks.clone(), seed.items).map_ok(pack).try_buffered(PACKED_AT_ONCE));
+    let (mut pieces, mut sum) = (0, 0);
+    while let Some(Piece { items, frames, digest }) = packed.try_next().await? {
+        let piece = RestoreCommand::Piece { id: ID, number: pieces, items };
+        build = start(&**tasks, move || build.next(piece, frames)).await?;
+        (pieces, sum) = (pieces + 1, digest);
     }
-    let head = codec::head_from_content(&seed.head);
-    build.restore(RestoreCommand::Begin { id: ID, mode: seed.mode, head })?;
-    let (mut items, mut bytes, mut pieces, mut sum) = (Vec::new(), 0, 0, 0);
-    for item in seed.items {
-        let item = item.map_err(SeedError::Content)?;
-        bytes += item.encoded_len();
-        let item = codec::item_from_content(item).map_err(|error| SeedError::Content(error.to_string()))?;
-        sum = digest(sum, &item);
-        items.push(item);
-        if bytes >= limits::RESTORE_PIECE_BYTES || items.len() >= piece_items() {
-            let items = std::mem::take(&mut items);
-            build.restore(RestoreCommand::Piece { id: ID, number: pieces, items })?;
-            (bytes, pieces) = (0, pieces + 1);
-        }
-    }
-    if !items.is_empty() {
-        build.restore(RestoreCommand::Piece { id: ID, number: pieces, items })?;
-        pieces += 1;
-    }
-    build.restore(RestoreCommand::End { id: ID, pieces, digest: sum, event: seed.event })?;
-    Ok(build.machine)
+    let end = RestoreCommand::End { id: ID, pieces, digest: sum, event: seed.event };
+    Ok(start(&**tasks, move || build.next(end, Frames::default())).await?.machine)
 }
 
+/// The items of one entry.
+#[derive(Default)]
+struct Piece {
+    items: Vec<RestoreItem>,
+    frames: Frames,
+    /// Digest of all items up to the end of this piece.
+    digest: u32,
+}
+
+impl Piece {
+    /// Reads the piece after the one with this digest. It is empty at the end. Blocks.
+    fn read(items: &mut Items, before: u32) -> Result<Self, SeedError> {
+        let (mut piece, mut bytes) = (Self { digest: before, ..Self::default() }, 0);
+        while bytes < limits::RESTORE_PIECE_BYTES && piece.items.len() < piece_items() {
+            let Some(item) = items.next().transpose().map_err(SeedError::Content)? else { break };
+            bytes += item.encoded_len();
+            let item =
+                codec::item_from_content(item).map_err(|error| SeedError::Content(error.to_string()))?;
+            piece.digest = digest(piece.digest, &item);
+            piece.items.push(item);
+        }
+        Ok(piece)
+    }
+
+    /// Adds the frames of the values that shrink.
+    fn packed(mut self) -> Self {
+        for item in &self.items {
+            if let RestoreItem::Change(change) = item
+                && let Some(frame) = compression::compress(&change.value)
+            {
+                self.frames.add(change.value.clone(), frame);
+            }
+        }
+        self
+    }
+}
+
+/// Returns the items in pieces.
+fn pieces(tasks: Arc<dyn Tasks>, items: Items) -> impl Stream<Item = Result<Piece, SeedError>> {
+    let items: Items = Box::new(items.fuse());
+    futures::stream::try_unfold((items, 0), move |(mut items, digest)| {
+        start(&*tasks, move || {
+            let piece = Piece::read(&mut items, digest)?;
+            let next = (items, piece.digest);
+            Ok((!piece.items.is_empty()).then_some((piece, next)))
+        })
+    })
+}
+
+/// The state that is being built. Its calls block.
 struct Build {
     machine: Arc<Machine>,
     /// Index of the last entry.
     index: u64,
-    compresses: bool,
 }
 
 impl Build {
-    fn apply(&mut self, payload: EntryPayload) -> Result<types::Replies, SeedError> {
-        self.index += 1;
-        Ok(self.machine.apply_whole(&first_entry(self.index, payload))?)
+    fn begin(
+        engine: Arc<dyn storage::Engine>,
+        founders: Founders,
+        begin: RestoreCommand,
+    ) -> Result<Self, SeedError> {
+        let mut build = Self { machine: Arc::new(Machine::load(engine)?), index: 0 };
+        for payload in founders.payloads()? {
+            build.index += 1;
+            build.machine.apply_whole(&first_entry(build.index, payload))?;
+        }
+        // The area of a restore has the number of its first entry. Area 0 is that of a store whose content was never
+        // replaced, so the snapshot can take the records as they are.
+        build.apply(0, begin, Frames::default())?;
+        Ok(build)
     }
 
-    fn restore(&mut self, command: RestoreCommand) -> Result<(), SeedError> {
+    fn next(mut self, command: RestoreCommand, frames: Frames) -> Result<Self, SeedError> {
+        self.index += 1;
+        self.apply(self.index, command, frames)?;
+        Ok(self)
+    }
+
+    fn apply(&self, index: u64, command: RestoreCommand, frames: Frames) -> Result<(), SeedError> {
         let command = Command::Restore(command);
         if codec::level_of(&command) > self.machine.level().max(Level::RESTORE) {
             let why = "the backup has limits of prefixes, which a founder cannot read; run this version on all of them";
             return Err(SeedError::Content(why.into()));
         }
-        let replies = self.apply(batch_of(command, self.compresses))?;
+        let id = types::log_id(storage::LogId { term: 0, index });
+        let replies = self.machine.apply_decoded(id, Request::anonymous(command), frames)?;
         replies.into_iter().try_for_each(|reply| reply.map(drop)).map_err(|rejection| match rejection {
             Rejection::Refused(refusal) => SeedError::Refused(refusal),
             other @ (Rejection::OverLimit(_) | Rejection::Invalid(_) | Rejection::Unanswered) => {

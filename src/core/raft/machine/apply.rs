@@ -63,6 +63,25 @@ impl Machine {
         }
     }
 
+    /// Applies an entry with one request that was never encoded, on a disk where consensus does not run. `frames` are
+    /// the compressed forms of its values.
+    pub(in crate::core::raft) fn apply_decoded(
+        &self,
+        id: LogId,
+        request: Request,
+        frames: Frames,
+    ) -> Result<Replies, MachineError> {
+        let (requests, treatments) = (vec![request], vec![Treatment::Whole]);
+        self.apply_requests(&Prepared {
+            id,
+            requests,
+            frames,
+            treatments,
+            own: Vec::new(),
+            has_proposed: true,
+        })
+    }
+
     /// Applies one entry without stopping other tasks: a long one runs on a thread of `tasks`. The replies have a
     /// meaning only if this member `has_proposed` it.
     pub(in crate::core::raft) async fn apply_in_task(

@@ -9,7 +9,8 @@ use super::{APPLIED_KEY, EngineHistory, Machine, MachineError, applied_record, d
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::{Salvage, State};
-use crate::core::storage::engine::{EngineError, SMALL_STATE};
+use crate::core::storage::engine::{EngineError, SMALL_STATE, is_bad_sector};
+use crate::core::storage::snapshot::SnapshotError;
 use crate::core::storage::{Batch, Engine};
 
 /// What a salvaged state lacks.
@@ -30,6 +31,24 @@ impl MachineError {
             code: tonic::Code::DataLoss.into(),
             text: format!("setstone: this member's store is damaged; ask another member ({self})"),
             outcome_unknown: false,
+        }
+    }
+
+    /// Returns the error for a client for which this member has read the whole store.
+    pub(in crate::core::raft) fn of_whole_read(&self) -> Error {
+        match self {
+            Self::Torn => Error::NotServing("a snapshot was installed during the read; try again".into()),
+            error if error.is_damage() => error.of_damaged_store(),
+            error => Error::Storage(error.to_string()),
+        }
+    }
+
+    /// Whether a page or a snapshot is not as it was written.
+    pub(in crate::core::raft) fn is_damage(&self) -> bool {
+        match self {
+            Self::Snapshot(SnapshotError::Io { source, .. }) => is_bad_sector(source),
+            Self::Snapshot(SnapshotError::Damaged(_)) => true,
+            error => error.is_damaged_page(),
         }
     }
 

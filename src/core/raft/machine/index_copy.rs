@@ -11,15 +11,20 @@ use super::{EngineHistory, Machine, MachineError, Pin, Visit, applied_record};
 use crate::core::env::Files;
 use crate::core::env::simulated;
 use crate::core::identity::ClusterId;
-use crate::core::mvcc::{Area, IndexCopy, State};
+use crate::core::mvcc::{Area, IndexCopy, State, ToLoad};
 use crate::core::storage::Snapshots;
 use crate::core::storage::snapshot::{SnapshotError, SnapshotHeader, SnapshotReader};
 
 /// Number of changes that a start reads in a tenth of a second. A copy that saves less is not made.
 const LEAST_CHANGES: u64 = 100_000;
+/// The same in stored bytes.
+const LEAST_BYTES: u64 = 64 << 20;
+/// While a member serves, the history between two copies is at least this many times as large as a copy, or has as many
+/// changes as the copy has keys.
+const HISTORY_PER_COPY: u64 = 4;
 /// Number of keys that are copied at a time. Writes wait meanwhile.
 const STEP_KEYS: usize = 1_024;
-/// Bytes of a copy for each key, to see whether there is room for it.
+/// Usual size of a copy for each key, in bytes.
 const KEY_BYTES: u64 = 64;
 
 /// The copies of a member's index.
@@ -34,9 +39,9 @@ pub struct IndexCopies {
 /// When a copy is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// While the member serves: when a start without it would read as many changes as the copy has keys.
+    /// While the member serves: when the history since the last copy is worth the cost of another.
     Serving,
-    /// At a stop: when the next start would read many changes.
+    /// At a stop: when the next start would read much of the history.
     Stopping,
 }
 
@@ -104,7 +109,8 @@ impl IndexCopies {
     fn is_due(&self, state: &State, when: When) -> bool {
         let least = if simulated::is_running() { 8 } else { LEAST_CHANGES };
         let keys = if when == When::Serving { state.keys() as u64 } else { 0 };
-        state.changes_to_load(*self.newest.lock()) >= least.max(keys)
+        let ToLoad { changes, bytes } = state.to_load(*self.newest.lock());
+        changes >= least.max(keys) || bytes >= LEAST_BYTES.max(HISTORY_PER_COPY * KEY_BYTES * keys)
     }
 
     fn save(&self, pin: &Pin) -> Result<(), MachineError> {
@@ -136,7 +142,15 @@ impl Machine {
     /// Copies the key index to a file if that saves the next start much time. Blocks.
     pub fn copy_index(self: &Arc<Self>, when: When) -> Result<(), MachineError> {
         match &self.copies {
-            Some(copies) if self.is_index_copy_due(when) => copies.save(&self.pin_for_index()?),
+            Some(copies) if self.is_index_copy_due(when) => {
+                let pin = self.pin_for_index()?;
+                copies.save(&pin)?;
+                let mut state = self.write_state();
+                if state.area() == pin.content && pin.is_valid() {
+                    state.note_copied(pin.uncopied);
+                }
+                Ok(())
+            }
             _ => Ok(()),
         }
     }

@@ -129,7 +129,7 @@ impl Summary {
             leases: state.leases().len(),
             lease_keys: state.leases().key_count(),
             history_bytes: state.history_bytes(),
-            stored_bytes: state.history_bytes().saturating_sub(state.saved_bytes()),
+            stored_bytes: state.stored_bytes(),
             level: state.cluster().level,
             timeline: state.timeline(),
             follows: state.following().map(|source| source.cluster),
@@ -246,7 +246,7 @@ impl Machine {
         self.engine().size_on_disk().unwrap_or(0)
     }
 
-    /// Size of the store in bytes, as the quota counts it. Compression gains no room, because a backup must fit the same
+    /// Size of the store in bytes, as the quota counts it. Compression gains no quota, because a backup must fit the same
     /// quota. During and after a restore the engine's files hold two contents, and only the present one counts.
     pub(crate) fn counted_size(&self) -> u64 {
         let history = self.figures().history_bytes;

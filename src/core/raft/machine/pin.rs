@@ -1,9 +1,10 @@
 //! Pins: the whole applied state at one entry, for snapshots, backups and hashes, while writes continue.
 //!
 //! Physical compaction waits until all pins are dropped. The installation of a snapshot waits only for the
-//! snapshots that this member makes of itself. It does not wait for a backup, which then fails with
+//! snapshots that this member makes of itself. It does not wait for a hash, which then fails with
 //! [`MachineError::Torn`].
 
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,9 +17,12 @@ use super::{
 };
 use crate::core::error::Error;
 use crate::core::identity::Level;
-use crate::core::mvcc::{Area, State};
+use crate::core::mvcc::{Area, State, ToLoad};
 use crate::core::raft::codec;
 use crate::core::storage::engine::Note;
+
+/// Number of records that [`Pin::items`] reads at a time. They have at most 2 MiB.
+const STEP_RECORDS: usize = 256;
 
 /// Number of pins of each kind.
 #[derive(Debug, Default)]
@@ -58,13 +62,15 @@ pub struct Pin {
     installs: u64,
     /// Area of the present content.
     pub(super) content: Area,
+    /// What the newest copy of the key index lacks.
+    pub(super) uncopied: ToLoad,
     /// The entry.
     pub applied: Option<LogId>,
     /// The membership at that entry.
     pub membership: StoredMembership,
     /// The revision at that entry.
     pub revision: i64,
-    /// Size of all items in bytes.
+    /// Size of all items as they are stored, in bytes.
     pub bytes: u64,
     /// Where the records are.
     spans: Vec<(Bytes, Bytes)>,
@@ -95,17 +101,30 @@ impl Machine {
     }
 
     fn pin_at_any_time(self: &Arc<Self>, kind: Kind) -> Result<Pin, Error> {
-        let unreadable = |error: MachineError| Error::Storage(error.to_string());
-        // Reads the applied id from the engine, which agrees with the state under the lock. `self.applied` is
-        // updated after it.
         let state = self.read_state();
         let installs = self.readable()?;
-        let applied = read_applied(&self.history.0, &state).map_err(unreadable)?;
-        if applied.is_none() {
-            return Err(Error::NotServing("no entry was applied yet".into()));
-        }
-        let membership = read_membership(&self.history.0).map_err(unreadable)?;
+        let applied = Some(self.applied_under_lock(&state)?);
+        let membership =
+            read_membership(&self.history.0).map_err(|error| Error::Storage(error.to_string()))?;
         Ok(Pin::new(self, kind, &state, installs, (applied, membership)))
+    }
+
+    /// Returns the index of the last entry whose effect a reader can have seen.
+    ///
+    /// # Errors
+    /// Those of [`Machine::pin_for_backup`].
+    pub(in crate::core::raft) fn last_readable_index(&self) -> Result<u64, Error> {
+        let state = self.read_state();
+        self.readable()?;
+        Ok(self.applied_under_lock(&state)?.index)
+    }
+
+    /// Reads the applied id from the engine, which agrees with the state under the lock. `self.applied` is updated after
+    /// it.
+    fn applied_under_lock(&self, state: &State) -> Result<LogId, Error> {
+        let applied =
+            read_applied(&self.history.0, state).map_err(|error| Error::Storage(error.to_string()))?;
+        applied.ok_or_else(|| Error::NotServing("no entry was applied yet".into()))
     }
 
     /// Whether this member is making a snapshot of its state.
@@ -138,7 +157,9 @@ impl Pin {
         let revision = state.revision();
         let mut spans = state.history_spans();
         let (area, mut small, staged, digest) = match kind {
-            Kind::Snapshot => (Area::default(), state.small_state(), state.staged_bytes(), state.digest()),
+            Kind::Snapshot => {
+                (Area::default(), state.small_state(), state.staged_stored_bytes(), state.digest())
+            }
             // A backup shows neither an open restore nor an earlier one.
             Kind::Backup => {
                 spans.truncate(1);
@@ -150,9 +171,22 @@ impl Pin {
         // A snapshot needs its keys in order.
         small.sort();
         let bytes = small.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
-        let bytes = bytes + state.history_bytes() + staged;
-        let (machine, content) = (machine.clone(), state.area());
-        Self { machine, kind, installs, content, applied, membership, revision, bytes, spans, area, small }
+        let bytes = bytes + state.stored_bytes() + staged;
+        let (machine, content, uncopied) = (machine.clone(), state.area(), state.uncopied());
+        Self {
+            machine,
+            kind,
+            installs,
+            content,
+            uncopied,
+            applied,
+            membership,
+            revision,
+            bytes,
+            spans,
+            area,
+            small,
+        }
     }
 
     /// Adds an item beside the history.
@@ -173,6 +207,29 @@ impl Pin {
     pub fn visit(&self, visit: &mut Visit<'_>) -> Result<(), MachineError> {
         let visited = self.machine.history.visit(self.area, &self.spans, &self.small, visit);
         if self.is_valid() { visited } else { Err(MachineError::Torn) }
+    }
+
+    /// Returns the items that [`Pin::visit`] passes on. Each step may block.
+    pub(in crate::core::raft) fn items(
+        self: Arc<Self>,
+    ) -> impl Iterator<Item = Result<(Bytes, Bytes), MachineError>> + Send {
+        let (small, mut spans) = (self.small.clone(), self.spans.clone());
+        spans.reverse();
+        let steps = std::iter::from_fn(move || {
+            let ((from, to), mut found) = (spans.pop()?, Vec::new());
+            let scanned = self.machine.engine().scan(&from, &to, &mut |key, value| {
+                if found.len() == STEP_RECORDS {
+                    spans.push((key, to.clone()));
+                    return ControlFlow::Break(());
+                }
+                found.push(Ok((self.area.strip(&key).unwrap_or(key), value)));
+                ControlFlow::Continue(())
+            });
+            let scanned = if self.is_valid() { scanned.map_err(Into::into) } else { Err(MachineError::Torn) };
+            found.extend(scanned.err().map(Err));
+            Some(found)
+        });
+        steps.flatten().chain(small.into_iter().map(Ok))
     }
 
     /// Shares the records with a snapshot in `directory`, as [`Engine::share`](crate::core::storage::Engine::share) does.

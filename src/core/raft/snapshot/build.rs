@@ -17,7 +17,7 @@ use crate::core::raft::codec;
 use crate::core::raft::machine::{MachineError, Pin};
 use crate::core::raft::types::{self, SnapshotMeta, TypeConfig};
 use crate::core::storage::Snapshots;
-use crate::core::storage::engine::{EngineError, is_bad_sector};
+use crate::core::storage::engine::EngineError;
 use crate::core::storage::snapshot::{self, SnapshotError, SnapshotHeader, SnapshotWriter};
 
 /// A linked snapshot writes less than this part of the history: some 50 bytes for each page of 4 KiB.
@@ -49,7 +49,9 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let was_defragmented = store.predates_defragmentation.swap(false, Ordering::Relaxed);
         // The job owns the pin, so compaction and the installation of another snapshot wait for the job.
         let made = run_blocking(&*self.store.tasks, move || {
-            let file = make(&store, &pin)?;
+            // A damaged snapshot may share an old page with this one.
+            let most = sizes().verified_bytes.unwrap_or(limits::SNAPSHOT_VERIFIED_BYTES);
+            let file = make(&store, &pin, store.is_damaged() || pin.machine().file_bytes() <= most)?;
             // The log will be cut at this entry, and the engine's files must not be behind it.
             pin.flush()?;
             let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.membership.clone() };
@@ -57,11 +59,12 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         });
         let made = made.await?;
         self.store.lacks_room.store(made.as_ref().is_err_and(is_full), Ordering::Relaxed);
-        self.store.met_damage.store(made.as_ref().is_err_and(is_damage), Ordering::Relaxed);
+        self.store.met_damage.store(made.as_ref().is_err_and(MachineError::is_damage), Ordering::Relaxed);
         let snapshot = match made {
             Ok(snapshot) => snapshot,
             // An error would stop openraft, but these two only mean that the log cannot be cut yet.
             Err(error) if self.store.has_failed() => {
+                self.store.failures.fetch_add(1, Ordering::Release);
                 self.store.predates_defragmentation.fetch_or(was_defragmented, Ordering::Relaxed);
                 if is_full(&error) {
                     tracing::error!(%error, "the disk has no room for a snapshot; the log grows until there is");
@@ -87,18 +90,8 @@ fn no_snapshot() -> Snapshot {
     Snapshot { meta: SnapshotMeta::default(), snapshot: SnapshotFile(None) }
 }
 
-pub(in crate::core::raft) fn is_full(error: &MachineError) -> bool {
+fn is_full(error: &MachineError) -> bool {
     matches!(error, MachineError::Snapshot(SnapshotError::Io { source, .. }) if lacks_room(source))
-}
-
-fn is_damage(error: &MachineError) -> bool {
-    match error {
-        MachineError::Snapshot(SnapshotError::Io { source, .. }) => is_bad_sector(source),
-        MachineError::Snapshot(SnapshotError::Damaged(_)) | MachineError::Engine(EngineError::Damaged(_)) => {
-            true
-        }
-        _ => false,
-    }
 }
 
 pub(super) fn lacks_room(error: &io::Error) -> bool {
@@ -106,17 +99,18 @@ pub(super) fn lacks_room(error: &io::Error) -> bool {
 }
 
 /// Makes a complete snapshot of the pinned state. It shares the records with the engine, if that can, and if no member
-/// may have to read it with an older version.
-fn make(store: &Store, pin: &Pin) -> Result<snapshot::SnapshotFile, MachineError> {
+/// may have to read it with an older version. If it `reads_all`, it compares all records with the digest.
+pub(super) fn make(
+    store: &Store,
+    pin: &Pin,
+    reads_all: bool,
+) -> Result<snapshot::SnapshotFile, MachineError> {
     let (snapshots, cluster) = (&store.snapshots, store.lineage().cluster);
     let mut linked = None;
     if pin.level() >= Level::LINKED_SNAPSHOTS {
         linked = link(snapshots, cluster, pin)?;
         store.can_link.store(linked.is_some(), Ordering::Relaxed);
     }
-    // A damaged snapshot may share an old page with this one.
-    let most = sizes().verified_bytes.unwrap_or(limits::SNAPSHOT_VERIFIED_BYTES);
-    let reads_all = store.is_damaged() || pin.machine().file_bytes() <= most;
     Ok(match linked {
         Some(writer) if reads_all => writer.finish()?.0,
         Some(writer) => writer.finish_without_pages()?,
@@ -160,11 +154,7 @@ fn no_room(error: MachineError, directory: &Path) -> MachineError {
 }
 
 /// Writes the pinned state to a snapshot file, which the caller must finish. Blocks.
-pub(super) fn write(
-    snapshots: &Snapshots,
-    cluster: ClusterId,
-    pin: &Pin,
-) -> Result<SnapshotWriter, MachineError> {
+fn write(snapshots: &Snapshots, cluster: ClusterId, pin: &Pin) -> Result<SnapshotWriter, MachineError> {
     let header = header(cluster, pin)?;
     snapshots.check_room(pin.bytes)?;
     let mut writer = snapshots.write(&header)?;

@@ -32,7 +32,7 @@ pub(crate) fn slowest_pass(length: u64) -> Duration {
 /// Why a reader has lost its snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum HoldEnded {
-    /// The snapshot is replaced, and the reader has made no progress for [`limits::HOLD_PATIENCE`] and a [`slowest_pass`].
+    /// The snapshot is replaced, and the reader has made no progress for its patience and a [`slowest_pass`].
     #[error("a newer snapshot has replaced the one that was being read, because its reader made no progress")]
     Idle,
     /// The snapshot is replaced, and the volume needs the space that it keeps.
@@ -209,14 +209,22 @@ impl Store {
         self.hold_for(None)
     }
 
+    /// The same for a client, which may pause for longer than a member.
+    pub(crate) fn hold_newest_with(&self, patience: Duration) -> Option<Hold> {
+        self.hold(None, patience)
+    }
+
     /// The same for a transfer after which `peer` needs the log.
     pub(super) fn hold_for(&self, peer: Option<NodeId>) -> Option<Hold> {
+        self.hold(peer, limits::HOLD_PATIENCE)
+    }
+
+    fn hold(&self, peer: Option<NodeId>, patience: Duration) -> Option<Hold> {
         // No snapshot is replaced while this is locked.
         let newest = self.newest.lock();
         let (snapshot, lengths) = newest.as_ref().filter(|_| !self.is_damaged())?;
         let state = State { progressed: Instant::now(), steps: 0, ended: None, readers: Vec::new() };
-        let (file, patience) =
-            (snapshot.snapshot.0.clone()?, limits::HOLD_PATIENCE + slowest_pass(lengths.all));
+        let (file, patience) = (snapshot.snapshot.0.clone()?, patience + slowest_pass(lengths.all));
         let shared = Arc::new(Shared { file, peer, patience, state: Mutex::new(state) });
         let mut all = self.holds.all.lock();
         all.retain(|hold| hold.strong_count() > 0);

@@ -9,7 +9,6 @@
 //! `duties::space` checks the volume periodically, and at once if more bytes were proposed than were free at
 //! the last check.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use openraft::async_runtime::watch::WatchReceiver;
@@ -41,8 +40,6 @@ pub(crate) struct Room {
     proposed_most: AtomicU64,
     /// What the last check of the volume has found.
     copies: Mutex<RoomForCopies>,
-    /// Held while the file of a backup waits for room or is written.
-    pub(in crate::core::raft) writing_backup: Arc<tokio::sync::Mutex<()>>,
     check_request: Notify,
     checked: Notify,
     /// Held while the alarm for the quota is being raised.
@@ -58,15 +55,11 @@ struct KnownSize {
     history: u64,
 }
 
-/// What backups and restores need to know about the volume, in bytes.
+/// What restores and the log need to know about the volume, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RoomForCopies {
-    /// Size of the largest backup that can be restored beside the present content.
+    /// Stored size of the largest content that can be restored beside the present content.
     pub(crate) restorable: u64,
-    /// Free space that the files of backups must leave to writes.
-    pub(crate) floor: u64,
-    /// What the log and the snapshot give back when space is scarce.
-    pub(crate) reclaimable: u64,
     /// Whether the free space is known, so that the log is cut before it fills the volume.
     pub(crate) is_watched: bool,
 }
@@ -81,7 +74,6 @@ impl Room {
             proposed: AtomicU64::new(0),
             proposed_most: AtomicU64::new(u64::MAX),
             copies: Mutex::new(RoomForCopies { restorable: u64::MAX, ..RoomForCopies::default() }),
-            writing_backup: Arc::default(),
             check_request: Notify::new(),
             checked: Notify::new(),
             raising: tokio::sync::Mutex::new(()),
@@ -99,7 +91,7 @@ impl Room {
         known.store.saturating_add(history.saturating_sub(known.history))
     }
 
-    /// Refuses a backup of at most `bytes` bytes that is too large for this member's volume beside the present content.
+    /// Refuses a content that takes `bytes` stored bytes, if it is too large for this member's volume beside the present content.
     /// The last check may have counted a copy that is being removed.
     pub(in crate::core::raft) async fn check_restore(&self, bytes: u64) -> Result<(), Error> {
         let bytes = bytes.min(self.quota.unwrap_or(u64::MAX));
@@ -109,7 +101,7 @@ impl Room {
             let checked = self.checked.notified();
             if tokio::time::timeout_at(deadline, checked).await.is_err() {
                 return Err(Error::Invalid(format!(
-                    "the volume of this member has no room for a backup of {bytes} bytes beside the present content, \
+                    "the volume of this member has no room for {bytes} bytes of a backup beside the present content, \
                      only for {}: both are on it for a while, and the log",
                     restorable()
                 )));

@@ -1,16 +1,15 @@
 //! A snapshot for a client: a file of etcd's format (`backup_file`), cut into pieces, as etcd's clients expect
 //! it.
 //!
-//! The member first writes the snapshot to a file without a name, and then reads it as fast as the client
-//! takes it. So a slow client delays neither compaction nor other members, and costs disk space only. It also
-//! means that the first piece can tell how much follows.
+//! The file is encoded as fast as the client takes it. While a chunk is sent, one thread hashes it, and another one
+//! encodes the next.
 
-use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -18,12 +17,10 @@ use crate::core::env::Tasks;
 use crate::core::env::tasks::start_blocking;
 use crate::core::error::Error;
 use crate::core::limits;
-use crate::core::mvcc::command::Refusal;
 use crate::core::sha256::Sha256;
-use crate::core::storage::snapshot::RawSnapshot;
 
 /// Unit of the length without the digest. etcd's clients check it.
-const SECTOR: u64 = 512;
+const SECTOR: usize = 512;
 
 /// One piece of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,42 +33,53 @@ pub struct Piece {
 
 /// A snapshot that a client fetches, piece by piece.
 pub struct Backup {
-    source: Source,
-    /// Length of the snapshot in bytes.
+    /// The chunks of the file, and then its digest. The lock makes the type `Sync`.
+    chunks: Mutex<BoxStream<'static, Result<Bytes, Error>>>,
+    /// Length of the file in bytes, with padding.
     length: u64,
     /// Revision of the store in the snapshot.
     revision: i64,
-    /// When the store had that revision.
+    /// A time at which the store had that revision, or shortly after it.
     pub(crate) taken: tokio::time::Instant,
-    /// Number of bytes in the pieces until now, with padding.
+    /// Number of bytes in the pieces until now.
     sent: u64,
-    /// Bytes that were read, but are not in a piece yet.
+    /// Bytes of a chunk that are not in a piece yet.
     read: Bytes,
-    /// The next chunk. It is read and hashed on another thread while the one before it is sent. The lock makes the
-    /// type `Sync`.
-    ahead: Mutex<Option<BoxFuture<'static, io::Result<Chunk>>>>,
-    /// Digest of all that is in `read` or was sent.
-    digest: Sha256,
-    finished: bool,
+    /// Why no further piece comes.
+    failure: Option<Error>,
     _turn: Option<OwnedSemaphorePermit>,
 }
 
-/// Some bytes, and the digest of all up to their end.
-type Chunk = (Bytes, Sha256);
+/// Returns the next bytes of a file; `None` at its end. Blocks.
+pub(in crate::core::raft) type Chunks = Box<dyn FnMut() -> Result<Option<Bytes>, Error> + Send>;
 
-/// Pads the bytes that were read to `length`, and adds them to `digest`. All but `padding` bytes must be there.
-fn chunk(read: Bytes, length: usize, padding: usize, mut digest: Sha256) -> io::Result<Chunk> {
-    if read.len() + padding != length {
-        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the file of a snapshot ends early"));
-    }
-    let bytes = if padding == 0 { read } else { [&read[..], &vec![0; padding]].concat().into() };
-    digest.update(&bytes);
-    Ok((bytes, digest))
+/// A job that runs on another thread.
+type Job<T> = BoxFuture<'static, Result<T, Error>>;
+
+fn start<T: Send + 'static>(tasks: &dyn Tasks, job: impl FnOnce() -> T + Send + 'static) -> Job<T> {
+    start_blocking(tasks, job).map(|done| done.map_err(|_| Error::Stopped)).boxed()
 }
 
-enum Source {
-    File(RawSnapshot, Arc<dyn Tasks>),
-    Bytes(Bytes),
+/// Returns the chunks of a file, and then their digest.
+fn with_digest(chunks: Chunks, tasks: Arc<dyn Tasks>) -> BoxStream<'static, Result<Bytes, Error>> {
+    let encode = |tasks: &dyn Tasks, mut chunks: Chunks| start(tasks, move || (chunks(), chunks));
+    let hashing: Job<Sha256> = std::future::ready(Ok(Sha256::new())).boxed();
+    let first = Some((encode(&*tasks, chunks), hashing, tasks));
+    let stream = futures::stream::try_unfold(first, move |jobs| async move {
+        let Some((encoding, hashing, tasks)) = jobs else { return Ok(None) };
+        let (chunk, chunks) = encoding.await?;
+        let Some(chunk) = chunk? else {
+            return Ok(Some((Bytes::copy_from_slice(&hashing.await?.finalize()), None)));
+        };
+        let encoding = encode(&*tasks, chunks);
+        let (mut digest, hashed) = (hashing.await?, chunk.clone());
+        let hashing = start(&*tasks, move || {
+            digest.update(hashed);
+            digest
+        });
+        Ok(Some((chunk, Some((encoding, hashing, tasks)))))
+    });
+    stream.boxed()
 }
 
 impl std::fmt::Debug for Backup {
@@ -84,36 +92,47 @@ impl std::fmt::Debug for Backup {
 }
 
 impl Backup {
-    fn new(source: Source, length: u64, revision: i64, turn: Option<OwnedSemaphorePermit>) -> Self {
+    fn new(
+        chunks: BoxStream<'static, Result<Bytes, Error>>,
+        length: u64,
+        revision: i64,
+        turn: Option<OwnedSemaphorePermit>,
+    ) -> Self {
         Self {
-            source,
+            chunks: Mutex::new(chunks.fuse().boxed()),
             length,
             revision,
             taken: tokio::time::Instant::now(),
             sent: 0,
             read: Bytes::new(),
-            ahead: Mutex::new(None),
-            digest: Sha256::new(),
-            finished: false,
+            failure: None,
             _turn: turn,
         }
     }
 
-    /// Makes a backup of a snapshot file. `turn` is dropped with it, and lets the next client fetch one.
-    pub(in crate::core::raft) fn of_file(
-        file: RawSnapshot,
+    /// Makes a backup of a file of `length` bytes, which are whole sectors. `turn` is dropped with it, and lets the next
+    /// client fetch one.
+    pub(in crate::core::raft) fn of_chunks(
+        chunks: Chunks,
+        length: u64,
         tasks: Arc<dyn Tasks>,
         revision: i64,
-        turn: impl Into<Option<OwnedSemaphorePermit>>,
+        turn: Option<OwnedSemaphorePermit>,
     ) -> Self {
-        let length = file.length();
-        Self::new(Source::File(file, tasks), length, revision, turn.into())
+        Self::new(with_digest(chunks, tasks), length, revision, turn)
     }
 
     /// Makes a backup of these bytes, for stores without a disk.
     pub fn of_bytes(bytes: Bytes, revision: i64) -> Self {
-        let length = bytes.len() as u64;
-        Self::new(Source::Bytes(bytes), length, revision, None)
+        let mut padded = Vec::from(bytes);
+        padded.resize(padded.len().next_multiple_of(SECTOR), 0);
+        let (length, digest) = (padded.len() as u64, Sha256::digest(&padded).to_vec());
+        Self::new(
+            futures::stream::iter([Ok(padded.into()), Ok(digest.into())]).boxed(),
+            length,
+            revision,
+            None,
+        )
     }
 
     /// Revision of the store in the snapshot.
@@ -123,55 +142,26 @@ impl Backup {
 
     /// Number of bytes in all pieces, without the digest.
     pub fn padded(&self) -> u64 {
-        self.length.next_multiple_of(SECTOR)
+        self.length
     }
 
     /// Returns the next piece. The last one is the SHA-256 digest of all pieces before; `None` after it.
     ///
     /// # Errors
-    /// [`Error::Storage`] if the file cannot be read; [`Refusal::NoSpace`] if the member has discarded it, because
-    /// writes needed its room.
+    /// If the store cannot be read, or if the member has taken the snapshot back: for lack of room, or because the caller
+    /// has paused for too long. Every later call returns the same error.
     pub async fn next(&mut self) -> Result<Option<Piece>, Error> {
-        if self.finished {
-            return Ok(None);
-        }
-        let left = self.padded() - self.sent;
-        if left == 0 {
-            self.finished = true;
-            let digest = self.digest.clone().finalize();
-            return Ok(Some(Piece { blob: Bytes::copy_from_slice(&digest), remaining: 0 }));
-        }
-        if self.read.is_empty() {
-            let failed = |error: io::Error| match error.kind() {
-                io::ErrorKind::StorageFull => Refusal::NoSpace.into(),
-                _ => Error::Storage(error.to_string()),
-            };
-            let next = self.ahead.get_mut().take().unwrap_or_else(|| self.read_chunk(self.sent));
-            (self.read, self.digest) = next.await.map_err(failed)?;
-            let end = self.sent + self.read.len() as u64;
-            *self.ahead.get_mut() = (end < self.padded()).then(|| self.read_chunk(end));
+        while self.read.is_empty() {
+            self.failure.clone().map_or(Ok(()), Err)?;
+            match self.chunks.get_mut().next().await {
+                Some(Ok(chunk)) => self.read = chunk,
+                Some(Err(error)) => self.failure = Some(error),
+                None => return Ok(None),
+            }
         }
         let blob = self.read.split_to(self.read.len().min(limits::SNAPSHOT_PIECE_BYTES));
         self.sent += blob.len() as u64;
-        Ok(Some(Piece { blob, remaining: self.padded() - self.sent }))
-    }
-
-    /// Begins to read the chunk at `offset`, up to which `self.digest` reaches.
-    fn read_chunk(&self, offset: u64) -> BoxFuture<'static, io::Result<Chunk>> {
-        let end = self.padded().min(offset + limits::SNAPSHOT_CHUNK_BYTES as u64);
-        let (length, padding) = ((end - offset) as usize, end.saturating_sub(self.length) as usize);
-        let digest = self.digest.clone();
-        match &self.source {
-            Source::Bytes(bytes) => {
-                let read = bytes.slice(offset as usize..end as usize - padding);
-                Box::pin(std::future::ready(chunk(read, length, padding, digest)))
-            }
-            Source::File(file, tasks) => {
-                let file = file.clone();
-                let job = move || chunk(file.read(offset, length)?, length, padding, digest);
-                Box::pin(start_blocking(&**tasks, job).map(Result::flatten))
-            }
-        }
+        Ok(Some(Piece { blob, remaining: self.length.saturating_sub(self.sent) }))
     }
 }
 
@@ -186,6 +176,15 @@ mod tests {
             pieces.push(piece);
         }
         pieces
+    }
+
+    #[tokio::test]
+    async fn a_file_that_fails_gets_no_digest_and_never_looks_complete() {
+        let mut results = [Ok(Some(Bytes::from(vec![1; 512]))), Err(Error::TimedOut)].into_iter();
+        let chunks = Box::new(move || results.next().unwrap_or(Ok(None)));
+        let mut backup = Backup::of_chunks(chunks, 512, Arc::new(crate::core::env::tasks::Threads), 1, None);
+        assert_eq!(backup.next().await.unwrap().unwrap().remaining, 0);
+        assert_eq!([backup.next().await, backup.next().await], [Err(Error::TimedOut), Err(Error::TimedOut)]);
     }
 
     #[tokio::test]

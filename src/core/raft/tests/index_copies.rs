@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::harness::{CLUSTER, get, put};
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::error::Error;
+use crate::core::mvcc::command::{Command, Put, Request, Txn, TxnOp};
 use crate::core::raft::codec;
 use crate::core::raft::machine::{IndexCopies, Machine, When};
 use crate::core::raft::types::{self, Entry, EntryPayload};
@@ -79,6 +80,35 @@ async fn a_few_large_values_are_worth_a_copy() {
     machine.copy_index(When::Serving).unwrap();
     assert_eq!(copied(&files), 1);
     assert!(!machine.is_index_copy_due(When::Stopping));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_few_large_transactions_are_worth_another_copy() {
+    let (files, engine) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
+    let machine = Arc::new(Machine::load_with(engine.clone(), Some(copies(&files)), true).unwrap());
+    let value = Bytes::from(vec![7; 256 << 10]);
+    let write = |machine: &Machine, transactions: std::ops::Range<u64>| {
+        for index in transactions {
+            let put = |key| {
+                TxnOp::Put(Put {
+                    key: format!("{index}/{key}").into(),
+                    value: value.clone(),
+                    ..Put::default()
+                })
+            };
+            let txn = Txn { success: (0..20).map(put).collect(), ..Txn::default() };
+            let request = codec::encode_request(Request::anonymous(Command::Txn(txn)));
+            let payload = EntryPayload::Normal(codec::encode_batch(&[request]));
+            machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+        }
+    };
+    write(&machine, 1..14);
+    machine.copy_index(When::Serving).unwrap();
+    write(&machine, 14..21);
+    assert!(copied(&files) == 1 && !machine.is_index_copy_due(When::Serving), "35 MiB follow the copy");
+    let restarted = load(&files, &engine, true).unwrap();
+    write(&restarted, 21..27);
+    assert!(restarted.is_index_copy_due(When::Serving), "65 MiB follow the copy");
 }
 
 fn copied(files: &SimulatedFiles) -> usize {

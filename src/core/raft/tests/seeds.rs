@@ -5,22 +5,26 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::harness::*;
+use crate::core::env::Files as _;
 use crate::core::env::simulated_files::{Crash, SimulatedFiles};
 use crate::core::identity::{Level, NodeId};
+use crate::core::metrics::Metrics;
 use crate::core::mvcc::State;
 use crate::core::mvcc::cluster::ClusterEvent;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Change, Head, Item};
 use crate::core::raft::disk::seed::{self, Founders, Seed, SeedError};
 use crate::core::raft::{Opened, PeerNode};
-use crate::core::storage::DataDirectory;
 use crate::core::storage::engine::state::EngineKind;
+use crate::core::storage::log::Options;
+use crate::core::storage::{DataDirectory, Log};
 
 const KEYS: i64 = 40;
+const ON_DISK: EngineKind = EngineKind::Disk { cache_bytes: 0 };
 
 fn item(number: i64) -> Item {
     let revision = number + 2;
-    let (key, value) = (format!("k{number:03}").into(), Bytes::from(vec![b'n'; 1 << 10]));
+    let (key, value) = (format!("k{number:03}").into(), Bytes::from(vec![b'n'; 1 << (10 + number % 3)]));
     let change = Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
     Item { item: Some(Kind::Change(change)) }
 }
@@ -30,22 +34,37 @@ fn founders() -> Founders {
     Founders { members, level: Level::NEWEST, event: ClusterEvent::new(7, 2, "s-0", "founded") }
 }
 
-/// Loads a backup, whose last item is `last`.
-fn load(files: &SimulatedFiles, opened: &Opened, last: Result<Item, String>) -> Result<(), SeedError> {
+fn open(files: &SimulatedFiles, kind: EngineKind) -> Opened {
     let env = env(files.clone());
-    let directory =
-        DataDirectory::open(env.files.clone(), root()).map_err(|error| SeedError::Disk(error.to_string()))?;
+    let directory = DataDirectory::open(env.files.clone(), root()).unwrap();
+    let options = || Options { segment_bytes: 64 << 10, ..Options::default() };
+    if !files.exists(&directory.log()).unwrap() {
+        Log::create(&env, &directory.log(), options()).unwrap();
+    }
+    let opening =
+        crate::core::raft::open(&env, &directory, options(), kind, CLUSTER.into(), &Metrics::default());
+    opening.unwrap().or_lost().unwrap()
+}
+
+/// Loads a backup, whose last item is `last`.
+async fn load(
+    files: &SimulatedFiles,
+    opened: &Opened,
+    kind: EngineKind,
+    last: Result<Item, String>,
+) -> Result<(), SeedError> {
+    let env = env(files.clone());
     let head = Head { revision: KEYS + 1, auth_revision: 1, ..Head::default() };
-    let mut items = (0..KEYS - 1).map(|number| Ok(item(number))).chain([last]);
+    let items = (0..KEYS - 1).map(|number| Ok(item(number))).chain([last]);
     let seed = Seed {
         head,
         mode: crate::core::mvcc::restore::RestoreMode::Exact,
         parent: None,
         may_compress: true,
-        items: &mut items,
+        items: Box::new(items),
         event: ClusterEvent::new(1, 2, "s-0", "started"),
     };
-    seed::load(&env, &directory, EngineKind::Memory, opened, founders(), seed)
+    seed::load(&env, root(), kind, opened, founders(), seed).await
 }
 
 /// Checks that a disk holds all of the backup, or nothing. Returns whether it holds it.
@@ -58,35 +77,56 @@ fn holds_all(opened: &Opened) -> bool {
     opened.machine.applied().is_some()
 }
 
-#[tokio::test(start_paused = true)]
+#[apply(story!)]
 async fn after_a_crash_the_disk_holds_all_or_nothing() {
-    for count in 0.. {
-        let files = SimulatedFiles::new(count);
-        let opened = open_disk(&env(files.clone())).unwrap();
-        files.stop_after(count);
-        let loaded = load(&files, &opened, Ok(item(KEYS - 1)));
-        let is_whole = !files.stopped();
-        files.crash(Crash::Seeded(count));
-        let holds = holds_all(&open_disk(&env(files)).unwrap());
-        assert!(holds || loaded.is_err(), "it was loaded, and lost by a crash after {count} operations");
-        if is_whole {
-            assert!(holds);
-            return;
+    for kind in [EngineKind::Memory, ON_DISK] {
+        for count in 0.. {
+            let files = SimulatedFiles::new(count);
+            let opened = open(&files, kind);
+            files.stop_after(count);
+            let loaded = load(&files, &opened, kind, Ok(item(KEYS - 1))).await;
+            let is_whole = !files.stopped();
+            files.stop_after(0);
+            drop(opened);
+            files.crash(Crash::Seeded(count));
+            let holds = holds_all(&open(&files, kind));
+            assert!(holds || loaded.is_err(), "it was loaded, and lost by a crash after {count} operations");
+            if is_whole {
+                assert!(holds);
+                break;
+            }
         }
     }
+}
+
+#[apply(story!)]
+async fn the_snapshot_and_the_state_share_the_compressed_history_that_was_written_once() {
+    let files = SimulatedFiles::new(1);
+    let opened = open(&files, ON_DISK);
+    load(&files, &opened, ON_DISK, Ok(item(KEYS - 1))).await.unwrap();
+    assert!(holds_all(&opened) && opened.snapshots.is_linked());
+    let pages = root().join("state/pages");
+    let paths = files.list(&pages).unwrap().into_iter().map(|name| pages.join(name));
+    let shared = paths.filter(|path| files.is_linked(path).unwrap());
+    let shared: u64 = shared.map(|path| files.about(&path).unwrap().bytes).sum();
+    let figures = opened.machine.figures();
+    assert!((figures.stored_bytes..figures.history_bytes / 3).contains(&shared), "{shared}: {figures:?}");
+    assert!(!files.exists(&root().join("seed.tmp")).unwrap());
+    assert!(opened.machine.with_state(|state| state.area() == State::new().area() && state.restored() == 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_damaged_backup_leaves_the_disk_as_it_was() {
     let files = SimulatedFiles::new(1);
     let opened = open_disk(&env(files.clone())).unwrap();
-    let unreadable = load(&files, &opened, Err("the end is missing".into())).unwrap_err();
+    let unreadable =
+        load(&files, &opened, EngineKind::Memory, Err("the end is missing".into())).await.unwrap_err();
     assert!(matches!(unreadable, SeedError::Content(_)), "{unreadable}");
     // Two changes cannot have one revision and position.
-    let doubled = load(&files, &opened, Ok(item(0))).unwrap_err();
+    let doubled = load(&files, &opened, EngineKind::Memory, Ok(item(0))).await.unwrap_err();
     assert!(matches!(doubled, SeedError::Refused(_)), "{doubled}");
     assert!(!holds_all(&opened));
-    load(&files, &opened, Ok(item(KEYS - 1))).unwrap();
+    load(&files, &opened, EngineKind::Memory, Ok(item(KEYS - 1))).await.unwrap();
     assert!(holds_all(&opened));
 }
 

@@ -17,7 +17,6 @@
 //! * `outgoing`, `incoming`: a transfer to a peer, and from one; `paged`: both for the stored form of a linked snapshot;
 //!   `transfer`: either form
 //! * `room`: the space that they take
-//! * `unnamed`: the files of backups that clients fetch
 //! * `backup`: the files that clients have saved
 
 mod backup;
@@ -31,7 +30,6 @@ mod paged;
 mod reader;
 mod room;
 mod transfer;
-mod unnamed;
 mod writer;
 
 #[cfg(test)]
@@ -158,7 +156,6 @@ pub struct Snapshots {
     incoming: PathBuf,
     /// Numbers the temporary files of this process.
     writers: Arc<AtomicU64>,
-    unnamed: Arc<unnamed::UnnamedFiles>,
     /// The last verified snapshot and its [`Verified::length`], which every attempt at a transfer needs.
     verified_length: Arc<Mutex<Option<(SnapshotFile, u64)>>>,
     /// The same for the last snapshot that was sent as it is stored.
@@ -189,7 +186,6 @@ impl Snapshots {
             directory: directory.to_owned(),
             incoming: incoming.to_owned(),
             writers,
-            unnamed: Arc::default(),
             verified_length: Arc::default(),
             stored_length: Arc::default(),
             content_check: None,

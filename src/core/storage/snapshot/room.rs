@@ -1,17 +1,16 @@
-//! The space that snapshots and backups take on the volume.
+//! The space that snapshots take on the volume.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::unnamed::UnnamedFiles;
 use super::{Result, SnapshotError, SnapshotFile, Snapshots, WRITING_SUFFIX, linked};
 use crate::core::env::files::{File, Open};
 use crate::core::limits;
 use crate::core::storage::RETIRED_PREFIX;
 use crate::core::storage::parent_of;
 
-/// Returns the number of bytes that no snapshot or backup takes on a volume of `total` bytes.
+/// Returns the number of bytes that no snapshot takes on a volume of `total` bytes.
 fn spare(total: u64) -> u64 {
     limits::SPARE_BYTES.min(total / 16)
 }
@@ -23,19 +22,7 @@ impl Snapshots {
         let io = SnapshotError::io(&path);
         let file = self.files.open(&path, Open::Create).map_err(&io)?;
         self.files.remove_file(&path).map_err(&io)?;
-        Ok(self.unnamed.add(file))
-    }
-
-    /// Returns the open files without a name: those of backups.
-    pub(crate) fn backups(&self) -> &UnnamedFiles {
-        &self.unnamed
-    }
-
-    /// Returns the number of bytes that a new file may take, if it must leave `floor` bytes free, and what
-    /// [`Snapshots::check_room`] keeps for the log.
-    pub(crate) fn room_above(&self, floor: u64) -> Result<u64> {
-        let space = self.files.space(&self.directory).map_err(SnapshotError::io(&self.directory))?;
-        Ok(space.free.saturating_sub(floor.max(spare(space.total))))
+        Ok(file)
     }
 
     /// Checks that a file of about `bytes` leaves enough free space for the log while it is written. If the
@@ -52,7 +39,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Returns the bytes of the copies that are being made beside backups: transfers, snapshots in one file, and the
+    /// Returns the bytes of the copies that are being made: transfers, snapshots in one file, and the
     /// successor of a lost disk. What cannot be measured counts as taken for good.
     pub(crate) fn copies_in_progress(&self) -> u64 {
         let is_written = |path: &Path| path.to_string_lossy().ends_with(WRITING_SUFFIX);

@@ -11,10 +11,11 @@ use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
 
+use super::ahead::Ahead;
 use super::files::{self, Appender, PageAddress};
 use super::page::Page;
-use super::tree::First;
-use super::{PageStore, edits, page, read_page};
+use super::tree::{First, Used};
+use super::{PageStore, checked, edits, page, read_page};
 use crate::core::env::Files;
 use crate::core::env::files::{File, Open};
 use crate::core::storage::engine::{Note, Result};
@@ -143,7 +144,8 @@ impl PageStore {
 #[derive(Debug)]
 pub struct SharedPages {
     directory: PathBuf,
-    files: BTreeMap<u32, Arc<dyn File>>,
+    files: BTreeMap<u32, Used>,
+    ahead: Box<Ahead>,
 }
 
 impl SharedPages {
@@ -151,9 +153,10 @@ impl SharedPages {
     pub fn open(files: &dyn Files, directory: &Path) -> Result<Self> {
         let mut opened = BTreeMap::new();
         for number in files::numbers(files, directory)? {
-            opened.insert(number, Arc::from(files.open(&files::path(directory, number), Open::Read)?));
+            let file: Arc<dyn File> = Arc::from(files.open(&files::path(directory, number), Open::Read)?);
+            opened.insert(number, Used { total: file.length()?, live: 0, file });
         }
-        Ok(Self { directory: directory.to_owned(), files: opened })
+        Ok(Self { directory: directory.to_owned(), files: opened, ahead: Box::default() })
     }
 
     /// Returns the records of the page that begins with `first`. `place` is what [`Engine::share`](super::Engine::share)
@@ -167,14 +170,19 @@ impl SharedPages {
     }
 
     fn page(&self, first: &[u8], place: PageAddress) -> Result<Page> {
-        read_page(&self.directory, self.files.get(&place.file).cloned(), first, place)
+        let used = self.files.get(&place.file);
+        // If reading ahead fails, a neighbour may be the cause. The read of this page alone tells.
+        match used.map(|used| self.ahead.frame(used, place)) {
+            Some(Ok(Some(frame))) => checked(&self.directory, first, place, files::content(frame)),
+            _ => read_page(&self.directory, used.map(|used| used.file.clone()), first, place),
+        }
     }
 
     /// Appends the page at `place` to `out` as it is stored, with its checksum. Verifies nothing.
     pub(crate) fn read_stored(&self, place: &[u8], out: &mut BytesMut) -> Result<()> {
         let (place, start) = (PageAddress::decode(place)?, out.len());
         let missing = || files::damaged("a page is missing", &files::path(&self.directory, place.file));
-        let file = self.files.get(&place.file).ok_or_else(missing)?;
+        let file = &self.files.get(&place.file).ok_or_else(missing)?.file;
         out.resize(start + place.frame() as usize, 0);
         let count = file.read_at(out.get_mut(start..).unwrap_or_default(), place.offset)?;
         if count as u64 == place.frame() { Ok(()) } else { Err(missing()) }

@@ -1,0 +1,144 @@
+//! A backup of a running member. It is read from a held snapshot, so a slow client delays neither compaction nor other
+//! members, and keeps only the space that the state has given up since.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use super::backup_file::{BackupFile, Pairs, Source, damaged};
+use crate::core::error::Error;
+use crate::core::identity::ClusterId;
+use crate::core::limits;
+use crate::core::mvcc::command::Refusal;
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::machine::{Machine, MachineError};
+use crate::core::raft::snapshot::{Hold, HoldEnded, Store};
+use crate::core::raft::store::backup::Backup;
+use crate::core::storage::Snapshots;
+use crate::core::storage::engine::SMALL_STATE;
+use crate::core::storage::snapshot::SnapshotFile;
+
+/// Time between two looks for the snapshot that a backup waits for. openraft ignores a request for one while it makes
+/// another, so the request is repeated.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(20);
+
+impl Consensus {
+    /// Makes a backup of the local state for a client.
+    pub(in crate::core::raft) async fn make_backup(&self) -> Result<Backup, Error> {
+        let held = timeout(limits::SNAPSHOT_TURN, async {
+            let turn = self.inner.backups.clone().acquire_owned().await.map_err(|_| Error::Stopped)?;
+            self.catch_up_for_backup().await;
+            Ok::<_, Error>((turn, self.hold_present_state().await?))
+        });
+        let held = self.inner.cancel.run_until_cancelled(held).await.ok_or(Error::Stopped)?;
+        let (turn, hold) = held.map_err(|_| Error::TooManyRequests)??;
+        let (taken, cluster) = (Instant::now(), self.inner.mine.cluster);
+        let (store, machine) = (self.inner.snapshots.clone(), self.inner.machine.clone());
+        let reader = Reader { store, machine, hold };
+        let open = move || {
+            let file = reader
+                .checked(reader.hold.step(|| open(reader.store.files(), reader.hold.file(), cluster)))?;
+            Ok::<_, Error>((file.revision(), reader.hold.attach(file), reader))
+        };
+        let (revision, mut file, mut reader) = self.blocking(open).await??;
+        // In steps, so that the work ends if the client gives up.
+        let length = loop {
+            let measured;
+            let step = move || (reader.checked(file.step(BackupFile::measure)), file, reader);
+            (measured, file, reader) = self.blocking(step).await?;
+            if let Some(length) = measured? {
+                break length;
+            }
+        };
+        let chunks = Box::new(move || reader.checked(file.step(BackupFile::next_chunk)));
+        let mut backup =
+            Backup::of_chunks(chunks, length, self.snapshots().tasks().clone(), revision, Some(turn));
+        backup.taken = taken;
+        Ok(backup)
+    }
+
+    /// Waits until this member has every write that was acknowledged. Without a quorum it cannot know them, and its
+    /// state may be the last copy.
+    async fn catch_up_for_backup(&self) {
+        if self.leader_is_alive()
+            && let Err(error) = self.read_barrier().await
+        {
+            tracing::warn!(%error, "a backup has the state of this member, which may lack the newest writes");
+        }
+    }
+
+    /// Holds a snapshot with every entry that this member has applied, and has one made if there is none.
+    async fn hold_present_state(&self) -> Result<Hold, Error> {
+        let (store, machine) = (self.snapshots(), self.machine());
+        // A reader may have seen an entry that `Machine::applied` does not show yet.
+        let applied = machine.last_readable_index()?;
+        let failures = store.failures();
+        loop {
+            if machine.is_damaged() {
+                return Err(damaged("it waits for a repair").of_damaged_store());
+            }
+            if let Some(hold) = store.hold_newest_with(limits::SNAPSHOT_STALL)
+                && hold.file().id.index >= applied
+            {
+                return Ok(hold);
+            }
+            if store.failures() != failures {
+                return Err(if store.lacks_room() {
+                    Refusal::NoSpace.into()
+                } else {
+                    damaged("a snapshot has met damage; the member's log names it").of_damaged_store()
+                });
+            }
+            if !machine.is_pinned() && !self.make_snapshot().await {
+                return Err(Error::Stopped);
+            }
+            tokio::time::sleep(SNAPSHOT_INTERVAL).await;
+        }
+    }
+}
+
+/// What a backup needs to report why it cannot read on.
+struct Reader {
+    store: Arc<Store>,
+    machine: Arc<Machine>,
+    hold: Hold,
+}
+
+impl Reader {
+    /// Returns the result of a step, or the error for the client. The scrub takes over after damage.
+    fn checked<T>(&self, step: Result<Result<T, MachineError>, HoldEnded>) -> Result<T, Error> {
+        let error = match step {
+            Ok(Ok(done)) => return Ok(done),
+            Ok(Err(error)) => error,
+            Err(HoldEnded::NoRoom) => return Err(Refusal::NoSpace.into()),
+            Err(HoldEnded::Idle) => return Err(Error::TimedOut),
+            Err(ended @ HoldEnded::Damaged) => return Err(damaged(ended).of_damaged_store()),
+        };
+        if error.is_damage() {
+            tracing::error!(%error, "a backup has found damage");
+            if let MachineError::Snapshot(error) = &error {
+                self.store.note_damage(self.hold.file(), error);
+            }
+            self.machine.suspect_damage();
+        }
+        Err(error.of_whole_read())
+    }
+}
+
+/// Opens a snapshot as the file of a backup. Blocks.
+fn open(snapshots: &Snapshots, file: &SnapshotFile, cluster: ClusterId) -> Result<BackupFile, MachineError> {
+    // The small state is at the end. In a linked snapshot, only the list of pages precedes it.
+    let mut reader = if file.shares_files() { snapshots.read_linked(file)? } else { snapshots.read(file)? };
+    let mut small = Vec::new();
+    while let Some(pair) = reader.next_pair()? {
+        small.extend(Some(pair).filter(|(key, _)| &key[..] >= SMALL_STATE));
+    }
+    let (last, revision, snapshots, file) =
+        (file.id, reader.header().revision, snapshots.clone(), file.clone());
+    let open = move || {
+        let mut reader = snapshots.read(&file)?;
+        Ok(Box::new(std::iter::from_fn(move || reader.next_pair().map_err(Into::into).transpose())) as Pairs)
+    };
+    BackupFile::new(Source { cluster, last, revision, small, open: Box::new(open) })
+}

@@ -1,0 +1,82 @@
+//! Backups that are read from a held snapshot, while the store goes on.
+
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::Cluster;
+use crate::client::{Client, Compact, Kv, Snapshot};
+use crate::core::backups;
+use crate::core::env::Files as _;
+use crate::core::env::files::Open;
+use crate::core::env::simulated_files::SimulatedFiles;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::proto::content::item::Item;
+use crate::lab::world::{advance, apply, story};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Reads a backup to its end, and returns the key and the value of each change.
+async fn changes(mut backup: Snapshot) -> Result<Vec<(Bytes, Bytes)>, Error> {
+    let (files, path) = (SimulatedFiles::new(1), Path::new("/backup"));
+    let (file, mut end) = (files.open(path, Open::Create).unwrap(), 0);
+    while let Some(piece) = backup.next().await? {
+        file.write_at(&piece, end).unwrap();
+        end += piece.len() as u64;
+    }
+    let (mut content, mut changes) = (backups::open(&files, path).unwrap(), Vec::new());
+    while let Some(item) = content.next().unwrap() {
+        if let Some(Item::Change(change)) = item.item {
+            changes.push((change.key, change.value));
+        }
+    }
+    Ok(changes)
+}
+
+#[apply(story!)]
+async fn a_follower_that_lags_saves_every_acknowledged_write() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let (writer, follower) = (cluster.node(leader).client(), cluster.node((leader + 1) % 3).client());
+    for count in 1..=20 {
+        Kv::put(&writer, "k", "v").await.unwrap();
+        assert_eq!(changes(follower.snapshot().await.unwrap().value).await.unwrap().len(), count);
+    }
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_member_without_a_quorum_saves_what_it_has() {
+    let cluster = Cluster::start(3).await;
+    let store = cluster.node(0).client();
+    Kv::put(&store, "k", "v").await.unwrap();
+    cluster.partition(0);
+    for _ in 0..2 {
+        let saved = changes(store.snapshot().await.unwrap().value).await;
+        assert_eq!(saved, Ok(vec![("k".into(), "v".into())]));
+        advance(limits::REQUEST_TIMEOUT).await;
+    }
+}
+
+#[apply(story!)]
+async fn a_reader_that_pauses_blocks_no_compaction_and_loses_its_snapshot_in_the_end() {
+    let cluster = Cluster::start(1).await;
+    let store = cluster.node(0).client();
+    let value = |number: u8| Bytes::from(vec![number; 1 << 20]);
+    let written: Vec<_> = (0..5).map(|number| (Bytes::from("k"), value(number))).collect();
+    for (key, value) in &written {
+        Kv::put(&store, key, value).await.unwrap();
+    }
+    let (patient, late) = (store.snapshot().await.unwrap().value, store.snapshot().await.unwrap().value);
+    let revision = Kv::put(&store, "k", "v").await.unwrap();
+    store.compact(Compact { revision, physical: true }).await.unwrap();
+    store.defragment().await.unwrap();
+    let snapshots = || cluster.hosts[0].files.list(Path::new("/data/snapshots")).unwrap().len();
+    advance(limits::SNAPSHOT_STALL - 10 * SECOND).await;
+    assert!(changes(patient).await == Ok(written) && snapshots() == 2);
+    advance(20 * SECOND).await;
+    assert_eq!((snapshots(), changes(late).await.err()), (1, Some(Error::TimedOut)));
+    cluster.shutdown().await;
+}
