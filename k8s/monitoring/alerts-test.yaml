@@ -23,6 +23,8 @@ tests:
       - {series: 'setstone_member_disk{job="s", instance="0", ordinal="1"}', values: 1x180}
       - {series: 'setstone_disk_free_bytes{job="s", instance="0"}', values: 5000000000x180}
       - {series: 'setstone_disk_free_bytes{job="s", instance="1"}', values: 0x180}
+      - {series: 'setstone_disk_needed_bytes{job="s", instance="0"}', values: 3000000000x180}
+      - {series: 'setstone_disk_needed_bytes{job="s", instance="1"}', values: 0x180}
       - {series: 'setstone_snapshot_bytes{job="s", instance="0"}', values: 1000000000x180}
       - {series: 'setstone_snapshot_bytes{job="s", instance="1"}', values: 1000000000x180}
       - {series: 'etcd_mvcc_db_total_size_in_bytes{job="s", instance="0"}', values: 1000000000x180}
@@ -136,15 +138,19 @@ tests:
         exp_samples: [{labels: '{alertname="SetstoneDiskReplaced", ordinal="2"}', value: 1}]
       - {expr: ALERTS, eval_time: 2h, exp_samples: []}
 
-  - name: a volume has no room for two snapshots
+  - name: one volume will soon refuse writes, and another has no byte left
     interval: 1m
     input_series:
-      - {series: 'setstone_disk_free_bytes{job="s", instance="0"}', values: 2000000000x60}
-      - {series: 'setstone_snapshot_bytes{job="s", instance="0"}', values: 1000000000x60}
+      - {series: 'setstone_disk_free_bytes{job="s", instance="0"}', values: 1400000000x60}
+      - {series: 'setstone_disk_needed_bytes{job="s", instance="0"}', values: 1000000000x60}
+      - {series: 'setstone_disk_free_bytes{job="s", instance="1"}', values: 0x60}
+      - {series: 'setstone_disk_needed_bytes{job="s", instance="1"}', values: 1000000000x60}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 10m
-        exp_samples: [{labels: '{alertname="SetstoneVolumeNearlyFull", instance="0"}', value: 1}]
+        exp_samples:
+          - {labels: '{alertname="SetstoneVolumeNearlyFull", instance="0"}', value: 1}
+          - {labels: '{alertname="SetstoneVolumeNearlyFull", instance="1"}', value: 1}
 
   - name: the store grows towards its quota
     interval: 1m

@@ -90,10 +90,9 @@ groups:
           summary: The pod {{ $labels.ordinal }} has another disk than an hour ago.
           description: Its volume was lost, damaged or restored from an older copy, or the pod left and came back. The member has its data again.
       - alert: SetstoneVolumeNearlyFull
-        # Members refuse writes when the volume has less free space than a copy of the store and two segments of the
-        # log need. 0 means that the member does not check its volume.
+        # Members refuse writes when less is free than they need. Both are 0 if a member does not check its volume.
         expr: |
-          0 < setstone_disk_free_bytes < 2 * (setstone_snapshot_bytes + 128 * 1024 * 1024)
+          setstone_disk_free_bytes < 1.5 * setstone_disk_needed_bytes
         for: 5m
         labels:
           severity: warning
