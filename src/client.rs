@@ -12,7 +12,8 @@
 //! `Remote` and `Connection` speak etcd's v3 gRPC API, so they also work with etcd.
 //!
 //! [`Keyspace`] makes the keys with a prefix of any of them a store of its own. [`KeptLease`], [`Lock`] and
-//! [`Leadership`] work with each store. [`txn`] builds transactions.
+//! [`Leadership`] work with each store. [`txn`] builds transactions. [`toolkit`] has ranges with a limit, a work
+//! queue, and other calls for services.
 //!
 //! ```no_run
 //! use setstone::client::{Kv, Options, Remote};
@@ -137,6 +138,8 @@ pub(crate) use local::{Local, NodeServices};
 pub use setstone_client::client::*;
 pub(crate) use setstone_client::internal::SingleTasks;
 pub(crate) use setstone_client::internal::starting::Starting;
+#[cfg(feature = "cli")]
+pub(crate) use setstone_client::internal::watch_now;
 use setstone_client::internal::{pages, watch, wire};
 #[cfg(feature = "cli")]
 pub(crate) use setstone_client::proto::etcdserverpb::downgrade_request::DowngradeAction;

@@ -6,6 +6,9 @@
 mod admin;
 #[path = "embedding/daily.rs"]
 mod daily;
+#[allow(dead_code)] // Its `main`.
+#[path = "../examples/queue.rs"]
+mod example_queue;
 #[path = "embedding/life.rs"]
 mod life;
 #[path = "embedding/rescue.rs"]

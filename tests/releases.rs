@@ -13,6 +13,8 @@ mod _14cec6d_client_items;
 mod _14cec6d_items;
 #[path = "releases/6e9ef0e.rs"]
 mod _6e9ef0e;
+#[path = "releases/6e9ef0e_names.rs"]
+mod _6e9ef0e_names;
 #[path = "releases/d0b9095.rs"]
 mod d0b9095;
 #[path = "releases/d0b9095_client.rs"]

@@ -17,18 +17,29 @@ use crate::mvcc::command::Refusal;
 /// * [`is_retryable`](Error::is_retryable): can the caller safely repeat the request?
 /// * [`is_outcome_unknown`](Error::is_outcome_unknown): may a failed write have taken effect?
 ///
+/// A read cannot settle an unknown outcome, because the write may take effect after the read. Instead, make the write
+/// safe to repeat: store a request ID in the same transaction, and write only if that ID is missing.
+///
 /// ```
 /// # use setstone_client as setstone;
-/// use setstone::client::{Client, Kv};
+/// use setstone::Error;
+/// use setstone::client::Keyspace;
+/// use setstone::client::txn::{missing, put, when};
 ///
-/// async fn write(store: &impl Client) -> Result<(), setstone::Error> {
-///     match Kv::put(store, "greeting", "hello").await {
-///         Err(error) if error.is_outcome_unknown() => {
-///             // Read the key to find out whether the write took effect.
-///             println!("{:?}", Kv::get(store, "greeting").await?);
-///             Ok(())
+/// /// Records a payment once, however often the transaction is sent.
+/// async fn pay(store: &Keyspace, request_id: &str) -> Result<(), Error> {
+///     let seen = format!("requests/{request_id}");
+///     let once = when(missing(&seen)).then(put(&seen, "")).then(put("invoices/7", "paid"));
+///     loop {
+///         match once.clone().run(store).await {
+///             // If the condition is false, an earlier attempt has taken effect.
+///             Ok(_) => return Ok(()),
+///             Err(Error::Stopped) => return Err(Error::Stopped),
+///             Err(error) if error.is_retryable() || error.is_outcome_unknown() => {
+///                 tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+///             }
+///             Err(error) => return Err(error),
 ///         }
-///         result => result.map(drop),
 ///     }
 /// }
 /// ```
@@ -57,7 +68,8 @@ pub enum Error {
     /// effect, or may still do so.
     #[error("outcome unknown: {0}")]
     OutcomeUnknown(String),
-    /// The member is stopping. Nothing was proposed.
+    /// The embedded member is stopping or has stopped, and does not start again. Nothing was proposed. A member that
+    /// restarts returns [`Error::NotServing`] instead.
     #[error("the member is stopping; nothing was proposed")]
     Stopped,
     /// The disk failed. The member stops serving until it is restarted.
@@ -103,6 +115,9 @@ impl Error {
 
     /// Returns whether the caller can repeat the request without the risk of executing it twice, and with a
     /// chance of success. These are the errors of the kind [`ErrorKind::Unavailable`].
+    ///
+    /// [`Error::Stopped`] is one of them, because another replica can serve the request. The same embedded client never
+    /// will, so end a retry loop at that error.
     pub fn is_retryable(&self) -> bool {
         self.kind() == ErrorKind::Unavailable
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use prost::Message;
 
 pub use crate::client::key_queues::{KeyQueues, Layer};
+pub use crate::client::remote_watch::watch_now;
 pub use crate::client::single_tasks::SingleTasks;
 pub use crate::client::snapshot::{SnapshotPieces, embedded_snapshot};
 use crate::client::{Answer, Connection, Credentials, Remote};

@@ -30,6 +30,24 @@ pub const CALLER_ANSWER_BYTES: usize = i32::MAX as usize;
 /// Maximum time for which the Rust client waits for the next part of a snapshot.
 pub const SNAPSHOT_CLIENT_TIMEOUT: Duration = Duration::from_mins(1);
 
+// Work queues.
+
+/// Number of waiting jobs that a queue reads at once. Concurrent claims through one handle share them.
+pub(crate) const QUEUE_READ_JOBS: i64 = 64;
+/// Maximum number of jobs that one claim tries. Each takes three of the [`TXN_OPERATIONS`].
+pub(crate) const QUEUE_CLAIM_JOBS: usize = 40;
+/// Maximum number of undecodable jobs that a queue examines before a claim, so that they delay no other job for long.
+pub(crate) const QUEUE_UNREADABLE_JOBS: i64 = 16;
+/// Maximum number of leases that a queue keeps for later claims. It revokes further ones.
+pub(crate) const QUEUE_IDLE_WORKERS: usize = 256;
+/// Minimum interval at which a busy queue looks for the jobs of dead workers. That reads two keys for each worker.
+pub(crate) const QUEUE_RESCUE_INTERVAL: Duration = Duration::from_millis(250);
+/// Maximum time for which a read of waiting jobs waits for the claims in flight. One of them may hang at a frozen member.
+pub(crate) const QUEUE_CLAIMS_WAIT: Duration = Duration::from_millis(100);
+/// Maximum time for which an idle queue trusts its watch. A store that was seeded again may never reach the watch's
+/// revision.
+pub(crate) const QUEUE_IDLE_WAIT: Duration = Duration::from_mins(1);
+
 // Connections. Members use some of these between each other.
 
 /// Flow-control window of one stream of the client, in bytes. A large range arrives without waiting for round

@@ -13,7 +13,9 @@ use similar::TextDiff;
 use super::exit::{Exit, Failure};
 use super::text::{self, Encoding};
 use super::{Global, output};
-use crate::client::{Client, Consistency, EventKind, KeyValue, Range, Refusal, Remote, Watch, Watched};
+use crate::client::{
+    Client, Consistency, EventKind, KeyValue, Range, Refusal, Remote, Watch, Watched, watch_now,
+};
 use crate::core::error::{Error, ErrorKind};
 
 /// Time between two questions whether the watch has delivered all.
@@ -110,7 +112,8 @@ impl Changes<'_> {
             Err(error) if error.kind() == ErrorKind::Refused(Refusal::Compacted) => i64::MAX,
             Err(error) => return Err(error),
         };
-        let mut watcher = client.watch(Watch { key: key.clone(), start_revision: from, ..Watch::default() });
+        let mut watcher =
+            watch_now(client, Watch { key: key.clone(), start_revision: from, ..Watch::default() });
         let mut deadline = tokio::time::Instant::now() + patience;
         while tokio::time::Instant::now() < deadline {
             watcher.ask_progress();

@@ -15,7 +15,7 @@ use super::keys::Keys;
 use super::output::{self, pair_json};
 use super::text::Encoding;
 use super::write_out::answers;
-use crate::client::{Client, EventKind, KeyValue, Remote, Watch, WatchEvent, Watched, Watcher};
+use crate::client::{EventKind, KeyValue, Remote, Watch, WatchEvent, Watched, Watcher, watch_now};
 use crate::core::error::Error;
 
 /// Print changes of a key, a range of keys, or all keys with a prefix, until interrupted
@@ -126,7 +126,7 @@ impl ActiveWatch {
     /// Starts the watch for the arguments.
     pub(super) fn start(client: &Remote, arguments: Arguments) -> Result<Self, Failure> {
         Ok(Self {
-            watcher: client.watch(arguments.request()?),
+            watcher: watch_now(client, arguments.request()?),
             encoding: Encoding::from_flag(arguments.hex),
             left: arguments.max_events,
             command: arguments.command,

@@ -128,6 +128,21 @@ async fn an_embedded_watch_during_the_start_sees_every_new_write_and_no_old_one(
 }
 
 #[tokio::test]
+async fn only_the_final_stop_is_reported_as_stopped() {
+    let node = Node::builder().in_memory().start().await.unwrap();
+    let store = node.client();
+    // An instance that stops for a restart answers the calls in flight like this.
+    let interrupted = || store.call(embedded::Effect::Read, |_| async { Err::<(), _>(Error::Stopped) });
+    assert_eq!(interrupted().await, Err(Error::NotServing("the member is restarting".into())));
+    node.shutdown().await;
+    assert_eq!(interrupted().await, Err(Error::Stopped));
+    drop(node);
+    let mut call = Kv::put(&store, "k", "v");
+    assert!(futures::poll!(&mut call).is_pending(), "a retry loop must yield");
+    assert_eq!(call.await, Err(Error::Stopped));
+}
+
+#[tokio::test]
 async fn a_node_without_ports_serves_its_program() {
     let directory = tempfile::tempdir().unwrap();
     let config = || Config { serve_clients: false, ..Config::on_disk(directory.path().join("new")) };

@@ -2,8 +2,10 @@
 //! the member's threads.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
 use setstone_client::internal::{KeyQueues, Layer, SingleTasks};
 use tokio::sync::watch;
 
@@ -17,11 +19,14 @@ use super::{
 };
 use crate::core::error::Error;
 
+/// Pause before a call returns [`Error::Stopped`]. A retry loop then keeps no core busy, and lets a paused clock advance.
+const STOPPED_PAUSE: Duration = Duration::from_millis(1);
+
 /// Client of the store in this process. [`Node::client`](crate::Node::client) returns one.
 ///
-/// While the node starts or restarts, calls wait for it, at most
-/// [`limits::REQUEST_TIMEOUT`](crate::core::limits::REQUEST_TIMEOUT); watches continue after a restart. The client has every
-/// permission, even while authentication is enabled. Cloning is cheap.
+/// While the node starts or restarts, calls wait for it, at most 6.6 seconds. Watches wait without a time limit, and
+/// continue after a restart. After the final stop, calls fail with [`Error::Stopped`]. The client has every permission,
+/// even while authentication is enabled. Cloning is cheap.
 ///
 /// ```
 /// use setstone::Node;
@@ -74,21 +79,65 @@ impl Embedded {
         F: Future<Output = Result<T, Error>> + Send + 'static,
     {
         Box::pin(async move {
-            let local = link::current(&self.link).await?;
-            if !self.executor.is_apart() {
-                return call(local).await;
+            match self.attempt(effect, call).await {
+                Ok(value) => Ok(value),
+                Err(error) => Err(self.failed(error).await),
             }
-            // A stop waits for the calls that have a token.
-            let token = local.calls.token();
-            if local.refusing.is_cancelled() {
-                return Err(Error::Stopped);
-            }
-            let calling = async move { (call(local).await, token).0 };
-            self.executor.run(calling).await.unwrap_or_else(|| match effect {
-                Effect::Read => Err(Error::Stopped),
-                Effect::Write => Err(Error::OutcomeUnknown("the node was dropped during the call".into())),
-            })
         })
+    }
+
+    async fn attempt<T, F>(
+        &self,
+        effect: Effect,
+        call: impl FnOnce(Arc<Local>) -> F + Send + 'static,
+    ) -> Result<T, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Error>> + Send + 'static,
+    {
+        let local = link::current(&self.link).await?;
+        if !self.executor.is_apart() {
+            return call(local).await;
+        }
+        // A stop waits for the calls that have a token.
+        let token = local.calls.token();
+        if local.refusing.is_cancelled() {
+            return Err(Error::Stopped);
+        }
+        let calling = async move { (call(local).await, token).0 };
+        self.executor.run(calling).await.unwrap_or_else(|| match effect {
+            Effect::Read => Err(Error::Stopped),
+            Effect::Write => Err(Error::OutcomeUnknown("the node was dropped during the call".into())),
+        })
+    }
+
+    /// Returns a stream whose items are made on the member's threads, and whose errors are like those of a call.
+    fn stream<T: Send + 'static>(
+        &self,
+        items: BoxStream<'static, Result<T, Error>>,
+    ) -> BoxStream<'static, Result<T, Error>> {
+        let client = self.clone();
+        let failed = move |error| {
+            let client = client.clone();
+            async move { Err(client.failed(error).await) }
+        };
+        self.executor.stream(items, Err(Error::Stopped)).or_else(failed).boxed()
+    }
+
+    /// Returns the error of a call as the program gets it: [`Error::Stopped`] only if no instance follows.
+    ///
+    /// Some errors come without any wait. A caller that retries them in a loop would never let its timeout fire.
+    async fn failed(&self, error: Error) -> Error {
+        let may_restart = self.link.borrow().may_restart;
+        let error = if error == Error::Stopped && may_restart { link::restarting() } else { error };
+        if error == Error::Stopped {
+            // The timer is the member's, because the caller may have none.
+            self.executor.run(async { tokio::time::sleep(STOPPED_PAUSE).await }).await;
+        }
+        if error.is_retryable() {
+            tokio::task::yield_now().await;
+        }
+        error
     }
 }
 
@@ -133,13 +182,13 @@ impl Client for Embedded {
                 Err(error) => futures::stream::iter([Err(error)]).boxed(),
             }
         });
-        Pages::new(self.executor.stream(pages.flatten().boxed(), Err(Error::Stopped)))
+        Pages::new(self.stream(pages.flatten().boxed()))
     }
 
     fn watch(&self, watch: Watch) -> Watcher {
         let _runtime = self.executor.enter();
         let (items, ask) = local_watch::open(self.link.clone(), watch);
-        Watcher::new(self.executor.stream(items, Err(Error::Stopped)), ask)
+        Watcher::new(self.stream(items), ask)
     }
 
     fn layer(&self) -> Layer<'_> {

@@ -34,7 +34,12 @@ pub(super) async fn current(link: &watch::Receiver<Link>) -> Result<Arc<Local>, 
         return Ok(local);
     }
     let restarted = tokio::time::timeout(REQUEST_TIMEOUT, after_restart(link.clone())).await;
-    restarted.map_err(|_| Error::NotServing("the member is restarting".into()))
+    restarted.map_err(|_| restarting())
+}
+
+/// Returns the error of a call that meets a restart.
+pub(super) fn restarting() -> Error {
+    Error::NotServing("the member is restarting".into())
 }
 
 /// Waits until no restart is under way, and returns the newest instance.

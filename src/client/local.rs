@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -57,6 +58,8 @@ pub(crate) struct Local {
     pub(crate) calls: TaskTracker,
     /// Cancelled when the instance takes no more calls.
     pub(crate) refusing: CancellationToken,
+    /// The error that has ended the instance.
+    pub(crate) failed: watch::Receiver<Option<Error>>,
     pub(crate) audit: Option<Audit>,
 }
 
@@ -71,6 +74,7 @@ impl Local {
             limits: PerRequest { request_bytes: REQUEST_BYTES, txn_operations: TXN_OPERATIONS },
             calls: TaskTracker::new(),
             refusing: CancellationToken::new(),
+            failed: watch::channel(None).1,
             audit: None,
         }
     }

@@ -24,13 +24,14 @@ use crate::core::watch::{Create, Delivery, Outgoing, Refused, Session, Update};
 /// Begins a watch of the store in this process. Returns its items, and the way to ask for progress.
 ///
 /// During the start, the member applies its old log entries again, which are not news. A watcher that is created
-/// then begins as soon as that is done, and the calls of the client wait for it.
+/// then begins as soon as that is done, however long the quorum takes, and the calls of the client wait for it.
 pub(super) fn open(
     link: Receiver<Link>,
     watch: Watch,
 ) -> (BoxStream<'static, Result<Watched, Error>>, mpsc::Sender<()>) {
     let (ask, progress_requests) = mpsc::channel(1);
     let local = link.borrow().local.clone();
+    let may_restart = link.borrow().may_restart;
     let session = if local.store.is_caught_up() { begin(&local, &watch) } else { None };
     let has_session = session.is_some();
     let (attempts, last_error) = tokio::sync::watch::channel(None);
@@ -42,11 +43,16 @@ pub(super) fn open(
     if Handle::try_current().is_ok() {
         local.starting.add(last_error);
     }
-    let why = move || {
-        let failure = local.store.position().failure;
-        Error::NotServing(failure.unwrap_or_else(|| "the member is starting".into()))
+    let mut failed = local.failed.clone();
+    let hopeless = async move {
+        // The last instance may fail without being stopped.
+        let failure = failed.wait_for(Option::is_some).await.ok().and_then(|failure| failure.clone());
+        match failure {
+            Some(failure) if !may_restart => Error::NotServing(failure.to_string()),
+            _ => std::future::pending().await,
+        }
     };
-    (watch::begin(source, limits::REQUEST_TIMEOUT, why), ask)
+    (watch::begin(source, hopeless), ask)
 }
 
 struct LocalWatch {
@@ -117,9 +123,10 @@ impl LocalWatch {
             self.session = None;
             // An instance that has failed ends its sessions a moment before it stops.
             let may_restart = self.link.borrow().may_restart;
-            if !may_restart || timeout(limits::REQUEST_TIMEOUT, stopping.cancelled()).await.is_err() {
+            if !may_restart {
                 return Err(Error::Stopped);
             }
+            timeout(limits::REQUEST_TIMEOUT, stopping.cancelled()).await.map_err(|_| link::restarting())?;
         }
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! * `changes`: calls that read and then write, when many tasks do so at once
 //! * `places`: leases, locks and single tasks, when the program hangs
+//! * `queues`: the work queue, and its cost
 //! * `tasks`: single tasks through a full store, a restore and a shutdown; lost fences
+//! * `toolkit`: ranges, changes of views, and the other calls for services; all of them on etcd too
 //! * `values`: typed values, views and streams; kinds of errors
 //! * `views`: views that cannot be right; the revisions of writes
 
@@ -10,8 +12,12 @@
 mod changes;
 #[path = "daily/places.rs"]
 mod places;
+#[path = "daily/queues.rs"]
+mod queues;
 #[path = "daily/tasks.rs"]
 mod tasks;
+#[path = "daily/toolkit.rs"]
+mod toolkit;
 #[path = "daily/values.rs"]
 mod values;
 #[path = "daily/views.rs"]

@@ -7,15 +7,17 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use setstone::Error;
 use setstone::client::{
-    Alarm, Call, Client, Compact, Consistency, DeleteRange, Deleted, Embedded, EventInfo, KeyValue,
-    LeaseGranted, LeaseLife, MemberInfo, Pages, Put, Range, RangeResult, Snapshot, Status, StoreHash, Txn,
+    Alarm, Call, Client, Compact, Consistency, DeleteRange, Deleted, EventInfo, KeyValue, LeaseGranted,
+    LeaseLife, MemberInfo, Outcome, Pages, Put, Range, RangeResult, Snapshot, Status, StoreHash, Txn,
     TxnResult, Watch, Watched, Watcher,
 };
 
 #[derive(Clone)]
 pub struct Observed {
-    store: Embedded,
+    store: Arc<dyn Client>,
     pub transactions: Arc<AtomicUsize>,
+    /// Number of keys in the ranges of those transactions, whatever their limits. etcd visits them all.
+    pub keys_in_ranges: Arc<AtomicUsize>,
     /// Whether writes take effect, but their answers are lost.
     pub loses_answers: Arc<AtomicBool>,
     /// Whether watches deliver only two events a second. Such a watch takes no requests for progress.
@@ -23,9 +25,10 @@ pub struct Observed {
 }
 
 impl Observed {
-    pub fn new(store: Embedded) -> Self {
+    pub fn new(store: impl Client + 'static) -> Self {
         Self {
-            store,
+            store: Arc::new(store),
+            keys_in_ranges: Arc::default(),
             transactions: Arc::default(),
             loses_answers: Arc::default(),
             has_slow_watches: Arc::default(),
@@ -56,7 +59,15 @@ impl Client for Observed {
 
     fn txn(&self, txn: Txn) -> Call<'_, TxnResult> {
         self.transactions.fetch_add(1, Ordering::Relaxed);
-        self.write(self.store.txn(txn))
+        Box::pin(async move {
+            let answer = self.write(self.store.txn(txn)).await?;
+            for outcome in &answer.value.outcomes {
+                if let Outcome::Range(found) = outcome {
+                    self.keys_in_ranges.fetch_add(found.count as usize, Ordering::Relaxed);
+                }
+            }
+            Ok(answer)
+        })
     }
 
     fn watch(&self, watch: Watch) -> Watcher {

@@ -246,7 +246,7 @@ impl Observer {
     async fn find_leader(&mut self) -> Result<(), Error> {
         let answer = match self.client.get(queue::first(&self.name), Consistency::Linearizable).await {
             Ok(answer) => answer,
-            Err(error) if error.is_retryable() => {
+            Err(error) if error.is_retryable() && error != Error::Stopped => {
                 tokio::time::sleep(RETRY).await;
                 return Ok(());
             }

@@ -76,4 +76,6 @@ pub(super) struct Duties {
     pub(super) guard: Option<Guard>,
     /// The highest revision of the answers, for [`Kv::with_revision`](super::Kv::with_revision).
     pub(super) reached: Option<Arc<AtomicI64>>,
+    /// The name under which single tasks run.
+    pub(super) instance: Option<Bytes>,
 }

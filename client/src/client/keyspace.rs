@@ -93,23 +93,31 @@ impl Keyspace {
 
     /// Returns the whole store, behind the same fences, and the prefix that this keyspace has there.
     pub(super) fn flatten(&self) -> (Self, Vec<u8>) {
-        let (mut store, mut prefix) = (&self.store, self.prefix().to_vec());
-        while let Layer::Keyspace(inner, outer) = store.layer() {
-            (store, prefix) = (inner, [outer, &prefix].concat());
-        }
+        let (store, prefix) = (bare(&self.store), whole_prefix(self));
         let wrap = |whole, duties| Self { duties, ..Self::new(whole, "") };
         (self.all_duties().into_iter().fold(Self::of(store.clone(), b""), wrap), prefix)
     }
 
     /// Returns the same whole store, of which every write fails with [`Error::Fenced`] unless `guard` holds.
     pub(super) fn guarded(self, guard: Guard) -> Self {
-        Self { duties: Duties { guard: Some(guard), reached: None }, ..Self::new(self, "") }
+        Self { duties: Duties { guard: Some(guard), ..Duties::default() }, ..Self::new(self, "") }
     }
 
     /// Returns the same keys, and raises `reached` to the revision of each answer about them.
     pub(super) fn noting(mut self, reached: Arc<AtomicI64>) -> Self {
         self.duties.reached = Some(reached);
         self
+    }
+
+    /// Returns the same keys, whose single tasks run under this name.
+    pub(super) fn named(mut self, instance: Bytes) -> Self {
+        self.duties.instance = Some(instance);
+        self
+    }
+
+    /// Returns the name that was given last.
+    pub(super) fn instance(&self) -> Option<Bytes> {
+        self.all_duties().into_iter().rev().find_map(|duties| duties.instance)
     }
 
     fn noted<T>(&self, answer: Answer<T>) -> Answer<T> {
@@ -144,6 +152,14 @@ pub(super) fn bare(client: &Arc<dyn Client>) -> &Arc<dyn Client> {
     match client.layer() {
         Layer::Keyspace(inner, _) => bare(inner),
         _ => client,
+    }
+}
+
+/// Returns the prefix that the keys of `store` have in the whole store.
+pub(super) fn whole_prefix<C: Client + ?Sized>(store: &C) -> Vec<u8> {
+    match store.layer() {
+        Layer::Keyspace(inner, prefix) => [&whole_prefix(&**inner), prefix].concat(),
+        _ => Vec::new(),
     }
 }
 

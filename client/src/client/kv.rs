@@ -14,7 +14,7 @@ use super::mirror::Mirror;
 use super::txn::{bytes, exists, missing, modified, value, when};
 use super::{
     Changes, Client, Consistency, Fence, KeyValue, Keyspace, Members, Short, Tx, Typed, Watch, Watcher,
-    lease, prefix_range, singleton, transact,
+    expiring, prefix_range, singleton, transact,
 };
 use crate::error::Error;
 use crate::limits;
@@ -41,6 +41,7 @@ use crate::mvcc::command::{DeleteRange, Outcome, Put, Range, TxnOp};
 /// | values of a Rust type | [`typed`](Kv::typed) |
 /// | keys of one part of a program | [`keyspace`](Kv::keyspace) |
 /// | the members | [`membership`](Kv::membership) |
+/// | ranges with a limit, a work queue, and more | the module [`toolkit`](super::toolkit) |
 ///
 /// This trait suffices for most programs. It shares four method names with [`Client`], so import only one of the
 /// two, and call a method of the other as `Client::put(&store, put)`. A function that works with any store best
@@ -78,19 +79,14 @@ pub trait Kv: Client {
 
     /// Writes a key that the cluster deletes after `ttl`, unless it is written again. Returns the revision of the write.
     ///
-    /// Each call grants a lease. `ttl` is rounded up to seconds; the cluster may raise it, and starts it again when its
-    /// leader changes, unless it has the setting `lease-checkpoint`, as an embedded member does.
+    /// `ttl` is rounded up to seconds; the cluster may raise it, and starts it again when its leader changes, unless it has
+    /// the setting `lease-checkpoint`, as an embedded member does.
+    ///
+    /// Each call grants a lease for this key alone, and revokes the lease of the call that it replaces. It revokes no other
+    /// lease. The old lease stays until it expires if another call deletes or overwrites the key, or if the caller may not
+    /// read the key.
     fn put_with_ttl(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>, ttl: Duration) -> Short<'_, i64> {
-        let put = Put { key: bytes(key), value: bytes(value), ..Put::default() };
-        Box::pin(async move {
-            let lease = self.grant(0, lease::whole_seconds(ttl)).await?.value.id;
-            let written = Client::put(self, Put { lease, ..put }).await;
-            if written.as_ref().is_err_and(|error| !error.is_outcome_unknown()) {
-                // If this fails, the lease expires.
-                let _ = self.revoke(lease).await;
-            }
-            Ok(written?.header.revision)
-        })
+        Box::pin(expiring::put(self, bytes(key), bytes(value), ttl))
     }
 
     /// Writes a key if it does not exist. Returns whether it did so.
@@ -176,7 +172,8 @@ pub trait Kv: Client {
 
     /// Runs `body` as a transaction over any keys, and returns its result. Its writes take effect together, if no key that
     /// it has read has changed. Otherwise it runs again, so it must have no effect of its own. If it returns an error,
-    /// nothing is written. `Ok(Err(mine))` is no error, and commits: use [`Kv::try_transact`] for that.
+    /// nothing is written. `Ok(Err(mine))` is no error, and commits: use [`Kv::try_transact`] for that. A closure
+    /// that owns its keys needs [`transact_owned`](super::toolkit::KvExt::transact_owned).
     ///
     /// ```no_run
     /// # use setstone_client as setstone;

@@ -12,7 +12,8 @@
 //! `Remote` and `Connection` speak etcd's v3 gRPC API, so they also work with etcd.
 //!
 //! [`Keyspace`] makes the keys with a prefix of any of them a store of its own. [`KeptLease`], [`Lock`] and
-//! [`Leadership`] work with each store. [`txn`] builds transactions.
+//! [`Leadership`] work with each store. [`txn`] builds transactions. [`toolkit`] has ranges with a limit, a work
+//! queue, and other calls for services.
 //!
 //! ```no_run
 //! # use setstone_client as setstone;
@@ -62,10 +63,13 @@
 // * `queue`: a place in a queue of keys
 // * `lock`, `election`: a lock or leadership is the first place
 // * `singleton`: a task that runs while it has the first place
+// * `expiring`: keys with a lease of their own
+// * `selection`: ranges with a limit and a direction (pure)
 // * `transact`: transactions as closures
 // * `mirror`: reads a prefix, and then follows it
 // * `changes`: streams of changes, also of a mirror; `view`: a copy of values that follows a mirror
 // * `kv`: short forms of the common calls; `short`: those of keyspaces and typed stores
+// * `toolkit`: calls that a program imports by choice, and the work queue
 
 mod auth;
 mod calls;
@@ -75,6 +79,7 @@ mod credentials;
 mod election;
 mod endpoint;
 mod exact_json;
+mod expiring;
 mod failure;
 mod follow;
 mod guard;
@@ -91,14 +96,16 @@ mod prefix;
 mod queue;
 mod remote;
 mod remote_pages;
-mod remote_watch;
+pub(crate) mod remote_watch;
 mod restore;
 mod retry;
+mod selection;
 mod short;
 pub(crate) mod single_tasks;
 mod singleton;
 pub(crate) mod snapshot;
 pub(crate) mod starting;
+pub mod toolkit;
 mod transact;
 pub mod txn;
 mod typed;

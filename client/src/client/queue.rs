@@ -60,7 +60,7 @@ impl Drop for QueuedKey {
 
 /// Revokes a lease in the background, which deletes the key. Outside a runtime the lease expires later
 /// instead.
-fn revoke_in_background(lease: Option<KeptLease>) {
+pub(super) fn revoke_in_background(lease: Option<KeptLease>) {
     let (Some(lease), Ok(runtime)) = (lease, tokio::runtime::Handle::try_current()) else { return };
     runtime.spawn(async move {
         let id = lease.id();
@@ -255,7 +255,7 @@ impl QueuedKey {
 
     /// Pauses after a failed call. Returns an error if a retry cannot help or the lease is lost.
     async fn pause(&self, error: Error) -> Result<(), Error> {
-        let may_pass = error.is_retryable() || error.is_outcome_unknown();
+        let may_pass = error != Error::Stopped && (error.is_retryable() || error.is_outcome_unknown());
         if !may_pass || self.is_lost() {
             return Err(if may_pass { lease_lost() } else { error });
         }

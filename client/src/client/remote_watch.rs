@@ -5,13 +5,14 @@
 //! twice. It ends when the revision that it needs is compacted, or after an error that a retry would not
 //! change.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tonic::{Code, Streaming};
 
 use super::failure::{self, Kind};
@@ -24,8 +25,27 @@ use crate::proto::etcdserverpb as pb;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 
+/// How long a watch may take to begin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Patience {
+    /// The time of one call.
+    OneCall,
+    /// As long as a member waits for a quorum, and the time of one call beyond that.
+    UntilQuorum,
+}
+
 /// Watches keys of a cluster.
 pub(super) fn watch(remote: Remote, watch: Watch) -> Watcher {
+    start(remote, watch, Patience::UntilQuorum)
+}
+
+/// Watches keys of a cluster that must have a quorum now. Commands report its absence instead of waiting.
+pub fn watch_now(remote: &Remote, watch: Watch) -> Watcher {
+    start(remote.clone(), watch, Patience::OneCall)
+}
+
+fn start(remote: Remote, watch: Watch, patience: Patience) -> Watcher {
+    let (waiting, mut waiting_members) = watch::channel(BTreeSet::new());
     let (ask, progress_requests) = mpsc::channel(1);
     let (attempts, last_error) = watch::channel(None);
     // A watch with a start revision misses nothing, whenever it begins. Outside a runtime nothing begins before
@@ -43,12 +63,22 @@ pub(super) fn watch(remote: Remote, watch: Watch) -> Watcher {
         attempt: 0,
         timeouts: 0,
         attempts: Some(attempts),
+        waiting,
         fragments: Vec::new(),
         has_ended: false,
         has_resumed: has_resumed.clone(),
     };
-    let why = move || last_error.borrow().clone().unwrap_or(Error::TimedOut);
-    let mut watcher = Watcher::new(begin(remote_watch, limit, why), ask);
+    let hopeless = async move {
+        let is_hopeful = |members: &BTreeSet<usize>| patience == Patience::UntilQuorum && !members.is_empty();
+        while timeout(limit, waiting_members.wait_for(is_hopeful)).await.is_ok_and(|seen| seen.is_ok()) {
+            // An error means that the watch has ended, which also ends this loop.
+            if waiting_members.wait_for(BTreeSet::is_empty).await.is_err() {
+                break;
+            }
+        }
+        last_error.borrow().clone().unwrap_or(Error::TimedOut)
+    };
+    let mut watcher = Watcher::new(begin(remote_watch, hopeless), ask);
     watcher.has_resumed = has_resumed;
     watcher
 }
@@ -67,6 +97,8 @@ struct RemoteWatch {
     timeouts: u32,
     /// Receives the errors of the attempts to begin; `None` once the watch has begun.
     attempts: Option<watch::Sender<Option<Error>>>,
+    /// Endpoints at which the last attempt found a member that waits for a quorum.
+    waiting: watch::Sender<BTreeSet<usize>>,
     /// Events of a revision that is not complete yet.
     fragments: Vec<WatchEvent>,
     has_ended: bool,
@@ -119,8 +151,8 @@ impl RemoteWatch {
             let (endpoint, connection) =
                 self.remote.choose().ok_or_else(|| Error::Invalid("no endpoints".into()))?;
             let opened = open(connection, &self.watch, self.next, limit).await;
-            if opened.is_err() {
-                self.remote.blame(endpoint, Some(Instant::now() + limits::CALLER_BLAME));
+            if let Err(error) = &opened {
+                self.blame(endpoint, error);
             }
             let (requests, responses) = opened?;
             self.fragments.clear();
@@ -130,7 +162,7 @@ impl RemoteWatch {
         loop {
             // A watch can be silent for any time, but only after the member has confirmed it.
             let patience = if open.is_created { Duration::MAX } else { limit };
-            let message = tokio::time::timeout(patience, open.responses.message());
+            let message = timeout(patience, open.responses.message());
             let requested = async {
                 match self.progress_requests.recv().await {
                     Some(()) => {}
@@ -196,10 +228,19 @@ impl RemoteWatch {
         Ok(Some(Watched::Events(std::mem::take(&mut self.fragments))))
     }
 
+    /// Records that an attempt at an endpoint has failed.
+    fn blame(&self, endpoint: usize, error: &Error) {
+        self.remote.blame(endpoint, Some(Instant::now() + limits::CALLER_BLAME));
+        // A member that starts holds a call until it has a quorum, so the attempt may time out first.
+        let waits = matches!(error, Error::TimedOut)
+            || matches!(error, Error::Remote { text, .. } if text == "etcdserver: no leader");
+        self.waiting.send_if_modified(|all| if waits { all.insert(endpoint) } else { all.remove(&endpoint) });
+    }
+
     /// Handles a failed stream: pauses before the next attempt, or returns the error if there is none.
     async fn back_off(&mut self, error: Error) -> Result<(), Error> {
         if let Some(open) = self.open.take() {
-            self.remote.blame(open.endpoint, Some(Instant::now() + limits::CALLER_BLAME));
+            self.blame(open.endpoint, &error);
         }
         if !is_transient(&error) {
             return Err(error);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -12,9 +13,16 @@ use crate::error::Error;
 pub struct SingleTasks {
     pub(super) ending: CancellationToken,
     pub(super) places: TaskTracker,
+    /// Name of the member; `None` for a remote client.
+    pub(super) member: Option<Bytes>,
 }
 
 impl SingleTasks {
+    /// Returns the tasks of the member with this name.
+    pub fn of_member(name: &str) -> Self {
+        Self { member: Some(Bytes::copy_from_slice(name.as_bytes())), ..Self::default() }
+    }
+
     /// Ends all tasks, now and later. They give up their places.
     pub fn end(&self) {
         self.ending.cancel();

@@ -13,7 +13,7 @@ use super::guard::Guard;
 use super::key_queues::Layer;
 use super::queue::{Claim, HeldKey};
 use super::single_tasks::SingleTasks;
-use super::{Keyspace, Refusal, keyspace};
+use super::{KeyValue, Keyspace, Leadership, Refusal, keyspace};
 use crate::error::{Error, ErrorKind};
 use crate::limits::CALLER_RETRY_MAX;
 
@@ -71,12 +71,12 @@ where
 {
     let (tasks, (whole, prefix)) = (tasks_of(store), store.flatten());
     let name = lock_name(&[&prefix[..], name].concat());
-    let mut reported = None;
+    let (instance, mut reported) = (instance(store, &tasks), None);
     while !tasks.ending.is_cancelled() {
         let ended = tasks.ending.child_token();
         let ((report, taken), (running, stopped)) = (oneshot::channel(), oneshot::channel());
-        let place =
-            tasks.places.spawn(hold(whole.clone(), name.clone(), ttl, ended.clone(), report, stopped));
+        let key = (name.clone(), instance.clone());
+        let place = tasks.places.spawn(hold(whole.clone(), key, ttl, ended.clone(), report, stopped));
         let run = (ended.drop_guard(), running);
         let guard = match taken.await.map_err(|_| Error::Stopped)? {
             Ok(guard) => guard,
@@ -107,7 +107,22 @@ where
         // The error may be that of another fence, and come again at once.
         tasks.pause(RERUN.0).await?;
     }
+    // A caller that repeats this call at once can still be cancelled.
+    tokio::task::yield_now().await;
     Err(Error::Stopped)
+}
+
+/// Returns the name under which this program runs its tasks.
+fn instance(store: &Keyspace, tasks: &SingleTasks) -> Bytes {
+    let of_process =
+        || std::env::var("HOSTNAME").unwrap_or_else(|_| format!("process {}", std::process::id()));
+    store.instance().or_else(|| tasks.member.clone()).unwrap_or_else(|| of_process().into())
+}
+
+/// Returns the key of the run that has the place of a task. Its value is the name of the instance.
+pub(super) async fn holder(store: &Keyspace, name: &[u8]) -> Result<Option<KeyValue>, Error> {
+    let (whole, prefix) = store.flatten();
+    Leadership::leader(&whole, lock_name(&[&prefix[..], name].concat())).await
 }
 
 /// Runs `task` like [`run`], and again after each of its errors.
@@ -145,7 +160,7 @@ where
 /// polls the call.
 async fn hold(
     whole: Keyspace,
-    name: Vec<u8>,
+    (name, instance): (Vec<u8>, Bytes),
     ttl: Duration,
     ended: CancellationToken,
     report: oneshot::Sender<Result<Guard, Error>>,
@@ -153,12 +168,11 @@ async fn hold(
 ) {
     let claim = Claim::InTurnUnchanged;
     // A report fails if the call was dropped, which also cancels `ended`.
-    let held =
-        match HeldKey::acquire(Arc::new(whole), &name, Bytes::new(), ttl, claim, ended.cancelled()).await {
-            Ok(Some(held)) => held,
-            Ok(None) => return,
-            Err(error) => return drop(report.send(Err(error))),
-        };
+    let held = match HeldKey::acquire(Arc::new(whole), &name, instance, ttl, claim, ended.cancelled()).await {
+        Ok(Some(held)) => held,
+        Ok(None) => return,
+        Err(error) => return drop(report.send(Err(error))),
+    };
     let guard =
         Guard { key: held.key().clone(), token: held.token(), tenure: held.tenure(), ended: ended.clone() };
     drop(report.send(Ok(guard)));
@@ -169,20 +183,26 @@ async fn hold(
 }
 
 /// Returns whether the store can get over an error without a change of this program.
-fn may_pass(error: &Error) -> bool {
+pub(super) fn may_pass(error: &Error) -> bool {
     use Refusal::{Corrupt, Following, LeaseNotFound, NoSpace};
-    matches!(
-        error.kind(),
-        ErrorKind::Unavailable
-            | ErrorKind::OutcomeUnknown
-            | ErrorKind::Refused(LeaseNotFound | NoSpace | Corrupt | Following)
-    )
+    *error != Error::Stopped
+        && matches!(
+            error.kind(),
+            ErrorKind::Unavailable
+                | ErrorKind::OutcomeUnknown
+                | ErrorKind::Refused(LeaseNotFound | NoSpace | Corrupt | Following)
+        )
 }
 
 /// Returns the name of a task's lock. A lock waits for every key below `NAME/`, so the name has no slash of its own.
 fn lock_name(task: &[u8]) -> Vec<u8> {
-    let mut name = PREFIX.to_vec();
-    for byte in task {
+    escaped(PREFIX, task)
+}
+
+/// Returns `prefix` followed by `part`, in which slashes are escaped.
+pub(super) fn escaped(prefix: &[u8], part: &[u8]) -> Vec<u8> {
+    let mut name = prefix.to_vec();
+    for byte in part {
         match byte {
             b'/' => name.extend(b"%2F"),
             b'%' => name.extend(b"%25"),

@@ -7,15 +7,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryFutureExt as _;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
 use super::key_queues::KeyTurn;
+use super::keyspace::whole_prefix;
+use super::selection::{Selection, Span};
 use super::txn::{self, bytes, modified};
 use super::typed::{self, Json};
-use super::{Call, Client, Consistency, Outcome, Put, Range, RangeResult, Refusal, Txn, TxnResult};
+use super::{
+    Call, Client, Consistency, KeyValue, Outcome, Put, Range, RangeResult, Refusal, Short, Txn, TxnOp,
+    TxnResult,
+};
 use crate::error::{Error, ErrorKind};
 use crate::limits::CALLER_TIMEOUT;
 
@@ -28,6 +35,8 @@ pub struct Tx<'a>(Arc<Attempt<'a>>);
 
 struct Attempt<'a> {
     read: Box<dyn Fn(Range) -> Call<'a, RangeResult> + Send + Sync + 'a>,
+    /// Prefix of this attempt's keys in the whole store.
+    prefix: Vec<u8>,
     /// Revision of the first read. Locked during that read, so that concurrent ones use its revision.
     revision: tokio::sync::Mutex<i64>,
     keys: Mutex<Keys>,
@@ -41,6 +50,10 @@ struct Keys {
     read: BTreeMap<Bytes, (i64, Option<Bytes>)>,
     /// New values; `None` deletes the key.
     written: BTreeMap<Bytes, Option<Bytes>>,
+    /// Ranges that were read, each with the revision of the read. Their keys are in `read`.
+    spans: Vec<(Span, i64)>,
+    /// Further writes, which reads do not show. Each has a name, so that a later one can replace it.
+    attached: BTreeMap<Bytes, TxnOp>,
 }
 
 impl fmt::Debug for Tx<'_> {
@@ -56,21 +69,11 @@ impl Tx<'_> {
     /// Those of [`Client::get`]. Return them from the closure: it then runs again if its revision was compacted.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
         let range = txn::get(key);
-        let mut first = self.0.revision.lock().await;
+        let first = self.0.revision.lock().await;
         if let Some(known) = self.0.keys.lock().value(&range.key) {
             return Ok(known.cloned());
         }
-        let reading = (self.0.read)(Range { revision: *first, ..range.clone() });
-        let answer = if *first == 0 {
-            reading.await.inspect(|answer| *first = answer.header.revision)
-        } else {
-            drop(first);
-            reading.await
-        };
-        if answer.as_ref().is_err_and(|error| error.kind() == ErrorKind::Refused(Refusal::Compacted)) {
-            self.0.is_overtaken.store(true, Ordering::Relaxed);
-        }
-        let pair = answer?.value.kvs.into_iter().next();
+        let pair = self.fetch(first, range.clone()).await?.0.into_iter().next();
         let (revision, value) = pair.map_or((0, None), |pair| (pair.mod_revision, Some(pair.value)));
         self.0.keys.lock().read.insert(range.key, (revision, value.clone()));
         Ok(value)
@@ -104,6 +107,63 @@ impl Tx<'_> {
     }
 }
 
+impl Tx<'_> {
+    /// Reads a range at the revision of this attempt. Returns its pairs, and that revision.
+    async fn fetch(
+        &self,
+        mut first: MutexGuard<'_, i64>,
+        range: Range,
+    ) -> Result<(Vec<KeyValue>, i64), Error> {
+        let revision = *first;
+        let reading = (self.0.read)(Range { revision, ..range });
+        let answer = if revision == 0 {
+            reading.await.inspect(|answer| *first = answer.header.revision)
+        } else {
+            drop(first);
+            reading.await
+        };
+        if answer.as_ref().is_err_and(|error| error.kind() == ErrorKind::Refused(Refusal::Compacted)) {
+            self.0.is_overtaken.store(true, Ordering::Relaxed);
+        }
+        answer.map(|answer| (answer.value.kvs, if revision == 0 { answer.header.revision } else { revision }))
+    }
+
+    /// Reads the selected keys, with the writes of this attempt.
+    pub(super) async fn select(&self, selection: Selection) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        let mut own = self.0.keys.lock().written.clone();
+        own.retain(|key, _| selection.span.contains(key));
+        let deletions = own.values().filter(|value| value.is_none()).count();
+        let Some(range) = selection.request(deletions) else { return Ok(Vec::new()) };
+        let (stored, revision) = self.fetch(self.0.revision.lock().await, range).await?;
+        let (pairs, seen) = selection.merge(&stored, own);
+        let mut keys = self.0.keys.lock();
+        for pair in stored.into_iter().filter(|pair| seen.contains(&pair.key)) {
+            keys.read.insert(pair.key, (pair.mod_revision, Some(pair.value)));
+        }
+        keys.spans.push((seen, revision));
+        Ok(pairs)
+    }
+
+    /// Returns the revision that this attempt reads at. If it has read nothing yet, it asks by reading `key`.
+    pub(super) async fn revision(&self, key: &[u8]) -> Result<i64, Error> {
+        let first = self.0.revision.lock().await;
+        if *first > 0 {
+            return Ok(*first);
+        }
+        Ok(self.fetch(first, Range { keys_only: true, ..txn::get(key) }).await?.1)
+    }
+
+    /// Returns the prefix of this attempt's keys in the whole store.
+    pub(super) fn whole_prefix(&self) -> &[u8] {
+        &self.0.prefix
+    }
+
+    /// Changes the writes that are committed beside those of the closure.
+    pub(super) fn attach<T>(&self, change: impl FnOnce(&mut BTreeMap<Bytes, TxnOp>) -> T) -> T {
+        change(&mut self.0.keys.lock().attached)
+    }
+}
+
 impl Keys {
     /// Returns the value of a key, if this attempt has written or read it.
     #[allow(clippy::option_option)] // Unknown is not the same as missing.
@@ -117,23 +177,42 @@ impl Keys {
             Some(value) => Put { key: key.clone(), value: value.clone(), ..Put::default() }.into(),
             None => txn::delete(key).into(),
         };
+        let unchanged = self.read.iter().map(|(key, (revision, _))| modified(key).is(*revision));
+        // The condition of a range notices a new key. Only that of a key notices its deletion.
+        let no_new_keys = self.spans.iter().map(|(span, revision)| span.unwritten_after(*revision));
         Txn {
-            compares: self.read.iter().map(|(key, (revision, _))| modified(key).is(*revision)).collect(),
-            success: self.written.iter().map(write).collect(),
+            compares: unchanged.chain(no_new_keys).collect(),
+            success: self.written.iter().map(write).chain(self.attached.values().cloned()).collect(),
             failure: self.read.keys().map(|key| Range { keys_only: true, ..txn::get(key) }.into()).collect(),
         }
     }
 
-    /// Returns the first key that another client has changed, by the result of a commit that failed.
+    /// Returns the first key that another client has changed, by the result of a commit that failed. The first key of
+    /// a range stands for its new keys.
     fn conflict(&self, result: &TxnResult) -> Option<&Bytes> {
         let is_changed = |revision: i64, now: &Outcome| matches!(now, Outcome::Range(now) if now.kvs.first().map_or(0, |pair| pair.mod_revision) != revision);
         let mut pairs = self.read.iter().zip(&result.outcomes);
-        pairs.find(|((_, (revision, _)), now)| is_changed(*revision, now)).map(|((key, _), _)| key)
+        let changed = pairs.find(|((_, (revision, _)), now)| is_changed(*revision, now));
+        changed.map(|((key, _), _)| key).or_else(|| self.spans.first().map(|(span, _)| span.start()))
     }
 }
 
 /// Runs `body` until its writes succeed.
-pub(super) async fn run<'a, C, T, E, F>(store: &'a C, mut body: impl FnMut(Tx<'a>) -> F) -> Result<T, E>
+pub(super) async fn run<'a, C, T, E, F>(store: &'a C, body: impl FnMut(Tx<'a>) -> F) -> Result<T, E>
+where
+    C: Client + ?Sized,
+    E: From<Error>,
+    F: Future<Output = Result<T, E>>,
+{
+    run_with(store, body, move |txn| Box::pin(store.txn(txn).map_ok(|answer| answer.value))).await
+}
+
+/// Runs `body` like [`run`], and passes each of its transactions to `commit`.
+pub(super) async fn run_with<'a, 'b, C, T, E, F>(
+    store: &'a C,
+    mut body: impl FnMut(Tx<'a>) -> F,
+    commit: impl Fn(Txn) -> Short<'b, TxnResult>,
+) -> Result<T, E>
 where
     C: Client + ?Sized,
     E: From<Error>,
@@ -147,6 +226,7 @@ where
         let read = Box::new(move |range| store.get(range, Consistency::Linearizable));
         let tx = Tx(Arc::new(Attempt {
             read,
+            prefix: whole_prefix(store),
             revision: 0.into(),
             keys: Mutex::default(),
             is_overtaken: false.into(),
@@ -159,11 +239,11 @@ where
             result => result?,
         };
         let keys = std::mem::take(&mut *tx.0.keys.lock());
-        if keys.written.is_empty() {
+        if keys.written.is_empty() && keys.attached.is_empty() {
             return Ok(value);
         }
         let sent = Instant::now();
-        let result = store.txn(keys.commit()).await?.value;
+        let result = commit(keys.commit()).await?;
         if let Some((_, turn)) = &mut turn {
             turn.record(sent, result.succeeded);
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -29,11 +29,13 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 ///
 /// A view shows the past: usually by a millisecond, and for as long as the store is unreachable.
 /// [`revision`](View::revision) and [`error`](View::error) tell how far. To see a write, pass its revision to
-/// [`wait_for`](View::wait_for).
+/// [`wait_for`](View::wait_for). [`changed`](super::toolkit::ViewExt::changed) waits for the next change.
 pub struct View<T> {
     shared: Arc<Shared<T>>,
     progress_wanted: Arc<Notify>,
     task: Arc<AbortOnDropHandle<()>>,
+    /// Revision of the last change of the values. The sender is dropped when no further change can come.
+    pub(super) last_change: watch::Receiver<i64>,
 }
 
 struct Shared<T> {
@@ -67,6 +69,7 @@ impl<T> Clone for View<T> {
             shared: self.shared.clone(),
             progress_wanted: self.progress_wanted.clone(),
             task: self.task.clone(),
+            last_change: self.last_change.clone(),
         }
     }
 }
@@ -83,15 +86,26 @@ impl<T: Send + Sync + 'static> View<T> {
         let state = State { values: BTreeMap::new(), revision: 0, error: None };
         let shared = Arc::new(Shared { state: RwLock::new(state), changed: Notify::new() });
         let (kept, progress_wanted) = (shared.clone(), mirror.progress_wanted.clone());
+        let (changes, last_change) = watch::channel(0);
+        let mut changes = Some(changes);
         let task = tokio::spawn(async move {
             loop {
                 match mirror.next().await {
-                    Ok(step) => kept.apply(step, &mirror, decode),
-                    Err(error) => kept.state.write().error = Some(error),
+                    Ok(step) => {
+                        let has_values = matches!(step, Step::Present { .. } | Step::Events(_));
+                        kept.apply(step, &mirror, decode);
+                        if let Some(changes) = changes.as_ref().filter(|_| has_values) {
+                            changes.send_replace(mirror.revision());
+                        }
+                    }
+                    Err(error) => {
+                        changes.take_if(|_| error == Error::Stopped);
+                        kept.state.write().error = Some(error);
+                    }
                 }
             }
         });
-        Self { shared, progress_wanted, task: Arc::new(AbortOnDropHandle::new(task)) }
+        Self { shared, progress_wanted, task: Arc::new(AbortOnDropHandle::new(task)), last_change }
     }
 }
 

@@ -5,7 +5,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -13,7 +12,6 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::Error;
@@ -80,6 +78,9 @@ pub enum Watched {
 /// too, wait for [`Watched::Began`] before they write. (Outside a tokio runtime, a remote watch begins at the
 /// first `next`.)
 ///
+/// A watch waits for a quorum without a time limit. A remote watch that has not begun ends with an error if no member
+/// accepts a connection for [`Options::timeout`](super::Options::timeout), as happens with a wrong address.
+///
 /// ```no_run
 /// # use setstone_client as setstone;
 /// use setstone::client::{Kv, Options, Remote, Watched};
@@ -145,13 +146,11 @@ pub fn items(source: impl Source) -> BoxStream<'static, Result<Watched, Error>> 
     items.boxed()
 }
 
-/// Returns the items of a watch that has not begun. A task waits for the first item, without a limit until the
-/// caller asks for it. From then on the watch has the time `limit` to begin; after that, its only item is the
-/// error that `why` returns.
+/// Returns the items of a watch that has not begun. A task waits for the first item. `hopeless` runs from the moment
+/// at which the caller asks for that item; if it ends first, its error is the only item.
 pub fn begin(
     mut source: impl Source,
-    limit: Duration,
-    why: impl Fn() -> Error + Send + 'static,
+    hopeless: impl Future<Output = Error> + Send + 'static,
 ) -> BoxStream<'static, Result<Watched, Error>> {
     let first = async move { (source.next().await, source) };
     let first: BoxFuture<'static, _> = match Handle::try_current() {
@@ -160,10 +159,14 @@ pub fn begin(
         Err(_) => first.map(Some).boxed(),
     };
     let items = async move {
-        match timeout(limit, first).await {
-            Ok(Some((item, source))) => stream::iter(item).chain(items(source)).boxed(),
-            Ok(None) => stream::iter([Err(Error::Stopped)]).boxed(),
-            Err(_) => stream::iter([Err(why())]).boxed(),
+        let first = tokio::select! {
+            biased;
+            first = first => first.ok_or(Error::Stopped),
+            error = hopeless => Err(error),
+        };
+        match first {
+            Ok((item, source)) => stream::iter(item).chain(items(source)).boxed(),
+            Err(error) => stream::iter([Err(error)]).boxed(),
         }
     };
     items.flatten_stream().boxed()

@@ -12,7 +12,7 @@ use crate::cli::tls::TlsOptions;
 use crate::cli::{Global, credentials};
 use crate::client::{
     Client, Consistency, DeleteRange, EventKind, Options, Put, Range, Remote, Txn, TxnOp, Watch, WatchEvent,
-    Watched, prefix_end,
+    Watched, prefix_end, watch_now,
 };
 use crate::core::limits::{REQUEST_BYTES, TXN_OPERATIONS};
 
@@ -115,7 +115,7 @@ pub(in crate::cli) async fn run(
         let range = Range { key: key.clone(), range_end: range_end.clone(), ..Range::default() };
         start_revision = mirror.copy(&source, range).await? + 1;
     }
-    let mut watcher = source.watch(Watch { key, range_end, start_revision, ..Watch::default() });
+    let mut watcher = watch_now(&source, Watch { key, range_end, start_revision, ..Watch::default() });
     let mut reports = tokio::time::interval_at(tokio::time::Instant::now() + REPORT, REPORT);
     loop {
         let item = tokio::select! {

@@ -10,7 +10,7 @@ use super::snapshot;
 use crate::cli::restore::leader;
 use crate::client::{
     Alarm, AlarmKind, Answer, AuthStatus, Client, Consistency, Header, LeaseLife, NodeId, Range, Remote,
-    StoreHash, Watch, Watcher,
+    StoreHash, Watch, Watcher, watch_now,
 };
 use crate::core::backups::Content;
 use crate::core::error::Error;
@@ -62,7 +62,7 @@ impl Old {
     /// Watches all keys from a revision on.
     pub(super) fn watch(&self, start_revision: i64) -> Watcher {
         let all = Bytes::from_static(b"\0");
-        self.0.watch(Watch { key: all.clone(), range_end: all, start_revision, ..Watch::default() })
+        watch_now(&self.0, Watch { key: all.clone(), range_end: all, start_revision, ..Watch::default() })
     }
 
     /// Returns the compacted revision, which is between `low`, an earlier one, and `high`; 0 if there is none. etcd tells

@@ -99,7 +99,12 @@ impl Node {
     /// # Errors
     /// Returns [`Error::NotServing`] with the reasons at the deadline, or the error that ended the member.
     pub async fn ready(&self, deadline: Instant) -> Result<(), Error> {
-        self.life.ready(deadline).await
+        let result = self.life.ready(deadline).await;
+        if result.is_err() {
+            // The error of a member that has ended comes at once. A loop that retries it can still be cancelled.
+            tokio::task::yield_now().await;
+        }
+        result
     }
 
     /// Waits until the member has failed, and returns the error. Restart the process to recover.
@@ -122,7 +127,7 @@ impl Node {
     ///
     /// A stop does not change the membership, unless the desired size shows that this pod does not come back.
     /// It ends within the configured grace period, or soon after `hurry` is cancelled; a late step then still
-    /// gets [`limits::STOP_STEP`](crate::core::limits::STOP_STEP). The next start completes what a stuck disk leaves undone.
+    /// gets one second. The next start completes what a stuck disk leaves undone.
     /// A restart that is under way ends first.
     pub async fn stop(&self, hurry: &CancellationToken) {
         let (life, hurry) = (self.life.clone(), hurry.clone());

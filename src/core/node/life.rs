@@ -58,7 +58,7 @@ impl Life {
             link: watch::Sender::new(Link::new(first.local(), plan.restarts)),
             current: watch::Sender::new(first.clone()),
             lasting,
-            single_tasks: SingleTasks::default(),
+            single_tasks: SingleTasks::of_member(&plan.config.name),
             restarts: plan.restarts,
             is_running: Mutex::new(true),
             ending: CancellationToken::new(),

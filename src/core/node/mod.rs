@@ -420,6 +420,7 @@ impl Instance {
         let RequestLimits { txn_operations, request_bytes, .. } = self.config.requests;
         Local {
             starting: self.watches.clone(),
+            failed: self.failed.clone(),
             node: Some(Arc::new(services)),
             limits: limits::PerRequest { txn_operations, request_bytes },
             calls: self.calls.clone(),

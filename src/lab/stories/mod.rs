@@ -4,9 +4,11 @@ mod backups;
 mod cluster;
 mod damage;
 mod disks;
+mod handles;
 mod leases;
 mod levels;
 mod locks;
+mod queues;
 mod quota;
 mod transfers;
 

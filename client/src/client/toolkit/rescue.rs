@@ -1,0 +1,67 @@
+//! Returns jobs to their queue: those of dead workers, and those that another program could not decode but this one can.
+
+use std::collections::BTreeSet;
+
+use tokio::time::Instant;
+
+use super::layout::{Ticket, ranges};
+use super::worker::Workers;
+use crate::client::txn::always;
+use crate::client::{KeyValue, Range, SortOrder, SortTarget};
+use crate::error::Error;
+use crate::limits::{QUEUE_RESCUE_INTERVAL, QUEUE_UNREADABLE_JOBS};
+
+/// The progress of one handle.
+pub(super) struct Rescue {
+    can_decode: fn(&[u8]) -> bool,
+    last: Option<Instant>,
+    /// Create revision of the last unreadable job that was examined.
+    examined: i64,
+}
+
+impl Rescue {
+    pub(super) fn new(can_decode: fn(&[u8]) -> bool) -> Self {
+        Self { can_decode, last: None, examined: 0 }
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.last.is_none_or(|last| last.elapsed() >= QUEUE_RESCUE_INTERVAL)
+    }
+
+    /// Returns jobs to the queue. The result is the revision up to which none is left, or `None` if more may be.
+    pub(super) async fn run(&mut self, workers: &Workers) -> Result<Option<i64>, Error> {
+        let Workers { store, layout, .. } = workers;
+        let unreadable = Range {
+            min_create_revision: self.examined + 1,
+            sort_target: SortTarget::Create,
+            sort_order: SortOrder::Ascend,
+            limit: QUEUE_UNREADABLE_JOBS,
+            ..layout.list("unreadable/")
+        };
+        let running = Range { keys_only: false, ..layout.list("running/") };
+        let answer = always().then(running).then(layout.list("workers/")).then(unreadable).run(store).await?;
+        let [running, known, unreadable] = ranges(answer.value)?;
+
+        let alive = known.iter().filter(|worker| worker.mod_revision == worker.create_revision);
+        let alive: BTreeSet<_> = alive.map(lease_of).collect();
+        for claim in running.iter().filter(|claim| !alive.contains(&lease_of(claim))) {
+            let Some(ticket) = Ticket::parse(&claim.value) else { continue };
+            layout.requeue(&claim.key, claim.mod_revision, ticket).run(store).await?;
+        }
+        for pair in &unreadable {
+            if let Some(ticket) = Ticket::parse(&pair.key)
+                && store.get(layout.job(&ticket.id())).await?.is_some_and(|job| (self.can_decode)(&job.value))
+            {
+                layout.requeue(&pair.key, pair.mod_revision, ticket).run(store).await?;
+            }
+            self.examined = pair.create_revision;
+        }
+        self.last = Some(Instant::now());
+        Ok(((unreadable.len() as i64) < QUEUE_UNREADABLE_JOBS).then_some(answer.header.revision))
+    }
+}
+
+/// Returns the last part of a key, which names a lease.
+fn lease_of(pair: &KeyValue) -> Option<&[u8]> {
+    pair.key.rsplit(|byte| *byte == b'/').next()
+}
