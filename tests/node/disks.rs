@@ -131,7 +131,10 @@ async fn a_volume_that_has_lost_its_identity() {
     let (code, text) = refused(directory.path(), &[]).await;
     assert_eq!(code, DISK, "{text}");
     assert!(text.contains("has no identity") && text.contains("log"), "{text}");
-    assert!(text.contains("copy identity.spare to identity"), "{text}");
+    assert!(
+        text.contains("copy identity.spare to identity") && text.contains("recover --data-dir"),
+        "{text}"
+    );
     assert_eq!(tree(directory.path()), before);
     std::fs::write(directory.path().join("identity"), identity).unwrap();
     let node = Node::start(alone(directory.path())).await.unwrap();

@@ -48,9 +48,10 @@ pub(super) fn identify(
         }
     };
     match file.load_spare().filter(|_| may_be_own) {
-        Some(_) if is_alone(config) => Err(Error::Disk(format!(
+        Some(spare) if is_alone(config) => Err(Error::Disk(format!(
             "{reason}. Nothing was changed. To continue with this data, copy {SPARE_IDENTITY} to identity in that \
-             directory, start the member, and run the `setstone recover` that `setstone status` then shows"
+             directory, start the member, and run: setstone recover --data-dir {root} --cluster {} --yes",
+            spare.cluster
         ))),
         Some(spare) => Ok(Some(DiskIdentity { state: DiskState::Lost { reason, successor: None }, ..spare })),
         None => Err(Error::Disk(format!("{reason}. Nothing was changed. {advice}"))),
