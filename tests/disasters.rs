@@ -53,6 +53,16 @@ fn every_section_has_a_test() {
     assert_eq!(sections().into_keys().collect::<Vec<_>>(), tested);
 }
 
+#[test]
+fn every_start_on_the_page_keeps_the_backups() {
+    let ([first, _], all) = (blocks("Before it happens"), sections());
+    let (flags, _) = first.split_once(" --seed").unwrap();
+    assert!(flags.contains("--backup-to") && flags.contains("--backup-changes"), "{flags}");
+    for start in all.values().flatten().filter(|block| block.contains(SERVE)) {
+        assert!(start.starts_with(flags), "{start}");
+    }
+}
+
 /// Waits until the backups reach the member's revision, and returns a time after that.
 async fn uploaded(member: &Member) -> String {
     let revision = member.revision();
@@ -114,19 +124,43 @@ async fn a_wrong_delete_is_undone() {
 #[tokio::test]
 async fn a_total_loss_ends_with_the_newest_state_or_a_chosen_one() {
     let root = tempfile::tempdir().unwrap();
-    let [newest, earlier, export] = blocks("A total loss");
+    let [newest, earlier, _, export] = blocks("A total loss");
     let mut member = with_backups(root.path()).await;
     member.succeeds("setstone put other 2");
     let before = member.revision();
     uploaded(&member).await;
-    for (command, other) in [(newest, "2"), (earlier, "1")] {
+    member.succeeds(&export);
+    for (command, other) in [(&newest, "2"), (&earlier, "1"), (&newest, "later")] {
         member.lose();
-        member.start(&command).await;
+        member.start(command).await;
         assert_eq!(member.values(KEYS), ["1", "1", other]);
         member.has_jumped_from(before);
+        // The next loss must not take this.
+        member.succeeds("setstone put other later");
+        uploaded(&member).await;
     }
-    member.succeeds(&export);
     member.succeeds("setstone snapshot restore state.db --yes");
+    assert_eq!(member.values(KEYS), ["1", "1", "2"]);
+}
+
+#[tokio::test]
+async fn a_cluster_that_started_without_its_seed_gets_the_data_back() {
+    let root = tempfile::tempdir().unwrap();
+    let [newest, _, restore, _] = blocks("A total loss");
+    let mut member = with_backups(root.path()).await;
+    member.lose();
+    member.start(newest.split_once(" --seed").unwrap().0).await;
+    let named = async || {
+        let said = member.succeeds("setstone status").split_whitespace().collect::<Vec<_>>().join(" ");
+        Some(said.split_once("--from-cluster ")?.1.split_once('`')?.0.to_owned())
+    };
+    let history = until("status names the history", named).await;
+    member.set("HISTORY", &history);
+    member.succeeds(&restore);
+    member.succeeds("setstone put other 2");
+    uploaded(&member).await;
+    member.lose();
+    member.start(&newest).await;
     assert_eq!(member.values(KEYS), ["1", "1", "2"]);
 }
 
@@ -216,8 +250,13 @@ async fn volumes_from_different_moments_end_with_the_newest_one() {
     let field = |name| said.lines().filter_map(move |line| line.strip_prefix(name));
     let saved = field("Snapshot saved at ").zip(field("Revision "));
     let (newest, _) = saved.max_by_key(|(_, revision)| revision.parse::<i64>().unwrap()).unwrap();
-    members.iter_mut().for_each(|member| member.set("NEWEST", newest));
+    members[0].succeeds("mkdir backups");
+    for member in &mut members {
+        member.set("NEWEST", newest);
+        member.set("BACKUPS", "backups");
+    }
     start_all(&mut members, &seed).await;
     assert_eq!(members[0].values(["k"]), ["on-1"]);
     members[0].has_jumped_from(before);
+    uploaded(&members[0]).await;
 }

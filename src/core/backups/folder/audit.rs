@@ -64,8 +64,9 @@ pub(crate) fn audit(catalog: &Catalog, own: Branch, expected: Expected) -> Resul
         return Ok(Verdict::Sound { revision, backup, has_twin });
     }
     Ok(Verdict::Foreign(format!(
-        "it would give the history of another cluster, or of other volumes of this one: {tip}, at revision {}. If that \
-         is not meant, give that cluster a folder of its own, and its history up with `setstone snapshot abandon`",
+        "it would give the history of another cluster, or of other volumes of this one: {tip}, at revision {}. If this \
+         cluster has lost that data, `setstone snapshot restore FOLDER --from-cluster {tip}` brings it back. Only if \
+         that history is not needed, stop its uploads and give it up with `setstone snapshot abandon`",
         choice.revision
     )))
 }

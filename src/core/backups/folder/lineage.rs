@@ -297,8 +297,8 @@ impl<'a> Lineage<'a> {
             format!("{branch} ({}revision {revision})", until.unwrap_or_default())
         };
         format!(
-            "it has histories that do not descend from each other: {}. Choose one with --from-cluster or \
-             --seed-cluster, or give the others up with `setstone snapshot abandon`",
+            "it has histories that do not descend from each other: {}. Take one with `setstone snapshot restore FOLDER \
+             --from-cluster HISTORY` or --seed-cluster. Give up those that are not needed with `setstone snapshot abandon`",
             tips.iter().map(show).collect::<Vec<_>>().join(", ")
         )
     }
