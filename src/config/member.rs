@@ -61,6 +61,8 @@ pub(crate) struct MemberConfig {
     pub(crate) audit_prefixes: Vec<String>,
     pub(crate) keeping: Keeping,
     pub(crate) seeding: Seeding,
+    /// Access to the places of backups and of the seed, if a test replaces it.
+    pub(crate) places: Option<crate::core::backups::place::Places>,
     /// The client addresses that have no TLS, although the others have.
     pub(crate) plain_clients: Vec<SocketAddr>,
     /// The same for Unix sockets.
@@ -117,6 +119,7 @@ impl From<Config> for MemberConfig {
             audit_prefixes: Vec::new(),
             keeping: Keeping::default(),
             seeding: Seeding::default(),
+            places: None,
             plain_clients: Vec::new(),
             plain_sockets: Vec::new(),
             secure_admins: Vec::new(),

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::core::backups::place::name::Name;
 use crate::core::identity::NodeId;
 use crate::core::limits;
+use crate::core::mvcc::Revision;
 
 /// Returns the place of a member in the order; `None` if it is no member.
 pub(super) fn rank(me: NodeId, members: &BTreeSet<NodeId>, leader: NodeId) -> Option<u32> {
@@ -25,6 +26,14 @@ pub(super) fn patience(every: Duration) -> Duration {
     (every / 12).clamp(limits::BACKUP_PATIENCE_MIN, limits::BACKUP_PATIENCE_MAX)
 }
 
+/// Returns whether the revision of the store has jumped since a backup, so that a total loss would undo a restore or take
+/// the revision back. `is_restored` tells whether the content came from a backup.
+pub(super) fn has_jumped(backup: i64, revision: i64, is_restored: bool) -> bool {
+    // Only an empty store takes a content that keeps its revisions.
+    let was_filled = is_restored && backup <= Revision::EMPTY_STORE && revision > Revision::EMPTY_STORE;
+    was_filled || revision.saturating_sub(backup) >= i64::from(limits::RECOVERY_REVISIONS / 2)
+}
+
 /// When the next backup is due. It runs on the monotonic clock; a time in a name only tells the age of a backup that
 /// this process did not make.
 #[derive(Clone, Copy, Debug)]
@@ -32,18 +41,39 @@ pub(super) struct Schedule {
     every: Duration,
     /// After a pause of the whole cluster, the order of the members counts from the start of the process.
     due: Instant,
+    /// End of the pause after a failure of this member.
+    earliest: Instant,
     newest: Option<Name>,
     looked: Option<Instant>,
 }
 
 impl Schedule {
     pub(super) fn new(every: Duration, now: Instant) -> Self {
-        Self { every, due: now, newest: None, looked: None }
+        Self { every, due: now, earliest: now, newest: None, looked: None }
     }
 
     /// Returns the time until a member makes a backup.
     pub(super) fn until_turn(&self, rank: u32, now: Instant) -> Duration {
-        (self.due + patience(self.every) * rank).saturating_duration_since(now)
+        (self.due + patience(self.every) * rank).max(self.earliest).saturating_duration_since(now)
+    }
+
+    /// Returns whether any member should make a backup.
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        self.due <= now
+    }
+
+    /// Gives this member no turn before `until`.
+    pub(super) fn postpone(&mut self, until: Instant) {
+        self.earliest = until;
+    }
+
+    pub(super) fn newest(&self) -> Option<Name> {
+        self.newest
+    }
+
+    /// Returns the revision of the newest backup that is known; 0 if none is.
+    pub(super) fn revision(&self) -> i64 {
+        self.newest.map_or(0, |name| name.revision)
     }
 
     /// Notes the newest backup in the folder. `millis` is the time of day.
@@ -89,6 +119,21 @@ mod tests {
         assert_eq!(of(1), [Some(2), Some(0), Some(1), None]);
         assert_eq!(of(3), [Some(0), Some(1), Some(2), None]);
         assert_eq!(rank(NodeId(1), &BTreeSet::from([NodeId(1)]), NodeId(1)), Some(0), "it is alone");
+    }
+
+    #[test]
+    fn writes_are_no_jump_but_every_restore_is() {
+        let jump = i64::from(limits::RECOVERY_REVISIONS);
+        for (backup, revision, is_restored, expected) in [
+            (1, 900_000, false, false),
+            (7, 7 + jump, true, true),
+            (7, 7 + jump, false, true),
+            (7 + jump, 900_000 + jump, true, false),
+            (1, 40, true, true),
+            (1, 1, true, false),
+        ] {
+            assert_eq!(has_jumped(backup, revision, is_restored), expected, "{backup} to {revision}");
+        }
     }
 
     /// Returns the minutes that the first two members wait after looks, each at an hour of the process and of the clock.

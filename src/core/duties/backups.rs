@@ -7,7 +7,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::backup_turns::{Schedule, patience, rank};
+use super::backup_turns::{Schedule, has_jumped, patience, rank};
 use super::uploads::{Surroundings, Unbased, Uploading};
 use crate::config::Backups;
 use crate::core::backups::folder::notes::{Branch, Label, Note};
@@ -33,8 +33,14 @@ trait Member: Send + Sync {
     fn rank(&self) -> Option<u32>;
     /// Returns all of the store, at a revision that is current.
     fn backup(&self) -> BoxFuture<'_, Result<(Backup, Label), Error>>;
-    /// Tells the cluster why a backup has failed, or that one was made.
+    /// Tells the cluster why a backup has failed, or that backups work.
     fn report<'a>(&'a self, failure: Option<&'a str>) -> BoxFuture<'a, ()>;
+    /// Returns whether the cluster still has this member's report of a failure.
+    fn has_reported_failure(&self) -> bool;
+    /// Returns whether this member must make a backup at once, if the newest one has this revision.
+    fn has_jumped_since(&self, backup: i64) -> bool;
+    /// Waits until one of these two holds.
+    fn wait_for_need(&self, backup: i64) -> BoxFuture<'_, ()>;
 }
 
 impl Member for Uploading {
@@ -75,6 +81,29 @@ impl Member for Uploading {
     fn report<'a>(&'a self, failure: Option<&'a str>) -> BoxFuture<'a, ()> {
         Box::pin(Self::report(self, Uploads::Backups, failure))
     }
+
+    fn has_reported_failure(&self) -> bool {
+        self.has_reported(Uploads::Backups)
+    }
+
+    fn has_jumped_since(&self, backup: i64) -> bool {
+        let figures = self.consensus.machine().figures();
+        // With changes, a jump begins a chain, and that asks for its backup.
+        !self.world.keeping.changes
+            && self.consensus.is_leader()
+            && has_jumped(backup, figures.revision, figures.is_restored)
+    }
+
+    fn wait_for_need(&self, backup: i64) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            loop {
+                sleep(limits::BACKUP_LOOK_INTERVAL).await;
+                if self.has_jumped_since(backup) || self.has_reported_failure() {
+                    return;
+                }
+            }
+        })
+    }
 }
 
 /// Why there is no backup.
@@ -82,6 +111,9 @@ impl Member for Uploading {
 enum Failure {
     #[error(transparent)]
     Place(#[from] PlaceError),
+    /// The folder could not be listed, so no backup was begun.
+    #[error(transparent)]
+    NoFolder(PlaceError),
     #[error("the store could not be read: {0}")]
     Store(#[from] Error),
     #[error("{0}: the backup is not what was written; it was removed. Check the disk or the object store")]
@@ -99,12 +131,13 @@ pub(super) async fn run(member: Uploading, settings: Backups) {
     Keeper { unbased, ..Keeper::new(member, settings, world, metrics) }.run().await;
 }
 
-/// A backup that was written.
+/// A backup that was written, or begun.
 struct Written {
     name: Name,
+    label: Option<Note>,
     sum: Sum,
     taken: Instant,
-    /// Whether a chain needed it before it was due.
+    /// Whether a chain or a jump needed it before it was due.
     is_out_of_turn: bool,
 }
 
@@ -119,6 +152,10 @@ struct Keeper<M> {
     schedule: Schedule,
     /// A backup that is still to be read back.
     unverified: Option<Written>,
+    /// The last backup whose upload has failed. Its last request may have succeeded all the same.
+    doubtful: Option<Written>,
+    /// The last backup that has failed its verification. It may still be in the folder.
+    suspect: Option<Name>,
 }
 
 impl<M: Member> Keeper<M> {
@@ -127,7 +164,18 @@ impl<M: Member> Keeper<M> {
         let schedule = Schedule::new(settings.every, Instant::now());
         let folder = Folder { places: world.places.clone(), place: settings.to.clone() };
         let unbased = Unbased::default();
-        Self { member, settings, world, folder, metrics, unbased, schedule, unverified: None }
+        Self {
+            member,
+            settings,
+            world,
+            folder,
+            metrics,
+            unbased,
+            schedule,
+            unverified: None,
+            doubtful: None,
+            suspect: None,
+        }
     }
 
     async fn run(mut self) {
@@ -136,12 +184,19 @@ impl<M: Member> Keeper<M> {
             tokio::select! {
                 () = sleep(pause) => {}
                 () = self.unbased.was_set() => {}
+                // A shorter pause may follow an attempt to meet that need.
+                () = self.member.wait_for_need(self.schedule.revision()), if pause > limits::BACKUP_RETRY => {}
             }
         }
     }
 
+    /// Returns whether a backup is needed before it is due.
+    fn is_urgent(&self) -> bool {
+        self.unbased.get().is_some() || self.member.has_jumped_since(self.schedule.revision())
+    }
+
     fn until_turn(&self, rank: u32) -> Duration {
-        if self.unbased.get().is_some() || self.unverified.is_some() {
+        if self.is_urgent() || self.unverified.is_some() {
             return Duration::ZERO;
         }
         self.schedule.until_turn(rank, Instant::now())
@@ -152,22 +207,43 @@ impl<M: Member> Keeper<M> {
     async fn step(&mut self) -> Duration {
         let patience = patience(self.settings.every);
         let Some(rank) = self.member.rank() else { return limits::BACKUP_LOOK_INTERVAL };
-        if self.until_turn(rank).is_zero() {
+        let soon = patience.min(limits::BACKUP_RETRY);
+        // A member that has reported a failure keeps looking into the folder, so that it can report the end.
+        if self.until_turn(rank).is_zero() || self.member.has_reported_failure() {
             let done = timeout(limits::BACKUP_LONGEST, self.take_turn(rank)).await;
             if let Err(failure) = done.unwrap_or(Err(Failure::Late(limits::BACKUP_LONGEST))) {
-                let is_urgent = self.unbased.get().is_some();
-                let pause = if is_urgent { patience.min(limits::CHAIN_BACKUP_RETRY) } else { patience };
-                self.report(&failure, pause).await;
-                return pause;
+                let waits =
+                    !(self.is_urgent() || matches!(failure, Failure::NoFolder(_) | Failure::Unverified(_)));
+                if waits {
+                    self.schedule.postpone(Instant::now() + patience);
+                }
+                self.report(&failure, if waits { patience } else { soon }).await;
+                return soon;
+            }
+            if self.member.has_reported_failure() && self.is_up_to_date() {
+                self.member.report(None).await;
             }
         }
-        self.until_turn(rank).clamp(limits::BACKUP_LOOK_INTERVAL, patience)
+        let longest = if self.member.has_reported_failure() { soon } else { patience };
+        self.until_turn(rank).clamp(limits::BACKUP_LOOK_INTERVAL, longest)
+    }
+
+    /// Returns whether the folder had all that it needs at the last look.
+    fn is_up_to_date(&self) -> bool {
+        let newest = self.schedule.newest();
+        newest.is_some()
+            && newest != self.suspect
+            && !self.schedule.is_due(Instant::now())
+            && !self.is_urgent()
     }
 
     async fn report(&self, failure: &Failure, retry: Duration) {
         self.metrics.backup_failures.inc();
-        let must_change = matches!(failure, Failure::Place(PlaceError { remedy: Remedy::Change, .. }))
-            || matches!(failure, Failure::Differs(_));
+        let must_change = match failure {
+            Failure::Place(error) | Failure::NoFolder(error) => error.remedy == Remedy::Change,
+            Failure::Differs(_) => true,
+            Failure::Store(_) | Failure::Unverified(_) | Failure::Late(_) => false,
+        };
         if must_change {
             tracing::error!(%failure, pause = ?retry, "no backup was made, and none will be until this is changed");
         } else {
@@ -177,7 +253,7 @@ impl<M: Member> Keeper<M> {
     }
 
     async fn take_turn(&mut self, rank: u32) -> Result<(), Failure> {
-        let mut catalog = self.look().await?;
+        let mut catalog = self.look().await.map_err(Failure::NoFolder)?;
         // Another member may have made one.
         if self.unverified.is_none() && self.until_turn(rank).is_zero() {
             self.unverified = Some(self.make(&mut catalog).await?);
@@ -195,7 +271,9 @@ impl<M: Member> Keeper<M> {
     async fn confirm(&mut self) -> Result<Option<Written>, Failure> {
         let Some(written) = self.unverified.take() else { return Ok(None) };
         let (name, bytes, place) = (written.name, written.sum.bytes, self.folder.at(&written.name));
-        match self.verify(&place, &written.sum).await {
+        let verified = self.verify(&place, &written.sum).await;
+        self.suspect = verified.is_err().then_some(name);
+        match verified {
             Ok(()) => {}
             // A backup that cannot be read may be sound, and may be the only one.
             Err(Failure::Place(error)) => {
@@ -258,9 +336,12 @@ impl<M: Member> Keeper<M> {
     }
 
     /// Reads the names in the folder.
-    async fn look(&mut self) -> Result<Catalog, Failure> {
+    async fn look(&mut self) -> Result<Catalog, PlaceError> {
         let (mut catalog, own) = (self.folder.catalog().await?, self.member.id().0);
         self.member.introduce(&mut catalog).await?;
+        if self.unverified.is_none() {
+            self.unverified = self.doubtful.take_if(|begun| catalog.backups.contains(&begun.name));
+        }
         catalog.backups.retain(|name| self.unverified.as_ref().is_none_or(|written| written.name != *name));
         let newest = |catalog: &Catalog| {
             let line = Line::whole(&Lineage::new(catalog), own)?;
@@ -278,8 +359,8 @@ impl<M: Member> Keeper<M> {
     }
 
     /// Writes a backup under a new name.
-    async fn make(&self, catalog: &mut Catalog) -> Result<Written, Failure> {
-        let is_out_of_turn = !self.schedule.until_turn(0, Instant::now()).is_zero();
+    async fn make(&mut self, catalog: &mut Catalog) -> Result<Written, Failure> {
+        let is_out_of_turn = !self.schedule.is_due(Instant::now());
         let (backup, label) = self.member.backup().await?;
         let ((own, member), taken) = (self.member.id(), backup.taken);
         let millis = self.world.clock.unix_millis().saturating_sub(taken.elapsed().as_millis() as u64);
@@ -300,18 +381,24 @@ impl<M: Member> Keeper<M> {
             self.member.introduce(catalog).await?;
             self.folder.note(note).await?;
         }
-        let saved = self.save(&self.folder.at(&name), backup).await;
-        if let (Err(_), Some(note)) = (&saved, &note) {
+        // A backup without its label looks like a fork. So the label of a failed upload stays until the folder was listed
+        // without that backup.
+        if let Some(old) = self.doubtful.take().and_then(|begun| begun.label).filter(|old| Some(*old) != note)
+        {
             // If this fails too, retention removes the label.
-            let _ = self.folder.places.remove(&self.folder.at(note)).await;
+            let _ = self.folder.places.remove(&self.folder.at(&old)).await;
         }
-        Ok(Written { name, sum: saved?, taken, is_out_of_turn })
+        let mut written = Written { name, label: note, sum: Sum::default(), taken, is_out_of_turn };
+        if let Err(failure) = self.save(&self.folder.at(&name), backup, &mut written.sum).await {
+            self.doubtful = Some(written);
+            return Err(failure);
+        }
+        Ok(written)
     }
 
-    /// Writes a backup. Nothing remains of it after an error.
-    async fn save(&self, place: &Place, mut backup: Backup) -> Result<Sum, Failure> {
+    /// Writes a backup, and adds its bytes to `written`. After an error, it is whole or absent.
+    async fn save(&self, place: &Place, mut backup: Backup, written: &mut Sum) -> Result<(), Failure> {
         let mut upload = self.folder.places.create(place, backup.padded()).await?;
-        let mut written = Sum::default();
         let copy = async {
             while let Some(piece) = backup.next().await? {
                 written.add(&piece.blob);
@@ -320,8 +407,7 @@ impl<M: Member> Keeper<M> {
             Ok::<_, Failure>(())
         };
         let copied = copy.await;
-        upload.conclude(copied).await?;
-        Ok(written)
+        upload.conclude(copied).await
     }
 
     async fn verify(&self, place: &Place, written: &Sum) -> Result<(), Failure> {

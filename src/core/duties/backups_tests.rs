@@ -46,6 +46,18 @@ impl Member for Fake {
         Box::pin(async {})
     }
 
+    fn has_reported_failure(&self) -> bool {
+        false
+    }
+
+    fn has_jumped_since(&self, _: i64) -> bool {
+        false
+    }
+
+    fn wait_for_need(&self, _: i64) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
+
     fn rank(&self) -> Option<u32> {
         self.1.lock()[usize::from(self.0)]
     }
@@ -183,9 +195,9 @@ async fn a_backup_that_reads_otherwise_is_none() {
     let world = World::new();
     let keeper = world.keeper(0, 1);
     let place = keeper.settings.to.join("a");
-    let bytes = keeper.save(&place, Backup::of_bytes(Bytes::from_static(b"x"), 1)).await.unwrap().bytes;
-    let mut written = Sum::default();
-    written.add(&vec![0; bytes as usize]);
+    let (mut saved, mut written) = (Sum::default(), Sum::default());
+    keeper.save(&place, Backup::of_bytes(Bytes::from_static(b"x"), 1), &mut saved).await.unwrap();
+    written.add(&vec![0; saved.bytes as usize]);
     let failure = keeper.verify(&place, &written).await.unwrap_err();
     assert!(matches!(failure, Failure::Differs(_)), "{failure}");
 }
@@ -212,7 +224,7 @@ async fn failures_are_counted_until_the_folder_is_there() {
     let world = World::new();
     world.files.remove_dir_all(Path::new(FOLDER)).unwrap();
     let mut keeper = world.keeper(0, 1);
-    assert_eq!(keeper.step().await, patience(EVERY));
+    assert_eq!(keeper.step().await, limits::BACKUP_RETRY);
     assert_eq!((keeper.metrics.backup_failures.get(), keeper.metrics.backup_time.get()), (1, 0));
     world.files.create_dir_all(Path::new(FOLDER)).unwrap();
     keeper.step().await;

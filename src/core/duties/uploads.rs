@@ -248,6 +248,15 @@ impl Uploading {
         Some((event.text.clone(), Duration::from_millis(self.now().abs_diff(event.at_millis))))
     }
 
+    /// Returns whether this member has reported a failure that has not ended.
+    pub(super) fn has_reported(&self, uploads: Uploads) -> bool {
+        let cluster = self.consensus.machine().cluster();
+        uploads.failure(cluster.events.iter(), |(_, event)| &event.text).is_some_and(|(_, event)| {
+            let membership = self.consensus.membership().unwrap_or_default();
+            membership.member(self.consensus.id()).is_some_and(|member| member.name == event.source)
+        })
+    }
+
     /// Tells the cluster that uploads fail, or that they work, unless its events say so already.
     pub(super) async fn report(&self, uploads: Uploads, failure: Option<&str>) {
         let text = match (failure.map(|why| uploads.fails(why)), self.failure(uploads)) {

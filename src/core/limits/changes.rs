@@ -18,8 +18,9 @@ pub(crate) const PART_PIECES: u64 = 1_000;
 pub(crate) const PIECE_HOLD: Duration = Duration::from_secs(3);
 /// Age of changes at which a failure to upload them becomes an event.
 pub(crate) const PIECE_LATE: Duration = Duration::from_secs(5);
-/// Pause after a failure to make the first backup of a chain. Each attempt may read the whole store.
-pub(crate) const CHAIN_BACKUP_RETRY: Duration = Duration::from_secs(15);
+/// Pause after a failure to reach the folder, or to make a backup that cannot wait: the first one of a chain, or one after a
+/// jump of the revision. Each attempt may read the whole store.
+pub(crate) const BACKUP_RETRY: Duration = Duration::from_secs(15);
 /// Interval at which the event of a lasting failure is repeated, so that other events do not displace it.
 pub(crate) const UPLOAD_FAILURE_REMINDER: Duration = Duration::from_hours(1);
 /// Difference between the clocks of two clusters, up to which one still counts as the successor of the other. Only the

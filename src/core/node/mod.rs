@@ -232,6 +232,7 @@ impl Instance {
             tuning: config.tuning.clone(),
             tasks: env.tasks.clone(),
             keeping: config.keeping,
+            places: seed::places(&config, &env),
             uploads: Arc::default(),
             compact_near_quota: config.compact_near_quota,
             compresses: config.compresses,
@@ -294,13 +295,8 @@ impl Instance {
         }
         if let Some(place) = &node.config.seed {
             let quota = node.config.tuning.maintenance.quota();
-            let seed = seed::Seed::new(
-                place.clone(),
-                node.config.seeding,
-                node.disk.volume().directory,
-                &env,
-                quota,
-            );
+            let seed =
+                seed::Seed::new(place.clone(), &node.config, node.disk.volume().directory, &env, quota);
             node.disk.set_seed(seed.clone());
             node.tasks.spawn(seed.run(node.closing.clone()));
         }

@@ -51,6 +51,7 @@ pub(super) struct Runner {
     pub(super) tasks: Arc<dyn Tasks>,
     pub(super) tuning: Tuning,
     pub(super) keeping: Keeping,
+    pub(super) places: Places,
     pub(super) uploads: Arc<OnceLock<duties::Uploading>>,
     pub(super) compact_near_quota: bool,
     pub(super) compresses: bool,
@@ -174,7 +175,7 @@ impl Runner {
             consensus.bind_audit(audit.clone());
         }
         let surroundings = duties::Surroundings {
-            places: Places::real(),
+            places: self.places.clone(),
             clock: self.clock.clone(),
             random: self.random.clone(),
             tasks: self.tasks.clone(),

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::Seeding;
+use crate::config::{MemberConfig, Seeding};
 use crate::core::backups::folder::{self, FetchError, Saved};
 use crate::core::backups::place::{Place, Places, Spool};
 use crate::core::backups::{self, Content};
@@ -16,6 +16,16 @@ use crate::core::env::{Env, run_blocking, simulated};
 use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::mvcc::restore::RestoreMode;
+
+/// Returns a member's access to the places of its seed and its backups.
+pub(super) fn places(config: &MemberConfig, env: &Env) -> Places {
+    match &config.places {
+        Some(places) => places.clone(),
+        None if simulated::is_virtual() => Places::new(env.files.clone(), env.tasks.clone()),
+        // The backups of a member without a disk are on the disk of this machine.
+        None => Places::real(),
+    }
+}
 
 /// The backup, and how far it is.
 pub(super) struct Seed {
@@ -61,21 +71,17 @@ impl Opened {
 impl Seed {
     pub(super) fn new(
         place: Place,
-        settings: Seeding,
+        config: &MemberConfig,
         directory: PathBuf,
         env: &Env,
         quota: i64,
     ) -> Arc<Self> {
+        let settings = config.seeding;
         Arc::new(Self {
             progress: Mutex::new(Progress::Fetching),
             place,
             settings: Seeding { wanted: settings.wanted.fixed(env.clock.unix_millis()), ..settings },
-            // The backup of a member without a disk is on the disk of this machine.
-            places: if simulated::is_virtual() {
-                Places::new(env.files.clone(), env.tasks.clone())
-            } else {
-                Places::real()
-            },
+            places: places(config, env),
             spool: Spool { files: env.files.clone(), directory },
             env: env.clone(),
             quota,

@@ -8,7 +8,6 @@ use tokio::time::sleep;
 use super::Instance;
 use super::disk::LocalDisk;
 use crate::core::backups::folder::Folder;
-use crate::core::backups::place::Places;
 use crate::core::limits;
 use crate::core::membership::{Disk, Local as _};
 
@@ -16,7 +15,8 @@ impl Instance {
     /// Starts the comparisons, if the member makes backups.
     pub(super) fn compare_with_backups(&self) {
         let Some(backups) = &self.config.tuning.maintenance.backups else { return };
-        let folder = Folder { places: Places::real(), place: backups.to.clone() };
+        let folder =
+            Folder { places: super::seed::places(&self.config, &self.env), place: backups.to.clone() };
         let (health, disk) = (self.health.clone(), self.disk.clone());
         let comparing = async move {
             loop {

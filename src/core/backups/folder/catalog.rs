@@ -110,6 +110,11 @@ impl Catalog {
         own.map(|(point, _)| point.revision).max().unwrap_or(0)
     }
 
+    /// Returns the highest revision that the folder knows a cluster to have had, also from a backup that was only begun.
+    pub(super) fn highest_reached(&self) -> i64 {
+        self.labels.keys().map(|name| name.revision).fold(self.highest(None), i64::max)
+    }
+
     /// Returns whether a cluster has left anything in the folder.
     pub(crate) fn knows(&self, cluster: ClusterId) -> bool {
         self.backups.iter().any(|name| name.cluster == cluster)

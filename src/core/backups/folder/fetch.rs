@@ -68,7 +68,7 @@ impl Folder {
         if let Some(other) = other.filter(|file| wanted.at.is_none() && file.modified_millis > latest) {
             warnings.push(format!("{:?} is newer, but no automatic backup; name it to use it", other.name));
         }
-        let highest = catalog.highest(None);
+        let highest = catalog.highest_reached();
         drop(catalog);
         let file = self.places.fetch(&self.at(&choice.stretch.backup), spool).await?;
         let later =
@@ -176,7 +176,7 @@ async fn fetch_file(
     if let Some(folder) = format!("{folder}/").parse().ok().filter(Place::may_be_folder) {
         match (Folder { places: places.clone(), place: folder }).catalog().await {
             Ok(catalog) => {
-                highest = highest.max(catalog.highest(None));
+                highest = highest.max(catalog.highest_reached());
                 follows = catalog.labels.get(&name).map_or(0, |label| label.follows);
             }
             // Credentials may allow only this object.

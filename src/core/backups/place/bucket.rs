@@ -13,6 +13,8 @@ use super::{Place, PlaceError, Remedy, web};
 pub(super) struct Buckets {
     /// Variables that stand for those of the process.
     pub(super) variables: Option<Variables>,
+    /// A client that stands for those of all buckets.
+    pub(super) substitute: Option<Arc<dyn Store>>,
     pub(super) used: Mutex<Vec<Arc<Bucket>>>,
 }
 
@@ -31,7 +33,8 @@ impl Buckets {
         }
         let variables = self.variables.clone().unwrap_or_else(cloud_settings::variables);
         let state = Mutex::new(State { variables, store: None });
-        let bucket = Arc::new(Bucket { cloud, name: name.to_owned(), state });
+        let bucket =
+            Arc::new(Bucket { cloud, name: name.to_owned(), substitute: self.substitute.clone(), state });
         used.push(bucket.clone());
         bucket
     }
@@ -41,6 +44,7 @@ impl Buckets {
 pub(super) struct Bucket {
     cloud: Cloud,
     name: String,
+    substitute: Option<Arc<dyn Store>>,
     state: Mutex<State>,
 }
 
@@ -53,7 +57,7 @@ impl Bucket {
     /// Returns the client, and creates it if there is none.
     pub(super) fn store(&self, place: &Place) -> Result<Arc<dyn Store>, PlaceError> {
         let mut state = self.state.lock();
-        if let Some(store) = &state.store {
+        if let Some(store) = self.substitute.as_ref().or(state.store.as_ref()) {
             return Ok(store.clone());
         }
         let made = cloud_settings::client(self.cloud, &state.variables, &self.name);

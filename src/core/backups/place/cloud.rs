@@ -1,5 +1,8 @@
 //! Backups in object stores: Amazon S3 and everything that speaks its protocol, Google Cloud Storage, and Azure
 //! Blob Storage.
+//!
+//! A request without an answer may have succeeded. Its repetition is then refused: the object cannot be replaced or is
+//! gone, or the upload has ended. So the content of the bucket decides whether a write or a removal has failed.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,7 +12,7 @@ use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
-use object_store::{GetOptions, MultipartUpload, ObjectMeta, ObjectStoreExt as _};
+use object_store::{GetOptions, GetResult, MultipartUpload, ObjectMeta, ObjectStoreExt as _};
 
 use super::bucket::{Bucket, Buckets};
 use super::cloud_settings::Cloud;
@@ -102,7 +105,7 @@ impl Access<'_> {
     pub(super) async fn create(self, bytes: u64) -> Result<Parts, PlaceError> {
         let object = self.location.object(self.place)?;
         let upload = begin(&self.bucket, self.place, &object).await?;
-        Ok(Parts { bucket: self.bucket, object, upload, size: part_bytes(bytes), is_first: true })
+        Ok(Parts { bucket: self.bucket, object, upload, size: part_bytes(bytes), written: Sum::default() })
     }
 
     /// Writes the object in one request.
@@ -110,23 +113,19 @@ impl Access<'_> {
         let object = self.location.object(self.place)?;
         let mut written = self.bucket.store(self.place)?.put(&object, bytes.clone().into()).await;
         if written.as_ref().is_err_and(|error| self.bucket.learns_checksums(error)) {
-            written = self.bucket.store(self.place)?.put(&object, bytes.into()).await;
+            written = self.bucket.store(self.place)?.put(&object, bytes.clone().into()).await;
         }
-        written.map(drop).map_err(|error| self.failed(&error))
+        let Err(failure) = written.map_err(|error| self.failed(&error)) else { return Ok(()) };
+        // After any other failure, the store would not answer a read either.
+        let is_written = failure.remedy == Remedy::Change
+            && holds(&self.bucket, self.place, &object, Sum::default().with(&bytes)).await == Some(true);
+        if is_written { Ok(()) } else { Err(failure) }
     }
 
     pub(super) async fn read(self) -> Result<ByteStream, PlaceError> {
         let object = self.location.object(self.place)?;
         let found = self.bucket.store(self.place)?.get_opts(&object, cloud_http::download()).await;
-        let found = found.map_err(|error| self.failed(&error))?;
-        let download = Download {
-            bucket: self.bucket,
-            place: self.place.clone(),
-            version: found.meta.clone(),
-            body: found.into_stream(),
-            read: 0,
-            attempts: 0,
-        };
+        let download = Download::new(&self.bucket, self.place, found.map_err(|error| self.failed(&error))?);
         let next = async |mut download: Download| Ok(download.next().await?.map(|part| (part, download)));
         Ok(futures::stream::try_unfold(download, next).boxed())
     }
@@ -204,23 +203,50 @@ impl Access<'_> {
         }
     }
 
+    /// Removes the object. A missing one is no error, as in Amazon S3.
     pub(super) async fn remove(self) -> Result<(), PlaceError> {
         let object = self.location.object(self.place)?;
-        self.bucket.store(self.place)?.delete(&object).await.map_err(|error| self.failed(&error))
+        match self.bucket.store(self.place)?.delete(&object).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(self.failed(&error)),
+        }
     }
 
     /// Removes the objects one after the other: a request for many would remove them in any order.
     pub(super) async fn remove_folder(self) -> Result<(), PlaceError> {
         for found in self.list("").await?.files.iter().rev() {
-            let place = self.place.join(&found.name);
-            let object = self.location.join(&found.name).object(&place)?;
-            match self.bucket.store(&place)?.delete(&object).await {
-                Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(error) => return Err(self.bucket.failed(&place, &error)),
-            }
+            let (location, place) = (self.location.join(&found.name), self.place.join(&found.name));
+            Access { location: &location, bucket: self.bucket.clone(), place: &place }.remove().await?;
         }
         Ok(())
     }
+}
+
+/// Length and checksum of a content.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Sum {
+    bytes: u64,
+    crc: u32,
+}
+
+impl Sum {
+    fn with(self, more: &[u8]) -> Self {
+        Self { bytes: self.bytes + more.len() as u64, crc: crc32c::crc32c_append(self.crc, more) }
+    }
+}
+
+/// Returns whether the bucket has the object with this content; `None` if it cannot be read.
+async fn holds(bucket: &Arc<Bucket>, place: &Place, object: &Path, content: Sum) -> Option<bool> {
+    let found = match bucket.store(place).ok()?.get_opts(object, cloud_http::download()).await {
+        Ok(found) if found.meta.size == content.bytes => found,
+        Ok(_) | Err(object_store::Error::NotFound { .. }) => return Some(false),
+        Err(_) => return None,
+    };
+    let (mut download, mut read) = (Download::new(bucket, place, found), Sum::default());
+    while let Some(part) = download.next().await.ok()? {
+        read = read.with(&part);
+    }
+    Some(read == content)
 }
 
 /// A download that continues at the first missing byte. `object_store` does that only in the first minute, and only a
@@ -238,6 +264,11 @@ struct Download {
 }
 
 impl Download {
+    fn new(bucket: &Arc<Bucket>, place: &Place, found: GetResult) -> Self {
+        let (bucket, place, version) = (bucket.clone(), place.clone(), found.meta.clone());
+        Self { bucket, place, version, body: found.into_stream(), read: 0, attempts: 0 }
+    }
+
     async fn next(&mut self) -> Result<Option<Bytes>, PlaceError> {
         loop {
             match self.body.next().await {
@@ -293,8 +324,8 @@ pub(super) struct Parts {
     object: Path,
     upload: Box<dyn MultipartUpload>,
     size: usize,
-    /// Whether no part was written yet.
-    is_first: bool,
+    /// The parts so far.
+    written: Sum,
 }
 
 impl Parts {
@@ -305,13 +336,14 @@ impl Parts {
 
     pub(super) async fn write(mut self, place: &Place, part: Bytes) -> Result<Self, PlaceError> {
         let mut written = self.upload.put_part(part.clone().into()).await;
-        if self.is_first && written.as_ref().is_err_and(|error| self.bucket.learns_checksums(error)) {
+        if self.written.bytes == 0 && written.as_ref().is_err_and(|error| self.bucket.learns_checksums(error))
+        {
             // An upload names its kind of checksum when it begins.
             self.abort().await;
             self.upload = begin(&self.bucket, place, &self.object).await?;
-            written = self.upload.put_part(part.into()).await;
+            written = self.upload.put_part(part.clone().into()).await;
         }
-        self.is_first = false;
+        self.written = self.written.with(&part);
         match written {
             Ok(()) => Ok(self),
             Err(error) => {
@@ -323,14 +355,16 @@ impl Parts {
     }
 
     pub(super) async fn finish(mut self, place: &Place) -> Result<(), PlaceError> {
-        match self.upload.complete().await {
-            Ok(_) => Ok(()),
-            Err(error) => {
-                let failure = self.bucket.failed(place, &error);
-                self.abort().await;
-                Err(failure)
-            }
+        let Err(error) = self.upload.complete().await else { return Ok(()) };
+        let mut failure = self.bucket.failed(place, &error);
+        // First, so that a delayed request does not complete the upload after the look.
+        self.abort().await;
+        match holds(&self.bucket, place, &self.object, self.written).await {
+            Some(true) => return Ok(()),
+            Some(false) => {}
+            None => failure.reason.push_str("; the upload may be complete all the same"),
         }
+        Err(failure)
     }
 
     pub(super) async fn abort(&mut self) {

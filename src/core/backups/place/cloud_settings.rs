@@ -27,7 +27,7 @@ pub(super) enum Cloud {
 }
 
 /// The client of one bucket.
-pub(super) trait Store: ObjectStore + PaginatedListStore {}
+pub(crate) trait Store: ObjectStore + PaginatedListStore {}
 
 impl<T: ObjectStore + PaginatedListStore> Store for T {}
 

@@ -253,6 +253,13 @@ impl Places {
         }
     }
 
+    /// Returns this access with `store` in the place of every bucket.
+    #[cfg(all(feature = "clouds", any(test, feature = "simulation")))]
+    pub(crate) fn with_store(self, store: impl cloud_settings::Store) -> Self {
+        let buckets = bucket::Buckets { substitute: Some(Arc::new(store)), ..bucket::Buckets::default() };
+        Self { buckets: Arc::new(buckets), ..self }
+    }
+
     /// Begins to write a backup of about `bytes` bytes. It replaces one of the same name, once it is
     /// complete. Devices and pipes get the bytes as they come.
     pub async fn create(&self, place: &Place, bytes: u64) -> Result<Upload, PlaceError> {

@@ -42,6 +42,8 @@ pub(crate) struct Figures {
     pub(crate) timeline: Option<Timeline>,
     /// Cluster id of the store that this one follows.
     pub(crate) follows: Option<u64>,
+    /// Whether the content came from a backup.
+    pub(crate) is_restored: bool,
     /// See [`State::physically_compacted`].
     physically_compacted: i64,
     is_restoring: bool,
@@ -133,6 +135,7 @@ impl Summary {
             level: state.cluster().level,
             timeline: state.timeline(),
             follows: state.following().map(|source| source.cluster),
+            is_restored: state.restored() != 0,
             physically_compacted: state.physically_compacted(),
             is_restoring: state.restoring().is_some(),
         };
