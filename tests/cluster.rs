@@ -27,8 +27,6 @@
 
 #[path = "cluster/backups.rs"]
 mod backups;
-#[path = "cluster/changes.rs"]
-mod changes;
 #[path = "cluster/founding.rs"]
 mod founding;
 #[path = "cluster/leases.rs"]

@@ -1,4 +1,4 @@
-//! Folders of backups with the changes between them: restores to a moment, seeds, outages, and what is refused.
+//! Folders of backups with the changes between them: restores to a moment, seeds, and what is refused.
 
 use std::path::PathBuf;
 
@@ -22,21 +22,6 @@ impl Folder {
         Self { path, root }
     }
 
-    /// Makes every access fail.
-    pub(super) fn fail(&self) {
-        std::fs::write(self.beside("file"), "no directory").unwrap();
-        self.link_to("file");
-    }
-
-    pub(super) fn come_back(&self) {
-        self.link_to("disk");
-    }
-
-    fn link_to(&self, name: &str) {
-        std::os::unix::fs::symlink(name, self.beside("link")).unwrap();
-        std::fs::rename(self.beside("link"), &self.path).unwrap();
-    }
-
     /// Starts a member that uploads its changes here.
     pub(super) fn member(&self, more: &[&str]) -> Member {
         Member::start(&[&["--memory", "--backup-to", &self.path, "--backup-changes"], more].concat())
@@ -58,7 +43,7 @@ impl Folder {
     }
 
     /// Returns all pieces, in order.
-    pub(super) fn pieces(&self) -> Vec<PathBuf> {
+    fn pieces(&self) -> Vec<PathBuf> {
         let inside = |folder: &Path| {
             std::fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path())
         };
@@ -74,7 +59,7 @@ pub(super) fn write(member: &Member, line: &str) -> i64 {
     member.must(line).split_whitespace().last().unwrap().parse().unwrap()
 }
 
-pub(super) fn grant(member: &Member, seconds: u32) -> String {
+fn grant(member: &Member, seconds: u32) -> String {
     member.must(&format!("lease grant {seconds}")).split_whitespace().nth(1).unwrap().to_owned()
 }
 
@@ -200,6 +185,7 @@ fn a_missing_damaged_or_foreign_upload_is_refused_by_name() {
     let empty = folder.member(&[]);
     folder.reaches(until("the new cluster is ahead", || Some(write(&empty, "put x y")).filter(|at| *at > 4)));
     let refused = status(&[]);
+    assert_eq!(code(&refused), 1);
     assert!(
         stderr(&refused).contains("do not descend") && stderr(&refused).contains(&id),
         "{}",
@@ -284,51 +270,6 @@ fn an_unreadable_newest_backup_is_not_skipped_and_an_automatic_one_makes_the_rev
 }
 
 #[test]
-fn an_outage_delays_no_write_and_its_gap_is_reported() {
-    let folder = Folder::new();
-    let member = folder.member(&[]);
-    folder.reaches(write(&member, "put a 1"));
-    folder.fail();
-    write(&member, "put a 2");
-    until("status shows it", || member.must("status").contains("uploads of changes fail").then_some(()));
-    assert!(stdout(&output(&["status", "--admin", &member.admin])).contains("uploads of changes fail"));
-    until("the lag shows it", || (metric(&member, "setstone_backup_lag_seconds") >= 5).then_some(()));
-    let newest = [3, 4].map(|value| write(&member, &format!("put a {value}")))[1];
-    member.must(&format!("compact {newest} --physical"));
-
-    folder.come_back();
-    folder.reaches(write(&member, "put a 5"));
-    assert!(member.must("events").contains("have a gap after"));
-    assert_eq!(metric(&member, "setstone_backup_gaps_total"), 1);
-    until("it is over", || (!member.must("status").contains("fail")).then_some(()));
-    until("nothing waits", || (metric(&member, "setstone_backup_lag_seconds") == 0).then_some(()));
-}
-
-#[test]
-fn the_backlog_of_an_outage_goes_up_in_several_pieces() {
-    let folder = Folder::new();
-    let member = folder.member(&[]);
-    folder.reaches(1);
-    folder.fail();
-    write(&member, "put first 1");
-    until("an upload waits", || (metric(&member, "setstone_backup_lag_seconds") >= 2).then_some(()));
-    let lease = grant(&member, 600);
-    let leased = write(&member, &format!("put leased 1 --lease {lease}"));
-    member.must("bench put --value-size 1000000 --clients 1 --total 20 --keep");
-    member.must(&format!("lease revoke {lease}"));
-    let last = write(&member, "put last 1");
-    folder.come_back();
-    folder.reaches(last);
-    assert!(folder.pieces().iter().all(|piece| piece.metadata().unwrap().len() < 10 << 20));
-    let leases = |at: i64| {
-        json(&output(&["snapshot", "status", &folder.path, "--at", &at.to_string(), "--json"]))["leases"]
-            .clone()
-    };
-    assert_eq!([leases(leased), leases(last)], [1, 0]);
-    assert_eq!(metric(&member, "setstone_backup_gaps_total"), 0);
-}
-
-#[test]
 fn after_a_rollback_of_the_volume_both_histories_stay_until_one_is_abandoned() {
     let folder = Folder::new();
     let (data, copy, peer) =
@@ -364,40 +305,9 @@ fn after_a_rollback_of_the_volume_both_histories_stay_until_one_is_abandoned() {
     let all = list["reachable"].as_array().unwrap();
     let other = all.iter().find(|reach| reach["to_revision"] == last).unwrap();
     let lost = all.iter().find(|reach| reach["history"] != other["history"]);
-    member.must(&format!("snapshot abandon {} {}", folder.path, lost.unwrap()["history"].as_str().unwrap()));
+    let lost = lost.unwrap()["history"].as_str().unwrap();
+    let chosen = Member::start(&["--memory", "--seed", &folder.path, "--seed-cluster", lost]);
+    assert_eq!(chosen.must("get a --value-only"), "lost");
+    member.must(&format!("snapshot abandon {} {lost}", folder.path));
     assert_eq!(newest(), "other");
-}
-
-#[test]
-fn a_compaction_of_the_newest_revision_makes_no_gap_and_idle_seconds_upload_nothing() {
-    let folder = Folder::new();
-    let member = folder.member(&[]);
-    folder.reaches(1);
-    // A machine that stands still for seconds may cause a gap, but not each time.
-    for _ in 0..3 {
-        let newest = [1, 2, 3].map(|value| write(&member, &format!("put a {value}")))[2];
-        member.must(&format!("compact {newest} --physical"));
-        folder.reaches(newest);
-    }
-    assert!(metric(&member, "setstone_backup_gaps_total") < 2);
-    let lease = grant(&member, 5);
-    let written = write(&member, &format!("put leased 1 --lease {lease}"));
-    folder.reaches(written);
-    let before = folder.pieces().len();
-    folder.reaches(written + 1);
-    assert!(folder.pieces().len() <= before + 1, "{:?}", folder.pieces());
-}
-
-#[test]
-fn failed_backups_show_in_status_and_events() {
-    let folder = Folder::new();
-    let member = Member::start(&["--memory", "--backup-to", &folder.beside("later"), "--backup-every", "1m"]);
-    until("status shows it", || member.must("status").contains("automatic backups fail").then_some(()));
-    std::fs::create_dir(folder.beside("later")).unwrap();
-    until("it is over", || member.must("events").contains("automatic backups work again").then_some(()));
-    assert!(!member.must("status").contains("fail"));
-}
-
-pub(super) fn metric(member: &Member, name: &str) -> i64 {
-    member.process.metric(name) as i64
 }

@@ -1,11 +1,8 @@
-//! A folder of backups gives the right state or refuses, and its cluster says when it would not.
+//! Folders of backups on a real file system, with the commands, flags and signals around them. `src/lab/stories/uploads`
+//! has what needs time.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
-use super::changes::{Folder, grant, metric, write};
+use super::changes::{Folder, write};
 use super::*;
-
-const UNUSABLE: &str = "would not give the newest state";
 
 impl Folder {
     /// Starts a member with a volume, which uploads its changes here.
@@ -21,10 +18,6 @@ impl Folder {
         Member::start(&[&["--memory", "--seed", &self.path], more].concat()).must("get a --value-only")
     }
 
-    fn status(&self) -> Output {
-        output(&["snapshot", "status", &self.path, "--json"])
-    }
-
     fn backups(&self) -> usize {
         json(&output(&["snapshot", "list", &self.path, "--json"]))["backups"].as_array().unwrap().len()
     }
@@ -32,64 +25,6 @@ impl Folder {
 
 fn says(member: &Member, text: &str) -> bool {
     member.must("status").split_whitespace().collect::<Vec<_>>().join(" ").contains(text)
-}
-
-fn now() -> String {
-    format!("@{:.3}", SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64())
-}
-
-/// Waits until the member has not uploaded for this many further seconds.
-fn lags_more(member: &Member, seconds: i64) {
-    let lag = || metric(member, "setstone_backup_lag_seconds");
-    let before = lag();
-    until("the lag grows", || (lag() >= before + seconds).then_some(()));
-}
-
-#[test]
-fn a_copy_of_the_volume_yields_until_it_changes_and_then_the_operator_decides() {
-    let folder = Folder::new();
-    let mut production = folder.member_on("production", &[]);
-    folder.reaches(write(&production, "put a before"));
-    block_on(production.process.process.pause());
-    assert_eq!(
-        code(&run(Command::new("cp").args(["-a", &folder.beside("production"), &folder.beside("copy")]))),
-        0
-    );
-    production.process.signal(Signal::CONT);
-    let pieces = folder.pieces().len();
-    let copy = folder.member_on("copy", &["--backup-keep", "1"]);
-    until("the copy uploads", || (folder.pieces().len() > pieces).then_some(()));
-    folder.reaches(write(&production, "put a after"));
-    assert_eq!(folder.restored(&[]), "after");
-
-    let revision = ["x", "y", "copy"].map(|value| write(&copy, &format!("put a {value}")))[2];
-    folder.reaches(revision);
-    drop(copy);
-    assert_fails(&folder.status(), 1, "do not descend from each other");
-    until("production says it", || says(&production, UNUSABLE).then_some(()));
-    until("its metrics do", || (metric(&production, "setstone_backup_lag_seconds") > 5).then_some(()));
-    assert_eq!(metric(&production, "setstone_backup_folder_unusable"), 1);
-
-    let list = json(&output(&["snapshot", "list", &folder.path, "--json"]));
-    let reach = list["reachable"].as_array().unwrap().iter().find(|reach| reach["to_revision"] == revision);
-    let history = reach.unwrap()["history"].as_str().unwrap();
-    assert_eq!(folder.restored(&["--seed-cluster", history]), "copy");
-    production.must(&format!("snapshot abandon {} {history}", folder.path));
-    assert_eq!(folder.restored(&[]), "after");
-    until("it is over", || (!says(&production, UNUSABLE)).then_some(()));
-}
-
-#[test]
-fn a_quiet_cluster_says_that_another_one_has_become_its_heir() {
-    let folder = Folder::new();
-    let production = folder.member(&[]);
-    folder.reaches(write(&production, "put a production"));
-    let staging = folder.member(&["--seed", &folder.path]);
-    folder.reaches(write(&staging, "put a staging"));
-    drop(staging);
-    until("production says it", || says(&production, "the history of another cluster").then_some(()));
-    folder.reaches(write(&production, "put b production"));
-    assert_fails(&folder.status(), 1, "do not descend from each other");
 }
 
 #[test]
@@ -107,30 +42,6 @@ fn a_cluster_from_a_saved_file_is_an_heir_and_learns_of_newer_writes() {
 }
 
 #[test]
-fn a_folder_that_has_lost_objects_is_mended() {
-    let (with_changes, without) = (Folder::new(), Folder::new());
-    let members = [with_changes.member(&[]), Member::start(&["--memory", "--backup-to", &without.path])];
-    let revisions = ["1", "2"].map(|value| {
-        let revision = write(&members[0], &format!("put a {value}"));
-        with_changes.reaches(revision);
-        revision
-    });
-    without.reaches(1);
-    write(&members[1], "put a 2");
-    let lost = format!("-r{}-r{}.piece", revisions[0], revisions[1]);
-    let lost = with_changes.pieces().into_iter().find(|piece| piece.to_str().unwrap().ends_with(&lost));
-    std::fs::remove_file(lost.unwrap()).unwrap();
-    std::fs::remove_dir_all(without.beside("disk")).unwrap();
-    std::fs::create_dir(without.beside("disk")).unwrap();
-    for (folder, member) in [&with_changes, &without].into_iter().zip(&members) {
-        until("it is mended", || {
-            member.must("events").contains("gives the newest state again").then_some(())
-        });
-        assert_eq!(folder.restored(&[]), "2");
-    }
-}
-
-#[test]
 fn a_mount_that_went_away_is_not_replaced_by_a_directory() {
     let folder = Folder::new();
     let path = folder.beside("disk");
@@ -139,44 +50,11 @@ fn a_mount_that_went_away_is_not_replaced_by_a_directory() {
     std::fs::rename(&path, folder.beside("away")).unwrap();
     write(&member, "put a 1");
     until("status shows it", || says(&member, "uploads of changes fail").then_some(()));
+    assert!(stdout(&output(&["status", "--admin", &member.admin])).contains("uploads of changes fail"));
     assert!(!Path::new(&path).exists());
-}
-
-#[test]
-fn a_backlog_keeps_its_times_leases_and_users_and_a_gap_is_refused() {
-    let folder = Folder::new();
-    let member = folder.member(&[]);
-    folder.reaches(1);
-    folder.fail();
-    write(&member, "put a first");
-    lags_more(&member, 3);
-    let lease = grant(&member, 3_600);
-    member.must("user add alice:pw");
-    lags_more(&member, 2);
-    write(&member, &format!("put a second --lease {lease}"));
-    lags_more(&member, 3);
-    let time = now();
-    lags_more(&member, 2);
-    member.must(&format!("lease revoke {lease}"));
-    folder.come_back();
-    folder.reaches(write(&member, "put a third"));
-    let then = Member::start(&["--memory", "--seed", &folder.path, "--seed-at", &time]);
-    assert_eq!([then.must("get a --value-only"), then.must("user list")], ["second", "alice\n"]);
-    assert!(then.must(&format!("lease timetolive {lease}")).contains("3600"));
-
-    folder.fail();
-    write(&member, "put a lost");
-    lags_more(&member, 7);
-    let (time, newest) = (now(), ["x", "y"].map(|value| write(&member, &format!("put a {value}")))[1]);
-    member.must(&format!("compact {newest} --physical"));
-    lags_more(&member, 5);
-    folder.come_back();
-    folder.reaches(write(&member, "put a last"));
-    assert_fails(
-        &output(&["snapshot", "status", &folder.path, "--at", &time]),
-        1,
-        "The nearest reachable times are",
-    );
+    std::fs::rename(folder.beside("away"), &path).unwrap();
+    until("it is over", || (!says(&member, "fail")).then_some(()));
+    assert!(member.must("events").contains("uploads of changes work again"));
 }
 
 #[test]

@@ -11,5 +11,7 @@ mod locks;
 mod queues;
 mod quota;
 mod transfers;
+#[cfg(feature = "clouds")]
+mod uploads;
 
 pub(crate) use cluster::Cluster;

@@ -4,6 +4,7 @@
 //!
 //! * `dice`: random numbers
 //! * `tasks`: blocking work, and the time that a disk takes
+//! * `objects`: an object store that loses and delays answers
 //! * `os_clock`: the clocks of the operating system, for the dependencies that read them
 //!
 //! Where the simulator has turmoil, with a runtime for each process, a test has one runtime:
@@ -20,6 +21,9 @@ mod dice;
 mod hosts;
 #[cfg(test)]
 mod network;
+#[cfg(feature = "clouds")]
+#[cfg_attr(not(test), allow(dead_code))]
+mod objects;
 pub mod os_clock;
 #[cfg(test)]
 mod stage;
@@ -28,6 +32,10 @@ mod tasks;
 mod tests;
 
 pub use dice::Dice;
+#[cfg(all(test, feature = "clouds"))]
+pub(crate) use objects::Mishap;
+#[cfg(feature = "clouds")]
+pub(crate) use objects::Objects;
 #[cfg(feature = "simulation")]
 pub use tasks::{STEP_MICROS, SimulatedTasks};
 #[cfg(test)]
