@@ -59,7 +59,7 @@ pub(super) fn write(member: &Member, line: &str) -> i64 {
     member.must(line).split_whitespace().last().unwrap().parse().unwrap()
 }
 
-fn grant(member: &Member, seconds: u32) -> String {
+pub(super) fn grant(member: &Member, seconds: u32) -> String {
     member.must(&format!("lease grant {seconds}")).split_whitespace().nth(1).unwrap().to_owned()
 }
 

@@ -203,7 +203,7 @@ async fn a_bucket_with_object_lock_gets_checksums_and_no_other_does() {
     // A server that accepts no checksum either ends the attempts.
     mock.fail(move |request| (request.method == "PUT").then(|| error(400, "InvalidRequest", said)));
     assert_eq!(save(&mock.places(&[]), &place(OBJECT), b"x").await.unwrap_err().reason, said);
-    assert_eq!(mock.places(&[]).put(&place(OBJECT), small()).await.unwrap_err().reason, said);
+    assert_eq!(mock.places(&[]).put(&place(OBJECT), "other".into()).await.unwrap_err().reason, said);
     assert!(mock.state.lock().uploads.is_empty());
 }
 
