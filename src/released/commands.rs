@@ -1,10 +1,9 @@
 //! The released commands and replies, and their conversions from and to those of the core.
 
-use std::convert::Infallible;
-
 use bytes::Bytes;
 use setstone_client::mvcc::command::{Compact, DeleteRange, Outcome, Put, Refusal, Txn};
 
+use super::newer::Newer;
 use super::restore_commands::RestoreCommand;
 use crate::core::error::Error;
 use crate::core::identity::{Level, NodeId, Ordinal, OrdinalRange};
@@ -20,15 +19,6 @@ mod live {
     pub(super) use crate::core::mvcc::cluster::ClusterCommand;
     pub(super) use crate::core::mvcc::command::{Command, Outcome, Rejection, Reply, Request};
     pub(super) use crate::core::mvcc::lease::LeaseCommand;
-}
-
-/// The released types cannot hold a value of the core.
-pub struct Newer;
-
-impl From<Infallible> for Newer {
-    fn from(never: Infallible) -> Self {
-        match never {}
-    }
 }
 
 /// Defines released enums. The core's may have more variants.

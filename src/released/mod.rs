@@ -17,6 +17,7 @@ pub mod limits;
 pub mod membership;
 pub mod metrics;
 pub mod mvcc;
+mod newer;
 pub mod node;
 mod peer_services;
 pub mod proto;

@@ -1,6 +1,6 @@
 //! The released commands of a restore, whose items have no kind for a prefix limit, and their conversions.
 
-use super::commands::Newer;
+use super::newer::Newer;
 use crate::core::mvcc::auth::{Permission, User};
 use crate::core::mvcc::cluster::ClusterEvent;
 use crate::core::mvcc::restore::{self as live, Change, Repeat, RestoreHead, RestoreMode};
