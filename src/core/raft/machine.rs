@@ -213,6 +213,7 @@ pub struct Machine {
 }
 
 pub(crate) use damage::Holes;
+pub(super) use damage::damaged_store;
 pub(crate) use digest::content_check;
 pub use index_copy::{IndexCopies, When};
 pub(crate) use long_read::{List, LongRead, PairSize};

@@ -40,7 +40,7 @@ pub(in crate::core::raft) struct Source {
     pub(in crate::core::raft) open: Box<dyn Fn() -> Result<Pairs> + Send>,
 }
 
-pub(super) fn damaged(error: impl std::fmt::Display) -> MachineError {
+fn damaged(error: impl std::fmt::Display) -> MachineError {
     SnapshotError::from(Damage::new("the state".as_ref(), 0, error.to_string())).into()
 }
 

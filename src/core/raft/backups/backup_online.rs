@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-use super::backup_file::{BackupFile, Pairs, Source, damaged};
+use super::backup_file::{BackupFile, Pairs, Source};
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::mvcc::command::Refusal;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::machine::{Machine, MachineError};
+use crate::core::raft::machine::{Machine, MachineError, damaged_store};
 use crate::core::raft::snapshot::{Hold, HoldEnded, Store};
 use crate::core::raft::store::backup::Backup;
 use crate::core::storage::Snapshots;
@@ -76,7 +76,7 @@ impl Consensus {
         let failures = store.failures();
         loop {
             if machine.is_damaged() {
-                return Err(damaged("it waits for a repair").of_damaged_store());
+                return Err(damaged_store("it waits for a repair"));
             }
             if let Some(hold) = store.hold_newest_with(limits::SNAPSHOT_STALL)
                 && hold.file().id.index >= applied
@@ -87,7 +87,7 @@ impl Consensus {
                 return Err(if store.lacks_room() {
                     Refusal::NoSpace.into()
                 } else {
-                    damaged("a snapshot has met damage; the member's log names it").of_damaged_store()
+                    damaged_store("a snapshot has met damage; the member's log names it")
                 });
             }
             if !machine.is_pinned() && !self.make_snapshot().await {
@@ -113,7 +113,7 @@ impl Reader {
             Ok(Err(error)) => error,
             Err(HoldEnded::NoRoom) => return Err(Refusal::NoSpace.into()),
             Err(HoldEnded::Idle) => return Err(Error::TimedOut),
-            Err(ended @ HoldEnded::Damaged) => return Err(damaged(ended).of_damaged_store()),
+            Err(ended @ HoldEnded::Damaged) => return Err(damaged_store(ended)),
         };
         if error.is_damage() {
             tracing::error!(%error, "a backup has found damage");

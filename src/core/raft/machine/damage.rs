@@ -23,22 +23,22 @@ pub(crate) struct Holes {
     pub(crate) unnamed_keys: Option<u64>,
 }
 
-impl MachineError {
-    /// Returns the error for a client whose call has met damage, while this member serves on. Of `Error::Storage`, clients
-    /// hear only that the member has stopped.
-    pub(in crate::core::raft) fn of_damaged_store(&self) -> Error {
-        Error::Remote {
-            code: tonic::Code::DataLoss.into(),
-            text: format!("setstone: this member's store is damaged; ask another member ({self})"),
-            outcome_unknown: false,
-        }
+/// Returns the error for a client whose call has met damage, while this member serves on. Of `Error::Storage`, clients
+/// hear only that the member has stopped.
+pub(in crate::core::raft) fn damaged_store(why: impl std::fmt::Display) -> Error {
+    Error::Remote {
+        code: tonic::Code::DataLoss.into(),
+        text: format!("setstone: this member's store is damaged; ask another member ({why})"),
+        outcome_unknown: false,
     }
+}
 
+impl MachineError {
     /// Returns the error for a client for which this member has read the whole store.
     pub(in crate::core::raft) fn of_whole_read(&self) -> Error {
         match self {
             Self::Torn => Error::NotServing("a snapshot was installed during the read; try again".into()),
-            error if error.is_damage() => error.of_damaged_store(),
+            error if error.is_damage() => damaged_store(error),
             error => Error::Storage(error.to_string()),
         }
     }

@@ -217,7 +217,7 @@ impl Machine {
                 // Members are asked for their hashes together, so none may stop at once.
                 Err(Refusal::Unreadable) => {
                     self.suspect_damage();
-                    return Err(super::MachineError::Unreadable.of_damaged_store());
+                    return Err(super::damaged_store(super::MachineError::Unreadable));
                 }
                 Err(refusal) => return Err(refusal.into()),
             }
