@@ -10,7 +10,7 @@ use super::shared::Shared;
 use super::watching::Observer;
 use super::workload::{self, Caller, patience};
 use super::world::Pod;
-use super::{AUDIT, anonymous, audit, calm, exchange, lasting, locking, moving, permissions};
+use super::{AUDIT, anonymous, audit, calm, exchange, lasting, locking, moving, permissions, total_loss};
 use crate::core::error::Error;
 
 /// Interval at which clients look whether they may begin.
@@ -36,7 +36,10 @@ pub(super) async fn run(shared: Shared) -> turmoil::Result {
             () = may_call(&shared).then(|()| anonymous::run(&shared, place)) => Ok::<_, Box<dyn std::error::Error>>(()),
         }?;
         exchange::run(&shared, place).await;
-        calm::run(&shared, place).await;
+        match &shared.uploads {
+            Some(uploads) => total_loss::run(&shared, uploads, place).await,
+            None => calm::run(&shared, place).await,
+        }
         Ok(())
     };
     futures::try_join!(main, all(watchers(&shared))).map(drop)

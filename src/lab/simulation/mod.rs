@@ -30,6 +30,7 @@
 //! * `restoring`: final test of other clusters: all volumes are restored from older copies
 //! * `exchange`, `exchange_check`: final test of some clusters: a client restores a backup under load, and its
 //!   rules (pure)
+//! * `total_loss`: the automatic backups of some clusters, which end with the loss of all volumes and a seed
 //! * `seeded`: the backup that some clusters start from
 //! * `moving`, `origin`: some clusters follow another store before clients move over to them; that store (pure)
 //! * `history`, `check`, `watch_check`, `lock_check`: what clients saw, and whether that is possible (pure)
@@ -82,6 +83,7 @@ pub(crate) mod scenarios;
 mod seeded;
 mod setup;
 mod shared;
+mod total_loss;
 pub mod trace;
 mod upkeep;
 pub mod upkeep_check;
@@ -218,6 +220,7 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
         copied_at: Cell::new(0),
         enabled: Cell::new(None),
         damage: Damage::of(&plan),
+        uploads: total_loss::Uploads::of(&plan).filter(|_| scenario.is_none()),
         rounds: RefCell::default(),
         phase: Cell::new(Phase::Running),
         watchings: RefCell::default(),

@@ -62,7 +62,7 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
     // Each client knows one member, and a disk that is always slow would send it away for ever.
     let config =
         MemberConfig { serve_when_slow: shared.ground.has_unequal_disks(), ..shared.config(ordinal).into() };
-    let node = match Node::start_within(config, env).await {
+    let node = match Node::start_within(super::total_loss::configure(shared, pod, config), env).await {
         Ok(node) => node,
         Err(error) => {
             check_disk_is_recognised(shared, ordinal, &error.to_string());

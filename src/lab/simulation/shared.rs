@@ -136,6 +136,8 @@ pub(super) struct Simulation {
     /// Set when a member has confirmed that authentication is enabled.
     pub(super) enabled: Cell<Option<Enabled>>,
     pub(super) damage: Damage,
+    /// The automatic backups, in the runs that have some.
+    pub(super) uploads: Option<super::total_loss::Uploads>,
     /// Rights and calls of the users.
     pub(super) rounds: RefCell<Vec<Round>>,
     /// Progress of the audit.
