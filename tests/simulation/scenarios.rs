@@ -38,6 +38,13 @@ fn a_bug_without_a_seed_runs_in_its_scenario() {
 }
 
 #[test]
+fn the_history_is_read_although_every_member_is_late() {
+    let output = simulate(&["--scenario", "every_member_is_late_for_the_audit"]);
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success() && text.contains("clusters-in-which-every-member-was-late=1"), "{text}");
+}
+
+#[test]
 fn a_retired_cure_is_refused_with_the_name_of_its_test() {
     let output = simulate(&["--seed", "0", "--revert", "LateAnswers"]);
     let text = String::from_utf8(output.stderr).unwrap();

@@ -16,7 +16,7 @@ pub(super) const MARKED: Duration = Duration::from_millis(2_500);
 /// Time after which all abandoned leases have ended: longer than any lease lives and any election takes.
 const LEASES_END: Duration = Duration::from_secs(20);
 /// Time within which a pod with a replaced disk decides what to wait for.
-const FIND_OUT: Duration = Duration::from_secs(30);
+pub(super) const FIND_OUT: Duration = Duration::from_secs(30);
 
 /// Checks every member, after the clients are done. The driver limits the time.
 pub(super) async fn run(mut caller: Caller, shared: Shared) {

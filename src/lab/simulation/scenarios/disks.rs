@@ -6,7 +6,7 @@ use super::replication::short_log;
 use super::stage::{Checked, MOMENT, Stage, advance};
 use crate::config::AutoCompaction;
 use crate::core::env::simulated_files::{Crash, SimulatedFiles};
-use crate::lab::simulation::audit::MARKED;
+use crate::lab::simulation::audit::{FIND_OUT, MARKED};
 use crate::lab::simulation::fault::{EngineBack, Fault, Volume};
 use crate::lab::simulation::ground::millis;
 use crate::lab::simulation::invariants::Invariants;
@@ -103,6 +103,15 @@ pub(super) async fn a_volume_is_rolled_back(stage: &mut Stage) -> Checked {
 pub(super) async fn two_volumes_are_exchanged(stage: &mut Stage) -> Checked {
     let [.., pod, other] = stage.roles::<5>().await?;
     stage.inject(Fault::Replace { pod, volume: Volume::Of(other) }).await;
+    Ok(())
+}
+
+/// The audit gives up on a pod whose disk counts as damaged. It must still read the history, or the write looks lost.
+pub(super) async fn every_member_is_late_for_the_audit(stage: &mut Stage) -> Checked {
+    stage.write(0).await;
+    stage.shared.invariants.borrow_mut().tamper(0);
+    stage.inject(Fault::PowerLoss { pods: vec![0], down: millis(FIND_OUT) + 5_000 }).await;
+    stage.leaves_faults = true;
     Ok(())
 }
 

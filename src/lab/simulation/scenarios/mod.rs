@@ -56,7 +56,9 @@ impl Scenario {
         if let Err(what) = (self.script)(&mut stage).await {
             shared.complain(format!("SCRIPT: {what}"));
         }
-        stage.heal().await;
+        if !stage.leaves_faults {
+            stage.heal().await;
+        }
     }
 }
 
@@ -160,6 +162,7 @@ scenarios! {
     disks::two_volumes_are_exchanged(five_pods) [
         Planted(Bug::IgnoreOrdinal) => "a disk that is not its own",
     ]
+    disks::every_member_is_late_for_the_audit(one_pod) []
     disks::power_fails_at_each_step_of_a_first_bootstrap(disks::lone_founder) [
         Reverted(Cure::IdentityFirst) => "does not recognise its disk",
     ]

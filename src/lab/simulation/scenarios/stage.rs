@@ -40,6 +40,8 @@ pub(super) struct Stage {
     pub(super) caller: Caller,
     /// A client that gives up after a [`MOMENT`].
     pub(super) hasty: Caller,
+    /// Whether the audit begins while the faults of the script last.
+    pub(super) leaves_faults: bool,
     written: u64,
 }
 
@@ -50,6 +52,7 @@ impl Stage {
             place: place.clone(),
             caller: Caller::new("script", shared.clone(), place, patience()),
             hasty: Caller::new("hasty", shared.clone(), place, Duration::from_millis(MOMENT)),
+            leaves_faults: false,
             written: 0,
         }
     }
