@@ -131,6 +131,7 @@ fn documented_command(line: &str) -> Option<Vec<String>> {
     }
     let value = |word: &str| match word {
         "ID" | "\"$lease\"" => "7".to_owned(),
+        "\"$HISTORY\"" => "5f2a9c0d11e04b7a".to_owned(),
         "\"$TIME\"" => "2026-01-31T06:00:00Z".to_owned(),
         "N" | "\"$REVISION\"" => "3".to_owned(),
         word => word.trim_matches('\\').to_owned(),
