@@ -211,6 +211,18 @@ async fn a_restore_fences_the_claims_and_returns_their_jobs() {
 }
 
 #[tokio::test]
+async fn a_job_that_a_restore_sets_aside_again_returns_again() {
+    let (node, root) = (alone().await, tempfile::tempdir().unwrap());
+    let (queue, backup) = (Queue::new(node.client(), "q", LONG), root.path().join("backup"));
+    queue.push(&7).await.unwrap();
+    assert!(Queue::<String>::new(node.client(), "q", LONG).try_claim().await.unwrap().is_none());
+    node.client().backup(backup.to_str().unwrap()).await.unwrap();
+    assert_eq!(drain(&queue).await, [7]);
+    node.client().restore(backup.to_str().unwrap()).await.unwrap();
+    assert_eq!(drain(&queue).await, [7]);
+}
+
+#[tokio::test]
 async fn the_example_charges_each_order_once() {
     assert_eq!(soon("the example", crate::example_queue::run()).await, Ok(2_500));
 }

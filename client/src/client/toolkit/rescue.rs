@@ -17,11 +17,13 @@ pub(super) struct Rescue {
     last: Option<Instant>,
     /// Create revision of the last unreadable job that was examined.
     examined: i64,
+    /// Revision of the last read.
+    read_at: i64,
 }
 
 impl Rescue {
     pub(super) fn new(can_decode: fn(&[u8]) -> bool) -> Self {
-        Self { can_decode, last: None, examined: 0 }
+        Self { can_decode, last: None, examined: 0, read_at: 0 }
     }
 
     pub(super) fn is_due(&self) -> bool {
@@ -38,9 +40,22 @@ impl Rescue {
             limit: QUEUE_UNREADABLE_JOBS,
             ..layout.list("unreadable/")
         };
+        // Only a restore writes a key with an old create revision. It may bring back jobs that were examined.
+        let restored = Range {
+            min_mod_revision: self.read_at + 1,
+            max_create_revision: self.examined,
+            limit: 1,
+            ..layout.list("unreadable/")
+        };
         let running = Range { keys_only: false, ..layout.list("running/") };
-        let answer = always().then(running).then(layout.list("workers/")).then(unreadable).run(store).await?;
-        let [running, known, unreadable] = ranges(answer.value)?;
+        let read = always().then(running).then(layout.list("workers/")).then(unreadable).then(restored);
+        let answer = read.run(store).await?;
+        let [running, known, unreadable, restored] = ranges(answer.value)?;
+        self.read_at = answer.header.revision;
+        if self.examined > 0 && !restored.is_empty() {
+            self.examined = 0;
+            return Ok(None);
+        }
 
         let alive = known.iter().filter(|worker| worker.mod_revision == worker.create_revision);
         let alive: BTreeSet<_> = alive.map(lease_of).collect();
