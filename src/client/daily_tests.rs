@@ -127,6 +127,22 @@ async fn an_embedded_watch_during_the_start_sees_every_new_write_and_no_old_one(
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_watch_waits_for_a_member_that_accepts_connections_and_is_silent() {
+    for seconds in [8, 120] {
+        // This is how etcd behaves before its first quorum.
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let options = Options { timeout: Duration::from_secs(seconds), ..Options::default() };
+        let mut watcher = Kv::watch(&Remote::new(&address.to_string(), &options).unwrap(), "k");
+        assert!(timeout(Duration::from_mins(3), watcher.next()).await.is_err());
+        drop(listener);
+        assert!(timeout(Duration::from_secs(2), watcher.next()).await.is_err());
+        let _restarted = std::net::TcpListener::bind(address).unwrap();
+        assert!(timeout(Duration::from_mins(3), watcher.next()).await.is_err());
+    }
+}
+
 #[tokio::test]
 async fn only_the_final_stop_is_reported_as_stopped() {
     let node = Node::builder().in_memory().start().await.unwrap();

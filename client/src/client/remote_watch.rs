@@ -47,7 +47,7 @@ pub fn watch_now(remote: &Remote, watch: Watch) -> Watcher {
 fn start(remote: Remote, watch: Watch, patience: Patience) -> Watcher {
     let (waiting, mut waiting_members) = watch::channel(BTreeSet::new());
     let (ask, progress_requests) = mpsc::channel(1);
-    let (attempts, last_error) = watch::channel(None);
+    let (attempts, mut last_error) = watch::channel(None);
     // A watch with a start revision misses nothing, whenever it begins. Outside a runtime nothing begins before
     // the caller asks, so calls must not wait for that.
     if watch.start_revision == 0 && Handle::try_current().is_ok() {
@@ -70,9 +70,19 @@ fn start(remote: Remote, watch: Watch, patience: Patience) -> Watcher {
     };
     let hopeless = async move {
         let is_hopeful = |members: &BTreeSet<usize>| patience == Patience::UntilQuorum && !members.is_empty();
-        while timeout(limit, waiting_members.wait_for(is_hopeful)).await.is_ok_and(|seen| seen.is_ok()) {
+        loop {
+            let is_late = timeout(limit, waiting_members.wait_for(is_hopeful)).await.is_err();
+            if is_late && patience == Patience::UntilQuorum {
+                // The attempt under way may have reached a member that holds it.
+                last_error.mark_unchanged();
+                if last_error.changed().await.is_err() {
+                    // The watch has its first item.
+                    std::future::pending::<()>().await;
+                }
+            }
+            let has_hope = is_hopeful(&waiting_members.borrow());
             // An error means that the watch has ended, which also ends this loop.
-            if waiting_members.wait_for(BTreeSet::is_empty).await.is_err() {
+            if !has_hope || waiting_members.wait_for(BTreeSet::is_empty).await.is_err() {
                 break;
             }
         }
@@ -231,9 +241,10 @@ impl RemoteWatch {
     /// Records that an attempt at an endpoint has failed.
     fn blame(&self, endpoint: usize, error: &Error) {
         self.remote.blame(endpoint, Some(Instant::now() + limits::CALLER_BLAME));
-        // A member that starts holds a call until it has a quorum, so the attempt may time out first.
+        // A member that starts holds a call until it has a quorum, so the attempt may time out first. etcd does not
+        // even answer pings until then, which hyper reports as "http2 error".
         let waits = matches!(error, Error::TimedOut)
-            || matches!(error, Error::Remote { text, .. } if text == "etcdserver: no leader");
+            || matches!(error, Error::Remote { text, .. } if text == "etcdserver: no leader" || text == "http2 error");
         self.waiting.send_if_modified(|all| if waits { all.insert(endpoint) } else { all.remove(&endpoint) });
     }
 
