@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::backup_turns::{Schedule, has_jumped, patience, rank};
-use super::uploads::{Surroundings, Unbased, Uploading};
+use super::uploads::{Surroundings, Unbased, Uploading, has_reported};
 use crate::config::Backups;
 use crate::core::backups::folder::notes::{Branch, Label, Note};
 use crate::core::backups::folder::retention::{Retention, old_backups, old_notes, old_parts};
@@ -83,7 +83,7 @@ impl Member for Uploading {
     }
 
     fn has_reported_failure(&self) -> bool {
-        self.has_reported(Uploads::Backups)
+        has_reported(&self.consensus, Uploads::Backups)
     }
 
     fn has_jumped_since(&self, backup: i64) -> bool {

@@ -67,7 +67,10 @@ pub(crate) fn start(
     if !simulated::is_running() {
         consensus.spawn(clocks::run(consensus.clone(), surroundings.clock.clone()));
     }
-    let settings = maintenance.backups.as_ref()?;
+    let Some(settings) = &maintenance.backups else {
+        uploads::end_reports(consensus);
+        return None;
+    };
     let folder = Folder { places: surroundings.places.clone(), place: settings.to.clone() };
     let member = Uploading {
         consensus: consensus.clone(),

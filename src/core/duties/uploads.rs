@@ -21,6 +21,7 @@ use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Request};
 use crate::core::mvcc::timeline::{TIMELINE_LEVEL, Timeline};
 use crate::core::raft::Consensus;
+use crate::core::raft::store::Store as _;
 
 /// The world of the uploads.
 #[derive(Clone)]
@@ -74,6 +75,33 @@ pub(super) struct Progress {
     /// The branch that this process has begun to upload, and the term in which it did.
     pub(super) own: Mutex<Option<(Branch, u64)>>,
     pub(super) is_stopping: AtomicBool,
+}
+
+/// Returns whether this member has reported a failure that has not ended.
+pub(super) fn has_reported(consensus: &Consensus, uploads: Uploads) -> bool {
+    let cluster = consensus.machine().cluster();
+    uploads.failure(cluster.events.iter(), |(_, event)| &event.text).is_some_and(|(_, event)| {
+        let membership = consensus.membership().unwrap_or_default();
+        membership.member(consensus.id()).is_some_and(|member| member.name == event.source)
+    })
+}
+
+/// Ends the failures that this member reported before its backups were switched off. No upload would end them.
+pub(super) fn end_reports(consensus: &Consensus) {
+    let cluster = consensus.machine().cluster();
+    let fails = |uploads: Uploads| uploads.failure(cluster.events.iter(), |(_, event)| &event.text).is_some();
+    if !Uploads::ALL.into_iter().any(fails) {
+        return;
+    }
+    let member = consensus.clone();
+    consensus.spawn(async move {
+        while member.barrier().await.is_err() {
+            sleep(limits::EVENT_RETRY).await;
+        }
+        if Uploads::ALL.into_iter().any(|uploads| has_reported(&member, uploads)) {
+            drop(member.tell(Uploads::OFF));
+        }
+    });
 }
 
 /// A member that uploads.
@@ -246,15 +274,6 @@ impl Uploading {
         let cluster = self.consensus.machine().cluster();
         let (_, event) = uploads.failure(cluster.events.iter(), |(_, event)| &event.text)?;
         Some((event.text.clone(), Duration::from_millis(self.now().abs_diff(event.at_millis))))
-    }
-
-    /// Returns whether this member has reported a failure that has not ended.
-    pub(super) fn has_reported(&self, uploads: Uploads) -> bool {
-        let cluster = self.consensus.machine().cluster();
-        uploads.failure(cluster.events.iter(), |(_, event)| &event.text).is_some_and(|(_, event)| {
-            let membership = self.consensus.membership().unwrap_or_default();
-            membership.member(self.consensus.id()).is_some_and(|member| member.name == event.source)
-        })
     }
 
     /// Tells the cluster that uploads fail, or that they work, unless its events say so already.

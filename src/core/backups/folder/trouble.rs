@@ -12,6 +12,10 @@ pub(crate) enum Uploads {
 }
 
 impl Uploads {
+    pub(crate) const ALL: [Self; 4] = [Self::Backups, Self::Changes, Self::Restore, Self::Retention];
+    /// The text of the event that ends failures of all kinds.
+    pub(crate) const OFF: &str = "automatic backups are switched off";
+
     fn failing(self) -> &'static str {
         match self {
             Self::Backups => "automatic backups fail: ",
@@ -65,12 +69,13 @@ impl Uploads {
     /// Returns those texts of events that are failures which have not ended. The oldest event comes first.
     pub(crate) fn failures<'a>(texts: &(impl Iterator<Item = &'a str> + Clone)) -> Vec<&'a str> {
         let of = |uploads: Self| uploads.failure(texts.clone(), |text| text);
-        [Self::Backups, Self::Changes, Self::Restore, Self::Retention].into_iter().filter_map(of).collect()
+        Self::ALL.into_iter().filter_map(of).collect()
     }
 
     /// Returns the event of a failure that has not ended. The oldest event comes first.
     pub(crate) fn failure<E>(self, events: impl Iterator<Item = E>, text: fn(&E) -> &str) -> Option<E> {
         let is_failure = |event: &E| text(event).starts_with(self.failing());
-        events.filter(|event| is_failure(event) || text(event) == self.works()).last().filter(is_failure)
+        let is_end = |event: &E| text(event) == self.works() || text(event) == Self::OFF;
+        events.filter(|event| is_failure(event) || is_end(event)).last().filter(is_failure)
     }
 }

@@ -150,6 +150,19 @@ async fn failed_backups_show_in_status_and_events() {
 }
 
 #[apply(story!)]
+async fn a_failure_ends_when_backups_are_switched_off() {
+    let folder = Folder::new();
+    folder.set_away(true);
+    let mut cluster = folder.start(1, full_backups_only).await;
+    says(&cluster, "automatic backups fail", limits::BACKUP_LOOK_INTERVAL + BACKUP).await;
+    cluster.stop_all().await;
+    cluster.configs[0].tuning.maintenance.backups = None;
+    cluster.start_all().await;
+    is_calm(&cluster, limits::EVENT_RETRY + BACKUP).await;
+    assert!(has_event(&cluster, "automatic backups are switched off").await);
+}
+
+#[apply(story!)]
 async fn the_failure_of_a_start_ends_with_the_outage_although_no_backup_is_due() {
     let folder = Folder::new();
     let mut cluster = folder.found(3, |_| ()).await;
