@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::core::backups::place::name::Name;
-use crate::core::identity::NodeId;
+use crate::core::identity::{Membership, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::Revision;
 
@@ -19,6 +19,13 @@ pub(super) fn rank(me: NodeId, members: &BTreeSet<NodeId>, leader: NodeId) -> Op
     let mut order: Vec<NodeId> = members.iter().copied().collect();
     order.sort_by_key(|id| (*id == leader, *id));
     order.iter().position(|id| *id == me).map(|at| at as u32)
+}
+
+/// Returns whether a member must report the end of a failure that the pod `source` has reported. All do so for a pod that
+/// has left.
+pub(super) fn answers_for(me: NodeId, membership: &Membership, source: &str) -> bool {
+    let has_left = membership.members.iter().all(|member| member.name != source);
+    membership.member(me).is_some_and(|member| has_left || member.name == source)
 }
 
 /// Returns the time that each member gives the one before it.
@@ -103,7 +110,7 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::identity::ClusterId;
+    use crate::core::identity::{ClusterId, Member};
 
     const HOUR: u64 = 3_600;
     const EVERY: Duration = Duration::from_hours(6);
@@ -119,6 +126,15 @@ mod tests {
         assert_eq!(of(1), [Some(2), Some(0), Some(1), None]);
         assert_eq!(of(3), [Some(0), Some(1), Some(2), None]);
         assert_eq!(rank(NodeId(1), &BTreeSet::from([NodeId(1)]), NodeId(1)), Some(0), "it is alone");
+    }
+
+    #[test]
+    fn the_others_end_the_report_of_a_member_that_has_left() {
+        let member = |id, name: &str| Member { node_id: NodeId(id), name: name.into(), ..Member::default() };
+        let membership = Membership::all_vote(vec![member(1, "a"), member(2, "b")]);
+        let of = |source: &str| [1, 2, 3].map(|id| answers_for(NodeId(id), &membership, source));
+        assert_eq!(of("b"), [false, true, false]);
+        assert_eq!(of("gone"), [true, true, false]);
     }
 
     #[test]

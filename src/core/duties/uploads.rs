@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
+use super::backup_turns::answers_for;
 use crate::config::Keeping;
 use crate::core::backups::folder::names::{Chain, Descent};
 use crate::core::backups::folder::notes::{Branch, Note};
@@ -77,12 +78,11 @@ pub(super) struct Progress {
     pub(super) is_stopping: AtomicBool,
 }
 
-/// Returns whether this member has reported a failure that has not ended.
+/// Returns whether a failure has not ended that this member has reported, or one that has left.
 pub(super) fn has_reported(consensus: &Consensus, uploads: Uploads) -> bool {
     let cluster = consensus.machine().cluster();
     uploads.failure(cluster.events.iter(), |(_, event)| &event.text).is_some_and(|(_, event)| {
-        let membership = consensus.membership().unwrap_or_default();
-        membership.member(consensus.id()).is_some_and(|member| member.name == event.source)
+        answers_for(consensus.id(), &consensus.membership().unwrap_or_default(), &event.source)
     })
 }
 
