@@ -428,8 +428,7 @@ impl Consensus {
 
     /// Waits until consensus has ended or the state is lost; returns the reason.
     pub async fn failed(&self) -> String {
-        // openraft closes this channel when it ends. It changes rarely; the channel of all metrics changes
-        // with every entry.
+        // openraft closes this channel when it ends. It changes less often than the channel of all metrics.
         let mut metrics = self.inner.raft.server_metrics();
         let ended = async { while metrics.changed().await.is_ok() {} };
         tokio::select! {

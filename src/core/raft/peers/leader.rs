@@ -58,7 +58,7 @@ pub(in crate::core::raft) async fn wait_for_leader(
     raft: &Raft,
     holds: impl Fn(Option<NodeId>) -> bool,
 ) -> bool {
-    // These metrics change with the leader; `Raft::metrics` changes with every entry.
+    // These metrics change with the leader, and on a follower with each of its messages. `Raft::metrics` changes more often.
     let mut metrics = raft.server_metrics();
     while !holds(metrics.borrow_watched().current_leader) {
         if metrics.changed().await.is_err() {
