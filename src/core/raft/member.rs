@@ -99,7 +99,11 @@ fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, Error> {
 }
 
 /// Starts openraft on the log and the state of `parts`.
-async fn start_raft(parts: &Parts, state: &PeerState, times: &EntryTimes) -> Result<Raft, Error> {
+async fn start_raft(
+    parts: &Parts,
+    state: &PeerState,
+    times: &EntryTimes,
+) -> Result<(Raft, watch::Sender<()>), Error> {
     let config = Arc::new(raft_config(&parts.mine, &parts.tuning)?);
     parts.machine.access().replays_up_to(parts.log.last().map_or(0, |last| last.index));
     let store =
@@ -119,6 +123,7 @@ async fn start_raft(parts: &Parts, state: &PeerState, times: &EntryTimes) -> Res
     );
     openraft::Raft::new(parts.mine.node, config, factory, store, machine)
         .await
+        .map(Raft::new)
         .map_err(|error| Error::Start(format!("consensus did not start: {error}")))
 }
 
@@ -181,7 +186,7 @@ impl Consensus {
     /// it.
     pub async fn start(parts: Parts) -> Result<Self, Error> {
         let (peer_state, times) = (PeerState::default(), EntryTimes::default());
-        let raft = start_raft(&parts, &peer_state, &times).await?;
+        let (raft, leader_changes) = start_raft(&parts, &peer_state, &times).await?;
         let (tasks, cancel) = (TaskTracker::new(), CancellationToken::new());
         let peers = PeerChannels::new(parts.mine, parts.dial.clone(), raft.clone(), parts.metrics.clone());
         parts.machine.bind_metrics(parts.metrics.clone());
@@ -234,6 +239,7 @@ impl Consensus {
             cancel,
         };
         let consensus = Self { inner: Arc::new(inner) };
+        consensus.spawn(timers::watch_votes(consensus.clone(), leader_changes));
         consensus.start_tasks(lease_questions, &parts.tuning);
         Ok(consensus)
     }
@@ -254,7 +260,6 @@ impl Consensus {
         self.spawn(stall::hand_over_if_stalled(self.clone()));
         self.spawn(levels::run(self.clone(), tuning.level_delay));
         self.spawn(restore::abandon_idle(self.clone()));
-        self.spawn(timers::watch_votes(self.clone()));
         self.spawn(timers::send_heartbeats(self.clone(), tuning.heartbeat));
         self.spawn(timers::hold_elections(self.clone(), tuning.heartbeat));
     }

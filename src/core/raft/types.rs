@@ -6,6 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 use openraft::alias::CommittedLeaderIdOf;
 use openraft::raft::responder::Responder;
+use tokio::sync::watch;
 
 use crate::core::identity::{self, Member, NodeId};
 use crate::core::mvcc::command::{Rejection, Reply};
@@ -122,8 +123,38 @@ pub(crate) fn stored_vote(vote: &Vote) -> storage::Vote {
     }
 }
 
+type Handle = openraft::Raft<TypeConfig, consensus::StateStorage>;
+
 /// The handle of openraft.
-pub(crate) type Raft = openraft::Raft<TypeConfig, consensus::StateStorage>;
+#[derive(Clone)]
+pub(crate) struct Raft {
+    handle: Handle,
+    leader_changes: watch::Receiver<()>,
+}
+
+impl Raft {
+    /// Returns the handle, and the sender for [`Raft::leader_changes`].
+    pub(crate) fn new(handle: Handle) -> (Self, watch::Sender<()>) {
+        let (sender, leader_changes) = watch::channel(());
+        (Self { handle, leader_changes }, sender)
+    }
+
+    /// Follows the changes of the vote and the leader from now on, until consensus stops. openraft's server metrics
+    /// would wake the caller with each message of the leader (`last_leader_contact`).
+    pub(crate) fn leader_changes(&self) -> watch::Receiver<()> {
+        let mut changes = self.leader_changes.clone();
+        changes.mark_unchanged();
+        changes
+    }
+}
+
+impl std::ops::Deref for Raft {
+    type Target = Handle;
+
+    fn deref(&self) -> &Handle {
+        &self.handle
+    }
+}
 
 /// All members, with true for those that vote.
 pub(crate) fn voting(membership: &Membership) -> BTreeMap<NodeId, bool> {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt as _};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{VoteRequest, VoteResponse};
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, sleep};
 
 use crate::core::identity::NodeId;
@@ -55,13 +56,19 @@ fn is_quiet(time: Duration, longest: Duration) -> bool {
     time.checked_sub(longest).is_some_and(|time| periods(time).is_multiple_of(2))
 }
 
-/// Notes each change of this member's vote as a step of an election.
-pub(in crate::core::raft) async fn watch_votes(consensus: Consensus) {
-    let (mut metrics, mut seen) = (consensus.raft().server_metrics(), None);
+/// Notes each change of this member's vote as a step of an election. Announces it, and each change of the leader.
+pub(in crate::core::raft) async fn watch_votes(consensus: Consensus, changes: watch::Sender<()>) {
+    let (mut metrics, mut seen) = (consensus.raft().server_metrics(), (None, None));
     loop {
-        let vote = Some(metrics.borrow_watched().vote);
-        if std::mem::replace(&mut seen, vote) != vote {
+        let now = {
+            let metrics = metrics.borrow_watched();
+            (Some(metrics.vote), metrics.current_leader)
+        };
+        if now.0 != seen.0 {
             consensus.inner.liveness.last_vote.note();
+        }
+        if std::mem::replace(&mut seen, now) != now {
+            changes.send_replace(());
         }
         if metrics.changed().await.is_err() {
             return;

@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -155,9 +154,9 @@ impl Consensus {
 
     /// Waits until this member does not lead `term` any more.
     pub(crate) async fn wait_until_deposed(&self, term: u64) {
-        let mut metrics = self.raft().server_metrics();
+        let mut changes = self.raft().leader_changes();
         while self.leads(term) {
-            if metrics.changed().await.is_err() {
+            if changes.changed().await.is_err() {
                 return;
             }
         }

@@ -53,15 +53,14 @@ impl CutOff {
     }
 }
 
-/// Waits until `holds` is true for the current leader. Returns false if openraft has ended before.
+/// Waits until `holds` is true for the current leader. Returns false if consensus has ended before.
 pub(in crate::core::raft) async fn wait_for_leader(
     raft: &Raft,
     holds: impl Fn(Option<NodeId>) -> bool,
 ) -> bool {
-    // These metrics change with the leader, and on a follower with each of its messages. `Raft::metrics` changes more often.
-    let mut metrics = raft.server_metrics();
-    while !holds(metrics.borrow_watched().current_leader) {
-        if metrics.changed().await.is_err() {
+    let mut changes = raft.leader_changes();
+    while !holds(raft.server_metrics().borrow_watched().current_leader) {
+        if changes.changed().await.is_err() {
             return false;
         }
     }
