@@ -10,11 +10,12 @@ use crate::client::{Client, Compact, Kv, Snapshot};
 use crate::core::backups;
 use crate::core::env::Files as _;
 use crate::core::env::files::Open;
+use crate::core::env::simulated::noise;
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::proto::content::item::Item;
-use crate::lab::world::{advance, apply, story};
+use crate::lab::world::{PEER_PORTS, advance, apply, story};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -44,6 +45,19 @@ async fn a_follower_that_lags_saves_every_acknowledged_write() {
         Kv::put(&writer, "k", "v").await.unwrap();
         assert_eq!(changes(follower.snapshot().await.unwrap().value).await.unwrap().len(), count);
     }
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_follower_that_cannot_catch_up_in_time_gives_no_backup() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let slow = (leader + 1) % 3;
+    let (writer, follower) = (cluster.node(leader).client(), cluster.node(slow).client());
+    cluster.links_to(slow, &PEER_PORTS, |link| link.requests.bytes_per_second = Some(20_000));
+    Kv::put(&writer, "k", noise(1, 1 << 20)).await.unwrap();
+    assert_eq!(follower.snapshot().await.err(), Some(Error::TimedOut));
+    cluster.links_to(slow, &PEER_PORTS, |link| link.requests.bytes_per_second = None);
     cluster.shutdown().await;
 }
 

@@ -11,6 +11,7 @@ use crate::core::error::Error;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::mvcc::command::Refusal;
+use crate::core::raft::adapters::state_machine::wait_applied;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::machine::{Machine, MachineError, damaged_store};
 use crate::core::raft::snapshot::{Hold, HoldEnded, Store};
@@ -28,7 +29,7 @@ impl Consensus {
     pub(in crate::core::raft) async fn make_backup(&self) -> Result<Backup, Error> {
         let held = timeout(limits::SNAPSHOT_TURN, async {
             let turn = self.inner.backups.clone().acquire_owned().await.map_err(|_| Error::Stopped)?;
-            self.catch_up_for_backup().await;
+            self.catch_up_for_backup().await?;
             Ok::<_, Error>((turn, self.hold_present_state().await?))
         });
         let held = self.inner.cancel.run_until_cancelled(held).await.ok_or(Error::Stopped)?;
@@ -59,12 +60,20 @@ impl Consensus {
     }
 
     /// Waits until this member has every write that was acknowledged. Without a quorum it cannot know them, and its
-    /// state may be the last copy.
-    async fn catch_up_for_backup(&self) {
-        if self.leader_is_alive()
-            && let Err(error) = self.read_barrier().await
-        {
-            tracing::warn!(%error, "a backup has the state of this member, which may lack the newest writes");
+    /// state may be the last copy. Fails if it knows them, and does not get them in time.
+    async fn catch_up_for_backup(&self) -> Result<(), Error> {
+        if !self.leader_is_alive() {
+            return Ok(());
+        }
+        match self.read_index_until(Instant::now() + limits::REQUEST_TIMEOUT).await {
+            Ok(index) => {
+                let applied = timeout(limits::REQUEST_TIMEOUT, wait_applied(self.machine(), index)).await;
+                applied.map_err(|_| Error::TimedOut)?
+            }
+            Err(error) => {
+                tracing::warn!(%error, "a backup has the state of this member, which may lack the newest writes");
+                Ok(())
+            }
         }
     }
 

@@ -19,7 +19,7 @@ impl Consensus {
     }
 
     /// Takes a read index, and tries again until the deadline: a read can be repeated safely.
-    async fn read_index_until(&self, deadline: Instant) -> Result<u64, Error> {
+    pub(in crate::core::raft) async fn read_index_until(&self, deadline: Instant) -> Result<u64, Error> {
         loop {
             let leader = self.leader();
             let index = tokio::time::timeout_at(deadline, self.read_index());
