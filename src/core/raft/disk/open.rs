@@ -28,6 +28,9 @@ use crate::core::storage::log::{OpenError as LogError, Options};
 use crate::core::storage::snapshot::SnapshotError;
 use crate::core::storage::{self, DataDirectory, Engine as _, Log, MemoryEngine, Snapshots};
 
+/// Directory in which a seed builds its state. A data directory that holds only this counts as blank.
+pub(super) const SCRATCH: &str = "seed.tmp";
+
 /// Why a disk cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
@@ -200,6 +203,9 @@ pub(crate) fn open(
     })?;
     if found.cut > 0 {
         tracing::info!(bytes = found.cut, "cut the torn end of the log: a write that was never acknowledged");
+    }
+    if let Err(error) = state::reset_state(&*env.files, &directory.root().join(SCRATCH)) {
+        tracing::warn!(%error, "cannot remove what an interrupted seed has left; the next start tries again");
     }
     let snapshots = Snapshots::open(env.files.clone(), &directory.snapshots(), &directory.incoming())
         .map_err(refused)?

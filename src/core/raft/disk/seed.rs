@@ -14,7 +14,7 @@ use std::sync::Arc;
 use futures::{Stream, TryStreamExt as _};
 use prost::Message as _;
 
-use super::open::Opened;
+use super::open::{Opened, SCRATCH};
 use crate::core::compression::{self, COMPRESSION_LEVEL};
 use crate::core::env::tasks::start_blocking;
 use crate::core::env::{Env, Tasks};
@@ -34,8 +34,6 @@ use crate::core::raft::types::{self, EntryPayload, Membership, PeerNode};
 use crate::core::storage;
 use crate::core::storage::engine::state::{self, EngineKind};
 
-/// Directory in which the state is built. A data directory that holds only this counts as blank.
-const SCRATCH: &str = "seed.tmp";
 /// Number of the restore, which has no rival.
 const ID: u64 = 1;
 /// Number of pieces that are compressed at a time. Compression is most of the work, so it gets more threads than reading

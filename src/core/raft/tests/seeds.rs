@@ -90,6 +90,7 @@ async fn after_a_crash_the_disk_holds_all_or_nothing() {
             drop(opened);
             files.crash(Crash::Seeded(count));
             let holds = holds_all(&open(&files, kind));
+            assert!(!files.exists(&root().join("seed.tmp")).unwrap(), "after {count} operations");
             assert!(holds || loaded.is_err(), "it was loaded, and lost by a crash after {count} operations");
             if is_whole {
                 assert!(holds);
