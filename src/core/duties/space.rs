@@ -49,7 +49,7 @@ struct Usage {
     copying: u64,
     /// What a new snapshot frees in the log.
     long_log: u64,
-    /// What a new snapshot frees in the old one.
+    /// What a new snapshot frees in the old one, and what the member can take back from readers.
     unshared: u64,
 }
 
@@ -250,15 +250,16 @@ impl Monitor {
             usage.unshared = if snapshots.is_linked() { 0 } else { snapshots.bytes() };
         }
         let (files, directory) = (self.volume.files.clone(), self.volume.directory.clone());
-        let (snapshots, kept) = (snapshots.files().clone(), snapshots.bytes());
+        let (store, kept) = (Arc::clone(snapshots), snapshots.bytes());
         let (reserve, segment) = (self.reserve, self.segment);
         let asked = run_blocking(&*self.volume.tasks, move || {
             let space = files.space(&directory)?;
             let floor = floor(space.total, reserve, segment);
             // The files are listed only if their sizes can matter.
             if (Usage { unshared: kept, ..usage }).is_tight(space.free, floor) {
-                usage.copying += snapshots.copies_in_progress();
-                usage.unshared += if links { snapshots.unshared_bytes() } else { 0 };
+                usage.copying += store.files().copies_in_progress();
+                usage.unshared += if links { store.files().unshared_bytes() } else { 0 };
+                usage.unshared += store.replaced_copies_bytes();
             }
             std::io::Result::Ok((space, usage))
         });

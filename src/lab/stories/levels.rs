@@ -7,6 +7,8 @@ use harness::waiting::until;
 use tokio::time::Instant;
 
 use super::Cluster;
+use crate::client::{Client as _, Kv};
+use crate::core::env::simulated::noise;
 use crate::core::identity::{ClusterId, DiskIdentity, DiskState, IdentityFile, Level, Member, NodeId};
 use crate::core::raft::recovery_entries;
 use crate::core::storage::{Log, log};
@@ -80,5 +82,29 @@ async fn the_level_rises_one_delay_after_the_last_member_has_returned() {
     until("the level", async || (stored_levels(&cluster) == [Level::NEWEST; 3]).then_some(())).await;
     // One check sees the member, and the next one its level, which it names when it gets an entry. The third stores it.
     assert_took(begin, DELAY..=serves_after + DELAY + 3 * CHECK + MOMENT);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_copy_that_a_reader_holds_at_the_first_level_makes_no_write_fail() {
+    let mut cluster = Cluster::new(1);
+    let tuning = &mut cluster.configs[0].tuning;
+    tuning.level_delay = Duration::from_hours(1);
+    (tuning.log_segment_bytes, tuning.log_entries_kept) = (64 << 10, 2);
+    found_at_first_level(&cluster).await;
+    cluster.start_all().await;
+    let store = cluster.node(0).client();
+    for number in 0..16 {
+        Kv::put(&store, format!("k{number}"), noise(number, 256 << 10)).await.unwrap();
+    }
+    let held = store.snapshot().await.unwrap();
+    advance(2 * CHECK).await;
+    // The reserve, one copy of the store, and a little more.
+    cluster.hosts[0].files.set_free((64 + 4 + 2) << 20);
+    Kv::put(&store, "later", "1").await.unwrap();
+    let newer = store.snapshot().await.unwrap();
+    advance(5 * CHECK).await;
+    Kv::put(&store, "later", "2").await.unwrap();
+    drop((held, newer));
     cluster.shutdown().await;
 }

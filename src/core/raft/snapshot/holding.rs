@@ -238,6 +238,13 @@ impl Store {
         holds.filter_map(|hold| Some((hold.0.peer?, hold.file().id.index + 1))).collect()
     }
 
+    /// Returns the bytes of the replaced snapshots that share no files. Blocks.
+    pub(crate) fn replaced_copies_bytes(&self) -> u64 {
+        let replaced = self.holds.replaced.lock().clone();
+        let copies = replaced.iter().filter(|file| !file.shares_files());
+        copies.filter_map(|file| self.snapshots.length(file).ok()).sum()
+    }
+
     /// Ends idle holds, and removes the replaced snapshots that no reader holds.
     pub(in crate::core::raft) async fn remove_unheld(self: &Arc<Self>) {
         // There seldom is one, and looking needs no thread.
