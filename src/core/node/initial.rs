@@ -15,6 +15,7 @@ use crate::core::error::Error;
 use crate::core::identity::{
     DiskIdentity, DiskState, IdentityFile, Ordinal, REQUEST_FILE, Recovery, Request,
 };
+use crate::core::limits;
 use crate::core::membership::{self, Own, Rules};
 use crate::core::storage::{DataDirectory, replace_file};
 use crate::core::transport::tls::Connector;
@@ -74,6 +75,9 @@ pub(super) async fn place(
     let file = IdentityFile::new(env.files.clone(), directory.root());
     let identity = super::owner::identify(&file, directory, config)?;
     if initial.force_new {
+        if identity.as_ref().is_some_and(|identity| matches!(identity.state, DiskState::Lost { .. })) {
+            check_no_leader(initial, env, tls.clone()).await?;
+        }
         request_recovery(env, directory, identity.as_ref())?;
     } else {
         drop_stale_request(directory)?;
@@ -126,6 +130,22 @@ pub(super) async fn place(
     };
     let channels = PeerChannels::new(AddressBook::over(env, directory, tls));
     Ok(Neighbourhood { ordinal, own, expected, named, channels: Some(channels) })
+}
+
+/// Refuses to recover a lost disk while a leader expects its member. Such a disk names no members, so the guard of the
+/// recovery asks none. This asks those in the flags.
+async fn check_no_leader(initial: &InitialCluster, env: &Env, tls: Option<Connector>) -> Result<(), Error> {
+    let named: Vec<String> = initial.members.iter().map(|(_, address)| address.clone()).collect();
+    let located =
+        membership::locate(|directory| AddressBook::over(env, directory, tls), &named, &initial.own);
+    match tokio::time::timeout(limits::HELLO_TIMEOUT + limits::RESUME_PATIENCE, located).await {
+        Ok(Ok(_)) => Err(Error::Disk(
+            "the disk is lost, and its cluster has a leader. Nothing was changed. Start without \
+             --force-new-cluster, and the member joins anew"
+                .into(),
+        )),
+        Ok(Err(_)) | Err(_) => Ok(()),
+    }
 }
 
 /// Leaves the same request as `setstone recover`, with every silent member declared gone. The same guard

@@ -8,6 +8,7 @@ use prost::Message as _;
 
 use super::Cluster;
 use crate::client::Kv;
+use crate::config::{self, InitialCluster};
 use crate::core::env::Files as _;
 use crate::core::error::Error;
 use crate::core::identity::{ClusterId, DiskIdentity, DiskState, IdentityFile, Level};
@@ -56,6 +57,36 @@ async fn refusal(cluster: &Cluster) -> String {
     };
     let Error::Disk(text) = error else { panic!("{error}") };
     text
+}
+
+/// Gives a member the flags of etcd, with all members as its initial cluster.
+fn set_initial(cluster: &mut Cluster, member: usize, force_new: bool) {
+    let configs = cluster.configs.iter();
+    let initial = InitialCluster {
+        members: configs.map(|config| (config.name.clone(), config.listen_peer.to_string())).collect(),
+        own: cluster.configs[member].listen_peer.to_string(),
+        existing: false,
+        token: "token".into(),
+        force_new,
+        strict: true,
+        max_learners: 1,
+    };
+    cluster.configs[member].cluster = config::Cluster::Initial(initial);
+}
+
+/// Starts three members with the flags of etcd, writes a key, stops one member and damages its identity.
+async fn one_of_etcd_damaged() -> (Cluster, DiskIdentity) {
+    let mut cluster = Cluster::new(3);
+    for member in 0..3 {
+        set_initial(&mut cluster, member, false);
+    }
+    cluster.start_all().await;
+    Kv::put(&cluster.node(HARMED).client(), "k", "acknowledged").await.unwrap();
+    cluster.stop(HARMED).await;
+    cluster.leader_among(&cluster.others(HARMED)).await;
+    let before = identity(&cluster);
+    cluster.hosts[HARMED].files.corrupt(Path::new(IDENTITY), 30).unwrap();
+    (cluster, before)
 }
 
 /// Appends an entry with these requests to the log of the stopped member.
@@ -137,5 +168,15 @@ async fn the_entries_of_a_newer_version_are_no_damage() {
     append(&cluster, of_newer_level()).await;
     assert!(refusal(&cluster).await.contains("this version reads up to"));
     assert_eq!(identity(&cluster).state, DiskState::Member);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_lost_disk_forces_no_new_cluster_beside_one_that_works() {
+    let (mut cluster, before) = one_of_etcd_damaged().await;
+    set_initial(&mut cluster, HARMED, true);
+    assert!(refusal(&cluster).await.contains("its cluster has a leader"));
+    set_initial(&mut cluster, HARMED, false);
+    returns_as_another_disk(&mut cluster, &before).await;
     cluster.shutdown().await;
 }
