@@ -48,6 +48,13 @@ pub(super) fn identify(
         }
     };
     match file.load_spare().filter(|_| may_be_own) {
+        // The first member of a cluster that has grown has these flags, too.
+        Some(_) if is_alone(config) && matches!(config.cluster, Cluster::Initial(_)) => {
+            Err(Error::Disk(format!(
+                "{reason}. Nothing was changed. If the cluster has other members, name them in --initial-cluster, and \
+             this one joins anew. Only if it has none, start once with --force-new-cluster"
+            )))
+        }
         Some(spare) if is_alone(config) => Err(Error::Disk(format!(
             "{reason}. Nothing was changed. To continue with this data, copy {SPARE_IDENTITY} to identity in that \
              directory, start the member, and run: setstone recover --data-dir {root} --cluster {} --yes",

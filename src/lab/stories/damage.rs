@@ -180,3 +180,15 @@ async fn a_lost_disk_forces_no_new_cluster_beside_one_that_works() {
     returns_as_another_disk(&mut cluster, &before).await;
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn a_member_whose_flags_name_only_itself_is_told_to_name_the_others() {
+    let (mut cluster, before) = one_of_etcd_damaged().await;
+    if let config::Cluster::Initial(initial) = &mut cluster.configs[HARMED].cluster {
+        initial.members = initial.members.split_off(HARMED);
+    }
+    assert!(refusal(&cluster).await.contains("name them in --initial-cluster"));
+    set_initial(&mut cluster, HARMED, false);
+    returns_as_another_disk(&mut cluster, &before).await;
+    cluster.shutdown().await;
+}
