@@ -192,3 +192,20 @@ async fn a_member_whose_flags_name_only_itself_is_told_to_name_the_others() {
     returns_as_another_disk(&mut cluster, &before).await;
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn a_member_returns_although_its_spare_names_a_disk_that_an_older_version_has_retired() {
+    let mut cluster = one_stopped().await;
+    let (first, files) = (identity(&cluster), cluster.hosts[HARMED].files.clone());
+    files.corrupt(Path::new(IDENTITY), 30).unwrap();
+    returns_as_another_disk(&mut cluster, &first).await;
+
+    let label = format!("retired-{}-{}", first.cluster, first.node_id).replace('#', "-");
+    let (second, aside) = (identity(&cluster), Path::new("/data").join(label));
+    files.create_dir_all(&aside).unwrap();
+    IdentityFile::new(Arc::new(files.clone()), &aside).store(&first.lost("earlier")).unwrap();
+    files.rename(&aside.join("identity.spare"), Path::new("/data/identity.spare")).unwrap();
+    files.corrupt(Path::new(IDENTITY), 30).unwrap();
+    returns_as_another_disk(&mut cluster, &second).await;
+    cluster.shutdown().await;
+}

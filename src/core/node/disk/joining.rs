@@ -3,7 +3,7 @@
 
 use super::{DiskIdentity, DiskState, LocalDisk, held, start_error};
 use crate::core::error::Error;
-use crate::core::identity::{ClusterId, Lineage, NodeId};
+use crate::core::identity::{ClusterId, IdentityFile, Lineage, NodeId};
 use crate::core::membership::Admitted;
 use crate::core::storage::Log;
 
@@ -76,7 +76,13 @@ impl LocalDisk {
         };
         if let DiskState::Lost { reason, .. } = &identity.state {
             let label = format!("{}-{}", identity.cluster, identity.node_id.to_string().replace('#', "-"));
-            let aside = self.directory.retire(&label).map_err(start_error)?;
+            let mut aside = self.directory.retire(&label).map_err(start_error)?;
+            // An outdated second record names a disk that was retired before, so its label may be taken.
+            let retired = IdentityFile::new(self.env.files.clone(), &aside).load().ok().flatten();
+            if retired.is_some_and(|retired| retired.state != identity.state) {
+                aside =
+                    self.directory.retire(&format!("{label}-{:x}", admitted.nonce)).map_err(start_error)?;
+            }
             let (node, aside) = (identity.node_id, aside.display());
             tracing::warn!(%node, reason, %aside, "retired the data of the lost disk");
         }
