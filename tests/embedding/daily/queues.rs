@@ -73,7 +73,7 @@ async fn jobs_are_pushed_with_their_transaction_and_claimed_in_order(store: &Key
     follow_up.await.unwrap();
     assert_eq!(first.complete(|_| async { Ok(()) }).await, Err(Error::Fenced), "it is complete");
     assert_eq!(store.get("part/result").await.unwrap().unwrap().text(), Ok("done"));
-    assert_eq!(drain(queue).await, Vec::from_iter(1..=20));
+    assert_eq!(drain(queue).await, (1..=20).collect::<Vec<_>>());
     assert_eq!(drain(&other).await, [99]);
     let left = store.get_prefix("part/.setstone/queues/q/").await.unwrap();
     assert_eq!(left.len(), 2, "only the head and one worker are left: {left:?}");
@@ -153,7 +153,7 @@ async fn competing_workers_each_get_the_oldest_job(store: &Keyspace) {
     };
     let mut claims = join_all((0..32).map(|_| work(open()))).await.concat();
     claims.sort_unstable();
-    assert_eq!(claims.into_iter().map(|(_, job)| job).collect::<Vec<_>>(), Vec::from_iter(0..100));
+    assert_eq!(claims.into_iter().map(|(_, job)| job).collect::<Vec<_>>(), (0..100).collect::<Vec<_>>());
 }
 
 /// Returns the transactions of 200 claims, and the keys in their ranges, with this many waiting jobs.

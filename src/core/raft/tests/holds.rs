@@ -176,7 +176,7 @@ async fn a_learner_that_answers_and_takes_nothing_keeps_the_log_for_a_while_only
         }
         advance(2 * SECOND).await;
         let kept = next_snapshot(leader).await;
-        advance(limits::HOLD_PATIENCE - 5 * SECOND).await;
+        advance(limits::HOLD_PATIENCE.saturating_sub(5 * SECOND)).await;
         assert!(leader.log().purged().map(|id| id.index) <= kept, "{needs_snapshot}");
         cut_beyond(leader, kept).await;
         assert_eq!(on_disk(leader).len(), 1);

@@ -61,7 +61,7 @@ async fn a_backup_that_is_completed_after_its_failure_is_no_fork_and_counts() {
     says(&cluster, "automatic backups fail", EVERY + BACKUP).await;
     advance(SECOND).await;
     assert_eq!(folder.newest().await.value("a"), b"2");
-    is_calm(&cluster, RETRY - SECOND + BACKUP).await;
+    is_calm(&cluster, RETRY.saturating_sub(SECOND) + BACKUP).await;
     assert_eq!(folder.sizes(".snapshot").len(), 3, "it was verified, and not made again");
 }
 
