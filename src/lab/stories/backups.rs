@@ -88,7 +88,7 @@ async fn a_reader_that_pauses_blocks_no_compaction_and_loses_its_snapshot_in_the
     store.compact(Compact { revision, physical: true }).await.unwrap();
     store.defragment().await.unwrap();
     let snapshots = || cluster.hosts[0].files.list(Path::new("/data/snapshots")).unwrap().len();
-    advance(limits::SNAPSHOT_STALL - 10 * SECOND).await;
+    advance(limits::SNAPSHOT_STALL.saturating_sub(10 * SECOND)).await;
     assert!(changes(patient).await == Ok(written) && snapshots() == 2);
     advance(20 * SECOND).await;
     assert_eq!((snapshots(), changes(late).await.err()), (1, Some(Error::TimedOut)));
