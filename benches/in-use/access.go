@@ -35,6 +35,8 @@ type access struct {
 	Endpoints []string
 	// File of the certificate authority; empty without TLS.
 	Authority string
+	// Files with which the client identifies itself; empty without mutual TLS.
+	Certificate, Key string
 	// Empty without authentication.
 	User, Password string
 	// Takes the place of the password, so that many connections need only one login.
@@ -63,10 +65,17 @@ func (a access) connect(endpoints ...string) (*clientv3.Client, error) {
 		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
 		config.TLS.RootCAs.AppendCertsFromPEM(text)
 	}
+	if a.Certificate != "" {
+		certificate, err := tls.LoadX509KeyPair(a.Certificate, a.Key)
+		if err != nil {
+			return nil, err
+		}
+		config.TLS.Certificates = []tls.Certificate{certificate}
+	}
 	return clientv3.New(config)
 }
 
-// writeCertificates writes an authority, and a certificate for loopback that all members share.
+// writeCertificates writes an authority, and a certificate for loopback that all members and clients share.
 func writeCertificates(folder string) error {
 	authorityKey, authorityErr := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	memberKey, memberErr := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -90,7 +90,7 @@ func (b *benchmark) measureBadDay(ctx context.Context, s *store, bad scenario) (
 	if err = errors.Join(err, s.settle(ctx)); err != nil {
 		return result, err
 	}
-	modest, err := startModest(ctx, modestConfig{Access: s.access, CallsPerSecond: 50, BadDay: true})
+	modest, err := startModest(ctx, modestConfig{Access: s.access, CallsPerSecond: pairsPerSecond, BadDay: true})
 	if err != nil {
 		return result, err
 	}

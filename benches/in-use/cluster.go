@@ -41,6 +41,8 @@ type clusterConfig struct {
 	parent string
 	// Whether the client and peer ports have TLS.
 	secure bool
+	// Whether the client port, too, asks for a certificate.
+	mutualTLS bool
 	// Whether the peers reach each other through relays.
 	relayed bool
 	// Delay of the relays from the start on, so that the members never meet each other nearer.
@@ -87,6 +89,9 @@ func startCluster(ctx context.Context, config clusterConfig) (*cluster, error) {
 	if err == nil && c.secure {
 		c.access.Authority = filepath.Join(folder, authorityFile)
 		err = writeCertificates(folder)
+	}
+	if c.mutualTLS {
+		c.access.Certificate, c.access.Key = filepath.Join(folder, certificateFile), filepath.Join(folder, keyFile)
 	}
 	if err == nil {
 		err = c.startAll(ctx)
@@ -170,6 +175,9 @@ func (c *cluster) commandLine(m *member) []string {
 		line = append(line, "--cert-file", certificate, "--key-file", key, "--peer-cert-file", certificate,
 			"--peer-key-file", key, "--peer-trusted-ca-file", c.access.Authority, "--peer-client-cert-auth")
 	}
+	if c.mutualTLS {
+		line = append(line, "--trusted-ca-file", c.access.Authority, "--client-cert-auth")
+	}
 	return append(line, c.flags...)
 }
 
@@ -212,6 +220,9 @@ func (c *cluster) runCommand(ctx context.Context, arguments ...string) error {
 	arguments = append(arguments, "--endpoints", c.access.Endpoints[0])
 	if c.secure {
 		arguments = append(arguments, "--cacert", c.access.Authority)
+	}
+	if c.mutualTLS {
+		arguments = append(arguments, "--cert", c.access.Certificate, "--key", c.access.Key)
 	}
 	if output, err := exec.CommandContext(ctx, c.binary, arguments...).CombinedOutput(); err != nil {
 		return fmt.Errorf("setstone %s: %w: %s", arguments[0], err, output)

@@ -75,7 +75,7 @@ func compare(ctx context.Context, arguments []string) error {
 	}
 	if *list {
 		for _, r := range rows {
-			fmt.Printf("%-24s%s\n", r.id, r.name)
+			fmt.Printf("%-32s%s\n", r.id, r.name)
 		}
 		return nil
 	}
@@ -138,7 +138,7 @@ func (b *benchmark) runGroup(ctx context.Context, system system, rows []row) {
 		if err != nil {
 			outcome = err.Error()
 		}
-		logf("%-22s %-8s %3.0f s  %s", r.id, system, time.Since(begun).Seconds(), outcome)
+		logf("%-30s %-8s %3.0f s  %s", r.id, system, time.Since(begun).Seconds(), outcome)
 		begun, measured = time.Now(), measured+1
 	}
 	err := b.withStore(ctx, system, rows[0].stage, func(s *store) error {
@@ -196,7 +196,8 @@ func (b *benchmark) clusterConfig(system system, on stage) (config clusterConfig
 		config, err = b.setstoneConfig(flags...)
 		config.alone = b.floor
 	}
-	config.secure, config.relayed = on.secure, on.forJoining || on.roundTrip > 0
+	config.secure, config.mutualTLS = on.secure || on.mutualTLS, on.mutualTLS
+	config.relayed = on.forJoining || on.roundTrip > 0
 	config.distance, config.large = on.roundTrip, on.large
 	config.alone = config.alone || on.large && !on.needsPeers
 	return config, err

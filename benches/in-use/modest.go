@@ -20,6 +20,8 @@ const (
 	badDayTimeout    = 10 * time.Second
 	badDayLease      = 5 * time.Second
 	slowMilliseconds = 250
+	// Rate of these calls. An ordinary day has the same ones.
+	pairsPerSecond = 50
 )
 
 // modestConfig is the argument of the modest client's process.

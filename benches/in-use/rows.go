@@ -25,6 +25,8 @@ type stage struct {
 	keys, valueBytes int
 	// TLS on all ports, and users.
 	secure bool
+	// TLS on all ports, where clients too must show a certificate. No users.
+	mutualTLS bool
 	// Time for a round trip between two members; 0 without relays.
 	roundTrip time.Duration
 	// The log is cut behind a fresh snapshot, and each row sets the round trip.
@@ -59,6 +61,7 @@ const (
 	upkeepRow
 	failoverRow
 	backupRow
+	ordinaryDayRow
 	// From here on, an election does not fail the row.
 	badDayRow
 	kubernetesRow
@@ -140,6 +143,7 @@ func (b *benchmark) rows() []row {
 	b.addEverydayRows(&rows)
 	b.addExtremeRows(&rows)
 	b.addOperationRows(&rows)
+	b.addOrdinaryDayRows(&rows)
 	b.addBadDayRows(&rows)
 	b.addKubernetesRows(&rows)
 	return rows

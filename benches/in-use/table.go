@@ -36,6 +36,10 @@ const (
 	anonymousMebibytes
 	sentMebibytes
 	speedPercent
+	modestP50
+	packetsPerCall
+	systemCallsPerCall
+	contextSwitchesPerCall
 	// From here on, 0 is a result.
 	worstSpeedPercent
 	growthMebibytes
@@ -57,7 +61,9 @@ var headings = [figureCount]string{
 	"Snapshot to a file, s", "Compaction, s", "Restart after a stop, s", "Restart after a kill, s",
 	"Pause at a hand-over, ms", "Pause when the leader is killed, ms",
 	"Filling, s", "Backup, s", "Volume, MiB", "Anonymous memory, MiB", "Sent to the new member, MiB",
-	"Writers' speed, %", "In the worst second, %",
+	"Writers' speed, %", "Modest put and get, p50, ms",
+	"Packets between members per call", "System calls per call", "Context switches per call",
+	"In the worst second, %",
 	"Growth of a member, MiB", "Nodes held", "Failed calls, %", "Calls over 250 ms, %",
 	"Failed calls", "Failed heavy calls", "Lost leases", "Elections",
 }
@@ -126,6 +132,8 @@ func (all results) tables(rows []row) string {
 		all.table(rows, []rowKind{failoverRow}, handOverMilliseconds, killMilliseconds) +
 		all.table(rows, []rowKind{busyJoinRow}, joinSeconds, speedPercent, worstSpeedPercent) +
 		all.table(rows, []rowKind{backupRow}, speedPercent) +
+		all.table(rows, []rowKind{ordinaryDayRow}, callsPerSecond, cpuMicroseconds, p50, p99, modestP50,
+			packetsPerCall, systemCallsPerCall, contextSwitchesPerCall) +
 		all.table(rows, []rowKind{badDayRow}, p99, failedPercent, slowPercent, callsPerSecond, growthMebibytes,
 			failedCalls, failedHeavyCalls, lostLeases, elections) +
 		all.table(rows, []rowKind{kubernetesRow}, fillSeconds, p50, p99, failedCalls, cpuMicroseconds, volumeMebibytes,
@@ -187,6 +195,8 @@ func (o *outcomes) cell(column figure) string {
 	etcd, setstone := o.summary(etcdSystem, column), o.summary(setstoneSystem, column)
 	shown := func(of system, value float64) string {
 		switch {
+		case len(o.rounds[of]) > 0 && value == 0 && column >= packetsPerCall && column <= contextSwitchesPerCall:
+			return "unknown"
 		case len(o.rounds[of]) == 0 || value == 0 && column < worstSpeedPercent:
 			return "–"
 		case value == 0 || column >= failedCalls:

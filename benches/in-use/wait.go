@@ -108,6 +108,11 @@ func (a *alarm) close() { a.file.Close() }
 // atFixedRate starts work once per interval until stop is closed, whether or not earlier work has returned.
 // Work gets its number and the instant at which it was due. The function returns when all work has.
 func atFixedRate(interval time.Duration, stop <-chan struct{}, work func(number int, due time.Time)) error {
+	return atIntervals(func() time.Duration { return interval }, stop, work)
+}
+
+// atIntervals is atFixedRate with intervals that may differ.
+func atIntervals(next func() time.Duration, stop <-chan struct{}, work func(number int, due time.Time)) error {
 	timer, err := newAlarm()
 	if err != nil {
 		return err
@@ -115,8 +120,7 @@ func atFixedRate(interval time.Duration, stop <-chan struct{}, work func(number 
 	defer timer.close()
 	var group sync.WaitGroup
 	defer group.Wait()
-	for number, first := 0, time.Now(); ; number++ {
-		due := first.Add(time.Duration(number) * interval)
+	for number, due := 0, time.Now(); ; number, due = number+1, due.Add(next()) {
 		if err := timer.sleepUntil(due); err != nil {
 			return err
 		}
