@@ -28,11 +28,16 @@ async fn with_free(free: u64) -> Members {
         members.snapshot(0).await;
     }
     eventually("a short log", || members.volumes[0].used() < STORED + 18 * MIB).await;
+    leave_free(&members, free).await;
+    members
+}
+
+/// Shrinks the volume, and waits until the member knows it.
+async fn leave_free(members: &Members, free: u64) {
     let volume = &members.volumes[0];
     volume.total.store(volume.used() + free, Ordering::Relaxed);
     let known = || members.node(0).metrics().disk_free_bytes.get() as u64;
     eventually("a check of the volume", || known() < 1 << 30).await;
-    members
 }
 
 /// Returns whether the exported figures say that the member refuses writes.
@@ -59,6 +64,34 @@ async fn while_writing<T>(members: &Members, work: impl Future<Output = T>) -> T
         done = work => done,
         never = writes => never,
     }
+}
+
+/// Restores [`RAW`] bytes that do not compress, which the member must refuse for its volume.
+async fn restore_too_much(members: &Members) {
+    let value = bytes::Bytes::from(harness::noise(VALUE_BYTES));
+    let item = |revision: i64| {
+        let (key, value) = (format!("r{revision}").into(), value.clone());
+        let change =
+            Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
+        Ok(vec![Item { item: Some(Kind::Change(change)) }])
+    };
+    let head = Head { revision: KEYS as i64 + 1, bytes: RAW, ..Head::default() };
+    let items = futures::stream::iter((2..=head.revision).map(item));
+    let refusal = connection_to(members.node(0)).restore(head, None, items).await.unwrap_err().to_string();
+    assert!(refusal.contains("has no room for"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_begins_no_segment_of_the_log_that_would_make_writes_fail() {
+    let mut members = Members::new(1).started().await;
+    // Three quarters of the first segment, so the log has nothing to give back.
+    members.fill(0, "k", 24, VALUE_BYTES).await;
+    members.snapshot(0).await;
+    // Room for a copy of these 6 MiB, and half a segment more.
+    leave_free(&members, FLOOR + 10 * MIB).await;
+    while_writing(&members, restore_too_much(&members)).await;
+    Kv::put(&members.store(0), "later", "1").await.unwrap();
+    members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -88,8 +121,15 @@ async fn a_backup_that_is_not_fetched_gives_way_to_writes() {
     let snapshots =
         || setstone::storage::snapshot::list(&volume, &volume.root.join("snapshots")).unwrap().len();
     eventually("a newer snapshot", || snapshots() == 2).await;
-    volume.total.store(volume.used() + FLOOR - 2 * MIB, Ordering::Relaxed);
-    eventually("the end of the old snapshot", || snapshots() == 1).await;
+    eventually("the end of the old snapshot", || {
+        // The member may first free a segment of its log, which must not be enough.
+        let (used, is_held) = (volume.used(), snapshots() > 1);
+        if is_held {
+            volume.total.store(used + FLOOR - 2 * MIB, Ordering::Relaxed);
+        }
+        !is_held
+    })
+    .await;
     assert_eq!(length_of(held).await.unwrap_err().kind(), ErrorKind::Refused(Refusal::NoSpace));
     until("a write", async || Kv::put(&store, "later", "2").await.ok()).await;
     members.stop_all().await;
@@ -105,17 +145,7 @@ async fn a_restore_needs_room_for_what_it_stores_and_is_saved_again() {
     while_writing(&members, store.restore(&file)).await.unwrap();
     Kv::delete(&store, "beside").await.unwrap();
 
-    let value = bytes::Bytes::from(harness::noise(VALUE_BYTES));
-    let item = |revision: i64| {
-        let (key, value) = (format!("r{revision}").into(), value.clone());
-        let change =
-            Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
-        Ok(vec![Item { item: Some(Kind::Change(change)) }])
-    };
-    let head = Head { revision: KEYS as i64 + 1, bytes: RAW, ..Head::default() };
-    let items = futures::stream::iter((2..=head.revision).map(item));
-    let refusal = connection_to(members.node(0)).restore(head, None, items).await.unwrap_err().to_string();
-    assert!(refusal.contains("has no room for"), "{refusal}");
+    restore_too_much(&members).await;
 
     // The engine holds the restored content in another area now, and remains of the refused one.
     store.backup(&file).await.unwrap();

@@ -22,7 +22,7 @@ use crate::core::env::{Files, Tasks, run_blocking};
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
-use crate::core::raft::{Consensus, RoomForCopies};
+use crate::core::raft::{Consensus, RoomForCopies, Spare};
 
 /// Volume of a member's data.
 pub(crate) struct Volume {
@@ -170,12 +170,15 @@ struct Monitor {
 impl Monitor {
     async fn check(&mut self) -> Duration {
         let proposed = self.consensus.room().proposed();
+        let in_segment = self.segment.saturating_sub(self.consensus.log().newest_segment_bytes());
         let (space, usage) = match self.measure_steadily().await {
             Ok(measured) => measured,
             Err(error) => {
                 // The state stays as it was, and no write waits for a check, because it is unknown whether
                 // there is space.
-                self.consensus.room().note_check(u64::MAX);
+                let room = self.consensus.room();
+                room.set_for_copies(RoomForCopies { spare: None, ..room.for_copies() });
+                room.note_check(u64::MAX);
                 tracing::warn!(%error, "the free space of the volume could not be read");
                 return limits::DISK_LOOK_TIMEOUT;
             }
@@ -201,10 +204,12 @@ impl Monitor {
             self.low = low;
         }
         let room = self.consensus.room();
+        let [for_both, for_log] = [floor, needed].map(|kept| space.free.saturating_sub(kept));
         room.set_low(low);
         room.set_for_copies(RoomForCopies {
             restorable: usage.restorable(space.free, floor),
             is_watched: space.free < u64::MAX,
+            spare: Some(Spare { proposed, for_both, for_log, segment: self.segment, in_segment }),
         });
         room.note_check(if low {
             u64::MAX
@@ -212,10 +217,11 @@ impl Monitor {
             proposed.saturating_add(bytes_until_check(space.free, needed))
         });
         let snapshots = self.consensus.snapshots();
-        if low || space.free < floor.saturating_add(usage.room_for_copy()) || snapshots.wants_room() {
+        let is_wanted = room.take_wanted() || low || snapshots.wants_room();
+        if is_wanted || space.free < floor.saturating_add(usage.room_for_copy()) {
             snapshots.release_for_room(self.segment).await;
         }
-        if low || usage.is_tight(space.free, floor) || self.consensus.snapshots().wants_room() {
+        if is_wanted || usage.is_tight(space.free, floor) {
             self.reclaim(usage).await;
         }
         check_interval(space.free, needed)

@@ -81,6 +81,6 @@ pub use messages::boots::{self, Sender};
 pub use peers::connections::{Dial, Lane};
 pub use peers::network;
 pub use service::Service;
-pub(crate) use space::room::RoomForCopies;
+pub(crate) use space::room::{RoomForCopies, Spare};
 pub(crate) use store::{backup, partial};
 pub use types::{PeerNode, peer_node};

@@ -16,7 +16,7 @@ use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::ClusterEvent;
-use crate::core::mvcc::command::{Command, Reply, Request};
+use crate::core::mvcc::command::{Command, Refusal, Reply, Request};
 use crate::core::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, digest};
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::codec;
@@ -196,14 +196,27 @@ impl<'a> Restore<'a> {
     async fn send(&mut self) -> Result<(), Error> {
         let room = &self.consensus.inner.room;
         self.room = self.room.max(room.for_copies().restorable);
-        let stored = self.consensus.machine().with_state(State::staged_stored_bytes) + self.bytes as u64;
+        let staged = self.consensus.machine().with_state(State::staged_stored_bytes);
+        let stored = staged + self.bytes as u64;
         if stored > self.room && self.consensus.compresses() {
             room.check_restore(stored).await?;
         }
         let items = std::mem::take(&mut self.items);
         let command = RestoreCommand::Piece { id: self.id, number: self.pieces, items };
-        // The user was checked, and is checked again at the end.
-        self.consensus.propose_restore(&Principal::member(), &command).await?;
+        let mut first_refusal = None;
+        loop {
+            room.check_piece(self.bytes as u64, staged).await?;
+            // The user was checked, and is checked again at the end.
+            let Err(error) = self.consensus.propose_restore(&Principal::member(), &command).await else {
+                break;
+            };
+            // A member that is short of space may be about to reclaim some.
+            let since = first_refusal.get_or_insert_with(Instant::now);
+            if error != Refusal::NoSpace.into() || since.elapsed() >= limits::RESTORE_ROOM_PATIENCE {
+                return Err(error);
+            }
+            tokio::time::sleep(limits::HEARTBEAT).await;
+        }
         self.pieces += 1;
         self.bytes = 0;
         Ok(())

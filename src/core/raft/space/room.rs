@@ -40,6 +40,8 @@ pub(crate) struct Room {
     proposed_most: AtomicU64,
     /// What the last check of the volume has found.
     copies: Mutex<RoomForCopies>,
+    /// Whether a restore has waited for space since the last check of the volume.
+    is_wanted: AtomicBool,
     check_request: Notify,
     checked: Notify,
     /// Held while the alarm for the quota is being raised.
@@ -62,6 +64,35 @@ pub(crate) struct RoomForCopies {
     pub(crate) restorable: u64,
     /// Whether the free space is known, so that the log is cut before it fills the volume.
     pub(crate) is_watched: bool,
+    /// `None` if the free space is not known.
+    pub(crate) spare: Option<Spare>,
+}
+
+/// The space that a restore can take now without making the member refuse writes, in bytes. Unlike
+/// [`RoomForCopies::restorable`], it lacks what the member has yet to reclaim.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Spare {
+    /// [`Room::proposed`] before the check.
+    pub(crate) proposed: u64,
+    /// Space for the log and the new content together. The content may use the room that is reserved for a copy.
+    pub(crate) for_both: u64,
+    /// Space for the log, which may not.
+    pub(crate) for_log: u64,
+    /// Size of a segment of the log, which takes all of its space when it is created.
+    pub(crate) segment: u64,
+    /// Unused part of the newest segment.
+    pub(crate) in_segment: u64,
+}
+
+impl Spare {
+    /// Returns whether entries of `bytes` fit, after `staged` bytes of the new content. The check may have missed the
+    /// last piece of those in the log, and two batches in the engine.
+    fn takes(self, bytes: u64, staged: u64) -> bool {
+        let entries = bytes + staged.min(limits::RESTORE_PIECE_BYTES as u64);
+        let unwritten = staged.min(2 * limits::ENGINE_WRITE_BYTES as u64);
+        let log = entries.saturating_sub(self.in_segment).next_multiple_of(self.segment.max(1));
+        log + entries + unwritten <= self.for_both && (log == 0 || log + unwritten <= self.for_log)
+    }
 }
 
 impl Room {
@@ -74,6 +105,7 @@ impl Room {
             proposed: AtomicU64::new(0),
             proposed_most: AtomicU64::new(u64::MAX),
             copies: Mutex::new(RoomForCopies { restorable: u64::MAX, ..RoomForCopies::default() }),
+            is_wanted: AtomicBool::new(false),
             check_request: Notify::new(),
             checked: Notify::new(),
             raising: tokio::sync::Mutex::new(()),
@@ -110,6 +142,32 @@ impl Room {
         Ok(())
     }
 
+    /// Waits until the volume can take a piece of `bytes` after `staged` stored bytes of a restore, and still has the
+    /// space that other writes need.
+    pub(in crate::core::raft) async fn check_piece(&self, bytes: u64, staged: u64) -> Result<(), Error> {
+        let deadline = Instant::now() + limits::RESTORE_ROOM_PATIENCE;
+        loop {
+            let (checked, spare) = (self.checked.notified(), self.for_copies().spare);
+            let since_check = spare.map_or(0, |spare| self.proposed().saturating_sub(spare.proposed));
+            let takes = |bytes| !self.is_low() && spare.is_none_or(|spare| spare.takes(bytes, staged));
+            if takes(since_check + bytes) {
+                return Ok(());
+            }
+            self.is_wanted.fetch_or(!takes(bytes), Ordering::Relaxed);
+            if tokio::time::timeout_at(deadline, checked).await.is_err() {
+                return Err(Error::Invalid(format!(
+                    "the volume of this member has no room for more than {staged} bytes of a backup beside the present \
+                     content: both are on it for a while, and the log"
+                )));
+            }
+        }
+    }
+
+    /// Returns whether a restore has waited for space since the last call.
+    pub(crate) fn take_wanted(&self) -> bool {
+        self.is_wanted.swap(false, Ordering::Relaxed)
+    }
+
     /// Refuses a content that is too large for the quota, as [`backups::check_quota`] does.
     pub(in crate::core::raft) fn check_quota(&self, bytes: u64) -> Result<(), Error> {
         self.quota.map_or(Ok(()), |quota| backups::check_quota(bytes, quota).map_err(Error::Invalid))
@@ -131,7 +189,7 @@ impl Room {
     }
 
     /// What the last check of the volume has found.
-    pub(in crate::core::raft) fn for_copies(&self) -> RoomForCopies {
+    pub(crate) fn for_copies(&self) -> RoomForCopies {
         *self.copies.lock()
     }
 
@@ -225,6 +283,31 @@ mod tests {
         room.note_check(u64::MAX);
         assert_eq!(asked.await, Ok(()));
         assert!(room.check_restore(11).await.is_err_and(|error| error.to_string().contains("only for 10")));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_piece_waits_for_the_space_of_the_segment_that_it_begins() {
+        let room = Room::new(-1);
+        let find = |for_both, for_log| {
+            let spare =
+                Spare { proposed: room.proposed(), for_both, for_log, segment: 1_000, in_segment: 100 };
+            room.set_for_copies(RoomForCopies { spare: Some(spare), ..RoomForCopies::default() });
+            room.note_check(u64::MAX);
+        };
+        find(100, 0);
+        assert_eq!((room.check_piece(100, 0).await, room.take_wanted()), (Ok(()), false));
+        let mut asked = pin!(room.check_piece(101, 0));
+        for (for_both, for_log) in [(1_100, 1_000), (1_101, 999)] {
+            find(for_both, for_log);
+            assert!(futures::poll!(&mut asked).is_pending() && room.take_wanted());
+        }
+        find(1_101, 1_000);
+        assert_eq!(asked.await, Ok(()));
+        room.propose(1).await;
+        assert!(
+            room.check_piece(101, 0).await.is_err_and(|error| error.to_string().contains("has no room for"))
+        );
+        assert!(!room.take_wanted(), "only the check was missing");
     }
 
     #[tokio::test(start_paused = true)]

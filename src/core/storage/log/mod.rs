@@ -346,6 +346,11 @@ impl Log {
         self.core().memory.lock().bytes_from(index)
     }
 
+    /// Returns the bytes in use in the segment that is being written.
+    pub(crate) fn newest_segment_bytes(&self) -> u64 {
+        self.core().memory.lock().segments.last_key_value().map_or(0, |(_, segment)| segment.used)
+    }
+
     /// Returns the last entry to purge so that the entries up to `upto` use at most `bytes` on disk; `None`
     /// if nothing needs to be purged.
     pub fn excess(&self, upto: u64, bytes: u64) -> Option<u64> {
