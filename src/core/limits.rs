@@ -420,8 +420,9 @@ pub const CORRUPT_CHECK_TIMEOUT: Duration = Duration::from_mins(1);
 /// Maximum number of snapshots that clients download from one member concurrently. Each keeps up to two processors
 /// busy. Further clients wait for their turn.
 pub const SNAPSHOT_CLIENTS: usize = 4;
-/// Size of one part of a snapshot for a client, in bytes. As in etcd.
-pub const SNAPSHOT_PIECE_BYTES: usize = 32 << 10;
+/// Size of one part of a snapshot for a client, in bytes. With its other fields, the message stays within 32 KiB. gRPC
+/// for Go clears a buffer of 1 MiB for each larger one, which more than doubles the CPU time of etcd's client.
+pub const SNAPSHOT_PIECE_BYTES: usize = 31 << 10;
 /// Free space that must remain on the volume after a snapshot or a defragmentation, in bytes. For a snapshot
 /// on a small volume, a sixteenth of the volume is enough.
 pub const SPARE_BYTES: u64 = 32 << 20;

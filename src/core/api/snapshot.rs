@@ -195,6 +195,18 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn a_message_fits_the_small_buffers_of_grpc_for_go() {
+        let (id, revision) = (u64::MAX, i64::MAX);
+        let response = pb::SnapshotResponse {
+            header: Some(pb::ResponseHeader { cluster_id: id, member_id: id, revision, raft_term: id }),
+            remaining_bytes: u64::MAX,
+            blob: vec![0; limits::SNAPSHOT_PIECE_BYTES].into(),
+            version: STORAGE_VERSION.into(),
+        };
+        assert!(prost::Message::encoded_len(&response) <= 32 << 10);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn what_nobody_takes_is_let_go_and_what_is_taken_is_not() {
         let backup = || Some(Backup::of_bytes(bytes::Bytes::from_static(b"snapshot"), 1));
