@@ -60,14 +60,12 @@ pub(super) fn tree_of(
     pages: &mut Pairs<'_>,
     number_of: impl Fn(u32) -> Option<u32>,
 ) -> Result<Tree> {
-    let mut tree = Tree::default();
-    for (first, place) in pages {
+    let page = |(first, place): (Bytes, Bytes)| {
         let place = PageAddress::decode(&place)?;
         let file = number_of(place.file).ok_or_else(|| files::damaged("a page is missing", directory))?;
-        edits::open_file(files, directory, &mut tree, file)?;
-        tree.add(first[..].into(), PageAddress { file, ..place });
-    }
-    Ok(tree)
+        Ok((First::from(&first[..]), PageAddress { file, ..place }))
+    };
+    edits::open_tree(files, directory, pages.map(page).collect::<Result<_>>()?)
 }
 
 /// Writes records to files of pages in the directory of a snapshot.

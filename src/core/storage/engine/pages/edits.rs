@@ -8,7 +8,7 @@
 //! its first frame that is not full, which may be empty. The changes of a commit's records are one frame, and the reader
 //! knows the number of the commit that it needs.
 
-use std::collections::btree_map::Entry;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use bytes::{Buf, BufMut, Bytes, TryGetError};
 
 use super::files::{FRAME, PageAddress, damaged, frame_head, path, read_frame};
 use super::sizes::{changes_bytes, frame_pages};
-use super::tree::{Edits, First, Tree, Used};
+use super::tree::{Edits, First, Tree};
 use crate::core::env::Files;
 use crate::core::env::files::{File, Open};
 use crate::core::storage::engine::Result;
@@ -110,11 +110,10 @@ pub(super) fn forget(files: &dyn Files, directory: &Path) -> Result<()> {
 
 /// Reads the tree as it was after `commit`, and opens its files. Fails if the file of the tree does not hold it.
 pub(super) fn read(files: &dyn Files, directory: &Path, commit: u64) -> Result<Tree> {
-    let (mut tree, last) = read_until(files, directory, commit)?;
+    let (tree, last) = read_until(files, directory, commit)?;
     if last != Some(commit) {
         return Err(damaged("the last changes are missing", directory));
     }
-    tree.files.retain(|_, used| used.live > 0);
     Ok(tree)
 }
 
@@ -132,8 +131,10 @@ pub(super) fn check_files(directory: &Path, tree: &Tree) -> Result<()> {
 /// Reads the tree as it was after the last commit that is not above `commit`. Returns it with the number of that
 /// commit: 0 if there is no file yet, and `None` if the file begins later. Changes nothing.
 pub(super) fn read_until(files: &dyn Files, directory: &Path, commit: u64) -> Result<(Tree, Option<u64>)> {
-    let (mut tree, mut last) = (Tree::default(), None);
-    let Some(number) = numbers(files, directory)?.into_iter().max() else { return Ok((tree, Some(0))) };
+    let (mut whole, mut pages, mut last) = (Vec::new(), BTreeMap::new(), None);
+    let Some(number) = numbers(files, directory)?.into_iter().max() else {
+        return Ok((Tree::default(), Some(0)));
+    };
     let path = directory.join(name(number));
     let file = files.open(&path, Open::Read)?;
     let (mut offset, end) = (0, file.length()?);
@@ -142,19 +143,28 @@ pub(super) fn read_until(files: &dyn Files, directory: &Path, commit: u64) -> Re
         offset += FRAME + content.len() as u64;
         let (number, edits) = decode(&mut content).map_err(|_| damaged("a wrong change", &path))?;
         if number > commit {
-            return Ok((tree, last));
+            return Ok((open_tree(files, directory, pages)?, last));
         }
         last = Some(number);
+        let is_change = is_whole;
         is_whole |= edits.added.len() < frame_pages();
-        for (_, place) in &edits.added {
-            open_file(files, directory, &mut tree, place.file)?;
+        if is_change {
+            for first in &edits.removed {
+                pages.remove(first);
+            }
+            pages.extend(edits.added);
+        } else {
+            whole.extend(edits.added);
+            if is_whole {
+                // A map is built from sorted keys without a search for each.
+                pages = std::mem::take(&mut whole).into_iter().collect();
+            }
         }
-        tree.edit(edits);
     }
     if !is_whole {
         return Err(damaged("a part of the tree is missing", &path));
     }
-    Ok((tree, last))
+    Ok((open_tree(files, directory, pages)?, last))
 }
 
 /// Reads the frame at `offset`. Returns `None` at the end, and where a write has not finished.
@@ -190,14 +200,15 @@ fn key(content: &mut Bytes) -> std::result::Result<First, TryGetError> {
     Ok(content.split_to(length)[..].into())
 }
 
-/// Adds a file to the tree. One that is gone was emptied later, and no page names it in the end.
-pub(super) fn open_file(files: &dyn Files, directory: &Path, tree: &mut Tree, number: u32) -> Result<()> {
-    let Entry::Vacant(vacant) = tree.files.entry(number) else { return Ok(()) };
-    let path = path(directory, number);
-    if files.exists(&path)? {
-        let file: Arc<dyn File> = Arc::from(files.open(&path, Open::Read)?);
-        let total = file.length()?;
-        vacant.insert(Used { file, total, live: 0 });
-    }
-    Ok(())
+/// Returns the tree of these pages, and opens their files.
+pub(super) fn open_tree(
+    files: &dyn Files,
+    directory: &Path,
+    pages: BTreeMap<First, PageAddress>,
+) -> Result<Tree> {
+    let open = |number| {
+        let path = path(directory, number);
+        files.exists(&path)?.then(|| files.open(&path, Open::Read).map(Arc::from)).transpose()
+    };
+    Ok(Tree::of_pages(pages, open)?)
 }

@@ -1,6 +1,7 @@
 //! The tree in memory: the first key of each page, and where the page is.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -45,6 +46,24 @@ pub(super) struct Edits {
 }
 
 impl Tree {
+    /// Returns the tree of these pages. `open` is called once for each file that has some, and returns `None` if the
+    /// file is missing.
+    pub(super) fn of_pages(
+        pages: BTreeMap<First, PageAddress>,
+        open: impl Fn(u32) -> io::Result<Option<Arc<dyn File>>>,
+    ) -> io::Result<Self> {
+        let (mut live, mut files) = (BTreeMap::<u32, u64>::new(), BTreeMap::new());
+        for place in pages.values() {
+            *live.entry(place.file).or_default() += place.frame();
+        }
+        for (number, live) in live {
+            if let Some(file) = open(number)? {
+                files.insert(number, Used { total: file.length()?, file, live });
+            }
+        }
+        Ok(Self { pages, files, moved: BTreeMap::new() })
+    }
+
     /// Returns the page that holds a key if it exists: the last one that begins up to `end`.
     pub(super) fn floor(&self, end: Bound<&[u8]>) -> Option<(&First, PageAddress)> {
         let found = self.pages.range::<[u8], _>((Bound::Unbounded, end)).next_back();
@@ -74,7 +93,7 @@ impl Tree {
     }
 
     /// Adds a page, or moves it.
-    pub(super) fn add(&mut self, first: First, place: PageAddress) {
+    fn add(&mut self, first: First, place: PageAddress) {
         if let Some(file) = self.files.get_mut(&place.file) {
             file.live += place.frame();
         }
