@@ -163,6 +163,11 @@ impl Starter {
         }
     }
 
+    /// Returns the signal that makes the starter decide again at once.
+    pub(crate) fn wake(&self) -> Arc<Notify> {
+        Arc::clone(&self.wake)
+    }
+
     /// Asks and decides until `cancel`.
     pub async fn run(mut self, cancel: CancellationToken) {
         let mut asking =
@@ -229,10 +234,7 @@ impl Starter {
                 Action::Bootstrap { coordinator, founders } if *coordinator == self.own.ordinal => {
                     match self.local.missing_seed() {
                         None => self.found(asking, &disk, founders, &answers, action.clone()).await,
-                        Some(reason) => {
-                            self.broke_off = Some(reason);
-                            self.no_attempt_before = now + limits::BOOTSTRAP_RETRY;
-                        }
+                        Some(reason) => self.broke_off = Some(reason),
                     }
                 }
                 Action::Join { cluster, leader } | Action::Rejoin { cluster, leader } => {

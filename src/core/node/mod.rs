@@ -298,7 +298,7 @@ impl Instance {
             let seed =
                 seed::Seed::new(place.clone(), &node.config, node.disk.volume().directory, &env, quota);
             node.disk.set_seed(seed.clone());
-            node.tasks.spawn(seed.run(node.closing.clone()));
+            node.tasks.spawn(seed.run(starter.wake(), node.closing.clone()));
         }
         node.compare_with_backups();
         node.tasks.spawn(simulated::stoppable(starter.run(node.closing.clone())));

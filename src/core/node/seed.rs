@@ -119,8 +119,8 @@ impl Seed {
         }
     }
 
-    /// Fetches the backup when it is wanted, and again after each failure, until `closing`.
-    pub(super) async fn run(self: Arc<Self>, closing: CancellationToken) {
+    /// Fetches the backup when it is wanted, and again after each failure, until `closing`. Notifies `ready` when it has it.
+    pub(super) async fn run(self: Arc<Self>, ready: Arc<Notify>, closing: CancellationToken) {
         let fetching = async {
             self.wanted.notified().await;
             while let Err(reason) = self.fetch().await {
@@ -129,6 +129,7 @@ impl Seed {
                 *self.progress.lock() = Progress::Failed(why);
                 tokio::time::sleep(limits::SEED_RETRY).await;
             }
+            ready.notify_one();
         };
         tokio::select! {
             () = fetching => {}

@@ -6,6 +6,7 @@
 //! ever holds a part of a backup: after a crash the founder has all of it or nothing.
 //!
 //! The history is written once, by an engine in a scratch directory. The snapshot links its files, and then the state does.
+//! A large state also gets a copy of the key index, so it need not read the history.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -156,7 +157,13 @@ pub async fn load(
     let (files, scratch) = (env.files.clone(), root.join(SCRATCH));
     let (snapshots, machine) = (opened.snapshots.clone(), opened.machine.clone());
     let adopt = move || {
-        let saved = built.and_then(|built| Ok(snapshot::save_content(&snapshots, &built, parent)?));
+        let saved = built.and_then(|built| {
+            let saved = snapshot::save_content(&snapshots, &built, parent)?;
+            if let Err(error) = machine.copy_index_of(&built) {
+                tracing::info!(%error, "the key index was not copied; the whole history is read");
+            }
+            Ok(saved)
+        });
         let closed = engine.close().map_err(disk);
         let removed = state::reset_state(&*files, &scratch).map_err(disk);
         let saved = saved?;

@@ -34,7 +34,12 @@ pub struct IndexCopies {
     cluster: ClusterId,
     /// Area and revision of the newest copy.
     newest: Mutex<Option<(Area, i64)>>,
+    /// Sizes of the state that is installed next, if the newest copy belongs to it. Its snapshot lacks them.
+    next_sizes: Mutex<Option<Sizes>>,
 }
+
+/// [`State::history_bytes`] and [`State::saved_bytes`].
+type Sizes = (u64, u64);
 
 /// When a copy is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +53,8 @@ pub enum When {
 impl IndexCopies {
     /// Opens the directory, which is created if necessary.
     pub fn open(files: Arc<dyn Files>, directory: &Path, cluster: ClusterId) -> Result<Self, SnapshotError> {
-        Ok(Self { files: Snapshots::open_local(files, directory)?, cluster, newest: Mutex::default() })
+        let files = Snapshots::open_local(files, directory)?;
+        Ok(Self { files, cluster, newest: Mutex::default(), next_sizes: Mutex::default() })
     }
 
     /// Loads the state with the newest copy. Returns `None` if there is none that can be used.
@@ -72,9 +78,13 @@ impl IndexCopies {
 
     fn load_from(&self, mut reader: SnapshotReader, history: &EngineHistory) -> Result<State, MachineError> {
         let header = reader.header().clone();
-        let applied = applied_record(&history.0)?.filter(|applied| applied.history_bytes != 0);
+        let mut applied = applied_record(&history.0)?;
+        if let (Some(applied), Some(sizes)) = (&mut applied, *self.next_sizes.lock()) {
+            (applied.history_bytes, applied.saved_bytes) = sizes;
+        }
         let fits = |applied: &crate::core::proto::log::Applied| {
-            header.cluster == self.cluster
+            applied.history_bytes != 0
+                && header.cluster == self.cluster
                 && header.last.index <= applied.index
                 && header.revision <= applied.revision
         };
@@ -153,6 +163,32 @@ impl Machine {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Copies the key index of `built` for this machine, if that saves much time. This machine must hold nothing, and
+    /// install the snapshot of `built` next. Blocks.
+    pub(in crate::core::raft) fn copy_index_of(&self, built: &Arc<Self>) -> Result<(), MachineError> {
+        match &self.copies {
+            Some(copies) if built.with_state(|state| copies.is_due(state, When::Stopping)) => {
+                copies.save(&built.pin_for_index()?)?;
+                let sizes = built.with_state(|state| (state.history_bytes(), state.saved_bytes()));
+                *copies.next_sizes.lock() = Some(sizes);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Loads the state that was just installed, with the copy from [`Self::copy_index_of`] if there is one. Any other
+    /// copy belongs to the replaced state.
+    pub(super) fn load_installed(&self) -> Result<State, MachineError> {
+        let copies = self.copies.as_ref().filter(|copies| copies.next_sizes.lock().is_some());
+        let loaded = copies.and_then(|copies| {
+            let loaded = copies.load(&self.history);
+            *copies.next_sizes.lock() = None;
+            loaded
+        });
+        Ok(loaded.map_or_else(|| State::load(&self.history), Ok)?)
     }
 }
 

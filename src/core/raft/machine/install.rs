@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::{APPLIED_KEY, Machine, MachineError, Published, digest, read_applied, read_membership};
-use crate::core::mvcc::State;
 use crate::core::storage;
 use crate::core::storage::engine::SMALL_STATE;
 use crate::core::storage::snapshot::SnapshotError;
@@ -84,7 +83,7 @@ impl Machine {
         }
         batch.puts.extend(applied);
         self.history.0.commit(batch)?;
-        let loaded = State::load(&self.history)?;
+        let loaded = self.load_installed()?;
         let membership = read_membership(&self.history.0)?;
         let applied = read_applied(&self.history.0, &loaded)?;
         digest::check_loaded(&*self.history.0, &loaded)?;

@@ -14,6 +14,7 @@ use crate::core::mvcc::cluster::ClusterEvent;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Change, Head, Item};
 use crate::core::raft::disk::seed::{self, Founders, Seed, SeedError};
+use crate::core::raft::machine::{Machine, When};
 use crate::core::raft::{Opened, PeerNode};
 use crate::core::storage::engine::state::EngineKind;
 use crate::core::storage::log::Options;
@@ -53,15 +54,24 @@ async fn load(
     kind: EngineKind,
     last: Result<Item, String>,
 ) -> Result<(), SeedError> {
+    let items = (0..KEYS - 1).map(|number| Ok(item(number))).chain([last]);
+    load_items(files, opened, kind, Box::new(items)).await
+}
+
+async fn load_items(
+    files: &SimulatedFiles,
+    opened: &Opened,
+    kind: EngineKind,
+    items: seed::Items,
+) -> Result<(), SeedError> {
     let env = env(files.clone());
     let head = Head { revision: KEYS + 1, auth_revision: 1, ..Head::default() };
-    let items = (0..KEYS - 1).map(|number| Ok(item(number))).chain([last]);
     let seed = Seed {
         head,
         mode: crate::core::mvcc::restore::RestoreMode::Exact,
         parent: None,
         may_compress: true,
-        items: Box::new(items),
+        items,
         event: ClusterEvent::new(1, 2, "s-0", "started"),
     };
     seed::load(&env, root(), kind, opened, founders(), seed).await
@@ -114,6 +124,28 @@ async fn the_snapshot_and_the_state_share_the_compressed_history_that_was_writte
     assert!((figures.stored_bytes..figures.history_bytes / 3).contains(&shared), "{shared}: {figures:?}");
     assert!(!files.exists(&root().join("seed.tmp")).unwrap());
     assert!(opened.machine.with_state(|state| state.area() == State::new().area() && state.restored() == 0));
+}
+
+#[apply(story!)]
+async fn a_large_state_takes_the_key_index_and_reads_no_history() {
+    let files = SimulatedFiles::new(1);
+    let opened = open(&files, ON_DISK);
+    // Together above the 64 MiB from which the index is copied.
+    let value =
+        Bytes::from([&crate::core::env::simulated::noise(1, 1_700_000)[..], &vec![0; 400_000]].concat());
+    let large = move |mut item: Item| {
+        if let Some(Kind::Change(change)) = &mut item.item {
+            change.value = value.clone();
+        }
+        Ok(item)
+    };
+    load_items(&files, &opened, ON_DISK, Box::new((0..KEYS).map(item).map(large))).await.unwrap();
+    assert!(holds_all(&opened));
+    assert_eq!(opened.machine.with_state(|state| state.uncopied().changes), 0);
+    assert!(!opened.machine.is_index_copy_due(When::Stopping));
+    let read = Machine::load(opened.machine.engine().clone()).unwrap();
+    let summary = |state: &State| (state.history_bytes(), state.saved_bytes(), state.digest().numbers());
+    assert_eq!(opened.machine.with_state(summary), read.with_state(summary));
 }
 
 #[tokio::test(start_paused = true)]
