@@ -66,7 +66,10 @@ relay! { raft_server::Raft, Service, raft;
             &self,
             request: Request<Streaming<peer::AppendRequest>>,
         ) -> Result<Response<Self::AppendStream>, Status> {
-            raft(self).append(messages(request)).await.map(boxed)
+            let mut response = raft(self).append(messages(request)).await?;
+            // The released request cannot carry a notice.
+            response.metadata_mut().remove(crate::core::raft::messages::wire::NOTICES_HEADER);
+            Ok(boxed(response))
         }
 
         async fn forward(

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use parking_lot::Mutex;
+use tokio::time::Instant;
 use tonic::codec::CompressionEncoding;
 use tonic::server::StreamingService;
 use tonic::{Code, Status, Streaming};
@@ -12,6 +14,7 @@ use tonic::{Code, Status, Streaming};
 use super::context::Context;
 use super::leader::{self, LeaderCheck};
 use super::permission::{self, Caller, Permit};
+use super::renewal_pace::{Renewed, gathers_until};
 use super::response::turn_with_memory;
 use super::{convert, kv, refusals, texts};
 use crate::core::audit::Subject;
@@ -165,15 +168,23 @@ impl StreamingService<pb::LeaseKeepAliveRequest> for KeepAlive {
 
     fn call(&mut self, request: tonic::Request<Streaming<pb::LeaseKeepAliveRequest>>) -> Self::Future {
         let (api, caller) = (Arc::clone(&self.api), Arc::clone(&self.caller));
+        let last = Arc::new(Mutex::new(None));
         let answers = request
             .into_inner()
             .map(move |request| {
-                let (api, caller) = (Arc::clone(&api), Arc::clone(&caller));
+                let (api, caller, last) = (Arc::clone(&api), Arc::clone(&caller), Arc::clone(&last));
                 async move {
                     let request = request?;
                     api.counters.keep_alive.received();
-                    let asked = tokio::time::Instant::now();
+                    let gathering =
+                        gathers_until(last.lock().take(), request.id, Instant::now(), api.started);
+                    if let Some(until) = gathering {
+                        // The pause is the purpose: the renewals of other streams end theirs at the same moment.
+                        tokio::time::sleep_until(until).await;
+                    }
+                    let asked = Instant::now();
                     let renewed = renew(&api, &caller, request.id).await;
+                    *last.lock() = renewed.as_ref().ok().map(|it| Renewed { id: it.id, asked, ttl: it.ttl });
                     caller.account.settle(&api, renewed.as_ref().map(drop), Some(asked));
                     renewed.map_err(|Failure { code, text }| Status::new(code, text))
                 }

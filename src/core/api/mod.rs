@@ -66,6 +66,7 @@ mod queue_checks;
 mod range_stream;
 mod redirect;
 mod refusals;
+mod renewal_pace;
 mod response;
 mod restore;
 mod server_streaming;

@@ -34,3 +34,18 @@ pub(crate) const STALL_PAUSE: Duration = Duration::from_mins(10);
 
 /// Number of rounds after which a pod that did not report its state gets the full time again. It may be far away.
 pub(crate) const REPORT_OF_SILENT_ROUNDS: u32 = 5;
+
+/// Time for which a read waits for the nearest peers, besides twice their delay, before it asks all. A busy machine delays
+/// single answers by some milliseconds.
+pub(crate) const WITNESS_PATIENCE: Duration = Duration::from_millis(20);
+/// Time for which reads pass over a peer that was late. The heartbeats to a peer that hangs fail soon after.
+pub(crate) const WITNESS_PAUSE: Duration = Duration::from_secs(2);
+/// Maximum number of idle streams of one kind of question. Up to 17 rounds overlap, and each asks two of five voters.
+pub(crate) const IDLE_DIALOGUES: usize = 64;
+
+/// Maximum time for which a renewal of a lease waits for others.
+pub(crate) const RENEWAL_GATHERING: Duration = Duration::from_millis(100);
+/// Minimum time since the last renewal of a stream, for the next one to wait. So waiting slows no client by more than a tenth.
+pub(crate) const GATHERED_RENEWAL_PAUSE: Duration = Duration::from_secs(1);
+/// Minimum time that a lease has left, for its renewal to wait: the time that a peer has for an answer.
+pub(crate) const GATHERED_RENEWAL_MARGIN: Duration = PEER_ANSWER_TIMEOUT;

@@ -131,7 +131,7 @@ pub(super) struct Queues {
     /// Readers that wait for a read index.
     pub(super) reads: mpsc::Sender<Waiter>,
     /// Number of read-index rounds since the start.
-    pub(super) read_rounds: Arc<AtomicU64>,
+    pub(super) read_rounds: AtomicU64,
     /// Questions to the keeper of the leases.
     pub(super) questions: mpsc::Sender<PendingQuestion>,
     /// Bytes of all requests that wait for the proposer or for the leader.
@@ -428,9 +428,14 @@ impl Consensus {
 
     /// Waits until consensus has ended or the state is lost; returns the reason.
     pub async fn failed(&self) -> String {
-        // openraft closes this channel when it ends. It changes less often than the channel of all metrics.
-        let mut metrics = self.inner.raft.server_metrics();
-        let ended = async { while metrics.changed().await.is_ok() {} };
+        // This channel closes when openraft ends. Its metrics would wake this task with each message.
+        let mut changes = self.inner.raft.leader_changes();
+        let ended = async {
+            while changes.changed().await.is_ok() {}
+            // It also closes when a stop begins.
+            let mut metrics = self.inner.raft.server_metrics();
+            while metrics.changed().await.is_ok() {}
+        };
         tokio::select! {
             () = ended => self.failure().unwrap_or_else(|| "consensus has ended".into()),
             () = self.machine().wait_lost() => {

@@ -21,7 +21,7 @@ use super::adapters::state_machine::{StateMachine, wait_applied};
 use super::backups::restore;
 use super::disk::mark_writer;
 use super::entry_times::EntryTimes;
-use super::handle::{Consensus, Inner, Parts, Queues};
+use super::handle::{Consensus, Inner, Parts, Queues, Waiter};
 use super::housekeeping;
 use super::leadership::{disk_watch, hand_over, reach, stall, timers};
 use super::lease_timers::lease_book;
@@ -127,8 +127,8 @@ async fn start_raft(
         .map_err(|error| Error::Start(format!("consensus did not start: {error}")))
 }
 
-/// Makes the queues of requests, and starts the tasks that serve them. Returns the queue of the keeper of the
-/// leases too, which starts later.
+/// Makes the queues of requests, and starts the tasks that serve them. Returns the queues of the readers and of
+/// the keeper of the leases too, whose tasks start later.
 fn start_queues(
     parts: &Parts,
     liveness: &Arc<Liveness>,
@@ -137,7 +137,7 @@ fn start_queues(
     times: (EntryTimes, RoundTrips),
     tasks: &TaskTracker,
     cancel: &CancellationToken,
-) -> (Queues, mpsc::Receiver<PendingQuestion>) {
+) -> (Queues, mpsc::Receiver<Waiter>, mpsc::Receiver<PendingQuestion>) {
     let raft = &liveness.raft;
     let (proposals, proposals_queue) = proposer::queue();
     let (reads, reads_queue) = mpsc::channel(limits::WAITING_READS);
@@ -157,27 +157,16 @@ fn start_queues(
         forwards
     });
 
-    let read_rounds = Arc::new(AtomicU64::new(0));
-    let rounds = read_index::run(
-        liveness.clone(),
-        peers.clone(),
-        reads_queue,
-        read_rounds.clone(),
-        (parts.metrics.clone(), parts.tuning.election_max),
-        cancel.clone(),
-    );
-    tasks.spawn(simulated::stoppable(rounds));
-
     let queues = Queues {
         proposals,
         forwards,
         forwarded_questions,
         reads,
-        read_rounds,
+        read_rounds: AtomicU64::new(0),
         questions,
         waiting: BytesWaiting::default(),
     };
-    (queues, questions_queue)
+    (queues, reads_queue, questions_queue)
 }
 
 impl Consensus {
@@ -203,7 +192,7 @@ impl Consensus {
             last_vote: LastContact::default(),
             last_yield: LastContact::default(),
         });
-        let (queues, lease_questions) =
+        let (queues, readers, lease_questions) =
             start_queues(&parts, &liveness, &peers, &room, times, &tasks, &cancel);
         let inner = Inner {
             mine: parts.mine,
@@ -240,12 +229,14 @@ impl Consensus {
         };
         let consensus = Self { inner: Arc::new(inner) };
         consensus.spawn(timers::watch_votes(consensus.clone(), leader_changes));
+        consensus.spawn(read_index::run(consensus.clone(), readers, parts.tuning.election_max));
         consensus.start_tasks(lease_questions, &parts.tuning);
         Ok(consensus)
     }
 
     fn start_tasks(&self, lease_questions: mpsc::Receiver<PendingQuestion>, tuning: &Tuning) {
         lease_keeper::start(self, lease_questions, tuning);
+        self.spawn(self.inner.peers.commits.clone().pass_on(self.raft().clone(), self.log().clone()));
         self.spawn(housekeeping::watch_log_size(self.clone(), tuning.clone()));
         self.spawn(housekeeping::compact(self.clone()));
         self.spawn(housekeeping::trim_cache(self.clone()));
@@ -307,6 +298,7 @@ impl Consensus {
         self.inner.machine.own_writes().forget();
         self.inner.tasks.close();
         self.inner.tasks.wait().await;
+        self.inner.peers.close();
         if let Err(error) = self.inner.raft.try_shutdown().await {
             tracing::warn!(%error, "consensus did not stop cleanly");
         }

@@ -8,15 +8,17 @@ mod digests;
 mod disks;
 mod repairs;
 
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryStreamExt as _};
 use openraft::raft::AppendError;
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::{mpsc, watch};
+use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -135,12 +137,16 @@ impl Raft for Service {
         // Known from the first message on.
         let traffic: Arc<OnceLock<PeerTraffic>> = Arc::default();
         let (answered, metrics) = (traffic.clone(), consensus.metrics().clone());
+        // Whether each request that openraft has taken, and not answered yet, is a notice.
+        let notices: Arc<Mutex<VecDeque<bool>>> = Arc::default();
+        let taken = notices.clone();
         let requests = messages.scan((), move |(), message| {
             let checked = message.and_then(|message| {
                 service.admit(&speaker, message.envelope.as_ref())?;
                 let from = message.envelope.map_or(0, |envelope| envelope.from);
                 let traffic = traffic.get_or_init(|| metrics.peer_traffic(from));
                 traffic.received.inc_by(message.encoded_len() as u64);
+                taken.lock().push_back(message.is_notice);
                 wire::append_from_wire(message).map_err(|error| malformed(&error))
             });
             futures::future::ready(match checked {
@@ -162,16 +168,22 @@ impl Raft for Service {
             if !matches!(answer, Err(AppendError::HigherVote(_))) {
                 follower.note_leader();
             }
+            // If a notice fails, the stream ends, and the first request of the next one learns why.
+            if notices.lock().pop_front() == Some(true) {
+                return Ok(None);
+            }
             let response = AppendResponse { boot, boot_random, ..wire::appended_to_wire(&answer) };
             if let Some(traffic) = answered.get() {
                 traffic.sent.inc_by(response.encoded_len() as u64);
             }
-            Ok(response)
+            Ok(Some(response))
         });
+        let answers = answers.try_filter_map(futures::future::ok::<_, Status>);
         let last = futures::stream::once(async move { ended.lock().take() })
             .filter_map(|status| futures::future::ready(status.map(Err)));
         let mut response = Response::new(Box::pin(answers.chain(last)) as Self::AppendStream);
         peer_levels::set_level(response.metadata_mut(), reads);
+        response.metadata_mut().insert(wire::NOTICES_HEADER, MetadataValue::from(1_u32));
         Ok(response)
     }
 
@@ -281,6 +293,7 @@ impl Raft for Service {
                 next = messages.message().await.ok().flatten();
             }
         });
+        let teller = consensus.clone();
         let replies = tokio_stream::wrappers::UnboundedReceiverStream::new(answered)
             .map(move |(number, mut proposed)| {
                 if let Ok(applied) = &mut proposed {
@@ -300,7 +313,11 @@ impl Raft for Service {
             .inspect(move |replies| {
                 sent.inc_by(replies.iter().map(|reply| reply.encoded_len() as u64).sum());
             });
-        Ok(Response::new(Box::pin(entered.answers(replies))))
+        let answers = entered.answers(replies).map_ok(move |answer| ForwardResponse {
+            committed: teller.commit_for(NodeId(from)).as_ref().map(wire::log_id_to_wire),
+            ..answer
+        });
+        Ok(Response::new(Box::pin(answers)))
     }
 
     async fn reach(&self, request: Request<ReachRequest>) -> Result<Response<ReachResponse>, Status> {

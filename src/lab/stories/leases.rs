@@ -322,3 +322,35 @@ async fn hostile_requests_are_refused_and_change_nothing() {
     }
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn regular_renewals_wait_for_each_other_and_urgent_ones_do_not() {
+    let cluster = Cluster::start(3).await;
+    let follower = cluster.connection((cluster.leader().await + 1) % 3);
+    let mut streams = Vec::new();
+    for _ in 0..20 {
+        let (id, mut stream) = (follower.grant(0, 10).await.unwrap().value.id, follower.keep_alives());
+        stream.keep_alive(id).await.unwrap();
+        streams.push((id, stream));
+    }
+    // The renewals begin 10 ms apart. Returns how long the slowest took, and the packets between the members.
+    let mut renew_after = async |seconds| {
+        advance(Duration::from_secs(seconds)).await;
+        let packets = cluster.packets();
+        let renewals = streams.iter_mut().zip(0..).map(async |((id, stream), place)| {
+            advance(Duration::from_millis(10 * place)).await;
+            let begin = Instant::now();
+            assert_eq!(stream.keep_alive(*id).await.unwrap(), 10);
+            begin.elapsed()
+        });
+        let slowest = futures::future::join_all(renewals).await.into_iter().max().unwrap();
+        (slowest.as_millis(), cluster.packets() - packets)
+    };
+    let (regular, hasty, late) = (renew_after(3).await, renew_after(0).await, renew_after(8).await);
+    assert!(
+        (90..=120).contains(&regular.0) && hasty.0 <= 20 && late.0 <= 20,
+        "{regular:?} {hasty:?} {late:?}"
+    );
+    assert!(regular.1 < 60 && late.1 >= 80, "{regular:?} {late:?}");
+    cluster.shutdown().await;
+}

@@ -59,6 +59,8 @@ pub(crate) struct Way {
     pub(crate) breaks_after: Option<usize>,
     /// Bytes that all connections have written so far.
     pub(crate) sent: usize,
+    /// Number of those writes.
+    pub(crate) packets: usize,
 }
 
 impl Link {
@@ -198,6 +200,7 @@ impl AsyncWrite for Connection {
         let arrives = way.largest_packet.is_none_or(|largest| count <= largest);
         pipe.writes.push_back((Bytes::copy_from_slice(&bytes[..count]), arrives.then_some(due)));
         (pipe.unread, way.sent) = (pipe.unread + count, way.sent + count);
+        way.packets += 1;
         // Otherwise the reader already waits for an earlier write.
         if pipe.writes.len() == 1 {
             pipe.wake();

@@ -130,6 +130,15 @@ impl World {
         }
     }
 
+    /// Returns the number of packets that the members have sent each other.
+    pub(crate) fn packets(&self) -> usize {
+        let pairs =
+            (0..self.hosts.len()).flat_map(|from| self.others(from).into_iter().map(move |to| (from, to)));
+        let links =
+            pairs.flat_map(|(from, to)| PEER_PORTS.map(|port| self.link(from, to, port, |link| *link)));
+        links.map(|link| link.requests.packets + link.answers.packets).sum()
+    }
+
     /// Resets the open connections from one member to a port of another.
     pub(crate) fn reset(&self, from: usize, to: usize, port: u16) {
         let reach = self.link(from, to, port, |link| std::mem::replace(&mut link.reach, Reach::Refused));

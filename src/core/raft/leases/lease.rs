@@ -20,7 +20,6 @@ use crate::core::mvcc::lease::{LeaseCommand, MAX_TTL};
 use crate::core::raft::adapters::state_machine::wait_applied;
 use crate::core::raft::handle::{Consensus, full_or_closed};
 pub(crate) use crate::core::raft::lease_timers::lease_queue::{Lead, PendingQuestion};
-use crate::core::raft::linearizable::read_index::leader_read_index;
 use crate::core::raft::peers::leader::{led_term, wait_for_leader};
 use crate::core::raft::proposals::forward::{Forwarded, LeaderRequest, PendingForward};
 use crate::core::raft::proposals::proposer::ReplyTo;
@@ -134,7 +133,7 @@ impl Consensus {
     /// [`Error::NoLeader`] if this member does not lead; [`Error::TimedOut`] if no quorum answers.
     pub(crate) async fn confirm_lead(&self) -> Result<Lead, Error> {
         let confirm = async {
-            let id = leader_read_index(self.raft()).await?;
+            let id = self.leader_read_index().await?;
             wait_applied(&self.inner.machine, id.index).await?;
             Ok(Lead { term: id.leader_id.term, index: id.index })
         };

@@ -3,8 +3,14 @@
 //! After the barrier, a read is local: `machine::queries` answers it from the applied state, and `machine::long_read`
 //! continues an answer of any size.
 //!
-//! * `read_index`: the rounds in which the leader confirms an index
+//! * `rule`: when a leader's commit index is a read index
+//! * `confirm`: how the leader finds that out
+//! * `read_index`: the rounds in which a member takes an index
 //! * `barrier`: a reader joins a round, and waits until its index is applied
 
 mod barrier;
+pub(super) mod confirm;
+#[cfg(test)]
+mod model_tests;
 pub(super) mod read_index;
+mod rule;

@@ -1,29 +1,23 @@
 //! The rounds that give one read index to all readers that wait.
 //!
-//! In each round, the leader confirms with a quorum that it still leads (openraft's ReadIndex), and a
-//! follower asks the leader. A reader joins the first round that starts after it came, because the index of
-//! an earlier one may miss the latest writes.
+//! In each round, the leader confirms that it still leads (`confirm`), and a follower asks the leader. A reader joins the
+//! first round that starts after it came, because the index of an earlier one may miss the latest writes. Between distant
+//! members, rounds overlap as entries do ([`Pace`]).
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::ReadPolicy;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{LinearizableReadError, RaftError};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
-use crate::core::env::simulated::{self, contacts};
 use crate::core::error::Error;
-use crate::core::identity::NodeId;
-use crate::core::metrics::Metrics;
-use crate::core::raft::handle::Waiter;
-use crate::core::raft::peers::connections::{LeaderDialogue, PeerChannels};
-use crate::core::raft::peers::leader::wait_for_leader;
-use crate::core::raft::peers::liveness::Liveness;
-use crate::core::raft::types::{LogId, Raft, TypeConfig};
+use crate::core::raft::handle::{Consensus, Waiter};
+use crate::core::raft::peers::peer_state::RoundTrips;
+use crate::core::raft::proposals::pace::Pace;
+use crate::core::raft::types::LogId;
 
 /// Maximum number of readers of one round.
 const ROUND_READERS: usize = 4_096;
@@ -34,74 +28,90 @@ const JOINING_TURNS: usize = 4;
 /// Time for one round on a fast network. If the leader is gone, another one leads by then, and the next round can ask it.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(1_600);
 
-/// Runs rounds until `cancel`. Counts all of them in `rounds`, and those that take longer than `slow` in the
-/// metrics.
+/// Runs the rounds of a member. Those that take longer than `slow` are counted in the metrics.
 pub(in crate::core::raft) async fn run(
-    liveness: Arc<Liveness>,
-    peers: PeerChannels,
+    consensus: Consensus,
     mut queue: mpsc::Receiver<Waiter>,
-    rounds: Arc<AtomicU64>,
-    (metrics, slow): (Metrics, Duration),
-    cancel: CancellationToken,
+    slow: Duration,
 ) {
-    let (mut waiting, mut dialogue) = (Vec::new(), None);
+    // The shortest recent round tells how far the other members are.
+    let durations = RoundTrips::default();
+    let (mut pace, mut rounds) = (Pace::new(), FuturesUnordered::new());
     loop {
-        let count = tokio::select! {
-            count = queue.recv_many(&mut waiting, ROUND_READERS) => count,
-            () = cancel.cancelled() => 0,
+        let readers = {
+            let mut readers = pin!(next_readers(&mut queue, &pace, &durations));
+            loop {
+                tokio::select! {
+                    biased;
+                    Some(()) = rounds.next() => {}
+                    readers = &mut readers => break readers,
+                }
+            }
         };
-        if count == 0 {
-            break;
-        }
-        more_readers(&mut queue, &mut waiting).await;
-        rounds.fetch_add(1, Ordering::Relaxed);
-        let started = Instant::now();
-        let round = read_index(&liveness.raft, liveness.mine, &peers, &mut dialogue);
-        let round = tokio::select! {
-            round = tokio::time::timeout(ROUND_TIMEOUT + 2 * liveness.slack(), round) => round,
-            () = cancel.cancelled() => Ok(Err(Error::Stopped)),
-        };
-        let result = round.unwrap_or(Err(Error::TimedOut)).map(|id| id.index);
-        if result.is_err() {
-            metrics.read_indexes_failed.inc();
-        }
-        if started.elapsed() > slow {
-            metrics.slow_read_indexes.inc();
-        }
-        for waiter in waiting.drain(..) {
-            // The reader may have given up.
-            let _ = waiter.send(result.clone());
-        }
+        let Some(readers) = readers else { return };
+        let (in_flight, consensus, durations) = (pace.note(readers.len()), &consensus, &durations);
+        rounds.push(async move {
+            if let Some(time) = round(consensus, readers, slow).await {
+                durations.note(consensus.id(), time);
+            }
+            drop(in_flight);
+        });
     }
 }
 
-/// Lets more readers join the round, as long as some come whenever the tasks that are ready have run. A round costs
-/// messages between the members. The wait is bounded, because readers may come without end.
-async fn more_readers(queue: &mut mpsc::Receiver<Waiter>, waiting: &mut Vec<Waiter>) {
-    for _ in 0..JOINING_TURNS {
-        let known = waiting.len();
-        tokio::task::yield_now().await;
-        let room = ROUND_READERS.saturating_sub(known);
-        waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));
-        if waiting.len() == known {
+/// Returns the readers of the next round, when it may start.
+///
+/// More readers join as long as some come whenever the tasks that are ready have run, because a round costs messages
+/// between the members. That wait is bounded, because readers may come without end.
+async fn next_readers(
+    queue: &mut mpsc::Receiver<Waiter>,
+    pace: &Pace,
+    durations: &RoundTrips,
+) -> Option<Vec<Waiter>> {
+    let mut readers = vec![queue.recv().await?];
+    pace.wait(durations.to_majority()).await;
+    for turn in 0..=JOINING_TURNS {
+        let known = readers.len();
+        if turn > 0 {
+            tokio::task::yield_now().await;
+        }
+        readers.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(ROUND_READERS - known));
+        // A reader that is alone does not wait: the member is far from busy.
+        if readers.len() == known {
             break;
         }
     }
+    Some(readers)
 }
 
-async fn read_index(
-    raft: &Raft,
-    mine: NodeId,
-    peers: &PeerChannels,
-    dialogue: &mut LeaderDialogue,
-) -> Result<LogId, Error> {
+/// Answers the readers of one round. Returns its duration, if it succeeds.
+async fn round(consensus: &Consensus, readers: Vec<Waiter>, slow: Duration) -> Option<Duration> {
+    consensus.inner.queues.read_rounds.fetch_add(1, Ordering::Relaxed);
+    let (started, limit) = (Instant::now(), ROUND_TIMEOUT + 2 * consensus.inner.liveness.slack());
+    let index = tokio::time::timeout(limit, read_index(consensus)).await;
+    let (index, time) = (index.unwrap_or(Err(Error::TimedOut)).map(|id| id.index), started.elapsed());
+    if index.is_err() {
+        consensus.metrics().read_indexes_failed.inc();
+    }
+    if time > slow {
+        consensus.metrics().slow_read_indexes.inc();
+    }
+    for reader in readers {
+        // The reader may have given up.
+        let _ = reader.send(index.clone());
+    }
+    index.is_ok().then_some(time)
+}
+
+async fn read_index(consensus: &Consensus) -> Result<LogId, Error> {
     loop {
-        match raft.current_leader().await {
-            Some(leader) if leader == mine => return leader_read_index(raft).await,
+        match consensus.leader() {
+            Some(leader) if leader == consensus.id() => return consensus.leader_read_index().await,
             Some(leader) => tokio::select! {
-                index = peers.read_index(leader, dialogue) => return index,
+                biased;
+                index = consensus.inner.peers.read_index(leader, consensus.witnessed_term()) => return index,
                 // A deposed leader may not answer before the deadline, so the new one is asked.
-                changed = wait_for_leader(raft, |now| now != Some(leader)) => {
+                changed = consensus.wait_for_leader_change(Some(leader)) => {
                     if !changed {
                         return Err(Error::Stopped);
                     }
@@ -109,54 +119,5 @@ async fn read_index(
             },
             None => return Err(Error::NoLeader),
         }
-    }
-}
-
-/// Returns the read index of this member, if it leads and a quorum confirms that.
-pub(in crate::core::raft) async fn leader_read_index(raft: &Raft) -> Result<LogId, Error> {
-    let observed = observed_read(raft);
-    let linearizer =
-        raft.get_read_linearizer(ReadPolicy::ReadIndex).await.map_err(|error| read_error(&error))?;
-    // A leader that has become the only voter meanwhile needs no peer.
-    if let Some(read) = observed.filter(|_| observed_read(raft).is_some()) {
-        read.confirmed();
-    }
-    committed(raft, *linearizer.read_log_id().log_id()).await
-}
-
-/// Begins the simulator's check of a read, if there is a simulator and the leader is not the only voter.
-fn observed_read(raft: &Raft) -> Option<contacts::Read> {
-    let metrics = simulated::is_running().then(|| raft.metrics())?;
-    let metrics = metrics.borrow_watched();
-    let has_peers = metrics.membership_config.membership().voter_ids().any(|voter| voter != metrics.id);
-    has_peers.then(|| contacts::Read::begin(metrics.id.0))
-}
-
-/// Waits until the read index `id` is committed.
-///
-/// The read index of a new leader is its first entry. If the leader is deposed before a majority has that
-/// entry, the entry is lost, and in an idle cluster no later one would reach its index: the reader would wait
-/// forever.
-async fn committed(raft: &Raft, id: LogId) -> Result<LogId, Error> {
-    let mut metrics = raft.metrics();
-    loop {
-        {
-            let now = metrics.borrow_watched();
-            if now.local_committed >= Some(id) {
-                return Ok(id);
-            }
-            if now.current_leader != Some(now.id) {
-                return Err(Error::NoLeader);
-            }
-        }
-        metrics.changed().await.map_err(|_| Error::Stopped)?;
-    }
-}
-
-fn read_error(error: &RaftError<TypeConfig, LinearizableReadError<TypeConfig>>) -> Error {
-    match error {
-        RaftError::APIError(LinearizableReadError::ForwardToLeader(_)) => Error::NoLeader,
-        RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => Error::TimedOut,
-        RaftError::Fatal(_) => Error::Stopped,
     }
 }

@@ -20,6 +20,9 @@ use crate::core::raft::codec::{self, CodecError};
 use crate::core::raft::entry_times::WriteTimes;
 use crate::core::raft::types::{self, Entry, LogId, TypeConfig, Vote};
 
+/// Header of the answer to `Append`, by which a member says that it takes notices (`peers::pipeline`).
+pub(crate) const NOTICES_HEADER: &str = "setstone-notices";
+
 /// A peer's answer to one append.
 pub(crate) type Appended = Result<Option<LogId>, AppendError<TypeConfig>>;
 
@@ -60,6 +63,7 @@ pub(crate) fn append_to_wire(
                 payload: codec::encode_payload(&entry.payload),
             })
             .collect(),
+        is_notice: false,
     }
 }
 

@@ -9,13 +9,15 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use super::dialogue::Dialogue;
+use super::commits::ToldCommits;
+use super::dialogue::Dialogues;
 use super::peer_state::Delays;
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::metrics::{Metrics, PeerTraffic};
 use crate::core::mvcc::command::Refusal;
+use crate::core::proto::confirmations::{TermRequest, TermResponse};
 use crate::core::proto::peer;
 use crate::core::proto::peer::raft_client::RaftClient;
 use crate::core::raft::messages::boots::Sender;
@@ -77,9 +79,6 @@ fn is_answer<T>(result: &Result<T, tonic::Status>) -> bool {
     result.as_ref().err().is_none_or(|status| status.code() == tonic::Code::Unimplemented)
 }
 
-/// The leader that gave the last read index, and the dialogue with it.
-pub(in crate::core::raft) type LeaderDialogue = Option<(NodeId, Dialogue<peer::ReadIndexRequest>)>;
-
 /// Connections to members by node id. The addresses come from the membership.
 #[derive(Clone)]
 pub struct PeerChannels {
@@ -87,11 +86,21 @@ pub struct PeerChannels {
     dial: Arc<dyn Dial>,
     raft: Raft,
     metrics: Metrics,
+    read_indexes: Arc<Dialogues<peer::ReadIndexRequest>>,
+    terms: Arc<Dialogues<TermRequest>>,
+    pub(in crate::core::raft) commits: ToldCommits,
 }
 
 impl PeerChannels {
     pub(crate) fn new(mine: Sender, dial: Arc<dyn Dial>, raft: Raft, metrics: Metrics) -> Self {
-        Self { mine, dial, raft, metrics }
+        let (read_indexes, terms) = (Arc::new(Dialogues::new()), Arc::new(Dialogues::new()));
+        Self { mine, dial, raft, metrics, read_indexes, terms, commits: ToldCommits::default() }
+    }
+
+    /// Ends the streams that wait for the next question.
+    pub(in crate::core::raft) fn close(&self) {
+        self.read_indexes.close();
+        self.terms.close();
     }
 
     /// Returns the counters of the traffic with a member.
@@ -220,26 +229,32 @@ impl PeerChannels {
         }
     }
 
-    /// Asks a leader for its read index. `last` keeps the dialogue with it for the next time.
-    pub(in crate::core::raft) async fn read_index(
-        &self,
-        leader: NodeId,
-        last: &mut LeaderDialogue,
-    ) -> Result<LogId, Error> {
-        let dialogue =
-            last.take().and_then(|(with, open)| (with == leader).then_some(open)).unwrap_or_default();
-        let (channel, envelope) = self.channel_in(leader, Lane::Heartbeat)?;
-        let (response, dialogue) = dialogue
-            .ask(channel, peer::ReadIndexRequest { envelope: Some(envelope) })
-            .await
-            // The caller asks again after any failure; another member may lead by then.
-            .map_err(|status| {
-                tracing::debug!(%leader, %status, "no read index");
-                self.note_refusal(leader, &status);
-                Error::NoLeader
-            })?;
-        *last = Some((leader, dialogue));
+    /// Asks a leader for its read index. `term` is this member's, since the last of the reads has reached it.
+    pub(in crate::core::raft) async fn read_index(&self, leader: NodeId, term: u64) -> Result<LogId, Error> {
+        let question =
+            peer::ReadIndexRequest { envelope: Some(self.mine.envelope(leader)), term: Some(term) };
+        let answer = self.read_indexes.ask(leader, || self.heartbeat_channel(leader), question).await;
+        // The caller asks again after any failure; another member may lead by then.
+        let response = answer.map_err(|status| {
+            tracing::debug!(%leader, %status, "no read index");
+            self.note_refusal(leader, &status);
+            Error::NoLeader
+        })?;
+        if let Some(committed) = &response.committed {
+            self.commits.note(leader, wire::log_id_from_wire(committed));
+        }
         let id = response.id.ok_or(Error::NoLeader)?;
         Ok(wire::log_id_from_wire(&id))
+    }
+
+    /// Asks a member for its term.
+    pub(in crate::core::raft) async fn term(&self, of: NodeId) -> Option<TermResponse> {
+        let question = TermRequest { envelope: Some(self.mine.envelope(of)) };
+        let answer = self.terms.ask(of, || self.heartbeat_channel(of), question).await;
+        answer.inspect_err(|status| self.note_refusal(of, status)).ok()
+    }
+
+    fn heartbeat_channel(&self, to: NodeId) -> Option<Channel> {
+        Some(self.dial.channel(to, &self.address(to)?, Lane::Heartbeat))
     }
 }

@@ -1,12 +1,18 @@
 //! Questions to one peer over a stream that stays open, one at a time. Each round of linearizable reads asks some, and a
 //! call of its own would cost each question several frames and two tasks.
 
+use std::collections::VecDeque;
+
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status, Streaming};
 
+use crate::core::identity::NodeId;
+use crate::core::limits;
 use crate::core::proto::confirmations::confirmations_client::ConfirmationsClient;
+use crate::core::proto::confirmations::{TermRequest, TermResponse};
 use crate::core::proto::peer::raft_client::RaftClient;
 use crate::core::proto::peer::{AppendRequest, AppendResponse, ReadIndexRequest, ReadIndexResponse};
 
@@ -19,7 +25,7 @@ pub(in crate::core::raft) trait Question: Clone {
     /// Opens a stream of such questions.
     async fn open(channel: Channel, questions: ReceiverStream<Self>) -> Answered<Streaming<Self::Answer>>;
 
-    /// Asks in a call of its own, which every version serves.
+    /// Asks a peer without such streams, in a call of its own.
     async fn call(self, channel: Channel) -> Answered<Self::Answer>;
 }
 
@@ -47,6 +53,18 @@ impl Question for ReadIndexRequest {
     }
 }
 
+impl Question for TermRequest {
+    type Answer = TermResponse;
+
+    async fn open(channel: Channel, questions: ReceiverStream<Self>) -> Answered<Streaming<Self::Answer>> {
+        ConfirmationsClient::new(channel).terms(questions).await
+    }
+
+    async fn call(self, _: Channel) -> Answered<Self::Answer> {
+        Err(Status::unimplemented("the peer's version does not tell its term"))
+    }
+}
+
 /// The way in which the last question was answered.
 #[derive(Default)]
 pub(in crate::core::raft) enum Dialogue<Q: Question> {
@@ -64,9 +82,10 @@ impl<Q: Question> Dialogue<Q> {
     /// question, which would make a read stale.
     pub(in crate::core::raft) async fn ask(
         self,
-        channel: Channel,
+        channel: impl FnOnce() -> Option<Channel>,
         question: Q,
     ) -> Result<(Q::Answer, Self), Status> {
+        let channel = || channel().ok_or_else(|| Status::unavailable("the peer is no member"));
         match self {
             Self::Closed => {}
             // The stream may have broken long ago, so a new one gets the question too.
@@ -77,8 +96,9 @@ impl<Q: Question> Dialogue<Q> {
                     return Ok((answer, Self::Open(questions, answers)));
                 }
             }
-            Self::ByCalls => return Self::call(channel, question).await,
+            Self::ByCalls => return Self::call(channel()?, question).await,
         }
+        let channel = channel()?;
         let (questions, queue) = mpsc::channel(1);
         // The channel is new, so it has room.
         let _ = questions.try_send(question.clone());
@@ -95,5 +115,41 @@ impl<Q: Question> Dialogue<Q> {
 
     async fn call(channel: Channel, question: Q) -> Result<(Q::Answer, Self), Status> {
         Ok((question.call(channel).await?.into_inner(), Self::ByCalls))
+    }
+}
+
+/// The dialogues without an open question, the most recent one last. Questions that overlap each take one.
+pub(in crate::core::raft) struct Dialogues<Q: Question>(Mutex<VecDeque<(NodeId, Dialogue<Q>)>>);
+
+impl<Q: Question> Dialogues<Q> {
+    pub(in crate::core::raft) fn new() -> Self {
+        Self(Mutex::default())
+    }
+
+    /// Like [`Dialogue::ask`], in an idle dialogue with `peer`, or in a new one.
+    pub(in crate::core::raft) async fn ask(
+        &self,
+        peer: NodeId,
+        channel: impl FnOnce() -> Option<Channel>,
+        question: Q,
+    ) -> Result<Q::Answer, Status> {
+        let (answer, dialogue) = self.take(peer).ask(channel, question).await?;
+        let mut idle = self.0.lock();
+        if idle.len() >= limits::IDLE_DIALOGUES {
+            idle.pop_front();
+        }
+        idle.push_back((peer, dialogue));
+        Ok(answer)
+    }
+
+    fn take(&self, peer: NodeId) -> Dialogue<Q> {
+        let mut idle = self.0.lock();
+        let place = idle.iter().rposition(|(with, _)| *with == peer);
+        place.and_then(|place| idle.remove(place)).map(|(_, dialogue)| dialogue).unwrap_or_default()
+    }
+
+    /// Ends the streams.
+    pub(in crate::core::raft) fn close(&self) {
+        self.0.lock().clear();
     }
 }

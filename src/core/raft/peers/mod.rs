@@ -2,13 +2,15 @@
 //!
 //! * `connections`: the connections, and the calls that openraft does not make
 //! * `network`: openraft's messages
-//! * `dialogue`: the streams of heartbeats and read indexes
+//! * `dialogue`: the streams of heartbeats, read indexes and terms
+//! * `commits`: the commits that a follower learns from the leader's answers
 //! * `pipeline`: the appends that are on their way to a peer
 //! * `peer_state`: what a leader learns from its peers' answers
 //! * `leader`: what a member knows about its leader
 //! * `liveness`: whether leader and peers are alive, by timeouts that follow measurements
 //! * `majority`: whether some members are a majority of the voters
 
+pub(super) mod commits;
 pub(super) mod connections;
 pub(super) mod dialogue;
 pub(super) mod leader;

@@ -32,7 +32,7 @@ pub use super::connections::{Dial, Lane, PeerChannels};
 use super::connections::{client, with_deadline};
 use super::dialogue::Dialogue;
 use super::peer_state::{PeerState, Silence};
-use super::pipeline::Pipeline;
+use super::pipeline::{Outgoing, Pipeline};
 use crate::core::error::Error;
 use crate::core::identity::{Level, NodeId};
 use crate::core::limits;
@@ -223,7 +223,7 @@ impl Peer {
     ) -> Result<Appended, RpcError> {
         let message = wire::append_to_wire(self.envelope(), &request);
         self.metrics.traffic.sent.inc_by(message.encoded_len() as u64);
-        let call = std::mem::take(&mut self.heartbeats).ask(self.channel.clone(), message);
+        let call = std::mem::take(&mut self.heartbeats).ask(|| Some(self.channel.clone()), message);
         let sent = Instant::now();
         let (response, heartbeats) = self.within(RPCTypes::AppendEntries, deadline, call).await?;
         self.heartbeats = heartbeats;
@@ -302,8 +302,11 @@ struct Appends<'a, S> {
 }
 
 impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> {
-    fn send(&self, request: &AppendEntriesRequest<TypeConfig>) {
-        let message = wire::append_to_wire(self.peer.envelope(), request);
+    fn send(&self, Outgoing { request, is_notice }: &Outgoing) {
+        let message = peer::AppendRequest {
+            is_notice: *is_notice,
+            ..wire::append_to_wire(self.peer.envelope(), request)
+        };
         self.peer.metrics.traffic.sent.inc_by(message.encoded_len() as u64);
         if let Some(outgoing) = &self.outgoing {
             // If the call has ended, its answers say why.
@@ -402,12 +405,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             let first = pipeline.send(first);
             let (sender, mut outgoing) = mpsc::unbounded_channel();
             let deadline = option.soft_ttl();
-            let (reported, cut) = (first.prev_log_id, self.state.cut.subscribe());
+            let (reported, cut) = (first.request.prev_log_id, self.state.cut.subscribe());
             let mut appends =
                 Appends { peer: self, pipeline, outgoing: Some(sender), reported, cut, reads: None };
             appends.send(&first);
             // Every level reads a new leader's blank entry, so that saves a round trip.
-            let is_blank = first.entries.iter().all(|entry| matches!(entry.payload, EntryPayload::Blank));
+            let is_blank =
+                first.request.entries.iter().all(|entry| matches!(entry.payload, EntryPayload::Blank));
             let ahead = is_blank.then(|| outgoing.try_recv().ok()).flatten();
             let outgoing = UnboundedReceiverStream::new(outgoing);
             let mut client = client(self.channel.clone());
@@ -421,6 +425,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             let reads = peer_levels::level_in(response.metadata());
             self.state.levels.check(self.target, reads, cluster).map_err(|error| unreachable(&error))?;
             appends.reads = Some(reads);
+            if response.metadata().contains_key(wire::NOTICES_HEADER) {
+                appends.pipeline.allow_notices(self.target);
+            }
             // Fails in a cluster of the first level, where nothing waits for it.
             let _ = admit.send(());
             let answers = futures::stream::unfold(Some((appends, response.into_inner())), |open| async {

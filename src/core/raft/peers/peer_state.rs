@@ -41,14 +41,17 @@ pub(crate) struct PeerState {
     pub(crate) levels: PeerLevels,
 }
 
-/// The highest entry that a client of a follower waits for. Shared.
+/// The highest entry that a client of a follower waits for, and the commits that answers have carried. Shared.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AwaitedEntry(watch::Sender<u64>);
+pub(crate) struct AwaitedEntry {
+    index: watch::Sender<u64>,
+    told: Arc<Mutex<BTreeMap<Ordinal, u64>>>,
+}
 
 impl AwaitedEntry {
     /// Notes that a client of a follower waits until the follower has applied the entry `index`.
     pub(crate) fn raise(&self, index: u64) {
-        self.0.send_if_modified(|awaited| {
+        self.index.send_if_modified(|awaited| {
             let higher = index > *awaited;
             *awaited = (*awaited).max(index);
             higher
@@ -57,7 +60,17 @@ impl AwaitedEntry {
 
     /// Follows the index.
     pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
-        self.0.subscribe()
+        self.index.subscribe()
+    }
+
+    /// Notes that an answer tells a follower of the commit of the entry `index`.
+    pub(crate) fn note_told(&self, follower: NodeId, index: u64) {
+        self.told.lock().insert(follower.ordinal(), index);
+    }
+
+    /// Returns whether an answer has done so.
+    pub(crate) fn is_told(&self, follower: NodeId, index: u64) -> bool {
+        self.told.lock().get(&follower.ordinal()).is_some_and(|told| *told >= index)
     }
 }
 
@@ -99,17 +112,30 @@ struct Shortest {
     before: Duration,
     /// Start of the current period.
     since: Instant,
+    /// When the peer last failed a read.
+    passed_over: Option<Instant>,
+}
+
+impl Shortest {
+    fn time(&self) -> Duration {
+        self.current.min(self.before)
+    }
 }
 
 impl RoundTrips {
     /// Notes the round trip of a heartbeat.
     pub(crate) fn note(&self, peer: NodeId, time: Duration) {
         let (mut peers, now) = (self.0.lock(), Instant::now());
-        let shortest = peers.entry(peer).or_insert(Shortest { current: time, before: time, since: now });
+        let shortest = peers.entry(peer).or_insert(Shortest {
+            current: time,
+            before: time,
+            since: now,
+            passed_over: None,
+        });
         if now < shortest.since + ROUND_TRIP_PERIOD {
             shortest.current = shortest.current.min(time);
         } else {
-            *shortest = Shortest { current: time, before: shortest.current, since: now };
+            *shortest = Shortest { current: time, before: shortest.current, since: now, ..*shortest };
         }
     }
 
@@ -118,10 +144,25 @@ impl RoundTrips {
         self.0.lock().remove(&peer);
     }
 
+    /// Notes that a peer has not confirmed a read in time.
+    pub(crate) fn pass_over(&self, peer: NodeId) {
+        if let Some(shortest) = self.0.lock().get_mut(&peer) {
+            shortest.passed_over = Some(Instant::now());
+        }
+    }
+
+    /// Returns the peers that a read may ask, the nearest first.
+    pub(crate) fn witnesses(&self) -> Vec<NodeId> {
+        let peers = self.0.lock();
+        let may_ask = |of: &Shortest| of.passed_over.is_none_or(|at| at.elapsed() >= limits::WITNESS_PAUSE);
+        let mut nearest: Vec<_> = peers.iter().filter(|(_, of)| may_ask(of)).collect();
+        nearest.sort_by_key(|(_, of)| of.time());
+        nearest.into_iter().map(|(peer, _)| *peer).collect()
+    }
+
     /// Returns the round trip to the nearest majority; zero without peers.
     pub(crate) fn to_majority(&self) -> Duration {
-        let mut times: Vec<Duration> =
-            self.0.lock().values().map(|shortest| shortest.current.min(shortest.before)).collect();
+        let mut times: Vec<Duration> = self.0.lock().values().map(Shortest::time).collect();
         times.sort_unstable();
         times.get(times.len().saturating_sub(1) / 2).copied().unwrap_or_default()
     }

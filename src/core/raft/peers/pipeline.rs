@@ -4,6 +4,9 @@
 //! commit, so a request that only carries it would soon be outdated. When all are answered, such a request waits up to
 //! [`limits::COMMIT_DELAY`] for the next entries, which carry the commit too. It does not wait if a client of a follower
 //! needs the commit.
+//!
+//! A peer that takes *notices* does not answer such a request, and gets none for a commit that it knows from the answer to
+//! a write or a read (`commits`).
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -13,7 +16,8 @@ use openraft::raft::AppendEntriesRequest;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::peer_state::PeerState;
+use super::peer_state::{AwaitedEntry, PeerState};
+use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::raft::messages::wire;
 use crate::core::raft::types::{EntryPayload, LogId, TypeConfig};
@@ -29,6 +33,14 @@ pub(super) struct Sent {
     end: Option<LogId>,
     /// Size of its entries.
     bytes: usize,
+}
+
+/// A request that must be sent.
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    pub(super) request: Append,
+    /// Whether it only carries the commit, and gets no answer.
+    pub(super) is_notice: bool,
 }
 
 /// A request without entries that waits for the next entries.
@@ -48,6 +60,9 @@ pub(super) struct Pipeline<S> {
     since: Instant,
     appended: watch::Receiver<u64>,
     awaited: watch::Receiver<u64>,
+    answers: AwaitedEntry,
+    /// The peer, if it takes notices.
+    noticed: Option<NodeId>,
 }
 
 impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
@@ -59,11 +74,18 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
             since: Instant::now(),
             appended: state.appended.subscribe(),
             awaited: state.awaited.subscribe(),
+            answers: state.awaited.clone(),
+            noticed: None,
         }
     }
 
+    /// Notes that the peer takes notices.
+    pub(super) fn allow_notices(&mut self, peer: NodeId) {
+        self.noticed = Some(peer);
+    }
+
     /// Returns the next request, which the caller must send; `None` after the last one. Can be dropped without loss.
-    pub(super) async fn next_request(&mut self) -> Option<Append> {
+    pub(super) async fn next_request(&mut self) -> Option<Outgoing> {
         while let Some(input) = &mut self.input {
             let is_open = self.sent.len() < limits::APPENDS_IN_FLIGHT
                 && self.sent.iter().map(|sent| sent.bytes).sum::<usize>()
@@ -82,8 +104,16 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
             };
             let next = tokio::select! {
                 biased;
-                () = is_due(self.delayed.as_ref(), &mut self.awaited) => break,
-                next = next => next,
+                () = is_due(self.delayed.as_ref(), &mut self.awaited) => None,
+                next = next => Some(next),
+            };
+            let Some(next) = next else {
+                let Some(peer) = self.noticed else { break };
+                let request = self.delayed.take()?.request;
+                if self.answers.is_told(peer, commit_of(&request)) {
+                    continue;
+                }
+                return Some(Outgoing { request, is_notice: true });
             };
             match next {
                 None => self.input = None,
@@ -100,7 +130,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
     }
 
     /// Notes that `request` is sent. It replaces a delayed one.
-    pub(super) fn send(&mut self, request: Append) -> Append {
+    pub(super) fn send(&mut self, request: Append) -> Outgoing {
         let (prev, end) = (request.prev_log_id, wire::last_of(&request));
         self.delayed = None;
         let sizes = request.entries.iter().map(|entry| match &entry.payload {
@@ -112,7 +142,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
             self.since = Instant::now();
         }
         self.sent.push_back(Sent { prev, end, bytes });
-        request
+        Outgoing { request, is_notice: false }
     }
 
     /// Notes an answer, and returns its request; `None` if there is none.
@@ -133,10 +163,14 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
     }
 }
 
+fn commit_of(request: &Append) -> u64 {
+    request.leader_commit.as_ref().map_or(0, |id| id.index)
+}
+
 /// Waits until a delayed request must be sent.
 async fn is_due(delayed: Option<&Delayed>, awaited: &mut watch::Receiver<u64>) {
     let Some(Delayed { request, until }) = delayed else { return pending().await };
-    let commit = request.leader_commit.as_ref().map_or(0, |id| id.index);
+    let commit = commit_of(request);
     let _ = tokio::time::timeout_at(*until, awaited.wait_for(|awaited| *awaited >= commit)).await;
 }
 

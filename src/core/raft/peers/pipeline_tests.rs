@@ -32,7 +32,7 @@ fn request((entries, commit): Seen, bytes: usize) -> Append {
     }
 }
 
-fn seen(request: &Append) -> Seen {
+fn seen(Outgoing { request, .. }: &Outgoing) -> Seen {
     let start = request.prev_log_id.map_or(0, |id| id.index + 1);
     (start..start + request.entries.len() as u64, request.leader_commit.unwrap().index)
 }
@@ -167,4 +167,23 @@ async fn a_delayed_commit_is_sent_at_the_end() {
     assert!(leader.pipeline.next_request().await.is_none() && !leader.pipeline.is_done());
     leader.pipeline.answered().unwrap();
     assert!(leader.pipeline.is_done());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_notice_awaits_no_answer_and_is_not_sent_for_a_commit_that_the_peer_knows() {
+    let (mut leader, peer) = (Leader::new(), NodeId::new(1, 1));
+    leader.pipeline.allow_notices(peer);
+    leader.state.awaited.raise(5);
+    leader.state.awaited.note_told(peer, 4);
+    leader.state.awaited.note_told(NodeId::new(2, 1), 5);
+    leader.offer((5..5, 4));
+    assert_eq!(leader.now(), None);
+    leader.offer((6..6, 5));
+    let notice = leader.pipeline.next_request().await.unwrap();
+    assert_eq!((seen(&notice), notice.is_notice), ((6..6, 5), true));
+    assert!(leader.pipeline.answered().is_none());
+    // openraft needs an answer to the last request of a stream.
+    leader.offer((7..7, 6));
+    leader.input = None;
+    assert!(!leader.pipeline.next_request().await.unwrap().is_notice);
 }

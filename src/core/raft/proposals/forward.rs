@@ -27,6 +27,7 @@ use crate::core::mvcc::command::Refusal;
 use crate::core::proto::peer;
 use crate::core::proto::peer::{ForwardRequest, ForwardResponse, ForwardedReply, ForwardedRequest};
 use crate::core::raft::messages::wire::{self, Proposed};
+use crate::core::raft::peers::commits::ToldCommits;
 use crate::core::raft::peers::connections::{Lane, PeerChannels};
 use crate::core::raft::space::room::{Growth, Room};
 use crate::core::raft::store::LeaseQuestion;
@@ -121,13 +122,13 @@ impl FollowerStream {
         futures::stream::unfold((self, replies), |(mut stream, mut replies)| async move {
             let response = tokio::select! {
                 some = replies.next() => match some {
-                    Some(replies) => ForwardResponse { replies, ending: false },
+                    Some(replies) => ForwardResponse { replies, ..ForwardResponse::default() },
                     None if stream.has_ended => std::future::pending().await,
                     None => return None,
                 },
                 () = stream.ending.cancelled(), if !stream.has_ended => {
                     stream.has_ended = true;
-                    ForwardResponse { replies: Vec::new(), ending: true }
+                    ForwardResponse { ending: true, ..ForwardResponse::default() }
                 }
             };
             Some((Ok(response), (stream, replies)))
@@ -181,6 +182,7 @@ struct LeaderStream {
     unanswered: BTreeMap<u64, PendingForward>,
     next_number: u64,
     traffic: PeerTraffic,
+    commits: ToldCommits,
 }
 
 /// Forwards requests to one leader until the stream breaks, or until another member leads and all requests
@@ -238,6 +240,7 @@ async fn open(peers: &PeerChannels, lane: Lane, leader: NodeId) -> Option<Leader
         unanswered: BTreeMap::new(),
         next_number: 0,
         traffic: peers.traffic(leader),
+        commits: peers.commits.clone(),
     })
 }
 
@@ -305,6 +308,9 @@ impl LeaderStream {
             None => return false,
         };
         self.traffic.received.inc_by(response.encoded_len() as u64);
+        if let Some(committed) = &response.committed {
+            self.commits.note(self.leader, wire::log_id_from_wire(committed));
+        }
         if response.ending {
             self.outgoing = None;
         }

@@ -4,5 +4,5 @@
 //! * `proposer`: group commit on the leader; `pace`: when it makes the next entry
 
 pub(super) mod forward;
-mod pace;
+pub(super) mod pace;
 pub(super) mod proposer;

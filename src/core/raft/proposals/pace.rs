@@ -1,4 +1,4 @@
-//! When the proposer makes the next entry.
+//! When the proposer makes the next entry. The rounds of linearizable reads keep the same pace.
 //!
 //! If a majority is near, an entry waits for the one before it: more requests then share it, and each entry costs
 //! every member a write to the disk. If a majority is far, that would add up to a round trip to every write. Entries then
@@ -19,7 +19,7 @@ const ENTRY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The entries that were made.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(in crate::core::raft) struct Pace {
     in_flight: watch::Sender<u32>,
     /// When the last entry was made.
     last: Instant,
@@ -28,7 +28,7 @@ pub(super) struct Pace {
 
 /// Counts an entry as on its way, until it is dropped.
 #[derive(Debug)]
-pub(super) struct InFlight(watch::Sender<u32>);
+pub(in crate::core::raft) struct InFlight(watch::Sender<u32>);
 
 impl Drop for InFlight {
     fn drop(&mut self) {
@@ -37,12 +37,12 @@ impl Drop for InFlight {
 }
 
 impl Pace {
-    pub(super) fn new() -> Self {
+    pub(in crate::core::raft) fn new() -> Self {
         Self { in_flight: watch::Sender::new(0), last: Instant::now(), was_large: false }
     }
 
     /// Waits until the next entry may be made, if a majority answers after `round_trip`.
-    pub(super) async fn wait(&self, round_trip: Duration) {
+    pub(in crate::core::raft) async fn wait(&self, round_trip: Duration) {
         let beside_others = async {
             let distance = (round_trip / ENTRIES_PER_ROUND_TRIP).max(ENTRY_INTERVAL);
             self.wait_after_last(distance).await;
@@ -73,7 +73,7 @@ impl Pace {
     }
 
     /// Notes an entry with this number of requests.
-    pub(super) fn note(&mut self, requests: usize) -> InFlight {
+    pub(in crate::core::raft) fn note(&mut self, requests: usize) -> InFlight {
         (self.last, self.was_large) = (Instant::now(), requests >= LARGE_BATCH_REQUESTS);
         self.in_flight.send_modify(|entries| *entries += 1);
         InFlight(self.in_flight.clone())

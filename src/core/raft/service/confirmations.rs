@@ -1,5 +1,6 @@
-//! Heartbeats and read indexes: their answers, and the gRPC service `Confirmations`, which takes them on streams.
+//! Heartbeats, read indexes and terms: their answers, and the gRPC service `Confirmations`, which takes them on streams.
 
+use futures::future::OptionFuture;
 use futures::{StreamExt as _, TryStreamExt as _};
 use openraft::raft::{AppendEntriesRequest, AppendError};
 use prost::Message as _;
@@ -7,9 +8,11 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{ResponseStream, Service, first_of, malformed, split_request, stopped};
 use crate::core::discovery::Speaker;
+use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::proto::confirmations::confirmations_server::{Confirmations, ConfirmationsServer};
+use crate::core::proto::confirmations::{TermRequest, TermResponse};
 use crate::core::proto::peer::{AppendRequest, AppendResponse, LogId, ReadIndexRequest, ReadIndexResponse};
 use crate::core::raft::adapters::log_store::durable;
 use crate::core::raft::handle::Consensus;
@@ -74,9 +77,26 @@ impl Service {
         if !consensus.raft().is_leader() {
             return Err(Status::unavailable("this member does not lead"));
         }
-        let index = consensus.read_index().await.map_err(stopped)?;
+        let follower = NodeId(message.envelope.map_or(0, |envelope| envelope.from));
+        let witnessed =
+            OptionFuture::from(message.term.map(|term| consensus.witnessed_index(follower, term)));
+        let index = match witnessed.await.flatten() {
+            Some(id) => id.index,
+            None => consensus.read_index().await.map_err(stopped)?,
+        };
+        let committed = consensus.commit_for(follower).as_ref().map(wire::log_id_to_wire);
         consensus.note_awaited(index);
-        Ok(ReadIndexResponse { id: Some(LogId { term: 0, index }) })
+        Ok(ReadIndexResponse { id: Some(LogId { term: 0, index }), committed })
+    }
+
+    fn answer_term(&self, speaker: &Speaker, message: TermRequest) -> Result<TermResponse, Status> {
+        let consensus = self.admit(speaker, message.envelope.as_ref())?;
+        let (term, (boot, boot_random)) = (consensus.witnessed_term(), consensus.boot());
+        // After a stop, the next process may vote with the same disk.
+        if consensus.inner.cancel.is_cancelled() {
+            return Err(stopped(Error::Stopped));
+        }
+        Ok(TermResponse { term, boot, boot_random })
     }
 
     /// Answers the questions of a stream, one after the other.
@@ -101,6 +121,7 @@ impl Service {
 impl Confirmations for Service {
     type HeartbeatsStream = ResponseStream<AppendResponse>;
     type ReadIndexesStream = ResponseStream<ReadIndexResponse>;
+    type TermsStream = ResponseStream<TermResponse>;
 
     async fn heartbeats(
         &self,
@@ -114,5 +135,14 @@ impl Confirmations for Service {
         request: Request<Streaming<ReadIndexRequest>>,
     ) -> Result<Response<Self::ReadIndexesStream>, Status> {
         self.answer_each(request, Self::answer_read_index).await
+    }
+
+    async fn terms(
+        &self,
+        request: Request<Streaming<TermRequest>>,
+    ) -> Result<Response<Self::TermsStream>, Status> {
+        let answer =
+            |service: Self, speaker, message| std::future::ready(service.answer_term(&speaker, message));
+        self.answer_each(request, answer).await
     }
 }

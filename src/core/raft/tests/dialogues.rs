@@ -2,35 +2,26 @@
 
 use super::harness::*;
 use crate::core::proto::confirmations::confirmations_client::ConfirmationsClient;
-use crate::core::raft::peers::connections::LeaderDialogue;
-use crate::core::raft::peers::dialogue::Dialogue;
-
-/// Lets a follower ask the leader for a read index.
-async fn read_index(cluster: &Cluster, dialogue: &mut LeaderDialogue) {
-    let [leader, follower, _] = cluster.roles().await.map(|member| &cluster.members[member]);
-    follower.consensus.inner.peers.read_index(leader.id, dialogue).await.unwrap();
-}
 
 #[apply(story!)]
 async fn a_stream_that_broke_while_it_was_idle_fails_no_read() {
-    let (cluster, mut dialogue) = (Cluster::start(3).await, None);
+    let cluster = Cluster::start(3).await;
     let [leader, follower, _] = cluster.roles().await;
-    read_index(&cluster, &mut dialogue).await;
-    let Some((_, Dialogue::Open(_, answers))) = &mut dialogue else { panic!("no stream is open") };
+    let reader = &cluster.members[follower].consensus;
+    reader.read_index().await.unwrap();
     cluster.reset(follower, leader, HEARTBEATS);
-    soon(answers.message()).await.unwrap_err();
     advance(MOMENT).await;
-    read_index(&cluster, &mut dialogue).await;
+    reader.read_index().await.unwrap();
     cluster.stop().await;
 }
 
 #[apply(story!)]
 async fn peers_without_streams_get_calls() {
-    let older = Setup { unknown_calls: Some("Confirmations"), ..Setup::default() };
-    let (cluster, mut dialogue) = (Cluster::with(3, older).await, None);
-    // The leader gives a read index only if its heartbeats are answered.
-    read_index(&cluster, &mut dialogue).await;
-    assert!(matches!(dialogue, Some((_, Dialogue::ByCalls))));
+    let cluster = Cluster::with(3, Setup { unknown_calls: Some("Confirmations"), ..Setup::default() }).await;
+    // The leader's own read succeeds only if its heartbeats are answered.
+    for member in cluster.members.iter().cycle().take(6) {
+        member.consensus.read_index().await.unwrap();
+    }
     cluster.stop().await;
 }
 

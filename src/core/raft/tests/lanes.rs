@@ -10,7 +10,7 @@ use crate::core::error::Error;
 use crate::core::identity::Level;
 use crate::core::limits;
 use crate::core::mvcc::auth::Principal;
-use crate::core::raft::linearizable::read_index::leader_read_index;
+use crate::core::raft::linearizable::confirm::confirm_by_heartbeats;
 use crate::core::raft::store::{LeaseQuestion, Store};
 
 /// Isolates the leader, and returns the next one.
@@ -82,7 +82,7 @@ async fn late_answers_to_an_earlier_write_confirm_no_read() {
         cluster.links_to(follower, &PEER_PORTS, |link| link.requests.is_held = true);
     }
 
-    let mut read = std::pin::pin!(leader_read_index(leader.raft()));
+    let mut read = std::pin::pin!(confirm_by_heartbeats(leader.raft()));
     assert!(futures::poll!(&mut read).is_pending());
     // openraft has taken the read when it has run this.
     leader.raft().with_raft_state(|_| ()).await.unwrap();

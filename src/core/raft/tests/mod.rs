@@ -25,6 +25,7 @@ mod proposals;
 mod quarantine_tests;
 mod repair_turns;
 mod restores;
+mod round_trips;
 mod seeds;
 mod slow_ground;
 mod snapshots;

@@ -1,0 +1,161 @@
+//! How a leader confirms its commit index: by the terms of witnesses (`rule`), or else by openraft's heartbeats.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::{ReadPolicy, ServerState};
+
+use super::rule::{self, Witness};
+use crate::core::env::simulated::{self, contacts};
+use crate::core::error::Error;
+use crate::core::identity::NodeId;
+use crate::core::limits;
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::types::{self, LogId, Raft, StoredMembership, TypeConfig};
+use crate::core::storage;
+
+/// The last committed entry and the membership of a leader, at one moment.
+struct LeaderView {
+    /// An entry of the leader's own term.
+    committed: storage::LogId,
+    membership: Arc<StoredMembership>,
+}
+
+impl LeaderView {
+    fn new(
+        (state, term): (ServerState, u64),
+        committed: Option<&LogId>,
+        membership: &Arc<StoredMembership>,
+    ) -> Option<Self> {
+        let committed =
+            rule::own_commit(state.is_leader().then_some(term), committed.map(types::stored_log_id))?;
+        Some(Self { committed, membership: membership.clone() })
+    }
+
+    fn confirmed(&self, leader: NodeId, witnesses: &[Witness]) -> Option<LogId> {
+        rule::confirms(self.membership.get_joint_config(), (leader, self.committed.term), witnesses)
+            .then(|| types::log_id(self.committed))
+    }
+}
+
+impl Consensus {
+    /// Returns this member's term. openraft hands a vote to the log before it grants it.
+    pub(in crate::core::raft) fn witnessed_term(&self) -> u64 {
+        self.log().vote().map_or(0, |vote| vote.term)
+    }
+
+    /// Returns what the metrics show of this member as a leader. It may be outdated.
+    fn shown_view(&self) -> Option<LeaderView> {
+        let metrics = self.raft().metrics();
+        let now = metrics.borrow_watched();
+        LeaderView::new((now.state, now.current_term), now.local_committed.as_ref(), &now.membership_config)
+    }
+
+    /// Returns the view of a moment after the call.
+    async fn current_view(&self) -> Option<LeaderView> {
+        let shown = self.shown_view()?;
+        if rule::is_current(shown.committed, self.log().last(), self.witnessed_term()) {
+            return Some(shown);
+        }
+        let view = self.raft().with_raft_state(|state| {
+            let role = (state.server_state, state.vote_ref().leader_id.term);
+            LeaderView::new(role, state.local_committed(), state.membership_state.effective())
+        });
+        view.await.ok()?
+    }
+
+    /// Returns an entry that this member has committed as the leader of the entry's term, for a message to `follower`.
+    pub(in crate::core::raft) fn commit_for(&self, follower: NodeId) -> Option<LogId> {
+        let committed = self.shown_view()?.committed;
+        self.inner.peer_state.awaited.note_told(follower, committed.index);
+        Some(types::log_id(committed))
+    }
+
+    /// Returns the read index for a follower that was in `term` when it asked, if it makes a majority with this leader.
+    /// The result holds only for the reads that had reached the follower by then.
+    pub(in crate::core::raft) async fn witnessed_index(&self, follower: NodeId, term: u64) -> Option<LogId> {
+        self.current_view().await?.confirmed(self.id(), &[(follower, term)])
+    }
+
+    /// Returns the read index of this member, if it leads and a quorum confirms that.
+    pub(in crate::core::raft) async fn leader_read_index(&self) -> Result<LogId, Error> {
+        let observed = observed_read(self.raft());
+        let id = match self.confirm_by_terms().await {
+            Some(id) => id,
+            None => confirm_by_heartbeats(self.raft()).await?,
+        };
+        // A leader that has become the only voter meanwhile needs no peer.
+        if let Some(read) = observed.filter(|_| observed_read(self.raft()).is_some()) {
+            read.confirmed();
+        }
+        Ok(id)
+    }
+
+    /// Asks the nearest majority for its terms.
+    async fn confirm_by_terms(&self) -> Option<LogId> {
+        let view = self.current_view().await?;
+        let nearest = self.inner.peer_state.round_trips.witnesses();
+        let peers = rule::enough(view.membership.get_joint_config(), self.id(), &nearest)?;
+        let witnesses = join_all(peers.into_iter().map(|peer| self.ask_witness(peer))).await;
+        view.confirmed(self.id(), &witnesses.into_iter().flatten().collect::<Vec<_>>())
+    }
+
+    /// Returns the term of a peer. A peer that is late, or of an older version, is not asked again for a while.
+    async fn ask_witness(&self, peer: NodeId) -> Option<Witness> {
+        let patience = limits::WITNESS_PATIENCE + 2 * self.inner.liveness.delays.of(peer);
+        let answer = tokio::time::timeout(patience, self.inner.peers.term(peer)).await.ok().flatten();
+        let answer =
+            answer.filter(|answer| self.boots().heard(peer, answer.boot, answer.boot_random).is_ok());
+        if answer.is_none() {
+            self.inner.peer_state.round_trips.pass_over(peer);
+        }
+        answer.map(|answer| (peer, answer.term))
+    }
+}
+
+/// Returns openraft's read index, for which it sends heartbeats to all peers. Their answers depose a leader that has a
+/// successor.
+pub(in crate::core::raft) async fn confirm_by_heartbeats(raft: &Raft) -> Result<LogId, Error> {
+    let linearizer =
+        raft.get_read_linearizer(ReadPolicy::ReadIndex).await.map_err(|error| read_error(&error))?;
+    committed(raft, *linearizer.read_log_id().log_id()).await
+}
+
+/// Begins the simulator's check of a read, if there is a simulator and the leader is not the only voter.
+fn observed_read(raft: &Raft) -> Option<contacts::Read> {
+    let metrics = simulated::is_running().then(|| raft.metrics())?;
+    let metrics = metrics.borrow_watched();
+    let has_peers = metrics.membership_config.membership().voter_ids().any(|voter| voter != metrics.id);
+    has_peers.then(|| contacts::Read::begin(metrics.id.0))
+}
+
+/// Waits until the read index `id` is committed.
+///
+/// The read index of a new leader is its first entry. If the leader is deposed before a majority has that
+/// entry, the entry is lost, and in an idle cluster no later one would reach its index: the reader would wait
+/// forever.
+async fn committed(raft: &Raft, id: LogId) -> Result<LogId, Error> {
+    let mut metrics = raft.metrics();
+    loop {
+        {
+            let now = metrics.borrow_watched();
+            if now.local_committed >= Some(id) {
+                return Ok(id);
+            }
+            if now.current_leader != Some(now.id) {
+                return Err(Error::NoLeader);
+            }
+        }
+        metrics.changed().await.map_err(|_| Error::Stopped)?;
+    }
+}
+
+fn read_error(error: &RaftError<TypeConfig, LinearizableReadError<TypeConfig>>) -> Error {
+    match error {
+        RaftError::APIError(LinearizableReadError::ForwardToLeader(_)) => Error::NoLeader,
+        RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => Error::TimedOut,
+        RaftError::Fatal(_) => Error::Stopped,
+    }
+}
