@@ -48,6 +48,7 @@ pub(super) fn open(
         // The last instance may fail without being stopped.
         let failure = failed.wait_for(Option::is_some).await.ok().and_then(|failure| failure.clone());
         match failure {
+            Some(Error::Stopped) if !may_restart => Error::Stopped,
             Some(failure) if !may_restart => Error::NotServing(failure.to_string()),
             _ => std::future::pending().await,
         }

@@ -20,6 +20,9 @@ use crate::identity::NodeId;
 use crate::limits;
 use crate::transport::tls::says_certificate_is_refused;
 
+/// A write is not repeated in the last twentieth of its time.
+const LAST_ATTEMPT_SHARE: u32 = 20;
+
 /// Client of a cluster, given by a list of endpoints.
 ///
 /// It connects when the first request needs it, and spreads requests over the endpoints. When an endpoint
@@ -166,7 +169,9 @@ impl Remote {
         let mut last = failure::timed_out(kind);
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            // A write that the deadline cuts off would turn a known failure into an unknown outcome.
+            let is_late = kind == Kind::Write && attempt > 0 && left < self.0.timeout / LAST_ATTEMPT_SHARE;
+            if left.is_zero() || is_late {
                 return Err(last);
             }
             let Some((index, connection)) = self.choose() else { return Err(last) };

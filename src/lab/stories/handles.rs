@@ -65,8 +65,9 @@ async fn every_handle_waits_for_the_first_quorum() {
         let tasks: Vec<_> = stores.iter().flat_map(open).collect();
         for store in &stores {
             // These calls have a deadline, and their errors tell the caller to try again.
-            assert!(KeptLease::grant(store.clone(), TTL).await.is_err_and(|error| error.is_retryable()));
-            assert!(Lock::acquire(store.clone(), "l", TTL).await.is_err_and(|error| error.is_retryable()));
+            let lease = KeptLease::grant(store.clone(), TTL).await.unwrap_err();
+            let lock = Lock::acquire(store.clone(), "l", TTL).await.unwrap_err();
+            assert!(lease.is_retryable() && lock.is_retryable(), "round {round}: {lease:?}, {lock:?}");
         }
         advance(Duration::from_secs(40)).await;
         assert_eq!(tasks.iter().position(JoinHandle::is_finished), None, "round {round}");
