@@ -39,6 +39,8 @@ mod folders;
 mod inputs;
 #[path = "cli/large.rs"]
 mod large;
+#[path = "cli/link.rs"]
+mod link;
 #[path = "cli/loads.rs"]
 mod loads;
 #[path = "cli/locks.rs"]
@@ -55,6 +57,10 @@ mod secrets;
 mod sharing;
 #[path = "cli/slow.rs"]
 mod slow;
+#[path = "cli/standby.rs"]
+mod standby;
+#[path = "cli/standby_lag.rs"]
+mod standby_lag;
 #[path = "cli/stores.rs"]
 mod stores;
 #[path = "cli/strange.rs"]

@@ -4,6 +4,7 @@
 //! Five members of public types serve the same purpose, and are hidden where they are defined: `Watcher::new`,
 //! `Pages::new`, `Client::layer`, `Endpoint::for_client` and `Level::STAMPS`.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use prost::Message;
@@ -12,7 +13,7 @@ pub use crate::client::key_queues::{KeyQueues, Layer};
 pub use crate::client::remote_watch::watch_now;
 pub use crate::client::single_tasks::SingleTasks;
 pub use crate::client::snapshot::{SnapshotPieces, embedded_snapshot};
-use crate::client::{Answer, Connection, Credentials, Remote};
+use crate::client::{Answer, Connection, Credentials, Remote, Watcher};
 pub use crate::env::inputs::read_input;
 use crate::error::Error;
 pub use crate::error::passwords::{urls_without_passwords, without_passwords};
@@ -60,6 +61,11 @@ pub mod tls {
 pub const TXN_NESTING: usize = crate::limits::TXN_NESTING;
 /// Maximum depth of the messages of a transaction.
 pub const MESSAGE_DEPTH: usize = crate::limits::MESSAGE_DEPTH;
+
+/// Returns whether a watch has continued on a new stream, behind which there may be another store.
+pub fn has_resumed(watcher: &Watcher) -> bool {
+    watcher.has_resumed.load(Ordering::Relaxed)
+}
 
 /// Returns the metrics that a member serves for Prometheus, as text.
 pub async fn metrics(member: &Connection, limit: Duration) -> Result<String, Error> {

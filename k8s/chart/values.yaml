@@ -101,6 +101,16 @@ backup:
     # It fails if the newest state in the folder is older than this, such as 1m, or 13h without `changes`.
     maxAge: ""
 
+# Makes this cluster a read-only standby of another one (docs/zones.md). It must be empty at first.
+standby:
+  # Client addresses of the other cluster, separated by commas, such as https://store.east.example:2379.
+  source: null
+  # Existing Secrets for that cluster: with ca.crt, with a client certificate in tls.crt and tls.key, and with the
+  # `username` and `password` of a user that has the role root.
+  caSecret: ""
+  certSecret: ""
+  userSecret: ""
+
 # Names of an existing ConfigMap and an existing Secret with further variables, which win over the values above.
 # Pods of all revisions read them, so give changed content a new name.
 extraEnvVarsCM: ""

@@ -265,6 +265,28 @@ tests:
           - {labels: '{alertname="SetstoneBackupGap", job="new"}', value: 1}
       - {expr: ALERTS, eval_time: 3h, exp_samples: []}
 
+  - name: one standby is healthy but for a cut-off member, one loses its source and halts, and one has never reached it
+    interval: 1m
+    input_series:
+      - {series: 'setstone_standby_lag_seconds{job="healthy", instance="0"}', values: 2x20}
+      - {series: 'setstone_standby_lag_seconds{job="healthy", instance="1"}', values: 2+60x20}
+      - {series: 'setstone_standby_lag_seconds{job="lost", instance="0"}', values: 2x4 62+60x9 2x5}
+      - {series: 'setstone_standby_halted{job="lost", instance="0"}', values: 0x9 1x4 0x5}
+      - {series: 'setstone_standby_lag_seconds{job="new", instance="0"}', values: Inf Inf Inf Inf Inf Inf Inf Inf Inf 2x10}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 1m, exp_samples: []}
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="SetstoneStandbyLags", job="lost"}', value: 1}
+          - {labels: '{alertname="SetstoneStandbyLags", job="new"}', value: 1}
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="SetstoneStandbyLags", job="lost"}', value: 1}
+          - {labels: '{alertname="SetstoneStandbyHalted", job="lost"}', value: 1}
+      - {expr: ALERTS, eval_time: 16m, exp_samples: []}
+
   - name: a certificate of a year has 14 days left after an hour, and is replaced after two
     interval: 1m
     input_series:

@@ -100,13 +100,18 @@ async fn list(cluster: &Remote) -> Result<LimitsResponse, Error> {
     internal::call(cluster, "/setstone.sharing.v1.Sharing/ListLimits", false, ListLimitsRequest {}).await
 }
 
-/// Returns the number of a cluster's limits.
-pub(super) async fn count(cluster: &Remote) -> Result<usize, Error> {
+/// Returns a cluster's limits; `None` for etcd, and for a version without limits.
+pub(super) async fn all(cluster: &Remote) -> Result<Option<Vec<Limit>>, Error> {
     match list(cluster).await {
         // While a member lacks the call, the cluster is below the level of limits.
-        Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => Ok(0),
-        answer => Ok(answer?.limits.len()),
+        Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => Ok(None),
+        answer => Ok(Some(answer?.limits)),
     }
+}
+
+/// Returns the number of a cluster's limits.
+pub(super) async fn count(cluster: &Remote) -> Result<usize, Error> {
+    Ok(all(cluster).await?.map_or(0, |limits| limits.len()))
 }
 
 /// Returns the table of limits with their use.

@@ -1,6 +1,7 @@
 //! `setstone status`: shows the state of members.
 
 mod certificates;
+mod lag;
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -88,14 +89,23 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         members.map(|(member, row)| Certificates::of_member(member, row.version.is_some(), global.timeout)),
     )
     .await;
+    let follows = |row: &Row| row.version.as_ref().is_some_and(|version| version.follows.is_some());
+    let members = remote.connections().iter().zip(&rows);
+    let lags =
+        join_all(members.map(|(member, row)| lag::of_member(member, follows(row), global.timeout))).await;
     if global.json {
         let mut document = document(&rows, None);
+        lags.iter().enumerate().for_each(|(index, lag)| lag::add_to(*lag, document.get_mut(index)));
         used.iter().enumerate().for_each(|(index, used)| used.add_to(document.get_mut(index)));
         output::print_json(out, &document)?;
     } else {
         let responds = rows.iter().any(|row| row.status.is_ok());
         let names = if responds { Names::ask(&global.endpoints, &options).await } else { Names::default() };
         print(&rows, &names, out)?;
+        // A member that is cut off has old notes.
+        if let Some(lag) = lags.into_iter().flatten().min_by_key(|lag| lag.seconds.unwrap_or(i64::MAX)) {
+            lag::print(lag, "Lag:", out)?;
+        }
         rows.iter().zip(&used).try_for_each(|(row, used)| used.print(&format!("{}:", row.endpoint), out))?;
         print_open_events(&remote, &rows, out).await?;
     }
@@ -146,6 +156,8 @@ async fn print_open_events(remote: &Remote, rows: &[Row], out: &mut dyn Write) -
 async fn report(address: &str, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
     let report = admin::report(address, global.timeout).await?;
     let used = Certificates::of_admin(address, global.timeout).await;
+    let follows = report.status.get("follows").is_some_and(Value::is_string);
+    let lag = if follows { lag::of_admin(address, global.timeout).await } else { None };
     if global.json {
         let row = match report.client_url().map(|url| url.parse()) {
             Some(Ok(endpoint)) => ask(&Connection::new(endpoint, &global.options()?)).await,
@@ -158,9 +170,11 @@ async fn report(address: &str, global: &Global, out: &mut dyn Write) -> Result<E
         };
         let mut document = document(&[row], Some(&report));
         used.add_to(document.get_mut(0));
+        lag::add_to(lag, document.get_mut(0));
         output::print_json(out, &document)?;
     } else {
         report.print(out)?;
+        lag.map_or(Ok(()), |lag| lag::print(lag, "lag       ", out))?;
         used.print("expiry    ", out)?;
     }
     Ok(if report.is_ready { Exit::Ok } else { Exit::Failed })
@@ -220,8 +234,8 @@ pub(super) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
     if let Some(source) = rows.iter().find_map(|row| row.version.as_ref()?.follows) {
         let source = output::id(source);
         let text = format!(
-            "The cluster follows the cluster {source}, and clients can only read from it. `setstone migrate` shows how \
-             far it is behind, and ends this with --cut-over or --abort."
+            "The cluster follows the cluster {source}, and clients can only read from it. `setstone migrate` ends \
+             this with --cut-over, --promote or --abort."
         );
         writeln!(out, "\n{}", output::wrap(&text, width))?;
     }

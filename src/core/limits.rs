@@ -510,6 +510,10 @@ pub const MAX_VOTERS: usize = 5;
 /// Number by which a recovery or a restore raises the revision. It is more than any client can have seen of the
 /// lost writes, as etcd's guide for a restored store recommends.
 pub const RECOVERY_REVISIONS: u32 = 1_000_000_000;
+/// Longest jump that a member makes for a forced promotion. It takes 256 log entries.
+pub(crate) const STANDBY_LONGEST_JUMP: i64 = 1 << 40;
+/// Age in seconds up to which a look at the source tells how many revisions a standby lacks. There is one each second.
+pub(crate) const STANDBY_FRESH_SECONDS: i64 = 10;
 /// Maximum size of an operator's request in the data directory, in bytes. It fits the names of the maximum
 /// number of pods.
 pub const REQUEST_FILE_BYTES: usize = 64 << 10;

@@ -15,6 +15,7 @@
 //! * `certificates`: the dates of the certificates in use
 //! * `changes`: uploads between full backups
 //! * `sharing`: limits of prefixes, and the audit log
+//! * `standby`: the lag behind a followed store
 //! * `plain`: counters whose names do not end with `_total`
 //! * `running`: the request that a task serves, and where its time goes
 
@@ -30,6 +31,7 @@ mod process;
 mod refused;
 pub mod running;
 mod sharing;
+pub(crate) mod standby;
 mod store;
 mod timer;
 
@@ -81,6 +83,7 @@ pub struct Metrics {
     pub(crate) damage: damage::DamageMetrics,
     pub(crate) isolation: isolation::IsolationMetrics,
     pub(crate) sharing: sharing::SharingMetrics,
+    pub(crate) standby: standby::StandbyMetrics,
     /// `setstone_refused_connections_total{port,reason}`: connections closed before they sent a request.
     refused_connections: Family<ClosedLabels, Counter>,
     /// `setstone_refused_requests_total{reason}`: refused requests, by [`RefusedRequest`].
@@ -412,6 +415,7 @@ impl Metrics {
             ),
             isolation: isolation::IsolationMetrics::new(&mut r),
             sharing: sharing::SharingMetrics::new(&mut r),
+            standby: standby::StandbyMetrics::new(&mut r),
             snapshots_sent: r.counter("setstone_snapshots_sent", "Snapshots sent to peers"),
             snapshots_received: r.counter("setstone_snapshots_received", "Snapshots received from peers"),
             state_rebuild_seconds: r.add(

@@ -92,9 +92,15 @@ fn the_chart_holds_what_the_base_holds() {
     }
 }
 
+/// A standby with all its Secrets.
+const STANDBY: &str = "{standby: {source: 'east:2379', caSecret: ca, certSecret: cert, userSecret: user},
+    auth: {rbac: {rootPassword: p}, client: {secureTransport: true}}, networkPolicy: {allowExternal: false}}";
+
 /// Sets of values, each with a part of its result.
 const VALUES: &[(&str, &str)] = &[
     ("replicaCount: 0", r#""replicas":0"#),
+    (STANDBY, r#""args":["migrate","--standby"]"#),
+    ("standby: null", r#""replicas":3"#),
     (
         "{minReadySeconds: 5, service: {trafficDistribution: PreferClose, ipFamilyPolicy: SingleStack}}",
         "PreferClose",
@@ -254,6 +260,31 @@ fn the_programs_settings_are_spelt_as_it_reads_them() {
     for variable in config.as_object().unwrap().keys() {
         assert!(words.contains(variable), "{variable} is in no help");
     }
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn the_pod_of_a_standby_finds_both_clusters_and_is_no_member() {
+    let objects = render("a", STANDBY).unwrap();
+    let pod = &objects[&("Deployment".to_owned(), "a-setstone-standby".to_owned())]["spec"]["template"];
+    let labels = &pod["metadata"]["labels"];
+    assert_eq!(labels["app.kubernetes.io/name"], "setstone-standby");
+    assert_eq!(labels["a-setstone-client"], "true", "the network policy admits it");
+    let help =
+        succeeds(&mut harness::command::command(env!("CARGO_BIN_EXE_setstone"), &["migrate", "--help"]));
+    let container = &pod["spec"]["containers"][0];
+    let mut secrets = Vec::new();
+    for variable in container["env"].as_array().unwrap() {
+        assert!(help.split([' ', '=', ']', '\n']).any(|word| variable["name"] == word), "{variable}");
+        let Some(file) = variable["value"].as_str().filter(|value| value.starts_with('/')) else { continue };
+        let with = |list: &Value, field: &str, value: &Value| {
+            list.as_array().unwrap().iter().find(|item| item[field] == *value).unwrap().clone()
+        };
+        let mount = with(&container["volumeMounts"], "mountPath", &json!(file.rsplit_once('/').unwrap().0));
+        secrets.push(with(&pod["spec"]["volumes"], "name", &mount["name"])["secret"]["secretName"].clone());
+    }
+    assert_eq!(secrets, ["ca", "cert", "cert"]);
+    assert_eq!(container["env"][0]["value"], "https://a-setstone.default.svc:2379");
 }
 
 #[test]

@@ -19,6 +19,7 @@ const MONITOR: &str = "metrics: {serviceMonitor: {enabled: true}}";
 const POD_MONITOR: &str = "metrics: {podMonitor: {enabled: true}}";
 const NODES: &str = "nodeAffinityPreset: {type: hard, key: a, values: [b]}";
 const RULE: &str = "metrics: {prometheusRule: {enabled: true}}";
+const STANDBY: &str = "standby: {source: 'east:2379'}";
 const DASHBOARDS: &str = "metrics: {dashboards: {enabled: true}}";
 
 /// Path, the other values that it needs, a value, and a part of the objects that this value adds. A part that
@@ -118,6 +119,10 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("seedAt", "extraEnvVarsSecret: s", "1000000002", r#""SETSTONE_SEED_AT":"1000000002""#),
     ("seedCluster", "seed: /s", "'0123456789012345'", r#""SETSTONE_SEED_CLUSTER":"0123456789012345""#),
     ("seedRevision", "extraEnvVars: [{name: SETSTONE_SEED, value: /s}]", "jump", r#""SETSTONE_SEED_REVISION":"jump""#),
+    ("standby.source", "", "east:2379", r#"{"name":"SETSTONE_FROM","value":"east:2379"}"#),
+    ("standby.caSecret", STANDBY, "s", r#""value":"/tls/source-ca/ca.crt""#),
+    ("standby.certSecret", STANDBY, "s", r#""value":"/tls/source-cert/tls.key""#),
+    ("standby.userSecret", STANDBY, "s", r#"{"key":"username","name":"s"}"#),
     ("backup.to", "", "/b", r#""SETSTONE_BACKUP_TO":"/b""#),
     ("backup.every", "backup: {to: /b}", "1h", r#""SETSTONE_BACKUP_EVERY":"1h""#),
     ("backup.keep", "extraEnvVarsSecret: s", "3", r#""SETSTONE_BACKUP_KEEP":"3""#),
@@ -213,6 +218,7 @@ const SWITCHES: &[(&str, &str, &str)] = &[
     ("auth.peer.secureTransport", "false", "certManager: {enabled: true, peerIssuerRef: {name: corp}}"),
     ("certManager.enabled", "false", "certManager: {duration: 999h, extraDnsNames: [kv]}"),
     ("backup.to", "''", "backup: {check: {schedule: '@daily'}}"),
+    ("standby.source", "''", "standby: {userSecret: s}"),
     ("nodeAffinityPreset.type", "''", NODES),
     ("podSecurityContext.enabled", "false", "podSecurityContext: {fsGroup: 7}"),
     ("containerSecurityContext.enabled", "false", "containerSecurityContext: {runAsUser: 7}"),

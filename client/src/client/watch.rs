@@ -102,7 +102,7 @@ pub struct Watcher {
     items: BoxStream<'static, Result<Watched, Error>>,
     ask: mpsc::Sender<()>,
     /// Set whenever the watch continues on a new stream, behind which there may be another store.
-    pub(super) has_resumed: Arc<AtomicBool>,
+    pub(crate) has_resumed: Arc<AtomicBool>,
 }
 
 impl Watcher {

@@ -183,6 +183,23 @@ groups:
         annotations:
           summary: A restore from the folder of backups would fail, or would not give this cluster's newest state.
           description: "`setstone status` in any pod says why. Another cluster, or a copy of this one, may use the same folder."
+      - alert: SetstoneStandbyLags
+        # A member that is cut off from the others has old figures.
+        expr: min by (namespace, job) (setstone_standby_lag_seconds) > 30
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The standby {{ $labels.job }} is more than 30 seconds behind its source, or cannot tell.
+          description: The source or the link is down, or `setstone migrate` does not run. Its log says why. A forced promotion would lose the writes since then.
+      - alert: SetstoneStandbyHalted
+        expr: max by (namespace, job) (setstone_standby_halted) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The source of the standby {{ $labels.job }} is empty, older or another cluster. The standby may have the only copy.
+          description: "`setstone migrate --promote --force` opens the standby. `setstone migrate --overwrite` discards its data and follows again."
       - alert: SetstoneClocksDiffer
         expr: max by (namespace, job) (setstone_clock_difference_seconds) >= 1
         for: 10m

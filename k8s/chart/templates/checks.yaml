@@ -23,7 +23,7 @@
 {{- $isOld := not (hasKey $v "namespaceOverride") }}
 {{- range $name, $switch := dict "users" $rbac.create "client" $client.secureTransport "peer" $peer.secureTransport
   "certManager" $v.certManager.enabled "retention" $v.autoCompactionRetention "backup" $backup.to "check" $check.schedule
-  "seed" $v.seed "node" $node.type "service" $v.service.type "serviceMonitor" $metrics.serviceMonitor.enabled
+  "standby" ($v.standby | default dict).source "seed" $v.seed "node" $node.type "service" $v.service.type "serviceMonitor" $metrics.serviceMonitor.enabled
   "podMonitor" ($metrics.podMonitor | default dict).enabled "prometheusRule" $metrics.prometheusRule.enabled
   "dashboards" $metrics.dashboards.enabled "startupProbe" ($v.startupProbe | default dict).enabled }}
 {{- $_ := set $set $name (ternary (not (has (toJson $switch) (list "null" "false" `""` `"ClusterIP"`))) (not (kindIs "invalid" $switch)) $isOld) }}
@@ -65,6 +65,7 @@
   (list $set.check "backup.check.schedule" (dict "backup.check.maxAge" ""))
   (list (or $set.seed $mayHaveVariables (contains `"SETSTONE_SEED"` $variables))
     "seed" (dict "seedMayBeEmpty" false "seedAt" "" "seedCluster" "" "seedRevision" ""))
+  (list $set.standby "standby.source" (dict "standby.caSecret" "" "standby.certSecret" "" "standby.userSecret" ""))
   (list (not $v.affinity) "an empty affinity" (dict "podAntiAffinityPreset" "" "nodeAffinityPreset.type" ""))
   (list $set.node "nodeAffinityPreset.type" (dict "nodeAffinityPreset.key" "" "nodeAffinityPreset.values" list))
   (list $set.startupProbe "startupProbe.enabled" (dict "startupProbe" dict))

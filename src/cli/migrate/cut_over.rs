@@ -10,9 +10,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::block::Block;
 use super::errors::{PAUSE, cannot, failure};
+use super::hashes::{self, Hashes};
 use super::mover::{End, Mover};
-use super::preflight::{self, Hashes};
-use super::renewals;
+use super::{preflight, renewals};
 use crate::cli::exit::{Exit, Failure};
 use crate::client::Refusal;
 use crate::core::error::Error;
@@ -56,6 +56,7 @@ type Interrupt = LocalBoxFuture<'static, Failure>;
 impl CutOver {
     /// Runs the preflight alone. Returns what it has found out about the stores.
     pub(super) async fn check(self, mover: &mut Mover) -> Result<String, Error> {
+        mover.check_source().await?;
         if preflight::try_calls(mover, true).await?.is_inherited() {
             mover.progress.tell("the etcd refuses writes, because an earlier cut-over did not end");
         }
@@ -65,12 +66,12 @@ impl CutOver {
         }
         let started = Instant::now();
         mover.old.users_at_any_cost().await?;
-        let found = match (follows, preflight::compare_hashes(mover).await?) {
+        let found = match (follows, hashes::compare(&mover.old, &mover.to).await?) {
             (false, _) => "the cluster has not loaded the etcd yet".into(),
             (true, Hashes::Equal(revision)) => format!("both stores are equal at revision {revision}"),
             (true, Hashes::Different(revision)) => {
                 format!(
-                    "the stores differ at revision {revision}, so the cut-over will load another snapshot"
+                    "the stores differ at revision {revision}, so the cut-over will compare their snapshots"
                 )
             }
             (true, Hashes::Unrelated) => "the cluster is behind the etcd".into(),
@@ -132,7 +133,7 @@ impl CutOver {
             if let Some(end) = mover.compare(true).await? {
                 return Ok(end);
             }
-            let hashes = preflight::compare_hashes(mover).await?;
+            let hashes = hashes::compare(&mover.old, &mover.to).await?;
             preflight::check_time(started.elapsed(), self.limit)?;
             let Hashes::Different(revision) = hashes else { return mover.catch_up().await };
             if let Some(end) = count_difference(&mut differences, revision) {
@@ -272,7 +273,7 @@ async fn equalize(mover: &mut Mover, differences: &mut u32) -> Result<End, Error
         if let Some(end) = mover.compare(true).await? {
             return Ok(end);
         }
-        let hashes = preflight::compare_hashes(mover).await?;
+        let hashes = hashes::compare(&mover.old, &mover.to).await?;
         let (_, now) = mover.old.newest().await?;
         mover.obstacle = match hashes {
             _ if now != newest => format!("the etcd still changes, now at revision {now}; stop its clients"),

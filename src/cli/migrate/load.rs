@@ -2,16 +2,18 @@
 
 use tokio::time::{Instant, sleep};
 
+use super::descent::{self, Break};
 use super::errors::PAUSE;
 use super::old::Old;
 use super::progress::Progress;
-use super::target::Target;
+use super::target::{NO_SOURCE, OUTDATED, Target};
 use crate::cli::restore::{leader, upload};
 use crate::client::content::Head;
 use crate::client::{Answer, AuthStatus, Following, Refusal};
-use crate::core::backups::{self, BackupError};
+use crate::core::backups::{self, BackupError, Content};
 use crate::core::error::Error;
 use crate::core::limits;
+use crate::core::mvcc::lag::HALTED;
 
 /// Added to the auth revision of an etcd without authentication, if the cluster has kept its own. etcd does not raise
 /// its revision when it enables authentication, and the cluster must take over the etcd's `root` then.
@@ -25,22 +27,66 @@ pub(super) fn has_users(theirs: AuthStatus, is_enabled: bool, state: &Following)
 }
 
 /// Loads a snapshot of the etcd with the cluster id `source`, unless another process does. Then this one waits for it.
-pub(super) async fn load(old: &Old, to: &mut Target, source: u64, progress: &Progress) -> Result<(), Error> {
+/// Refuses a snapshot that does not continue what the cluster has; `mends` is that of [`descent::fetch`].
+pub(super) async fn load(
+    old: &Old,
+    to: &mut Target,
+    source: u64,
+    mends: bool,
+    progress: &Progress,
+) -> Result<Result<(), Break>, Error> {
     let before = to.state().await?;
-    if before.value.source == Some(source) {
-        to.mark_outdated(source).await?;
-    }
-    let mut content = old.snapshot().await?;
-    let mut head = *content.head();
+    let mut snapshot = if before.value.source == Some(source) {
+        to.mark(source, OUTDATED).await?;
+        match descent::fetch(old, to, mends).await? {
+            Ok(snapshot) => snapshot,
+            Err(found) => return Ok(Err(found)),
+        }
+    } else {
+        old.snapshot().await?
+    };
     // Another process has loaded one meanwhile, and this one would take back what came since.
     let now = to.state().await?;
-    if is_loaded(to, source, &before.value, &now.value).await? {
-        return Ok(());
+    if !is_loaded(to, source, &before.value, &now.value).await? {
+        replace(to, snapshot.content().await?, source, &before, progress).await?;
     }
+    Ok(Ok(()))
+}
+
+/// Replaces the content of the cluster by a snapshot of the etcd, whatever either has.
+pub(super) async fn overwrite(
+    old: &Old,
+    to: &mut Target,
+    source: u64,
+    progress: &Progress,
+) -> Result<(), Error> {
+    let mut snapshot = old.snapshot().await?;
+    // The cluster refuses an older snapshot of the store that it follows, but takes that of any other.
+    let before = to.state().await?;
+    if before.value.source == Some(source) {
+        replace(to, snapshot.content().await?, NO_SOURCE, &before, progress).await?;
+    }
+    let before = to.state().await?;
+    replace(to, snapshot.content().await?, source, &before, progress).await?;
+    let is_done = to.state().await?.value.source == Some(source) && to.note(HALTED).await?.is_none();
+    if is_done { Ok(()) } else { Err(Error::Invalid("another process has interfered; try again".into())) }
+}
+
+/// Uploads a content, after which the cluster follows `source`. `before` is the state of the cluster.
+pub(super) async fn replace(
+    to: &mut Target,
+    mut content: Box<dyn Content>,
+    source: u64,
+    before: &Answer<Following>,
+    progress: &Progress,
+) -> Result<(), Error> {
+    let mut head = *content.head();
     if !head.auth_enabled
         && let Some(password) = to.root_password().await?
     {
-        progress.tell("the etcd has no authentication; the cluster keeps its own, and its user root");
+        if source != NO_SOURCE {
+            progress.tell("the etcd has no authentication; the cluster keeps its own, and its user root");
+        }
         content = backups::with_root(content, password);
         head =
             Head { auth_enabled: true, auth_revision: head.auth_revision.saturating_add(OWN_ROOT), ..head };
@@ -50,10 +96,12 @@ pub(super) async fn load(old: &Old, to: &mut Target, source: u64, progress: &Pro
     let loaded = upload(&connection, head, Some(source), content, unreadable).await;
     if loaded.as_ref().is_err_and(|error| error.is_remote_refusal(Refusal::RestoreUnknown)) {
         progress.tell("another process loads a snapshot; waiting for it");
-        return wait_for_other(to, source, &before).await;
+        return wait_for_other(to, source, before).await;
     }
     let revision = loaded?.header.revision;
-    progress.tell(&format!("loaded revision {revision}; following the etcd from there"));
+    if source != NO_SOURCE {
+        progress.tell(&format!("loaded revision {revision}; following the etcd from there"));
+    }
     Ok(())
 }
 

@@ -2,30 +2,38 @@
 //!
 //! The cluster knows what it follows and at which revision, so this process keeps nothing that another one would need.
 //! Whatever it cannot repeat, it gets by loading another snapshot: a compacted history, changed users, a transaction
-//! that is larger than a request may be.
+//! that is larger than a request may be. It takes neither changes nor a snapshot before it has checked that the etcd
+//! continues the history of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use setstone_client::internal::has_resumed;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::batch::{batches, item};
+use super::descent::{self, Break, judge_revisions};
 use super::errors::{PAUSE, cannot, may_pass};
+use super::hashes::{self, Hashes};
 use super::load;
 use super::old::Old;
 use super::progress::Progress;
-use super::target::{OUTDATED, Target};
+use super::samples::Samples;
+use super::target::{NO_SOURCE, OUTDATED, Target};
 use crate::cli::restore::leader;
 use crate::client::content::{Change, Item, Lease, Repeat, item::Item as Kind};
 use crate::client::{Client, Following, Refusal, WatchEvent, Watched, Watcher};
+use crate::core::env::Clock as _;
+use crate::core::env::clock::SystemClock;
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
+use crate::core::mvcc::lag::{FOREIGN, HALTED, NOTES};
 
 /// Interval at which the lag is measured.
 const LOOK: Duration = Duration::from_secs(1);
-/// Interval at which leases, users and the compacted revision are compared.
+/// Interval at which leases, users, prefix limits and the compacted revision are compared.
 const COMPARE: Duration = Duration::from_secs(30);
 /// Number of events that are repeated together at most, unless a single message has more.
 const EVENTS: usize = 4 * limits::RESTORE_PIECE_ITEMS;
@@ -50,6 +58,15 @@ pub(super) struct Mover {
     pub source: u64,
     /// What has kept the move from going on most recently.
     pub obstacle: String,
+    /// Whether a snapshot may replace other keys at the same revision.
+    pub mends: bool,
+    /// Whether the etcd was found not to continue the history of the cluster.
+    pub has_halted: bool,
+    /// Whether the cluster is left without a note when the etcd is refused.
+    is_dry: bool,
+    /// A watch whose store was checked, and the last revision that it delivered. The check reads both stores.
+    checked: Option<(Watcher, i64)>,
+    samples: Samples,
     /// Revision of the cluster when it was last seen to follow the etcd; 0 if it never was.
     revision: i64,
     /// Id of the cluster at that time.
@@ -73,6 +90,11 @@ impl Mover {
             progress,
             source,
             obstacle,
+            mends: false,
+            has_halted: false,
+            is_dry: false,
+            checked: None,
+            samples: Samples::default(),
             revision: 0,
             cluster: ClusterId::default(),
             leases,
@@ -127,12 +149,81 @@ impl Mover {
 
     /// Loads a snapshot.
     pub(super) async fn load(&mut self, why: &str) -> Result<(), Error> {
+        self.checked = None;
+        if let Err(End::Opened(_)) = self.state().await? {
+            return Ok(());
+        }
+        self.observe().await?;
         self.progress.tell(&format!("{why}: loading a snapshot"));
-        match load::load(&self.old, &mut self.to, self.source, &self.progress).await {
+        match Box::pin(load::load(&self.old, &mut self.to, self.source, self.mends, &self.progress)).await {
             // Another process opened the cluster meanwhile, as the next look at it shows.
             Err(error) if self.revision > 0 && error.is_remote_refusal(Refusal::NotEmpty) => Ok(()),
-            loaded => loaded,
+            Ok(Err(found)) => Err(self.halt(found).await),
+            loaded => loaded.map(drop),
         }
+    }
+
+    /// Refuses an etcd that is older than the cluster, or another one. Changes nothing.
+    pub(super) async fn check_source(&mut self) -> Result<(), Error> {
+        self.is_dry = true;
+        let _ = self.state().await?;
+        self.observe().await.map(drop)
+    }
+
+    /// Returns the newest revision of the etcd. Halts if that contradicts the last look at the cluster.
+    async fn observe(&mut self) -> Result<i64, Error> {
+        let time = i64::try_from(SystemClock.unix_millis() / 1_000).unwrap_or(0);
+        let (source, newest) = self.old.newest().await.map_err(cannot("read from the etcd"))?;
+        if source != self.source {
+            let found = Break::Foreign { followed: ClusterId(self.source), found: ClusterId(source) };
+            return Err(self.halt(found).await);
+        }
+        if let (1.., Err(found)) = (self.revision, judge_revisions(self.revision, newest)) {
+            return Err(self.halt(found).await);
+        }
+        self.samples.add(time, newest);
+        Ok(newest)
+    }
+
+    /// Notes in the cluster that it refuses the etcd, and returns the error for that. The note outlives the evidence,
+    /// which later writes and a compaction of the etcd can remove.
+    async fn halt(&mut self, found: Break) -> Error {
+        self.has_halted = true;
+        let note = match found {
+            Break::Foreign { followed, .. } => Some((followed.0, FOREIGN)),
+            Break::Older(_) | Break::Jumped(_) | Break::Diverged => Some((self.source, HALTED)),
+            Break::Earlier => None,
+        };
+        if let Some((source, id)) = note.filter(|_| !self.is_dry)
+            && let Err(error) = self.to.mark(source, id).await
+        {
+            return cannot("note that the cluster refuses its source")(error);
+        }
+        Error::Invalid(format!(
+            "{found}. The cluster keeps its data. To open it for writes, run `setstone migrate --promote --force`. To \
+             discard its data and follow again, run `setstone migrate --from SOURCE --overwrite`"
+        ))
+    }
+
+    /// Begins a watch after the revision of the cluster, and then checks that the etcd continues its history.
+    async fn begin(&mut self) -> Result<Result<(Watcher, i64), End>, Error> {
+        self.observe().await?;
+        let revision = self.revision;
+        if self.old.is_compacted(revision).await? {
+            return self.after_compaction(revision).await.map(Err);
+        }
+        let mut watcher = self.old.watch(revision + 1);
+        if !matches!(watcher.next().await.transpose()?, Some(Watched::Began(_))) {
+            return Err(Error::NotServing("the watch of the etcd did not begin".into()));
+        }
+        if !matches!(hashes::compare(&self.old, &self.to).await?, Hashes::Equal(at) if at >= revision) {
+            self.progress
+                .tell("the hashes do not show that the etcd continues the cluster: comparing snapshots");
+            if let Err(found) = descent::fetch(&self.old, &self.to, self.mends).await? {
+                return Err(self.halt(found).await);
+            }
+        }
+        Ok(Ok((watcher, revision)))
     }
 
     /// Returns what the cluster follows and notes its revision, or returns why it cannot repeat changes.
@@ -142,12 +233,22 @@ impl Mover {
         match state.value.source {
             Some(source) if source == self.source => {
                 (self.revision, self.cluster) = (revision, state.header.cluster);
+                if self.to.note(HALTED).await.map_err(cannot("read a lease of the cluster"))?.is_some() {
+                    return Err(self.halt(Break::Earlier).await);
+                }
                 if self.to.is_outdated().await.map_err(cannot("read a lease of the cluster"))? {
                     return Ok(Err(End::Load("the content of the cluster is outdated".into())));
                 }
                 Ok(Ok(state.value))
             }
-            _ if self.revision == 0 => Ok(Err(End::Load("the cluster does not follow the etcd yet".into()))),
+            source if source == Some(NO_SOURCE) || source.is_none() && self.revision == 0 => {
+                self.revision = 0;
+                Ok(Err(End::Load("the cluster does not follow the etcd yet".into())))
+            }
+            Some(followed) if self.revision == 0 => {
+                let found = Break::Foreign { followed: ClusterId(followed), found: ClusterId(self.source) };
+                Err(self.halt(found).await)
+            }
             Some(_) => Err(Error::Invalid("the cluster follows another store now; this command ends".into())),
             None if state.header.cluster != self.cluster => Err(Error::Invalid(format!(
                 "the cluster {} followed the etcd, and {} answers in its place now, without following it. No cut-over \
@@ -164,12 +265,16 @@ impl Mover {
 
     /// Repeats changes until the cluster has the revision `goal`; without one, for as long as that is possible.
     pub(super) async fn follow(&mut self, goal: Option<i64>) -> Result<End, Error> {
+        let checked = self.checked.take();
         if let Err(end) = self.state().await? {
             return Ok(end);
         }
+        let begun = if let Some(checked) = checked { Ok(checked) } else { Box::pin(self.begin()).await? };
         // Another process may be ahead of this watch.
-        let mut revision = self.revision;
-        let mut watcher = self.old.watch(revision + 1);
+        let (mut watcher, mut revision) = match begun {
+            Ok(begun) => begun,
+            Err(end) => return Ok(end),
+        };
         let mut silent_since = None;
         let mut look = Instant::now();
         let mut compare = if goal.is_some() { look + COMPARE } else { look };
@@ -191,6 +296,7 @@ impl Mover {
                     Some(Watched::Events(events)) => {
                         (self.silence, silent_since) = (limits::MIGRATE_SILENCE, None);
                         let events = more(events, &mut watcher);
+                        check_unbroken(&watcher)?;
                         revision = events.last().map_or(revision, |event| event.kv.mod_revision);
                         self.repeat_events(events).await?
                     }
@@ -199,9 +305,13 @@ impl Mover {
                     None => return Err(Error::NotServing("the watch of the etcd ended".into())),
                 },
             };
-            let is_reached = goal.is_some_and(|goal| revision >= goal);
-            if let Some(end) = end.or(is_reached.then_some(End::Reached(revision))) {
+            if let Some(end) = end {
                 return Ok(end);
+            }
+            check_unbroken(&watcher)?;
+            if goal.is_some_and(|goal| revision >= goal) {
+                self.checked = Some((watcher, revision));
+                return Ok(End::Reached(revision));
             }
         }
     }
@@ -252,23 +362,16 @@ impl Mover {
         Err(error)
     }
 
-    /// Shows the lag of a watch that has delivered `revision`, and checks that both sides are still the same ones.
+    /// Reports the lag of a watch that has delivered `revision`, and checks that both sides are still the same ones.
     async fn look(
         &mut self,
         revision: i64,
         silent_since: &mut Option<Instant>,
     ) -> Result<Option<End>, Error> {
-        let (source, newest) = self.old.newest().await.map_err(cannot("read from the etcd"))?;
-        if source != self.source {
-            let text = "the etcd was replaced by another one; start again to load it";
-            return Err(Error::Invalid(text.into()));
+        if let Err(end) = self.state().await? {
+            return Ok(Some(end));
         }
-        if newest < revision {
-            // The revision of a cluster that lost its quorum jumps when it is recovered.
-            return Ok(Some(End::Load(format!(
-                "the etcd is at revision {newest}, and the cluster at {revision}"
-            ))));
-        }
+        let newest = self.observe().await?;
         self.progress.lag(revision, newest);
         if newest > revision && silent_since.get_or_insert_with(Instant::now).elapsed() > self.silence {
             // An older etcd forgets a deletion at the compacted revision, and does not end the watch that needs it.
@@ -280,30 +383,45 @@ impl Mover {
                 "the watch of the etcd is silent after revision {revision}"
             )));
         }
-        Ok(self.state().await?.err())
+        let notes = self.samples.notes(revision);
+        self.repeat(notes, Vec::new(), Repeat { ended_leases: vec![FOREIGN], ..Repeat::default() }).await
     }
 
-    /// Compares what is not among the changes of keys: users, leases, and the compacted revision. `all` also compares
-    /// what is expensive: the times to live of leases that are known, and the users of etcd 3.4.
+    /// Compares what is not among the changes of keys: users, prefix limits, leases, and the compacted revision. `all`
+    /// also compares what is expensive: the times to live of leases that are known, and the users of etcd 3.4.
     pub(super) async fn compare(&mut self, all: bool) -> Result<Option<End>, Error> {
         let state = match self.state().await? {
             Ok(state) => state,
             Err(end) => return Ok(Some(end)),
         };
-        let users = if all { Some(self.old.users_at_any_cost().await?) } else { self.old.users().await? };
+        let old = &self.old;
+        let users =
+            Box::pin(async { if all { old.users_at_any_cost().await.map(Some) } else { old.users().await } });
+        // No change is repeated meanwhile, and the etcd may be far away.
+        let (users, prefix_limits, theirs, compacted) = tokio::try_join!(
+            users,
+            old.limits(),
+            old.leases(),
+            old.compacted(state.compacted, self.revision)
+        )?;
         let is_enabled = self.to.remote().auth_status().await?.value.enabled;
         if users.is_some_and(|users| !load::has_users(users, is_enabled, &state)) {
             return Ok(Some(End::Load("users or roles of the etcd have changed".into())));
         }
-        let theirs: BTreeSet<i64> = self.old.leases().await?.into_iter().collect();
+        if let Some(theirs) = prefix_limits
+            && !self.to.has_limits(&theirs).await?
+        {
+            return Ok(Some(End::Load("prefix limits of the source have changed".into())));
+        }
+        let theirs: BTreeSet<i64> = theirs.into_iter().collect();
         let ours: BTreeSet<i64> =
             leader(self.to.remote().connections()).await?.leases().await?.value.into_iter().collect();
         let is_unknown = |id: &i64| all || !ours.contains(id);
         let leases = self.old.times_to_live(theirs.iter().copied().filter(is_unknown)).await?;
-        let ended_leases: Vec<i64> = ours.difference(&theirs).copied().filter(|id| *id != OUTDATED).collect();
+        let is_of_etcd = |id: &i64| *id != OUTDATED && !NOTES.contains(id);
+        let ended_leases: Vec<i64> = ours.difference(&theirs).copied().filter(is_of_etcd).collect();
         self.leases.retain(|id, _| theirs.contains(id));
         self.leases.extend(leases.clone());
-        let compacted = self.old.compacted(state.compacted, self.revision).await?;
         let leases: Vec<(i64, i64)> = leases.into_iter().collect();
         let granted = leases
             .chunks(limits::RESTORE_PIECE_ITEMS)
@@ -320,6 +438,15 @@ impl Mover {
             }
         }
         Ok(None)
+    }
+}
+
+/// Ends a watch that has resumed by itself. The etcd may have returned with another history.
+fn check_unbroken(watcher: &Watcher) -> Result<(), Error> {
+    if has_resumed(watcher) {
+        Err(Error::NotServing("the watch of the etcd was interrupted".into()))
+    } else {
+        Ok(())
     }
 }
 

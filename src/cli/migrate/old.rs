@@ -6,22 +6,24 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use tonic::Code;
 
-use super::snapshot;
+use super::snapshot::{self, Snapshot};
+use crate::cli::limit;
 use crate::cli::restore::leader;
 use crate::client::{
-    Alarm, AlarmKind, Answer, AuthStatus, Client, Consistency, Header, LeaseLife, NodeId, Range, Remote,
-    StoreHash, Watch, Watcher, watch_now,
+    Alarm, AlarmKind, Answer, AuthStatus, Client, Consistency, Following, Header, LeaseLife, NodeId, Range,
+    Refusal, Remote, StoreHash, Watch, Watcher, watch_now,
 };
-use crate::core::backups::Content;
 use crate::core::error::Error;
 use crate::core::limits;
+use crate::core::mvcc::lag::NOTES;
+use crate::core::proto::sharing::Limit;
 
 /// Number of leases that are asked for at the same time.
 const QUESTIONS: usize = 64;
 /// A key that needs no permission beyond those for a snapshot.
 const SOME_KEY: &[u8] = b"\0";
 
-/// The etcd.
+/// The etcd, or the Setstone cluster in its place.
 #[derive(Clone, Debug)]
 pub(super) struct Old(Remote);
 
@@ -39,7 +41,30 @@ impl Old {
     async fn read(&self, revision: i64) -> Result<Header, Error> {
         let range =
             Range { key: Bytes::from_static(SOME_KEY), revision, count_only: true, ..Range::default() };
-        Ok(self.0.get(range, Consistency::Linearizable).await?.header)
+        match self.0.get(range, Consistency::Linearizable).await {
+            // Unlike etcd, a blocked Setstone cluster also refuses reads of keys.
+            Err(error) if error.is_remote_refusal(Refusal::Corrupt) => match self.setstone().await? {
+                Some(state) if (1..state.value.compacted).contains(&revision) => {
+                    Err(Refusal::Compacted.into())
+                }
+                Some(state) => Ok(state.header),
+                None => Err(error),
+            },
+            answer => Ok(answer?.header),
+        }
+    }
+
+    /// Returns the revision and the compacted revision of a Setstone cluster; `None` for etcd.
+    pub(super) async fn setstone(&self) -> Result<Option<Answer<Following>>, Error> {
+        match self.0.following().await {
+            Err(Error::Remote { code, .. }) if code == Code::Unimplemented as i32 => Ok(None),
+            state => state.map(Some),
+        }
+    }
+
+    /// Returns the prefix limits; `None` for etcd.
+    pub(super) async fn limits(&self) -> Result<Option<Vec<Limit>>, Error> {
+        limit::all(&self.0).await
     }
 
     /// Returns the state of authentication. Each change of users and roles raises the revision. etcd 3.4 does not tell.
@@ -55,7 +80,7 @@ impl Old {
         if let Some(status) = self.users().await? {
             return Ok(status);
         }
-        let head = *self.snapshot().await?.head();
+        let head = self.snapshot().await?.head;
         Ok(AuthStatus { enabled: head.auth_enabled, revision: head.auth_revision })
     }
 
@@ -68,6 +93,9 @@ impl Old {
     /// Returns the compacted revision, which is between `low`, an earlier one, and `high`; 0 if there is none. etcd tells
     /// it only with a hash of the whole store, but refuses reads below it.
     pub(super) async fn compacted(&self, low: i64, high: i64) -> Result<i64, Error> {
+        if let Some(state) = self.setstone().await? {
+            return Ok(state.value.compacted.min(high));
+        }
         search(low, high, async |revision| self.is_compacted(revision).await).await
     }
 
@@ -83,7 +111,8 @@ impl Old {
     /// Returns all leases.
     pub(super) async fn leases(&self) -> Result<Vec<i64>, Error> {
         // The leader grants leases, and knows all of them.
-        Ok(leader(self.0.connections()).await?.leases().await?.value)
+        let leases = leader(self.0.connections()).await?.leases().await?.value;
+        Ok(leases.into_iter().filter(|id| !NOTES.contains(id)).collect())
     }
 
     /// Returns the times to live of leases in seconds. One that has ended gets the shortest time: the deletion of its
@@ -128,17 +157,18 @@ impl Old {
     }
 
     /// Returns a snapshot with all writes that were acknowledged before the call.
-    pub(super) async fn snapshot(&self) -> Result<Box<dyn Content>, Error> {
+    pub(super) async fn snapshot(&self) -> Result<Snapshot, Error> {
         let (_, newest) = self.newest().await?;
-        let content = snapshot::fetch(&self.0, "the snapshot of the etcd").await?;
-        check_age(content.head().revision, newest)?;
-        Ok(content)
+        let snapshot = snapshot::fetch(&self.0, "the snapshot of the etcd").await?;
+        check_age(snapshot.head.revision, newest)?;
+        Ok(snapshot)
     }
 }
 
 /// Returns whether the etcd has refused a revision because it is compacted.
 pub(super) fn is_compacted(error: &Error) -> bool {
-    matches!(error, Error::Remote { text, .. } if text.ends_with("has been compacted"))
+    matches!(error, Error::Refused(Refusal::Compacted))
+        || matches!(error, Error::Remote { text, .. } if text.ends_with("has been compacted"))
 }
 
 /// Returns the first revision from `low` to `high` that is not compacted; 0 if that is the first one of all.

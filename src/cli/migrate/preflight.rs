@@ -5,20 +5,8 @@ use std::time::Duration;
 use super::block::Block;
 use super::errors::cannot;
 use super::mover::Mover;
-use super::old::is_compacted;
-use crate::client::{Client, Refusal, StoreHash};
+use crate::client::{Client, Refusal};
 use crate::core::error::Error;
-
-/// Result of a comparison of the hashes of both stores.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Hashes {
-    /// The stores are equal at this revision.
-    Equal(i64),
-    /// They differ at this revision.
-    Different(i64),
-    /// The hashes are of different revisions or histories, and say nothing.
-    Unrelated,
-}
 
 /// Makes each call of a cut-over once, except those that read a whole store. Returns the cut-over's alarm.
 pub(super) async fn try_calls(mover: &mut Mover, stops_writes: bool) -> Result<Block, Error> {
@@ -50,30 +38,6 @@ pub(super) async fn try_calls(mover: &mut Mover, stops_writes: bool) -> Result<B
     }
 }
 
-/// Compares the hashes of both stores at the revision of the cluster.
-pub(super) async fn compare_hashes(mover: &Mover) -> Result<Hashes, Error> {
-    let ours = mover.to.hash().await.map_err(cannot("hash the cluster"))?;
-    let (_, newest) = mover.old.newest().await?;
-    // The hash of a named revision may be from before its compaction, and etcd 3.4 refuses the compacted one.
-    match mover.old.hash(if newest == ours.hash_revision { 0 } else { ours.hash_revision }).await {
-        Ok(theirs) => Ok(judge(theirs, ours)),
-        Err(error) if is_compacted(&error) => Ok(Hashes::Unrelated),
-        Err(error) => Err(cannot("hash the etcd")(error)),
-    }
-}
-
-fn judge(theirs: StoreHash, ours: StoreHash) -> Hashes {
-    // No read tells a store that was never compacted from one that was at revision 0 or 1, and nothing is missing there.
-    let history = |hash: StoreHash| (hash.compact_revision.max(1), hash.hash_revision);
-    if history(theirs) != history(ours) {
-        Hashes::Unrelated
-    } else if theirs.hash == ours.hash {
-        Hashes::Equal(ours.hash_revision)
-    } else {
-        Hashes::Different(ours.hash_revision)
-    }
-}
-
 /// Refuses a cut-over whose comparison, which took `taken` just now, would leave no time for a second attempt.
 pub(super) fn check_time(taken: Duration, limit: Duration) -> Result<(), Error> {
     if taken <= limit / 2 {
@@ -89,16 +53,6 @@ pub(super) fn check_time(taken: Duration, limit: Duration) -> Result<(), Error> 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_hashes_of_the_same_history_are_compared() {
-        let hash =
-            |hash, compact_revision, hash_revision| StoreHash { hash, compact_revision, hash_revision };
-        assert_eq!(judge(hash(7, -1, 9), hash(7, 1, 9)), Hashes::Equal(9));
-        assert_eq!(judge(hash(7, 3, 9), hash(8, 3, 9)), Hashes::Different(9));
-        assert_eq!(judge(hash(7, 3, 9), hash(7, 4, 9)), Hashes::Unrelated);
-        assert_eq!(judge(hash(7, 3, 9), hash(7, 3, 8)), Hashes::Unrelated);
-    }
 
     #[test]
     fn a_comparison_must_fit_twice_into_the_time_of_the_cut_over() {

@@ -2,13 +2,16 @@
 
 use bytes::Bytes;
 
-use super::snapshot;
+use super::snapshot::{self, Snapshot};
+use crate::cli::limit;
 use crate::cli::restore::leader;
 use crate::client::content::{self, Lease, Repeat, item::Item};
 use crate::client::{Answer, Client, Following, Refusal, Remote, StoreHash};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::auth::ROOT;
+use crate::core::mvcc::lag::NOTES;
+use crate::core::proto::sharing::Limit;
 
 /// Id of a lease that marks the content of the cluster as outdated. The next snapshot replaces it with the content.
 ///
@@ -16,7 +19,11 @@ use crate::core::mvcc::auth::ROOT;
 /// changes, and every process that sees this lease stops doing that.
 pub(super) const OUTDATED: i64 = 0x5e75_7000_0000_0001;
 
+/// What a cluster follows while it waits for the first snapshot of any source.
+pub(super) const NO_SOURCE: u64 = 0x5e75_7000_0000_0000;
+
 /// The cluster.
+#[derive(Clone)]
 pub(super) struct Target {
     /// Client of the user that the cluster knows at present.
     remote: Remote,
@@ -69,14 +76,24 @@ impl Target {
 
     /// Returns whether the cluster, which follows, waits for another snapshot.
     pub(super) async fn is_outdated(&self) -> Result<bool, Error> {
-        Ok(self.remote.time_to_live(OUTDATED, false).await?.value.granted > 0)
+        Ok(self.note(OUTDATED).await?.is_some())
     }
 
-    /// Makes every process that follows the etcd with the cluster id `source` wait for another snapshot.
-    pub(super) async fn mark_outdated(&self, source: u64) -> Result<(), Error> {
-        let items = vec![content::Item { item: Some(Item::Lease(Lease { id: OUTDATED, ttl: 1 })) }];
+    /// Returns the value of a note ([`crate::core::mvcc::lag`]), if the cluster has it.
+    pub(super) async fn note(&self, id: i64) -> Result<Option<i64>, Error> {
+        Ok(Some(self.remote.time_to_live(id, false).await?.value.granted).filter(|value| *value > 0))
+    }
+
+    /// Removes the notes of a cluster that is open. One that stays has no effect.
+    pub(super) async fn remove_notes(&self) {
+        futures::future::join_all(NOTES.map(|id| self.remote.revoke(id))).await;
+    }
+
+    /// Adds the note `id`, if the cluster follows the one with the id `source`.
+    pub(super) async fn mark(&self, source: u64, id: i64) -> Result<(), Error> {
+        let items = vec![content::Item { item: Some(Item::Lease(Lease { id, ttl: 1 })) }];
         match self.remote.repeat(Repeat { source, items, ..Repeat::default() }).await {
-            // The upload then finds out what has happened.
+            // The next look at the cluster finds out what has happened.
             Err(error) if error.is_remote_refusal(Refusal::NotFollowing) => Ok(()),
             marked => marked.map(drop),
         }
@@ -87,7 +104,7 @@ impl Target {
         if !self.remote.auth_status().await?.value.enabled {
             return Ok(None);
         }
-        let mut content = snapshot::fetch(&self.remote, "the snapshot of the cluster").await?;
+        let mut content = self.snapshot().await?.content().await?;
         while let Some(item) = content.next().map_err(|error| Error::Storage(error.to_string()))? {
             if let Some(Item::User(user)) = item.item
                 && user.name == ROOT
@@ -96,6 +113,18 @@ impl Target {
             }
         }
         Err(Error::NotServing("the snapshot of the cluster lacks the user root".into()))
+    }
+
+    pub(super) async fn snapshot(&self) -> Result<Snapshot, Error> {
+        snapshot::fetch(&self.remote, "the snapshot of the cluster").await
+    }
+
+    /// Returns whether the cluster has these prefix limits, whatever their use.
+    pub(super) async fn has_limits(&self, theirs: &[Limit]) -> Result<bool, Error> {
+        let rule = |limit: &Limit| (limit.prefix.clone(), limit.max_keys, limit.max_bytes);
+        Ok(limit::all(&self.remote)
+            .await?
+            .is_none_or(|ours| ours.iter().map(rule).eq(theirs.iter().map(rule))))
     }
 
     /// Returns the hash of all pairs at the newest revision.

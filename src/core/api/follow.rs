@@ -6,6 +6,8 @@ use tonic::Code;
 use super::context::Context;
 use super::permission::{self, Caller, Rule};
 use super::texts;
+use crate::core::limits;
+use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Request};
 use crate::core::mvcc::restore::RestoreCommand;
 use crate::core::proto::client::follow_request::Step;
@@ -29,6 +31,7 @@ pub(super) async fn follow(api: &Context, caller: &Caller, request: FollowReques
             return Ok(answer(api.header(reply.revision, term)));
         }
         Some(Step::OpenAt(revision)) => {
+            let revision = if revision < 0 { jump(api, revision.saturating_neg()).await? } else { revision };
             let (reply, term) = api.store.open_for_writes(by, revision).await.map_err(error)?;
             return Ok(answer(api.header(reply.revision, term)));
         }
@@ -43,6 +46,28 @@ pub(super) async fn follow(api: &Context, caller: &Caller, request: FollowReques
     });
     permission::admit(api, Rule::Root, caller).await?;
     Ok(grpc::encode(&response))
+}
+
+/// Raises the revision to at least `least`, if the store follows another one. Returns the revision. Clients cannot
+/// write yet, so a call that breaks off here can be repeated.
+async fn jump(api: &Context, least: i64) -> Result<i64, Failure> {
+    let error = |error| texts::failure(&error);
+    loop {
+        api.store.barrier().await.map_err(error)?;
+        let (mut follows, mut revision) = (false, 0);
+        api.store.look(&mut |state| (follows, revision) = (state.following().is_some(), state.revision()));
+        let missing = least.saturating_sub(revision);
+        if !follows || missing <= 0 {
+            return Ok(revision);
+        }
+        if missing > limits::STANDBY_LONGEST_JUMP {
+            let text =
+                format!("etcdserver: revision {least} is too far above revision {revision} of the store");
+            return Err(Failure::new(Code::InvalidArgument, text));
+        }
+        let raise = ClusterCommand::RaiseRevision(u32::try_from(missing).unwrap_or(u32::MAX));
+        api.store.write(Request::anonymous(Command::Cluster(raise)), None).await.map_err(error)?;
+    }
 }
 
 fn answer(header: ResponseHeader) -> Bytes {

@@ -384,6 +384,8 @@ fn refresh(api: &Context) {
     };
     api.store.look(&mut |state| {
         metrics.follows.set(state.following().is_some().into());
+        let lag = state.lag(signed(api.clock.unix_millis() / 1_000));
+        metrics.standby.set(lag.seconds, lag.revisions, lag.is_halted);
         let used = state.limits().iter().map(|(limit, used)| limit.fraction(*used));
         metrics.sharing.limit_used.set(used.fold(0.0, f64::max));
         view.desired = state.cluster().desired.map(|range| range.size);

@@ -24,6 +24,7 @@ use crate::core::metrics::Call;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::By;
 use crate::core::mvcc::command::{Command, Lifetime, Outcome};
+use crate::core::mvcc::lag::NOTES;
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::store::LeaseQuestion;
@@ -113,12 +114,13 @@ async fn list(
     workers::may_block_if(items > limits::STEP_KEYS, make).map(|answer| answers.count(answer))
 }
 
-/// Lists all leases.
+/// Lists all leases, except the notes of a standby.
 pub(super) async fn leases(api: &Context, caller: &Caller, answers: &Answers) -> Result<Bytes, Failure> {
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     let permit = Permit::ask(api, caller, State::may_see_leases).await?;
     list(answers, api.store.position().leases, || {
-        let leases = api.store.leases().into_iter().map(|id| pb::LeaseStatus { id }).collect();
+        let leases = api.store.leases().into_iter().filter(|id| !NOTES.contains(id));
+        let leases = leases.map(|id| pb::LeaseStatus { id }).collect();
         permit.confirm(api)?;
         Ok(grpc::encode(&pb::LeaseLeasesResponse { header: Some(api.header_now()), leases }))
     })

@@ -32,3 +32,10 @@ pub(crate) const MIGRATE_PULSE_LOST: Duration = Duration::from_secs(5);
 pub(crate) const MIGRATE_WATCHED_TTL: i64 = 60;
 /// Highest `--cut-over-timeout`. No comparison takes so long, and the clock can add it.
 pub(crate) const MIGRATE_LONGEST_CUT_OVER: Duration = Duration::from_hours(24);
+/// Number of looks at the source that a standby remembers while it catches up: those of an hour.
+pub(crate) const STANDBY_SAMPLES: usize = 3_600;
+/// Longest pause of a standby after an error that repeats itself.
+pub(crate) const STANDBY_PAUSE: Duration = Duration::from_secs(15);
+/// Number of revisions by which a forced promotion jumps. The old primary may jump too, by 1,000,000,000 with each restore or
+/// recovery. This is above two of those, and far from any multiple.
+pub(crate) const STANDBY_JUMP: i64 = 2_500_000_000;

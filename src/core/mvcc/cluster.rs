@@ -33,7 +33,7 @@ pub(crate) enum ClusterCommand {
         /// Event to log if the level is raised.
         event: ClusterEvent,
     },
-    /// Raises the store's revision by this number, in the first entry after a recovery. Acknowledged writes
+    /// Raises the store's revision by this number, after a recovery or a forced promotion. Acknowledged writes
     /// may be lost. The jump keeps revisions that clients have seen from being given to other writes. Clients
     /// that continue from an older revision learn that it was compacted.
     RaiseRevision(u32),

@@ -52,7 +52,7 @@
 //! | `view`, `treatment`, `entry_run` | the state as a running command sees it, what it reads for its answer, and the writes of one log entry |
 //! | `command_reads` | what apply reads for answers, and how much work commands are |
 //! | `txn` | execution of transactions |
-//! | `follow` | repeating the changes of another store |
+//! | `follow`, `lag` | repeating the changes of another store, and how far that is ahead |
 //! | `apply` | execution of all commands of a log entry |
 //! | `queue` | transactions of locks and elections |
 //! | `watching`, `interests` | key ranges and options of watchers, and the lookup of watchers by key |
@@ -84,6 +84,7 @@ mod index_copy;
 mod indexed_events;
 mod interests;
 mod key;
+pub(crate) mod lag;
 pub mod layout;
 pub mod lease;
 mod load;

@@ -33,7 +33,7 @@ pub mod follow_request {
     pub enum Step {
         #[prost(message, tag = "1")]
         Repeat(super::super::content::v1::Repeat),
-        /// Lets clients write, if the store is at this revision; 0 for any.
+        /// Lets clients write, if the store is at this revision; 0 for any. With -N, the revision first jumps to at least N.
         #[prost(int64, tag = "2")]
         OpenAt(i64),
     }

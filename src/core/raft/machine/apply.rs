@@ -12,7 +12,8 @@ use super::own_writes::Fate;
 use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::limits;
-use crate::core::mvcc::command::{LogPosition, Rejection, Request};
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::{Command, LogPosition, Rejection, Request};
 use crate::core::mvcc::{Deferred, Frames, Treatment};
 use crate::core::raft::codec::{self, Stamp};
 use crate::core::raft::machine::operations;
@@ -235,7 +236,9 @@ impl Machine {
                 metrics.sharing.limit_refusals.inc();
             });
         }
-        self.publish(if is_replaced {
+        let raises =
+            |request: &Request| matches!(request.command, Command::Cluster(ClusterCommand::RaiseRevision(_)));
+        self.publish(if is_replaced || requests.iter().any(raises) {
             Published::Jumped(revision)
         } else {
             Published::Events(&applied.events, revision)

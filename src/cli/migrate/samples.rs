@@ -1,0 +1,60 @@
+//! Turns looks at the source into the notes about the lag. Pure.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::core::limits;
+use crate::core::mvcc::lag::{BEHIND, SEEN, SYNCED};
+use crate::core::mvcc::lease::MAX_TTL;
+
+/// Revisions of the source, each with a time before it was read, in seconds since 1970.
+#[derive(Debug, Default)]
+pub(super) struct Samples {
+    /// Those that the cluster has not reached, oldest first.
+    ahead: VecDeque<(i64, i64)>,
+    newest: (i64, i64),
+    /// Time of the last one that it has reached.
+    synced: Option<i64>,
+}
+
+impl Samples {
+    pub(super) fn add(&mut self, time: i64, revision: i64) {
+        self.newest = (time, revision);
+        // With a missing sample, the lag only seems larger.
+        self.ahead.truncate(limits::STANDBY_SAMPLES - 1);
+        self.ahead.push_back(self.newest);
+    }
+
+    /// Returns the notes of a cluster that is at `revision`.
+    pub(super) fn notes(&mut self, revision: i64) -> BTreeMap<i64, i64> {
+        while let Some((time, _)) = self.ahead.pop_front_if(|(_, theirs)| *theirs <= revision) {
+            self.synced = Some(time);
+        }
+        let (seen, newest) = self.newest;
+        let behind = newest.saturating_sub(revision).clamp(0, MAX_TTL - 1) + 1;
+        [(SEEN, seen), (BEHIND, behind)].into_iter().chain(self.synced.map(|time| (SYNCED, time))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cluster_is_as_new_as_the_last_sample_that_it_has_reached() {
+        let mut samples = Samples::default();
+        for (time, theirs, ours, synced, behind) in [
+            (100, 10, 5, None, 5),
+            (101, 20, 10, Some(100), 10),
+            (102, 30, 19, Some(100), 11),
+            (103, 30, 25, Some(101), 5),
+            (104, 30, 31, Some(104), 0),
+        ] {
+            samples.add(time, theirs);
+            let notes = samples.notes(ours);
+            assert_eq!(
+                (notes.get(&SYNCED).copied(), notes[&SEEN], notes[&BEHIND] - 1),
+                (synced, time, behind)
+            );
+        }
+    }
+}

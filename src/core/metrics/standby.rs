@@ -1,0 +1,45 @@
+//! Metrics of a cluster that follows another one. They are 0 in all other clusters.
+
+use std::sync::atomic::AtomicU64;
+
+use prometheus_client::metrics::gauge::Gauge;
+
+use super::Registrar;
+
+/// Name of [`StandbyMetrics::seconds`].
+pub(crate) const SECONDS: &str = "setstone_standby_lag_seconds";
+/// Name of [`StandbyMetrics::revisions`].
+pub(crate) const REVISIONS: &str = "setstone_standby_lag_revisions";
+/// Name of [`StandbyMetrics::halted`].
+pub(crate) const HALTED: &str = "setstone_standby_halted";
+
+/// What a loss of the source would cost.
+#[derive(Clone, Debug)]
+pub(crate) struct StandbyMetrics {
+    /// Age of the newest state of the source that the store has; infinite if that is unknown.
+    seconds: Gauge<f64, AtomicU64>,
+    /// Revisions of the source that the store lacks; not a number if that is unknown.
+    revisions: Gauge<f64, AtomicU64>,
+    /// 1 while the store refuses its source.
+    halted: Gauge,
+}
+
+impl StandbyMetrics {
+    pub(super) fn new(r: &mut Registrar) -> Self {
+        let seconds = "Age of the newest state of the followed store that this one has; infinite if unknown";
+        let revisions = "Revisions of the followed store that this one lacks; NaN if unknown";
+        Self {
+            seconds: r.add(SECONDS, seconds, Gauge::default()),
+            revisions: r.add(REVISIONS, revisions, Gauge::default()),
+            halted: r.gauge(HALTED, "1 while the followed store does not continue the history of this one"),
+        }
+    }
+
+    /// Sets all three. `None` is unknown.
+    #[allow(clippy::cast_precision_loss)] // Both are far below 2^53.
+    pub(crate) fn set(&self, seconds: Option<i64>, revisions: Option<i64>, is_halted: bool) {
+        self.seconds.set(seconds.map_or(f64::INFINITY, |seconds| seconds as f64));
+        self.revisions.set(revisions.map_or(f64::NAN, |revisions| revisions as f64));
+        self.halted.set(is_halted.into());
+    }
+}
