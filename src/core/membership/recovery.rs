@@ -15,7 +15,7 @@ use super::text::{list, shell_word};
 use crate::core::identity::{ClusterId, Lineage, NodeId, Ordinal, Recovery, is_address_of, is_name_of};
 use crate::core::limits;
 
-/// Where the disk of a voter is.
+/// Where the disk of a member is.
 enum Found<'a> {
     /// This pod answers with the disk, which is sound.
     Sound(&'a str, LogId),
@@ -84,10 +84,11 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
     if disk.what == What::Member {
         sound.insert(disk.node_id);
     }
-    let mut voters: BTreeSet<NodeId> = membership.voters().collect();
-    if voters.is_empty() {
+    // A spare may have become a voter in a change that this disk has missed.
+    let mut members = membership.ids();
+    if members.is_empty() {
         // Lost disks name no membership, so any pod may have held a voter.
-        voters.extend(answers.pods.values().map(|asked| match asked.described() {
+        members.extend(answers.pods.values().map(|asked| match asked.described() {
             Some(described) if described.disk.has_identity() => described.disk.node_id,
             _ => NodeId::new(asked.ordinal, NodeId::FIRST_INCARNATION),
         }));
@@ -103,7 +104,7 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
         is_named_gone(asked, pod, answers) || asked.gone.iter().any(is_only)
     };
     // An older disk of this pod's ordinal cannot be on another pod.
-    for id in voters.into_iter().filter(|id| id.ordinal() != disk.ordinal) {
+    for id in members.into_iter().filter(|id| id.ordinal() != disk.ordinal) {
         match find_disk(disk.cluster, id, answers) {
             Found::Sound(name, last) | Found::Lost(name, last) if last > disk.held.last => {
                 return Err(format!("{name} holds more than this disk: recover there"));
@@ -195,7 +196,7 @@ pub(super) fn advice(disk: &Disk, answers: &Answers, facts: &Facts, site: &Site)
     let known = known.filter(|disk| !disk.membership.is_empty()).max_by_key(|disk| disk.held.last)?;
     let membership = if survivor.membership.is_empty() { &known.membership } else { &survivor.membership };
     let mut missing = BTreeMap::new();
-    for id in membership.voters() {
+    for id in membership.ids() {
         let is_own = disk.cluster == cluster && disk.node_id == id;
         let why = match find_disk(cluster, id, answers) {
             _ if is_own && disk.holds_unknown() => Missing::Unreadable(pod_name(&facts.name).to_owned()),
@@ -217,7 +218,7 @@ pub(super) fn advice(disk: &Disk, answers: &Answers, facts: &Facts, site: &Site)
     Some(describe(cluster, &missing, &survivor, site))
 }
 
-/// Why the disk of a voter does not count. A recovery must name the pods of the last two kinds.
+/// Why the disk of a member does not count. A recovery must name the pods of the last two kinds.
 enum Missing {
     Gone,
     Silent(String),
@@ -248,6 +249,8 @@ fn describe(
         missing.push(format!("{id} {what}"));
         flags.extend(pod.map(|pod| format!(" --gone {}", shell_word(pod))));
     }
+    // Two disks of one pod may be members.
+    flags.dedup();
     let Survivor { name, is_own, last } = survivor;
     let command = format!("setstone recover --cluster {cluster}{} --yes", flags.concat());
     let command = match site {

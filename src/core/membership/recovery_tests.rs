@@ -283,3 +283,21 @@ fn nothing_is_said_while_a_majority_may_be_there() {
     let other = Disk { cluster: ClusterId(8), ..member(1, 9) };
     none(&member(0, 10), &answers([(1, Some(other)), (2, blank())]));
 }
+
+/// The survivor may have lost its vote to the spare without learning of it.
+#[test]
+fn a_spare_counts_like_a_voter() {
+    let mut survivor = member(0, 10);
+    survivor.membership.members.push(Member { node_id: id(3), ..Member::default() });
+    let beside = |spare| answers([(1, Some(Disk::blank(1))), (2, Some(Disk::blank(2))), (3, spare)]);
+    let newer = Disk { membership: survivor.membership.clone(), ..member(3, 11) };
+    assert!(may_recover(&recovery(), &survivor, &beside(Some(newer))).unwrap_err().contains("holds more"));
+    let mut silent = beside(None);
+    assert!(may_recover(&recovery(), &survivor, &silent).unwrap_err().starts_with("s-3 does not answer"));
+    let named = Recovery { gone: ["s-3".to_owned()].into(), ..recovery() };
+    assert_eq!(may_recover(&named, &survivor, &silent), Ok(()));
+    silent.pods.values_mut().for_each(|asked| asked.asked_for = limits::LEADERLESS_PATIENCE);
+    survivor.membership.members.push(Member { node_id: NodeId::new(3, 40), ..Member::default() });
+    let advice = advice(&survivor, &silent, &facts()).unwrap();
+    assert!(advice.contains(&format!("--cluster {X} --gone s-3 --yes")), "{advice}");
+}
