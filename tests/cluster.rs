@@ -12,6 +12,7 @@
 //! * `cluster/listing.rs`: pods read more than the size from the API server, or have no token for it
 //! * `cluster/upgrade.rs`: pods roll from the release to this version and back
 //! * `cluster/operating.rs`: an operator recovers the cluster and changes its members
+//! * `cluster/zones.rs`: a zone is down
 //! * `cluster/leases.rs`: leases survive changes of the leader
 //! * `cluster/backups.rs`: a backup is restored under load, or starts a cluster
 //! * `cluster/changes.rs`: every revision comes back from the uploaded changes
@@ -56,6 +57,8 @@ mod upgrade;
 mod volumes;
 #[path = "cluster/world.rs"]
 mod world;
+#[path = "cluster/zones.rs"]
+mod zones;
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 # A pod only reads. Without a permission the store still serves, but:
 #
 # - statefulsets: it adds and removes no members, because it does not know the desired number of pods.
-# - endpointslices: after all pods were replaced, they find each other only when the DNS cache expires.
+# - endpointslices: after all pods were replaced, they find each other only when the DNS cache expires. They do not
+#   know their nodes and zones.
 # - persistentvolumeclaims: pods with empty volumes may found a cluster beside the claims that hold the data. A single
 #   pod whose StatefulSet was changed before its first start founds none, because its volume may replace a lost one.
 apiVersion: v1

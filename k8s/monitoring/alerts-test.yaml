@@ -46,6 +46,28 @@ tests:
         eval_time: 50m
         exp_samples: [{labels: '{alertname="SetstoneDown", job="s"}', value: 1}]
 
+  - name: a node holds the quorum for long, and a zone only during a drain
+    interval: 1m
+    input_series:
+      - {series: 'setstone_quorum_in_one_location{job="s", instance="0", kind="node", location="n1", member="s-2"}', values: 1x60}
+      - {series: 'setstone_quorum_in_one_location{job="s", instance="1", kind="node", location="n1", member="s-2"}', values: 1x60}
+      - {series: 'setstone_quorum_in_one_location{job="s", instance="0", kind="zone", location="a", member="s-3"}', values: 1x10 stale}
+      - {series: 'setstone_quorum_in_one_location{job="t", instance="0", kind="zone", location="b", member="t-4"}', values: 1x60}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="SetstoneQuorumInOneLocation", alertstate="firing"}', eval_time: 10m, exp_samples: []}
+    alert_rule_test:
+      - alertname: SetstoneQuorumInOneLocation
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, kind: node, location: n1, member: s-2}
+            exp_annotations:
+              summary: The loss of the node n1 would stop all writes.
+              description: Move the pod s-2 to another node. docs/zones.md tells how.
+          - exp_labels: {severity: warning, job: t, kind: zone, location: b, member: t-4}
+            exp_annotations:
+              summary: The loss of the zone b would stop all writes.
+              description: Move the pod t-4 to another zone. docs/zones.md tells how.
+
   - name: no member knows a leader
     interval: 1m
     input_series:

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 use super::exit::{Exit, Failure};
 use crate::client::Endpoint;
-use crate::core::status::{MemberStatus, Timing};
+use crate::core::status::{LocatedMember, MemberStatus, Survival, Timing};
 use crate::core::transport::http1::Requests;
 
 /// Maximum size of a response, in bytes.
@@ -99,7 +99,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
             .find(|member| is_there(&member.id) && !member.name.is_empty())
             .map(|member| member.name.clone())
     };
-    let sections: [(&str, Vec<String>); 15] = [
+    let sections: [(&str, Vec<String>); 17] = [
         ("start", [&start.decided].into_iter().chain(&start.hint).cloned().collect()),
         ("request", status.request.iter().cloned().collect()),
         ("last stop", last_stop.collect()),
@@ -120,6 +120,8 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         ("alarm", status.alarms.clone()),
         ("backups", status.backup_failures.clone()),
         ("members", status.scale.iter().map(|line| super::named::with_names(line, pod_at)).collect()),
+        ("locations", status.survival.iter().flat_map(|is| &is.locations).map(located).collect()),
+        ("may fail", status.survival.iter().flat_map(may_fail).collect()),
         ("policy", status.pod_management.iter().cloned().collect()),
     ];
     for (title, lines) in sections {
@@ -128,6 +130,28 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Returns the line about where a member runs.
+fn located(member: &LocatedMember) -> String {
+    let names = [&member.location.node, &member.location.zone];
+    let [node, zone] = names.map(|name| name.as_deref().map_or("unknown".into(), super::text::name));
+    let role = if member.votes { "votes" } else { "does not vote" };
+    let state = if member.well { "" } else { "; silent, sick or not serving" };
+    format!("{}: node {node}, zone {zone}; {role}{state}", super::text::name(&member.name))
+}
+
+/// Returns the lines about what the cluster survives.
+fn may_fail(survival: &Survival) -> Vec<String> {
+    let [nodes, zones] =
+        [survival.nodes, survival.zones].map(|count| count.map_or("unknown".into(), |is| is.to_string()));
+    let risks = survival.risks.iter().map(|risk| {
+        let [kind, name, member] = [&risk.kind, &risk.name, &risk.member].map(|text| super::text::name(text));
+        format!("{kind} {name} holds the quorum: move {member} to another {kind}")
+    });
+    std::iter::once(format!("members: {}, nodes: {nodes}, zones: {zones}", survival.members))
+        .chain(risks)
+        .collect()
 }
 
 /// Returns the lines about a member's measurements and timeouts.
@@ -234,6 +258,11 @@ mod tests {
             "levelHeldBack": "setstone-0 does not answer",
             "alarms": ["NOSPACE of 1#3: writes that grow the store are refused"],
             "scale": ["3 pods are desired, from ordinal 0 on", "nothing to change"],
+            "survival": {
+                "members": 0, "nodes": 0,
+                "locations": [{ "name": "setstone-2", "location": { "node": "n1" }, "votes": true }],
+                "risks": [{ "kind": "node", "name": "n1", "member": "setstone-2" }],
+            },
         });
         let mut out = Vec::new();
         print(&MemberStatus::of(&status).unwrap(), &mut out).unwrap();
@@ -252,6 +281,9 @@ mod tests {
         alarm      NOSPACE of 1#3: writes that grow the store are refused
         members    3 pods are desired, from ordinal 0 on
                    nothing to change
+        locations  setstone-2: node n1, zone unknown; votes; silent, sick or not serving
+        may fail   members: 0, nodes: 0, zones: unknown
+                   node n1 holds the quorum: move setstone-2 to another node
         ");
     }
 

@@ -40,7 +40,7 @@ Each setting comes from its flag, else from its environment variable, else from 
 names, else from its default.
 
 In a StatefulSet, the manifest sets SETSTONE_POD_NAME, SETSTONE_POD_NAMESPACE, SETSTONE_POD_IP and
-SETSTONE_SERVICE_NAME. It may set SETSTONE_POD_INDEX, SETSTONE_POD_IPS and SETSTONE_ZONE, and sets
+SETSTONE_SERVICE_NAME. It may set SETSTONE_POD_INDEX and SETSTONE_POD_IPS, and sets
 SETSTONE_CLUSTER_DOMAIN if /etc/resolv.conf does not contain the cluster domain. Without these variables
 and without --peers, the member is a cluster of its own.
 

@@ -42,6 +42,10 @@ pub(crate) struct MemberConfig {
     pub(crate) size_from: SizeFrom,
     pub(crate) api_server: Option<String>,
     pub(crate) max_voters: usize,
+    /// Silence after which a vote moves to a spare; zero if none does.
+    pub(crate) move_vote_after: Duration,
+    /// The member's zone, unless Kubernetes names one.
+    pub(crate) zone: Option<String>,
     pub(crate) drain_delay: Duration,
     pub(crate) grace_period: Duration,
     /// Maximum number of file descriptors; `None` if there is no limit.
@@ -106,6 +110,8 @@ impl From<Config> for MemberConfig {
             size_from: config.size_from,
             api_server: config.api_server,
             max_voters: config.max_voters,
+            move_vote_after: limits::MOVE_VOTE_AFTER,
+            zone: None,
             drain_delay: config.drain_delay,
             grace_period: config.grace_period,
             max_open_files: None,

@@ -17,6 +17,7 @@
 //! * `etcd_files`: the data directory of an etcd
 //! * `changes`: uploads between full backups
 //! * `time`: timeouts on slow links and disks
+//! * `votes`: the survey of the members, and exchanges of votes
 //! * `digest`: verification and comparison of the content
 //! * `sharing`: usage, load, limits of prefixes, the audit log
 //! * `isolation`: the memory budget, steps of reads, fair queues and sick disks
@@ -46,6 +47,7 @@ mod storage;
 mod time;
 mod traces;
 mod transactions;
+mod votes;
 mod wire;
 
 use std::time::Duration;
@@ -76,6 +78,7 @@ pub(crate) use storage::*;
 pub(crate) use time::*;
 pub use traces::*;
 pub(crate) use transactions::*;
+pub(crate) use votes::*;
 pub(crate) use wire::*;
 
 /// Limits for one client address on one port.

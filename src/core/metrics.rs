@@ -16,6 +16,7 @@
 //! * `changes`: uploads between full backups
 //! * `sharing`: limits of prefixes, and the audit log
 //! * `standby`: the lag behind a followed store
+//! * `survival`: the locations of the members, and what the cluster survives
 //! * `plain`: counters whose names do not end with `_total`
 //! * `running`: the request that a task serves, and where its time goes
 
@@ -33,6 +34,7 @@ pub mod running;
 mod sharing;
 pub(crate) mod standby;
 mod store;
+mod survival;
 mod timer;
 
 use std::sync::Arc;
@@ -73,6 +75,7 @@ pub struct Metrics {
     registry: Arc<Registry>,
     calls: Arc<Calls>,
     cluster: Arc<Cluster>,
+    pub(crate) survival: Arc<survival::SurvivalMetrics>,
     /// `setstone_leader_waits{reason}`: what the leader waits for, by [`LeaderWait`].
     leader_waits: Arc<[Gauge]>,
     peers: Peers,
@@ -291,6 +294,8 @@ impl Metrics {
         let (calls, cluster) = (Arc::new(Calls::new()), Arc::<Cluster>::default());
         r.0.register_collector(Box::new(calls.clone()));
         r.0.register_collector(Box::new(cluster.clone()));
+        let survival = Arc::<survival::SurvivalMetrics>::default();
+        r.0.register_collector(Box::new(survival.clone()));
         r.0.register_collector(Box::new(process::Process));
         let certificates = certificates::Certificates::default();
         r.0.register_collector(Box::new(certificates.clone()));
@@ -298,6 +303,7 @@ impl Metrics {
             calls,
             certificates,
             cluster,
+            survival,
             leader_waits: cluster::leader_waits(&mut r),
             peers: Peers::new(&mut r),
             store: StoreMetrics::new(&mut r),

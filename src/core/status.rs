@@ -38,6 +38,9 @@ parts! {
         pub times: Option<Timing>,
         pub alarms: Vec<String>,
         pub members: Vec<ListedMember>,
+        pub location: Location,
+        /// `None` before this member has asked the others.
+        pub survival: Option<Survival>,
         pub backup_failures: Vec<String>,
         /// Why the level of the cluster does not rise.
         pub level_held_back: Option<String>,
@@ -102,6 +105,44 @@ parts! {
         /// `None` before the first measurement.
         pub round_trip_millis: Option<f64>,
         pub timeout_millis: f64,
+    }
+
+    /// Where a member runs.
+    #[derive(Eq)]
+    pub struct Location {
+        /// Its node in Kubernetes; `None` if that is unknown.
+        pub node: Option<String>,
+        /// Its zone; `None` if that is unknown.
+        pub zone: Option<String>,
+    }
+
+    /// How many more members, nodes and zones may fail at once before the quorum is lost.
+    pub struct Survival {
+        pub members: usize,
+        /// `None` if a voter's node is unknown.
+        pub nodes: Option<usize>,
+        /// `None` if a voter's zone is unknown.
+        pub zones: Option<usize>,
+        pub locations: Vec<LocatedMember>,
+        pub risks: Vec<QuorumRisk>,
+    }
+
+    pub struct LocatedMember {
+        pub ordinal: u16,
+        pub name: String,
+        pub location: Location,
+        pub votes: bool,
+        /// Whether it answers, serves, and has no sick disk.
+        pub well: bool,
+    }
+
+    /// A node or zone whose loss would be that of the quorum, although the pods could be spread better.
+    pub struct QuorumRisk {
+        /// `node` or `zone`.
+        pub kind: String,
+        pub name: String,
+        /// Name of the member to move elsewhere.
+        pub member: String,
     }
 
     pub struct ListedMember {

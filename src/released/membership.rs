@@ -15,11 +15,13 @@ pub mod ready {
 
 use std::sync::Arc;
 
+use tokio_util::sync::CancellationToken;
+
 use super::proto::peer::membership_server::MembershipServer;
 use crate::core::env::owner::Seen;
 use crate::core::identity::OrdinalRange;
 use crate::core::limits;
-use crate::core::membership::Publisher;
+use crate::core::membership::{Exchanges, Publisher};
 pub use crate::core::membership::{PrepareLock as Gate, peers_to_ask as whom_to_ask};
 
 impl Starter {
@@ -27,6 +29,18 @@ impl Starter {
         MembershipServer::new(self.answerer())
             .max_decoding_message_size(limits::HELLO_BYTES)
             .max_encoding_message_size(limits::HELLO_BYTES)
+    }
+}
+
+impl Reconciler {
+    /// Runs until `cancel`. Without a survey no spare is well, so it exchanges no votes.
+    pub async fn run(self, cancel: CancellationToken) {
+        let exchanges = Exchanges {
+            move_after: limits::MOVE_VOTE_AFTER,
+            survey: tokio::sync::watch::Sender::default().subscribe(),
+            is_first_membership: Box::new(|| false),
+        };
+        self.reconcile(exchanges, cancel).await;
     }
 }
 

@@ -24,6 +24,7 @@ use super::load::Load;
 use super::scaling::members;
 use super::volumes::lost;
 use super::world::World;
+use super::zones::voters_are;
 use crate::support::SETSTONE;
 
 /// A released version.
@@ -87,7 +88,7 @@ impl Programs {
     }
 
     /// As [`Self::choose`], with a program for each ordinal.
-    fn choose_each(&self, programs: [&Path; 3], level_delay: &str) {
+    fn choose_each<const N: usize>(&self, programs: [&Path; N], level_delay: &str) {
         let mut script =
             format!("#!/bin/sh\nexport SETSTONE_LEVEL_DELAY={level_delay}\ncase $SETSTONE_POD_NAME in\n");
         for (ordinal, program) in programs.iter().enumerate() {
@@ -337,4 +338,37 @@ fn text(value: &serde_json::Value) -> String {
 fn what_a_release_stored_is_whole() {
     let check = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/releases/check-store");
     println!("{}", succeeds(&mut command(check, &[SETSTONE])));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binaries"]
+async fn members_of_the_release_lose_a_vote_gain_it_and_lead_afterwards() {
+    let programs = Programs::unpack(LATEST);
+    let (new, old) = (Path::new(SETSTONE), programs.released.as_path());
+    programs.choose_each([new, new, old, old], "1h");
+    let world = World::with(&[], |options| {
+        (options.binary, options.replicas) = (programs.current(), 4);
+        options.environment.push(("SETSTONE_MOVE_VOTE_AFTER".into(), "3s".into()));
+    })
+    .await;
+    let lead = async |ordinal: Ordinal| {
+        until("the leader changes", async || {
+            let to = members(world.member(0)).await?[&ordinal].0;
+            world.without(2).move_leader(to).await.ok()
+        })
+        .await;
+    };
+    voters_are(&world, [0, 1, 2]).await;
+    lead(0).await;
+    let load = Load::start_at(world.without(2), "load");
+    world.signal(2, Signal::STOP);
+    voters_are(&world, [0, 1, 3]).await;
+    lead(3).await;
+    world.signal(2, Signal::CONT);
+    until("the demoted member serves", async || members(world.member(2)).await).await;
+    load.more(20).await;
+    lead(0).await;
+    voters_are(&world, [0, 1, 2]).await;
+    load.stop_and_check(&world).await;
+    world.stop().await;
 }

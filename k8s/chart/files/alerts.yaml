@@ -82,6 +82,15 @@ groups:
             The leader waits, for the reason {{ $labels.reason }} ({{ $value }}): answer and catch_up count members that
             are silent or lag behind, join pods that are no members yet, leave members whose pods still run. commit and
             size stand for a change that is not committed, and for a StatefulSet that cannot be read.
+      - alert: SetstoneQuorumInOneLocation
+        expr: max by (namespace, job, kind, location, member) (setstone_quorum_in_one_location) == 1
+        # A drain passes through such states, and the leader moves a vote by itself if a spare runs elsewhere.
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The loss of the {{ $labels.kind }} {{ $labels.location }} would stop all writes.
+          description: Move the pod {{ $labels.member }} to another {{ $labels.kind }}. docs/zones.md tells how.
       - alert: SetstoneDiskReplaced
         expr: max by (namespace, job, ordinal) (changes(setstone_member_disk[1h])) > 0
         labels:

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::core::status::Location;
+
 /// The `podManagementPolicy` of a `StatefulSet`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 pub(crate) enum PodManagement {
@@ -24,4 +26,6 @@ pub(crate) struct SetDetails {
     pub(crate) management: PodManagement,
     /// Valid only while the last call of `Owner::traces` has succeeded. Empty if the pod may not list claims.
     pub(crate) claims: Claims,
+    /// Where the pods run, by ordinal. Valid only while the last call of `Owner::pods` has succeeded.
+    pub(crate) locations: BTreeMap<u16, Location>,
 }

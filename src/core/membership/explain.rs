@@ -12,19 +12,23 @@ use crate::core::metrics::LeaderWait;
 /// Time since this leader first saw each learner.
 pub(super) type Ages = BTreeMap<NodeId, Duration>;
 
+const REQUESTED: &str = "a client requested it";
+
 /// Describes a completed change, as an event.
 pub(super) fn change(view: &Leading, change: &Change, ages: &Ages) -> String {
     match change {
-        Change::Voters(voters) => votes(view, voters, ages, "is no member any more"),
-        Change::Demote(voters) => votes(view, voters, ages, "votes no more"),
+        Change::Voters(voters) => votes(view, voters, ages, "is no member any more", REQUESTED),
+        Change::Demote(voters) => votes(view, voters, ages, "votes no more", "the cluster has enough voters"),
         Change::Remove(ids) => {
             let why = |id: &NodeId| match view.newest(id.ordinal()) {
                 Some(newest) if newest != *id => format!("{id} ({newest} has its place)"),
-                _ => format!("{id} ({})", removal(view, *id)),
+                _ => format!("{id} ({})", removal(view, *id, REQUESTED)),
             };
             format!("no members any more: {}", list(&ids.iter().map(why).collect::<Vec<_>>()))
         }
-        Change::HandOver(_) => format!("{} handed leadership over: {}", view.id, removal(view, view.id)),
+        Change::HandOver(_) => {
+            format!("{} handed leadership over: {}", view.id, removal(view, view.id, REQUESTED))
+        }
         Change::Dismiss(ordinal) => format!("a client requested the removal of ordinal {ordinal}"),
         Change::Describe(member) => {
             let clients =
@@ -38,15 +42,20 @@ pub(super) fn change(view: &Leading, change: &Change, ages: &Ages) -> String {
     }
 }
 
-fn removal(view: &Leading, id: NodeId) -> &'static str {
+/// Returns why a member loses its vote or its place.
+fn removal(view: &Leading, id: NodeId, otherwise: &'static str) -> &'static str {
     if view.desired.excludes(id.ordinal()) {
         "its ordinal is outside the desired range"
+    } else if view.newest(id.ordinal()).is_some_and(|newest| newest != id) {
+        "its pod has another disk"
+    } else if view.configs.len() > 1 {
+        "another leader began this change"
     } else {
-        "a client requested it"
+        otherwise
     }
 }
 
-fn votes(view: &Leading, voters: &BTreeSet<NodeId>, ages: &Ages, others: &str) -> String {
+fn votes(view: &Leading, voters: &BTreeSet<NodeId>, ages: &Ages, others: &str, why: &'static str) -> String {
     let before: BTreeSet<NodeId> = view.configs.iter().flatten().copied().collect();
     let mut gone: BTreeSet<NodeId> = before.difference(voters).copied().collect();
     let mut said = Vec::new();
@@ -60,7 +69,7 @@ fn votes(view: &Leading, voters: &BTreeSet<NodeId>, ages: &Ages, others: &str) -
             None => format!("{new} votes{caught_up}"),
         });
     }
-    said.extend(gone.iter().map(|id| format!("{id} {others}: {}", removal(view, *id))));
+    said.extend(gone.iter().map(|id| format!("{id} {others}: {}", removal(view, *id, why))));
     if said.is_empty() {
         said.push("a change that another leader began was completed".into());
     }
@@ -179,6 +188,12 @@ mod tests {
         assert_eq!(
             change(&view, &Change::Remove([OLD, D].into()), &ages),
             "no members any more: 2#1 (2#1841 has its place), 3#9 (its ordinal is outside the desired range)"
+        );
+        view.configs = vec![[A, B, OLD].into()];
+        view.desired = Desired::NotUsed;
+        assert_eq!(
+            change(&view, &Change::Voters([A, B, D].into()), &ages),
+            "3#9 votes; 2#1 is no member any more: its pod has another disk; 3 vote"
         );
         let mut view = leading(&[A, B], &[]);
         view.configs.push([A, B].into());

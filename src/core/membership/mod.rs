@@ -8,7 +8,7 @@
 //! |---|---|
 //! | Values | `text`, `disk`, `answers`, `facts`, `action`, `leading`, `wish`, `own` |
 //! | Start and stop: pure | `marks`, `evidence`, `recovery`, `resume`, `wait`, `start`, `claims`, `stop` |
-//! | Membership changes: pure | `by_hand`, `scale`, `plan`, `admission`, `grant`, `explain` |
+//! | Membership changes: pure | `by_hand`, `scale`, `survival`, `exchange`, `steadiness`, `plan`, `admission`, `grant`, `explain` |
 //! | Ports to the pod's disk and consensus | `local` |
 //! | Messages to peers | `wire`, `leader_client` |
 //! | Tasks on the leader | `journal`, `size`, `reconcile`, `operator` |
@@ -24,6 +24,7 @@ mod by_hand;
 mod claims;
 mod disk;
 mod evidence;
+mod exchange;
 mod explain;
 mod facts;
 mod founding;
@@ -51,7 +52,9 @@ mod size;
 mod start;
 mod start_state;
 mod starter;
+mod steadiness;
 mod stop;
+mod survival;
 mod text;
 #[cfg(test)]
 mod transcripts;
@@ -64,6 +67,8 @@ pub use admission::{AdmitRefusal, Applicant, may_join};
 pub use answers::{Answer, Answers, Asked, ConsensusView, Described, Service};
 pub use disk::{Disk, Held, LogId, Vote, What};
 pub use evidence::peers_to_ask;
+#[cfg(feature = "simulation")]
+pub use exchange::Observed;
 pub use facts::{Desired, Facts};
 pub use journal::{Journal, JournalKeeper};
 pub use leading::{Change, Leading, Rules};
@@ -74,9 +79,12 @@ pub use marks::below_mark;
 pub use needed::{Needed, needed};
 pub use operator::{Operate, Operator};
 pub use own::Own;
+#[cfg(feature = "simulation")]
+pub use plan::next_step;
 pub use plan::plan;
 pub(crate) use publish::Publisher;
 pub use ready::{Readiness, readiness};
+pub(crate) use reconcile::Exchanges;
 pub use reconcile::{Outlook, Reconciler, Retiring};
 pub use service::MembershipService;
 pub use size::{Size, SizeKeeper, SizeSource};
@@ -84,6 +92,7 @@ pub use start::decide;
 pub use start_state::{StartState, Step};
 pub use starter::{Starter, StarterConfig};
 pub use stop::{Verdict, verdict};
+pub(crate) use survival::{Survey, survival};
 pub use wish::{Update, Wish, WishRefusal};
 
 pub use crate::core::identity::{Member, Membership};

@@ -2,16 +2,28 @@
 //!
 //! Only the newest admitted disk of an ordinal ever becomes a voter. The leader never removes a member
 //! because it is silent, but only because a successor has its place or its ordinal is outside the desired
-//! range (`scale`).
+//! range (`scale`). Silence only moves a vote to a spare (`exchange`).
 
 use std::collections::BTreeSet;
 
 use super::by_hand;
+use super::exchange::{Observed, exchange};
 use super::leading::{Change, Leading};
 use super::scale;
 use crate::core::identity::NodeId;
 
-/// Returns the next membership change. `None` if no change is needed or possible now.
+/// Returns the leader's next step: the change of [`plan`], or else an exchange with the text of its event.
+pub fn next_step(view: &Leading, observed: &Observed) -> Option<(Change, Option<String>)> {
+    let required = match view.desired.range().filter(|_| observed.is_first_membership) {
+        // Later on, an even number of voters is an operator's choice.
+        Some(range) => plan(&Leading { max_voters: scale::places(view, range.size.into()), ..view.clone() }),
+        None => plan(view),
+    };
+    let exchanged = || exchange(view, observed).map(|(change, text)| (change, Some(text)));
+    required.map(|change| (change, None)).or_else(exchanged)
+}
+
+/// Returns the next change that the disks and the size require. `None` if no change is needed or possible now.
 pub fn plan(view: &Leading) -> Option<Change> {
     if !view.committed {
         return None;

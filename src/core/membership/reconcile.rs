@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -13,8 +14,10 @@ use super::explain::{self, Ages};
 use super::journal::Journal;
 use super::leading::{Leading, Rules};
 use super::local::{Lead, Local};
-use super::plan::plan;
+use super::plan::next_step;
 use super::size::Size;
+use super::steadiness::Steadiness;
+use super::survival::Survey;
 use crate::core::identity::{NodeId, OrdinalRange};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
@@ -99,6 +102,15 @@ impl Outlook {
     }
 }
 
+/// Inputs of the plan that the released [`Outlook`] and [`Lead`] cannot gain.
+pub(crate) struct Exchanges {
+    /// Silence after which a vote moves to a spare; zero if none does.
+    pub(crate) move_after: Duration,
+    pub(crate) survey: watch::Receiver<Survey>,
+    /// Returns whether the membership is still that of the first bootstrap.
+    pub(crate) is_first_membership: Box<dyn Fn() -> bool + Send + Sync>,
+}
+
 /// Task that carries out the leader's plan.
 pub struct Reconciler {
     /// Consensus, where this member leads.
@@ -119,11 +131,12 @@ pub struct Reconciler {
 
 impl Reconciler {
     /// Runs until `cancel`. After a failed change it plans again from the current view.
-    pub async fn run(self, cancel: CancellationToken) {
+    pub(crate) async fn reconcile(self, exchanges: Exchanges, cancel: CancellationToken) {
         let mut looks = interval(limits::RECONCILE_INTERVAL);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut silent = SilentMembers::default();
         let mut learners = LearnerAges::default();
+        let mut steadiness = Steadiness::new(exchanges.move_after);
         let mut logged = None;
         loop {
             tokio::select! {
@@ -137,35 +150,34 @@ impl Reconciler {
             }
             let Some(view) = self.look(&mut silent) else {
                 learners = LearnerAges::default();
+                steadiness.interrupt();
                 self.publish(Vec::new());
                 self.metrics.set_leader_waits(&[]);
                 continue;
             };
             let ages = learners.look(&view);
-            let change = plan(&view);
-            self.publish(explain::view(&view, change.as_ref()));
+            let mut observed = steadiness.look(&view, &exchanges.survey.borrow(), Instant::now());
+            observed.is_first_membership = (exchanges.is_first_membership)();
+            let step = next_step(&view, &observed);
+            self.publish(explain::view(&view, step.as_ref().map(|(change, _)| change)));
             self.metrics.set_leader_waits(&explain::waits(&view));
-            let Some(change) = change else { continue };
+            let Some((change, text)) = step else { continue };
+            let text = text.unwrap_or_else(|| explain::change(&view, &change, &ages));
             let changing = timeout(limits::MEMBERSHIP_CHANGE_TIMEOUT, self.lead.change(change.clone()));
             let Some(outcome) = cancel.run_until_cancelled(changing).await else { return };
             match outcome {
                 Ok(Ok(())) => {
                     self.metrics.learners_promoted.0.inc_by(explain::promotions(&view, &change) as u64);
-                    let text = explain::change(&view, &change, &ages);
                     tracing::info!("{text}");
                     cancel.run_until_cancelled(self.journal.tell_change(&text)).await;
                 }
                 Ok(Err(reason)) => {
                     if logged.as_ref() != Some(&reason) {
-                        let wanted = explain::change(&view, &change, &ages);
-                        tracing::warn!(wanted, reason, "the membership was not changed; trying again");
+                        tracing::warn!(wanted = text, reason, "the membership was not changed; trying again");
                     }
                     logged = Some(reason);
                 }
-                Err(_) => {
-                    let wanted = explain::change(&view, &change, &ages);
-                    tracing::warn!(wanted, "the change of the membership is not committed yet");
-                }
+                Err(_) => tracing::warn!(wanted = text, "the change of the membership is not committed yet"),
             }
         }
     }

@@ -1,9 +1,9 @@
 //! Which members vote in a cluster of the desired size (docs/design/scale.md). Pure; a part of `plan`.
 //!
 //! * A voter outside the desired range first becomes a learner, and stays one until its pod stops.
-//! * A learner becomes a voter when it has caught up. The preference for an odd number limits promotions
-//!   only: three pods are three voters, four are three voters and a spare, two are two voters. At most
-//!   `max_voters` vote; further founders become spares.
+//! * A learner becomes a voter when it has caught up. Three pods are three voters, four are three voters and a
+//!   spare, two are two voters. At most `max_voters` vote; further founders become spares.
+//! * An even number of voters that an operator has made stays, until the set is scaled down.
 //! * While the size is unknown or 0, no member is promoted, demoted or removed.
 
 use std::collections::BTreeSet;
@@ -31,9 +31,14 @@ pub(super) fn spares(view: &Leading, voters: &BTreeSet<NodeId>) -> BTreeSet<Node
 /// Returns the change to the voters that the desired size requires, if any.
 pub(super) fn voters(view: &Leading, voters: &BTreeSet<NodeId>) -> Option<Change> {
     let size = size(view)?;
-    let staying = within_limit(view, voters.iter().copied().filter(|id| stays(view, *id)).collect());
-    let places = size.min(view.max_voters).saturating_sub(staying.len());
-    let mut promoted: Vec<NodeId> = spares(view, voters).into_iter().take(places).collect();
+    let places = places(view, size);
+    let mut staying: Vec<NodeId> = voters.iter().copied().filter(|id| stays(view, *id)).collect();
+    if staying.len() < voters.len() || staying.len() > view.max_voters {
+        staying.sort_by_key(|id| (*id != view.id, !view.is_fit(*id), id.ordinal()));
+        staying.truncate(places);
+    }
+    let free = places.saturating_sub(staying.len());
+    let mut promoted: Vec<NodeId> = spares(view, voters).into_iter().take(free).collect();
     let count = staying.len() + promoted.len();
     if count.is_multiple_of(2) && (count > 2 || size > 2) {
         promoted.pop();
@@ -55,16 +60,10 @@ pub(super) fn voters(view: &Leading, voters: &BTreeSet<NodeId>) -> Option<Change
     Some(Change::HandOver(successors))
 }
 
-/// Returns the voters that remain if there are more than `max_voters`, as after a first bootstrap of more pods: the
-/// leader, and then fit ones with low ordinals. Their number is odd, or two.
-fn within_limit(view: &Leading, mut voters: Vec<NodeId>) -> BTreeSet<NodeId> {
-    if voters.len() > view.max_voters {
-        voters.sort_by_key(|id| (*id != view.id, !view.is_fit(*id), id.ordinal()));
-        voters.truncate(
-            view.max_voters - usize::from(view.max_voters > 2 && view.max_voters.is_multiple_of(2)),
-        );
-    }
-    voters.into_iter().collect()
+/// Returns the number of voters among `size` pods. It is odd, or two.
+pub(super) fn places(view: &Leading, size: usize) -> usize {
+    let most = size.min(view.max_voters);
+    most - usize::from(most > 2 && most.is_multiple_of(2))
 }
 
 fn stays(view: &Leading, id: NodeId) -> bool {
@@ -84,7 +83,7 @@ pub(super) fn removal(view: &Leading, voters: &BTreeSet<NodeId>) -> Option<Chang
 }
 
 /// Returns the desired number of pods; `None` while the membership must not change for the sake of the size.
-fn size(view: &Leading) -> Option<usize> {
+pub(super) fn size(view: &Leading) -> Option<usize> {
     match &view.desired {
         // Every admitted member is wanted.
         Desired::NotUsed => Some(view.members.iter().map(|id| id.ordinal()).collect::<BTreeSet<_>>().len()),

@@ -94,7 +94,9 @@ fn how_many_vote() {
         (0..3, 3, range(0, 0), 3),
         // Scaling down: voters are demoted, and stay members until they leave.
         (0..5, 5, range(0, 3), 3),
-        (0..5, 5, range(0, 4), 4),
+        (0..5, 5, range(0, 4), 3),
+        (0..7, 5, range(0, 4), 3),
+        (0..7, 5, range(0, 6), 5),
         (0..5, 5, range(0, 1), 1),
         (0..3, 3, range(0, 1), 1),
     ] {
@@ -188,7 +190,8 @@ proptest! {
                 prop_assert!(after.contains(&view.id), "the leader ends its own vote: {change:?}");
                 prop_assert!(after.is_subset(&view.members));
                 for gone in before.difference(after) {
-                    let is_surplus = before.len() > view.max_voters && after.len() + 1 >= view.max_voters;
+                    let must_shrink = before.len() > view.max_voters || before.iter().any(|id| !stays(&view, *id));
+                    let is_surplus = must_shrink && after.len() == places(&view, size(&view).unwrap());
                     prop_assert!(is_surplus || view.desired.excludes(gone.ordinal()), "{gone} is wanted: {change:?}");
                 }
                 for new in after.difference(before) {

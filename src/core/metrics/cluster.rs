@@ -85,7 +85,7 @@ impl Metrics {
 pub(super) struct Cluster(Mutex<ClusterView>);
 
 /// Writes a gauge for each set of labels.
-fn write<const N: usize>(
+pub(super) fn write<const N: usize>(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
     help: &str,

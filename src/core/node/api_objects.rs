@@ -1,5 +1,6 @@
 //! Interprets the responses of the Kubernetes API server. Pure.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use http::StatusCode;
@@ -8,7 +9,8 @@ use serde::de::DeserializeOwned;
 
 use crate::core::env::owner::{ListedPod, Seen, Traces};
 use crate::core::env::set_details::{Claims, PodManagement};
-use crate::core::identity::PodFacts;
+use crate::core::identity::{Ordinal, PodFacts};
+use crate::core::status::Location;
 
 /// The fields of a `StatefulSet` that are needed here.
 #[derive(Deserialize)]
@@ -102,9 +104,12 @@ struct EndpointSlice {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Endpoint {
     addresses: Vec<String>,
     hostname: Option<String>,
+    node_name: Option<String>,
+    zone: Option<String>,
 }
 
 /// Error object of the API server.
@@ -185,6 +190,18 @@ pub(super) fn pods(status: StatusCode, body: &[u8]) -> Result<Vec<ListedPod>, St
         addresses.map(move |address| ListedPod { name: name.clone(), address }).collect::<Vec<_>>()
     });
     Ok(listed.collect())
+}
+
+/// Returns where the pods of this pod's set run, from a list of `EndpointSlice` objects.
+pub(super) fn locations(body: &[u8], pod: &PodFacts) -> BTreeMap<Ordinal, Location> {
+    let slices = serde_json::from_slice::<List<EndpointSlice>>(body).ok().and_then(|list| list.items);
+    let endpoints = slices.into_iter().flatten().flat_map(|slice| slice.endpoints.unwrap_or_default());
+    let located = |Endpoint { hostname, node_name, zone, .. }| {
+        let ordinal = hostname?.strip_prefix(&format!("{}-", pod.set_name()))?.parse().ok()?;
+        let [node, zone] = [node_name, zone].map(|name| name.filter(|name| !name.is_empty()));
+        Some((ordinal, Location { node, zone }))
+    };
+    endpoints.filter_map(located).collect()
 }
 
 impl StatefulSet {

@@ -187,7 +187,9 @@ impl Owner for ApiServer {
                 self.pod.namespace, self.pod.service
             );
             let (status, body) = self.get(&path).await?;
-            api_objects::pods(status, &body)
+            let pods = api_objects::pods(status, &body)?;
+            self.details.send_modify(|details| details.locations = api_objects::locations(&body, &self.pod));
+            Ok(pods)
         })
     }
 

@@ -1,5 +1,6 @@
 //! Readiness and liveness, with reasons. Collects the facts from which `membership::ready` decides.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -15,14 +16,14 @@ use super::pods::Pods;
 use crate::core::api::{Clause, Probe, Report};
 use crate::core::backups::folder::Uploads;
 use crate::core::env::set_details::{PodManagement, SetDetails};
-use crate::core::identity::NodeId;
+use crate::core::identity::{Membership, NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::membership::ready::{self, Look};
-use crate::core::membership::{Action, Local as _, Readiness, StartState, Step, readiness};
+use crate::core::membership::{Action, Local as _, Readiness, StartState, Step, Survey, readiness, survival};
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 use crate::core::raft::store::{MemberInfo, Store};
 use crate::core::raft::{Gate, level_held_back};
-use crate::core::status::{self, MemberStatus};
+use crate::core::status::{self, Location, MemberStatus};
 use crate::core::storage::Log;
 use crate::core::transport::dismissal::Dismissal;
 
@@ -44,6 +45,10 @@ pub(super) struct Health {
     scale: watch::Receiver<Vec<String>>,
     set: Option<watch::Receiver<SetDetails>>,
     pods: Pods,
+    /// The newest survey of the members; empty before the first.
+    pub(super) survey: watch::Sender<Survey>,
+    /// The zone in this member's settings.
+    zone: Option<String>,
     name: String,
     serving: watch::Sender<bool>,
     ready: watch::Sender<bool>,
@@ -109,6 +114,8 @@ impl Health {
             start,
             scale,
             set: None,
+            survey: watch::Sender::default(),
+            zone: None,
             pods,
             name,
             serving,
@@ -127,6 +134,30 @@ impl Health {
     /// Lets the status report on the member's `StatefulSet`.
     pub(super) fn with_details(self, set: watch::Receiver<SetDetails>) -> Self {
         Self { set: Some(set), ..self }
+    }
+
+    /// Sets the zone that applies unless Kubernetes names one.
+    pub(super) fn in_zone(self, zone: Option<String>) -> Self {
+        Self { zone, ..self }
+    }
+
+    /// Returns the status of this member, and of each other one that answers.
+    pub(super) async fn statuses(&self, membership: &Membership) -> BTreeMap<Ordinal, MemberStatus> {
+        let mut statuses = self.pods.statuses(membership).await;
+        statuses.insert(self.gate.position().member.ordinal(), self.status(&self.evaluate()));
+        statuses
+    }
+
+    /// Returns what the cluster survives; `None` before the first survey.
+    pub(super) fn survival(&self) -> Option<status::Survival> {
+        let membership = self.gate.consensus()?.membership()?;
+        let survey = self.survey.borrow();
+        (!survey.locations.is_empty()).then(|| survival(&membership, &survey))
+    }
+
+    fn location(&self, ordinal: Ordinal) -> Location {
+        let surveyed = self.survey.borrow().locations.get(&ordinal).cloned();
+        surveyed.unwrap_or_else(|| Location { node: None, zone: self.zone.clone() })
     }
 
     /// Sets the switch by which a member lets its clients go.
@@ -364,6 +395,8 @@ impl Health {
             times: self.gate.consensus().map(timing),
             alarms: self.gate.alarms().into_iter().map(|alarm| self.describe(alarm)).collect(),
             members: self.gate.members().into_iter().map(member).collect(),
+            location: self.location(position.member.ordinal()),
+            survival: self.survival(),
             backup_failures: Uploads::failures(&texts)
                 .into_iter()
                 .map(Into::into)

@@ -21,6 +21,11 @@ impl Leader {
         Some((consensus, consensus.members_seen()?))
     }
 
+    /// Returns whether this member leads the membership of the first bootstrap, which precedes the first term.
+    pub(super) fn has_first_membership(&self) -> bool {
+        self.seen().and_then(|(_, seen)| seen.at).is_some_and(|at| at.leader_id.term == 0)
+    }
+
     fn commit(&self, command: ClusterCommand) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let Some(consensus) = self.0.consensus() else { return Err("consensus is not running".into()) };

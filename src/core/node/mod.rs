@@ -29,6 +29,7 @@
 //! * `tls`: certificates of the ports
 //! * `health`: readiness and liveness, with reasons; `leaderless`: when the log warns that there is no leader
 //! * `pods`: the reports of all pods, for the web page
+//! * `survey`: where the members run, and which are well
 //! * `ports`: the ports that the member listens on
 //! * `traces`: traces of calls, for OpenTelemetry; `audit`: the audit log
 //! * `watched`: the applied state, for watchers
@@ -63,6 +64,7 @@ mod run;
 mod seed;
 mod service;
 mod stop;
+mod survey;
 mod survivor;
 mod threads;
 mod tls;
@@ -217,7 +219,8 @@ impl Instance {
         let (seen, scale) = watch::channel(Vec::new());
         let pods = pods::Pods::new(disk.clone(), started.clone(), place.channels.clone());
         let health = Health::new(gate.clone(), disk.clone(), started, scale, pods, name, ready);
-        let health = Arc::new(health.serving_when_slow(config.serve_when_slow).with_details(set));
+        let health = health.serving_when_slow(config.serve_when_slow).with_details(set.clone());
+        let health = Arc::new(health.in_zone(survey::configured_zone(&config)));
         let (failure, failed) = watch::channel(None);
         let budget = memory::budget(&config);
         let hub = watched::hub(budget, &config.tuning, env.random.clone(), metrics.clone());
@@ -326,9 +329,26 @@ impl Instance {
         let keeper = SizeKeeper { source, local: local.clone(), lead: leader.clone(), size, hurry };
         node.tasks.spawn(simulated::stoppable(keeper.run(node.closing.clone())));
         let metrics = node.metrics.clone();
-        let reconciler = Reconciler { lead: leader, local, outlook, retiring, journal, seen, metrics };
-        node.tasks.spawn(simulated::stoppable(reconciler.run(node.closing.clone())));
+        node.keep_membership(
+            Reconciler { lead: leader, local, outlook, retiring, journal, seen, metrics },
+            set,
+        );
         Ok(node)
+    }
+
+    /// Starts the leader's plan, and the survey that it relies on.
+    fn keep_membership(&self, reconciler: Reconciler, set: watch::Receiver<SetDetails>) {
+        let leader = lead::Leader(self.gate.clone());
+        let exchanges = membership::Exchanges {
+            move_after: self.config.move_vote_after,
+            survey: self.health.survey.subscribe(),
+            is_first_membership: Box::new(move || leader.has_first_membership()),
+        };
+        self.tasks.spawn(simulated::stoppable(reconciler.reconcile(exchanges, self.closing.clone())));
+        let (gate, health, metrics) = (self.gate.clone(), self.health.clone(), self.metrics.clone());
+        let surveyor = survey::Surveyor { gate, health, owner: self.env.owner.clone(), set, metrics };
+        self.tasks
+            .spawn(simulated::stoppable(self.closing.clone().run_until_cancelled_owned(surveyor.run())));
     }
 
     /// Serves the ports. Probes and peers get answers while the disk is still being opened.

@@ -20,6 +20,7 @@ use crate::core::membership::{Answers, Local as _, StartState};
 use crate::core::proto::peer::reports_client::ReportsClient;
 use crate::core::proto::peer::reports_server::{Reports, ReportsServer};
 use crate::core::proto::peer::{ReportRequest, ReportResponse};
+use crate::core::status::MemberStatus;
 
 /// The other pods, and how to ask them.
 pub(super) struct Pods {
@@ -70,6 +71,16 @@ impl Pods {
         let reports = self.ask(own(), &mut newest.silent).await;
         newest.reports = Some((Instant::now(), reports.clone()));
         reports
+    }
+
+    /// Returns the status of each other member that answers.
+    pub(super) async fn statuses(&self, membership: &Membership) -> BTreeMap<Ordinal, MemberStatus> {
+        let Some(channels) = &self.channels else { return BTreeMap::new() };
+        let others = others(channels.book().directory(), membership, None, &Answers::default());
+        let answers =
+            join_all(others.values().map(|peer| report(channels, peer, limits::SURVEY_TIMEOUT))).await;
+        let answers = others.into_keys().zip(answers);
+        answers.filter_map(|(ordinal, answer)| Some((ordinal, MemberStatus::of(&answer.ok()?)?))).collect()
     }
 
     async fn ask(&self, own: Value, silent: &mut BTreeMap<Ordinal, u32>) -> Value {

@@ -7,8 +7,8 @@ use super::setting::{InEtcd, Setting};
 use super::table;
 
 /// The variables that describe a pod, without their prefix.
-const OF_POD: [&str; 8] =
-    ["POD_NAME", "POD_NAMESPACE", "POD_INDEX", "POD_IP", "POD_IPS", "SERVICE_NAME", "CLUSTER_DOMAIN", "ZONE"];
+const OF_POD: [&str; 7] =
+    ["POD_NAME", "POD_NAMESPACE", "POD_INDEX", "POD_IP", "POD_IPS", "SERVICE_NAME", "CLUSTER_DOMAIN"];
 /// The variables of client commands, which run in the same pod.
 const OF_CLIENTS: [&str; 9] = [
     "ENDPOINTS",

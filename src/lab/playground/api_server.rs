@@ -22,7 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::accept;
 use super::controller::PodManagement;
-use super::naming::Naming;
+use super::naming::{Naming, zone_of};
 use super::status::ApiMode;
 use crate::core::identity::Ordinal;
 use crate::core::limits::PLAYGROUND_API_CONNECTIONS;
@@ -268,8 +268,10 @@ impl Served {
 
     /// Returns the addresses behind the headless service.
     fn slices(&self) -> Value {
-        let endpoint =
-            |(name, address): &(String, Ipv4Addr)| json!({ "addresses": [address], "hostname": name });
+        let endpoint = |(name, address): &(String, Ipv4Addr)| {
+            let ordinal = name.rsplit('-').next().and_then(|last| last.parse().ok()).unwrap_or_default();
+            json!({ "addresses": [address], "hostname": name, "nodeName": format!("node-{ordinal}"), "zone": zone_of(ordinal) })
+        };
         let endpoints: Vec<Value> = self.objects.borrow().pods.iter().map(endpoint).collect();
         let slice = json!({ "addressType": "IPv4", "endpoints": endpoints });
         json!({ "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSliceList", "items": [slice] })

@@ -163,6 +163,10 @@ impl Driver {
                     return vec![never_started];
                 }
                 self.signal(container, Signal::TERM);
+                if self.set.is_ending() {
+                    // The pods of a zone that is down are suspended, and would use up the grace period.
+                    self.signal(container, Signal::CONT);
+                }
                 self.start_timer(container, grace, Event::GraceElapsed { container });
             }
             Action::Kill(container) => {

@@ -42,6 +42,14 @@ pub struct Naming {
     namespace: String,
 }
 
+/// Zones of the pods, which take turns by their ordinals.
+pub(crate) const ZONES: [&str; 3] = ["a", "b", "c"];
+
+/// Returns the zone of a pod.
+pub(crate) fn zone_of(ordinal: Ordinal) -> &'static str {
+    ZONES.get(usize::from(ordinal) % ZONES.len()).copied().unwrap_or_default()
+}
+
 impl Naming {
     /// Creates the names of the StatefulSet `name` in `namespace`.
     ///

@@ -13,5 +13,6 @@ mod quota;
 mod transfers;
 #[cfg(feature = "clouds")]
 mod uploads;
+mod votes;
 
 pub(crate) use cluster::Cluster;

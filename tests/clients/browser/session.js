@@ -110,6 +110,7 @@ const scenarios = {
     const rows = page.getByRole('row').filter({ has: page.getByRole('rowheader') });
     assert.strictEqual(await rows.count(), 3);
     assert.strictEqual(await page.getByRole('cell', { name: 'leader', exact: true }).count(), 1);
+    await page.getByText(/^May still fail: members 1,/).waitFor();
     assert((await page.getByRole('log').getByRole('listitem').count()) > 0);
     await close(page, 'pods');
   },

@@ -19,6 +19,8 @@ function compare(pods) {
   return {
     leader: led?.consensus.leader ?? null,
     members: knowing?.members ?? [],
+    // A member of an older version has no survey.
+    survival: newest([led, ...reports].filter((report) => report?.survival))?.survival,
     committed: Math.max(0, ...reports.map((report) => report.consensus.committedIndex)),
   };
 }
@@ -80,9 +82,10 @@ function addRow(ordinal) {
   const row = {
     name: make("summary"), facts: make("dl"),
     role: cell("Role"), state: make("td", { role: "cell" }), behind: cell("Behind"), disk: cell("Disk"),
+    node: cell("Node"), zone: cell("Zone"),
   };
   const head = make("th", { role: "rowheader", scope: "row" }, make("details", {}, row.name, row.facts));
-  row.line = make("tr", { role: "row" }, head, row.role, row.state, row.behind, row.disk);
+  row.line = make("tr", { role: "row" }, head, row.role, row.state, row.behind, row.disk, row.node, row.zone);
   const after = [...rows.keys()].filter((other) => other > ordinal).sort((a, b) => a - b)[0];
   byId("pods").insertBefore(row.line, rows.get(after)?.line ?? null);
   rows.set(ordinal, row);
@@ -109,6 +112,9 @@ function showPod(pod, cluster) {
   setChildren(row.state, lines.length > 0 ? [headline, make("ul", {}, ...lines)] : [headline]);
   setText(row.behind, behind(pod, cluster));
   setText(row.disk, disk(pod.status));
+  const place = cluster.survival?.locations.find((one) => one.ordinal === pod.ordinal)?.location ?? pod.status?.location;
+  setText(row.node, visible(place?.node ?? "–"));
+  setText(row.zone, visible(place?.zone ?? "–"));
 }
 
 /** Returns what needs attention, for the whole cluster. */
@@ -125,8 +131,17 @@ function notices(pods, own, cluster) {
     const names = waiting.filter((report) => report.start.hint === hint).map((report) => report.name);
     found.push(`An operator must help ${names.join(", ")}: ${hint}`);
   }
+  for (const { kind, name, member } of cluster.survival?.risks ?? []) {
+    found.push(`The ${kind} ${name} holds the quorum. Move ${member} to another ${kind}.`);
+  }
   found.push(...own.alarms.map((alarm) => "Alarm " + alarm));
   return found;
+}
+
+function mayFail(survival) {
+  if (!survival) return "";
+  const { members, nodes, zones } = survival;
+  return `May still fail: members ${members}, nodes ${nodes ?? "unknown"}, zones ${zones ?? "unknown"}.`;
 }
 
 function showPods({ pods }) {
@@ -141,6 +156,7 @@ function showPods({ pods }) {
   const ready = pods.filter((pod) => pod.status?.ready).length;
   const leader = cluster.members.find((member) => member.id === cluster.leader)?.name ?? "none";
   setText(byId("summary"), `${ready} of ${count(pods.length, "pod")} ready, leader: ${visible(leader)}`);
+  setText(byId("survival"), mayFail(cluster.survival));
   setText(byId("source"), `As ${visible(own.name)} sees it. Cluster ${own.disk.cluster}, revision ${own.consensus.revision}.`);
   setChildren(byId("notices"), notices(pods, own, cluster).map((text) => make("p", { class: "notice" }, visible(text))));
 }

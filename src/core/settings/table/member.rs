@@ -41,6 +41,12 @@ pub(super) const PLACE: &[Setting] = &[
         .help("Maximum number of voting members. Further members are spares: they hold all data and serve clients, but do not vote")
         .by_default("5")
         .not_in_etcd(BY_HAND),
+    Setting::new("move-vote-after", "TIME", |d, text| put(&mut d.config.move_vote_after, duration::parse(text)))
+        .help("Time for which a voter must be silent before a spare takes its vote. With 0, a silent voter keeps its vote")
+        .by_default("1m")
+        .not_in_etcd(BY_HAND),
+    Setting::new("zone", "NAME", |d, text| some(&mut d.config.zone, Ok(text.trim().to_owned())))
+        .help("Zone in which this member runs. In Kubernetes, the zone of the pod's node takes precedence"),
     Setting::new("peers", "LIST", |d, text| some(&mut d.peers, peers(text)))
         .help("Outside a StatefulSet: peer addresses (host:port) of all members, in the order of their ordinals")
         .not_in_etcd(BY_HAND),

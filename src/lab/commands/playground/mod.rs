@@ -2,6 +2,7 @@
 //!
 //! * `start`: runs the playground
 //! * `choose`: which playground a command is for
+//! * `outage`: the loss of a zone
 //! * `view`: shows the pods
 //! * `members`: requests reports from the members
 
@@ -10,6 +11,7 @@
 
 mod choose;
 mod members;
+mod outage;
 mod start;
 mod view;
 
@@ -20,6 +22,7 @@ use std::time::Duration;
 use crate::cli::screen;
 use crate::core::identity::Ordinal;
 use crate::core::limits::PLAYGROUND_PODS;
+use crate::lab::playground::naming::ZONES;
 use crate::lab::playground::{
     ApiMode, DnsMode, PodManagement, PodStatus, Request, Response, Status, WhenScaled, control,
 };
@@ -177,6 +180,16 @@ enum Command {
         #[command(subcommand)]
         fault: Dns,
     },
+    /// Take a zone down, or bring it up again.
+    Zone {
+        /// New state of the zone.
+        state: outage::ZoneState,
+        /// Name of the zone. Pod 0 runs in a, pod 1 in b, pod 2 in c, pod 3 in a, and so on.
+        #[arg(value_parser = ZONES)]
+        zone: String,
+        #[command(flatten)]
+        chosen: Chosen,
+    },
     /// Make the API server work or fail.
     ApiServer {
         /// New behavior of the API server.
@@ -239,7 +252,7 @@ impl Command {
     /// Returns the request for this command, and the playground to send it to.
     fn request(self) -> (Request, Chosen) {
         match self {
-            Self::Status { chosen, .. } => (Request::Status, chosen),
+            Self::Status { chosen, .. } | Self::Zone { chosen, .. } => (Request::Status, chosen),
             Self::Kill { ordinal, chosen } => (Request::Kill { ordinal }, chosen),
             Self::DeletePod { ordinal, force: true, linger, chosen } => {
                 // `duration::parse` allows 292 years at most, so this does not overflow.
@@ -288,6 +301,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     let awaited = command.awaited(&ask(&run, Request::Status).await?);
     let mut status = ask(&run, request).await?;
+    if let Command::Zone { state, zone, .. } = &command {
+        return Ok(print(&outage::set(&status, zone, *state)?)?);
+    }
     if let Some(old) = awaited {
         status = wait(&run, &old).await?;
     }

@@ -76,6 +76,7 @@ fn commands() {
         "swap-volumes 1",
         "dns",
         "dns stale 1",
+        "zone down d",
         "api-server sideways",
         "--dns-cache soon",
         "--when-scaled sometimes",

@@ -1,0 +1,105 @@
+//! The exchange of a voter for a spare (docs/design/scale.md). Pure; the last rule of `plan`.
+//!
+//! An exchange keeps the number of voters and removes no member. It must lower the [`Cost`] of the voters, so
+//! exchanges come to an end.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::leading::{Change, Leading};
+use super::scale;
+use super::survival::{Domain, Spread};
+use crate::core::identity::{NodeId, Ordinal};
+use crate::core::status::Location;
+
+/// What a leader knows beyond its present view.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Observed {
+    /// Members that have been silent for so long that their votes should move.
+    pub silent: BTreeSet<NodeId>,
+    /// Members that have kept up for a while. The spares among them have also been well.
+    pub steady: BTreeSet<NodeId>,
+    /// Members that were absent, and must keep up for longer before they replace a voter that answers.
+    pub on_probation: BTreeSet<NodeId>,
+    /// Where the pods run.
+    pub locations: BTreeMap<Ordinal, Location>,
+    /// Whether the membership is still that of the first bootstrap, in which all founders vote.
+    pub is_first_membership: bool,
+}
+
+/// How bad a set of voters is. Earlier fields weigh more.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Cost {
+    silent: usize,
+    in_one_zone: usize,
+    on_one_node: usize,
+    ordinals: u32,
+}
+
+impl Cost {
+    fn of(voters: &BTreeSet<NodeId>, observed: &Observed) -> Self {
+        let largest = |domain| Spread::of(voters, domain, &observed.locations).largest();
+        Self {
+            silent: voters.intersection(&observed.silent).count(),
+            in_one_zone: largest(Domain::Zone),
+            on_one_node: largest(Domain::Node),
+            ordinals: voters.iter().map(|id| u32::from(id.ordinal())).sum(),
+        }
+    }
+}
+
+/// Returns the best exchange, and its reason for people. If the leader is to lose its vote, it first hands over.
+pub(super) fn exchange(view: &Leading, observed: &Observed) -> Option<(Change, String)> {
+    let [voters] = view.configs.as_slice() else { return None };
+    if !view.committed || view.rules.is_some() || scale::size(view).is_none() {
+        return None;
+    }
+    let before = Cost::of(voters, observed);
+    let mut candidates = Vec::new();
+    for spare in scale::spares(view, voters).intersection(&observed.steady) {
+        let is_partly_known =
+            |domain| Spread::of(voters.iter().chain([spare]), domain, &observed.locations).is_partly_known();
+        let may_replace_any = voters.is_subset(&observed.steady)
+            && !observed.on_probation.contains(spare)
+            && !is_partly_known(Domain::Zone)
+            && !is_partly_known(Domain::Node);
+        for voter in voters.iter().filter(|voter| may_replace_any || observed.silent.contains(voter)) {
+            let next: BTreeSet<NodeId> =
+                voters.iter().filter(|id| *id != voter).chain([spare]).copied().collect();
+            if view.has_fit_majority(voters) && view.has_fit_majority(&next) {
+                candidates.push((Cost::of(&next, observed), *voter, *spare, next));
+            }
+        }
+    }
+    let (after, voter, spare, next) = candidates.into_iter().min().filter(|(after, ..)| *after < before)?;
+    let reason = reason(before, after);
+    if voter != view.id {
+        return Some((
+            Change::Demote(next),
+            format!("{spare} votes in place of {voter}, which is a spare now: {reason}"),
+        ));
+    }
+    let others = voters & &next;
+    // The only voter has no successor.
+    (!others.is_empty()).then(|| {
+        (
+            Change::HandOver(others),
+            format!("{voter} handed leadership over, so that {spare} can take its vote: {reason}"),
+        )
+    })
+}
+
+fn reason(before: Cost, after: Cost) -> String {
+    if after.silent < before.silent {
+        "it has not answered for too long".into()
+    } else if after.in_one_zone < before.in_one_zone {
+        format!("one zone had {} votes", before.in_one_zone)
+    } else if after.on_one_node < before.on_one_node {
+        format!("one node had {} votes", before.on_one_node)
+    } else {
+        "lower ordinals vote, so that the set can wake with fewer pods".into()
+    }
+}
+
+#[cfg(test)]
+#[path = "exchange_tests.rs"]
+pub(super) mod tests;

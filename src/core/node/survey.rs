@@ -1,0 +1,120 @@
+//! The task that learns where the members run, and which of them are well (docs/design/scale.md).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::health::Health;
+use crate::config::{Cluster, MemberConfig};
+use crate::core::env::Owner;
+use crate::core::env::set_details::SetDetails;
+use crate::core::identity::{Membership, NodeId, Ordinal};
+use crate::core::limits;
+use crate::core::membership::Survey;
+use crate::core::metrics::Metrics;
+use crate::core::raft::store::Store as _;
+use crate::core::raft::{Consensus, Gate};
+use crate::core::status::{Location, MemberStatus};
+
+/// Returns the zone in a member's settings.
+pub(super) fn configured_zone(config: &MemberConfig) -> Option<String> {
+    let of_pod = match &config.cluster {
+        Cluster::StatefulSet { pod, .. } => pod.zone.clone(),
+        Cluster::Single | Cluster::Fixed { .. } | Cluster::Initial(_) => None,
+    };
+    config.zone.clone().or(of_pod).filter(|zone| !zone.is_empty())
+}
+
+/// Task that keeps the survey in [`Health`] up to date.
+pub(super) struct Surveyor {
+    pub(super) gate: Gate,
+    pub(super) health: Arc<Health>,
+    pub(super) owner: Option<Arc<dyn Owner>>,
+    pub(super) set: watch::Receiver<SetDetails>,
+    pub(super) metrics: Metrics,
+}
+
+impl Surveyor {
+    /// Runs until it is dropped.
+    pub(super) async fn run(self) {
+        self.gate.opened().await;
+        let (mut pause, mut processes) = (limits::SURVEY_INTERVAL_CHANGED, Vec::new());
+        let (mut listed, mut listed_at) = (BTreeMap::new(), Instant::now());
+        loop {
+            let membership = self.gate.consensus().and_then(Consensus::membership).unwrap_or_default();
+            let statuses = self.health.statuses(&membership).await;
+            let process =
+                |status: &MemberStatus| (status.disk.node.clone(), status.disk.boot, status.serving);
+            let before = std::mem::replace(&mut processes, statuses.values().map(process).collect());
+            pause = if before == processes { 2 * pause } else { limits::SURVEY_INTERVAL_CHANGED };
+            pause = pause.min(limits::SURVEY_INTERVAL);
+            // The list may lag behind a pod that has moved, so it is read several times after a change.
+            if pause < limits::SURVEY_INTERVAL || listed_at.elapsed() >= limits::OWNER_INTERVAL_FOLLOWER {
+                (listed, listed_at) = (self.list().await.unwrap_or_default(), Instant::now());
+            }
+            self.health.survey.send_modify(|survey| *survey = next(survey, &membership, &statuses, &listed));
+            self.metrics.survival.set(self.health.survival());
+            // Nothing announces that a member has fallen silent or sick.
+            sleep(pause).await;
+        }
+    }
+
+    /// Returns where Kubernetes runs the pods; `None` if they cannot be listed.
+    async fn list(&self) -> Option<BTreeMap<Ordinal, Location>> {
+        timeout(limits::SURVEY_TIMEOUT, self.owner.as_ref()?.pods()).await.ok()?.ok()?;
+        Some(self.set.borrow().locations.clone())
+    }
+}
+
+/// Returns the survey after `last`. A location is the listed one, and else the member's own; a silent member has its last.
+fn next(
+    last: &Survey,
+    membership: &Membership,
+    statuses: &BTreeMap<Ordinal, MemberStatus>,
+    listed: &BTreeMap<Ordinal, Location>,
+) -> Survey {
+    let locate = |ordinal: Ordinal| {
+        let own = statuses.get(&ordinal).map(|status| &status.location).or(last.locations.get(&ordinal));
+        let [listed, own] = [listed.get(&ordinal), own].map(|location| location.cloned().unwrap_or_default());
+        (ordinal, Location { node: listed.node.or(own.node), zone: listed.zone.or(own.zone) })
+    };
+    let is_well = |id: &NodeId| {
+        let status = statuses.get(&id.ordinal());
+        status.is_some_and(|status| {
+            status.disk.node == id.to_string() && status.serving && status.disk.sick.is_none()
+        })
+    };
+    let ids = membership.ids();
+    Survey {
+        locations: ids.iter().map(|id| locate(id.ordinal())).collect(),
+        well: ids.into_iter().filter(is_well).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn kubernetes_locates_a_member_before_its_setting_and_only_a_serving_disk_is_well() {
+        let zone = |name: &str| Location { node: None, zone: Some(name.into()) };
+        let id = |ordinal| NodeId::new(ordinal, 1);
+        let membership = Membership { configs: vec![(0..5).map(id).collect()], members: Vec::new() };
+        let last = Survey { locations: (0..9).map(|at| (at, zone("last"))).collect(), ..Survey::default() };
+        let statuses = [
+            json!({ "serving": true, "disk": { "node": "0#1" }, "location": { "zone": "own" } }),
+            json!({ "serving": true, "disk": { "node": "1#1", "sick": "slow" }, "location": { "zone": "own" } }),
+            json!({ "serving": true, "disk": { "node": "2#9" } }),
+            json!({ "serving": false, "disk": { "node": "3#1" } }),
+        ];
+        let statuses = (0..).zip(statuses.iter().filter_map(MemberStatus::of)).collect();
+        let survey = next(&last, &membership, &statuses, &[(0, zone("listed")), (3, zone("listed"))].into());
+        let zones: Vec<_> = survey.locations.values().map(|location| location.zone.as_deref()).collect();
+        assert_eq!(zones, [Some("listed"), Some("own"), None, Some("listed"), Some("last")]);
+        assert_eq!(survey.well, [id(0)].into());
+    }
+}
