@@ -68,6 +68,14 @@ pub use self::released::{
     storage, transport, watch,
 };
 
+/// What `tests/membership_model` needs of the core. It is not a public API.
+#[cfg(feature = "simulation")]
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::core::membership::{Observed, next_step};
+    pub use crate::core::status::Location;
+}
+
 /// The Rust snippets of the documentation, as tests.
 #[cfg(doctest)]
 mod snippets {

@@ -14,9 +14,11 @@
 //!   fair scheduler gets there from every world in a bounded number of steps. It does not mean every
 //!   schedule, nor the checker's own "eventually", which overlooks cycles.
 //!
+//! `votes` is a second, coarser model. It has up to seven pods in zones, which die for good.
+//!
 //! Deliberate mistakes replace single functions to prove that the check can fail. Each must be found.
 //!
-//! These functions are real: `decide`, `peers_to_ask`, `needed`, `readiness`, `plan`, `may_join`, `verdict`,
+//! These functions are real: `decide`, `peers_to_ask`, `needed`, `readiness`, `next_step`, `may_join`, `verdict`,
 //! `below_mark`, `Disk::from_identity`, `DiskIdentity::settled`, `Cluster`. The rest is abstract:
 //!
 //! * Consensus (`consensus`): logs are whole and never purged, an election with all its votes is one step,
@@ -27,7 +29,7 @@
 //!   answer that it got from each pod, however old. DNS has no cache: a pod that does not exist is absent.
 //! * Joining: an admission that changes nothing is not written again, and its requests are repeated instead
 //!   of kept.
-//! * Left out: more than three ordinals, another `ordinals.start`, `max_voters`, the size as recorded in the
+//! * Left out: more than three ordinals, another `ordinals.start`, the size as recorded in the
 //!   state, `recover`, fixed lists of members, snapshots of the state, `MemberAdd` and `MemberRemove`,
 //!   volume claims. Pods do not know their policy, so with `Parallel` they are ready more often than real ones.
 //! * A rolled-back volume may take part although every pod was asked and none held any evidence. This cannot
@@ -61,6 +63,8 @@ mod scenarios;
 mod start;
 #[path = "membership_model/state.rs"]
 mod state;
+#[path = "membership_model/votes.rs"]
+mod votes;
 
 use model::{Model, property};
 use rules::Mistake;
@@ -177,6 +181,11 @@ fn cold_start() {
     for parallel in [true, false] {
         explore(scenarios::cold_start(parallel, Mistake::None));
     }
+}
+
+#[test]
+fn a_vote_moves_to_another_zone() {
+    explore(scenarios::exchange());
 }
 
 #[test]

@@ -8,7 +8,7 @@ use setstone::membership::{Applicant, Change, Leading, may_join};
 use setstone::mvcc::cluster::{ClusterCommand, Touched};
 
 use super::model::Model;
-use super::state::{Broken, File, Said, World, replay};
+use super::state::{Broken, File, PODS, Said, World, replay};
 
 impl World {
     /// Returns what the leader sees. `silent`: members outside the range that do not answer have been silent
@@ -55,7 +55,8 @@ impl World {
             return;
         }
         let Some(view) = self.leading(at, silent) else { return };
-        let Some(change) = model.rules.plan(view.clone()) else { return };
+        let view = Leading { max_voters: model.max_voters, ..view };
+        let Some(change) = model.rules.plan(view.clone(), model.zones) else { return };
         self.look_at(&view, &change);
         self.change(at, &change);
     }
@@ -82,8 +83,9 @@ impl World {
             Change::HandOver(_) => (false, false),
             other => panic!("not in a StatefulSet: {other:?}"),
         };
-        // Only members outside the range are demoted, according to the current size of the StatefulSet.
+        // Where all pods may vote, only members outside the range are demoted, according to the current size of the set.
         let demoted = matches!(change, Change::Demote(voters) if view.configs.len() == 1
+            && view.max_voters >= PODS
             && view.configs[0].difference(voters).any(|id| !self.is_outside(id.ordinal())));
         if removes || demoted {
             self.broke(Broken::Removed);

@@ -36,6 +36,9 @@ pub struct Model {
     pub begin: Vec<World>,
     /// Number of pods at the first install.
     pub expected: u16,
+    pub max_voters: usize,
+    /// The zone of each pod, a letter each; empty if the zones are unknown.
+    pub zones: &'static str,
     /// Pod management is `Parallel`.
     pub parallel: bool,
     /// Pods that use the last answer from each other pod, however old it is.

@@ -1,8 +1,12 @@
 //! The crate's pure functions as the model calls them, and mistakes that can replace them. The model must
 //! find each mistake.
 
+use std::collections::BTreeMap;
+
+use setstone::identity::Ordinal;
+use setstone::internal::{Location, Observed, next_step};
 use setstone::membership::{
-    Action, Answer, Answers, Change, Desired, Disk, Facts, Leading, Needed, decide, needed, plan,
+    Action, Answer, Answers, Change, Desired, Disk, Facts, Leading, Needed, decide, needed,
 };
 
 /// A mistake.
@@ -58,7 +62,7 @@ impl Rules {
         }
     }
 
-    pub fn plan(self, mut view: Leading) -> Option<Change> {
+    pub fn plan(self, mut view: Leading, zones: &str) -> Option<Change> {
         match self.0 {
             Mistake::SilenceIsRemoval => {
                 let voters = view.configs.last()?;
@@ -78,7 +82,10 @@ impl Rules {
             }
             _ => {}
         }
-        plan(&view)
+        // Any time may have passed, so a member that answers may be steady.
+        let observed =
+            Observed { steady: view.answering.clone(), locations: locations(zones), ..Observed::default() };
+        next_step(&view, &observed).map(|(change, _)| change)
     }
 
     pub fn needed(self, disk: &Disk, answers: &Answers, facts: &Facts) -> Needed {
@@ -92,6 +99,12 @@ impl Rules {
     pub fn ready_without_leader(self) -> bool {
         self.0 != Mistake::NeverReadyWithoutLeader
     }
+}
+
+/// Returns the locations of the pods: a letter for each zone, and `?` for an unknown one.
+pub fn locations(zones: &str) -> BTreeMap<Ordinal, Location> {
+    let location = |zone: char| Location { node: None, zone: (zone != '?').then(|| zone.into()) };
+    (0..).zip(zones.chars().map(location)).collect()
 }
 
 /// Returns the pods that a cluster without a leader needs, whatever the StatefulSet requests.

@@ -19,6 +19,8 @@ fn model(mistake: Mistake) -> Model {
         rules: Rules(mistake),
         begin: Vec::new(),
         expected: 3,
+        max_voters: setstone::limits::MAX_VOTERS,
+        zones: "",
         parallel: true,
         late: Vec::new(),
         lossy: false,
@@ -97,6 +99,12 @@ pub fn replace(parallel: bool, mistake: Mistake) -> Model {
 pub fn join(mistake: Mistake) -> Model {
     let left = Budget { losses: 1, crashes: 2, ..Budget::default() };
     Model { begin: with(founded(3, 3), left), struck: vec![2], ..model(mistake) }
+}
+
+/// Two of three pods vote, and the third is in another zone. Any step of the exchange may be the last of a process.
+pub fn exchange() -> Model {
+    let left = Budget { crashes: 1, ..Budget::default() };
+    Model { begin: with(founded(3, 3), left), max_voters: 2, zones: "aab", ..model(Mistake::None) }
 }
 
 /// A volume is restored from an older snapshot.

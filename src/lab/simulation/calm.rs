@@ -129,7 +129,12 @@ impl Calm<'_> {
             let standing = self.begin(phase.name()).await;
             // Most phases take a member away.
             let is_whole = standing.voters.iter().all(|voter| self.members.contains(voter));
+            // A spare will take the vote of a higher ordinal, and a leader hands over for that.
+            let is_spare = |member: &&u16| !standing.voters.contains(member);
+            let may_exchange =
+                self.members.iter().filter(is_spare).any(|spare| Some(spare) < standing.voters.iter().max());
             match phase {
+                _ if may_exchange => break,
                 Phase::Steady => self.steady(&standing).await?,
                 _ if standing.voters.len() < 3 || !is_whole => break,
                 Phase::DeadLeader => self.dead_leader(&standing).await?,

@@ -56,6 +56,8 @@ pub struct Invariants {
     spoiled: Option<u16>,
     /// Number of installed snapshots.
     installed: u64,
+    /// Number of changes of the voters that have begun.
+    voter_changes: u64,
     wrong: Vec<String>,
 }
 
@@ -147,6 +149,11 @@ impl Invariants {
     /// Returns the index of the newest entry that any member has applied.
     pub(super) fn newest_applied(&self) -> u64 {
         self.applied.keys().next_back().copied().unwrap_or_default()
+    }
+
+    /// Returns the number of changes of the voters that have begun.
+    pub(super) fn voter_changes(&self) -> u64 {
+        self.voter_changes
     }
 
     /// Returns whether a pod has cut an entry off its log.
@@ -332,6 +339,7 @@ impl Invariants {
     }
 
     fn votes(&mut self, node: u64, voters: &[u64]) {
+        self.voter_changes += 1;
         // A member that reports is alive, even if it was paused until now.
         self.there.insert(node, self.now);
         let is_there = |voter: &&u64| {

@@ -185,11 +185,11 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
     let _clocks = os_clock::Simulated::begin();
     let now = Now::default();
     let trace = Rc::new(Trace::new(now.clone(), options.echo));
-    let scenario = changes.scenario;
-    let Setup { plan, ground, sizes, crash, calm } = scenario
+    let scenario = changes.scenario.or_else(|| scenarios::drawn(seed));
+    let Setup { plan, ground, sizes, crash, calm, spares } = scenario
         .map_or_else(|| Setup::drawn(seed, changes.fast_ground), |scenario| Setup::of(scenario, seed));
-    let invariants =
-        Rc::new(RefCell::new(Invariants::of(if plan.follows { 1 } else { plan.size }).on(&ground)));
+    let voters = if plan.follows { 1 } else { spares.as_ref().map_or(plan.size, |spares| spares.voters) };
+    let invariants = Rc::new(RefCell::new(Invariants::of(voters).on(&ground)));
     let leases = Rc::new(RefCell::new(Ledger::default()));
     let book = Rc::new(RefCell::new(Book::default()));
     let sink = sink(trace.clone(), invariants.clone(), leases.clone(), book.clone(), now.clone());
@@ -237,6 +237,7 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
         ground,
         crash,
         calm,
+        spares: RefCell::new(spares),
         scenario,
         links,
     });

@@ -60,8 +60,12 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
     check_membership_is_known(shared, pod);
     shared.damage.before_start(shared, pod);
     // Each client knows one member, and a disk that is always slow would send it away for ever.
-    let config =
+    let mut config =
         MemberConfig { serve_when_slow: shared.ground.has_unequal_disks(), ..shared.config(ordinal).into() };
+    if let Some(spares) = &*shared.spares.borrow() {
+        (config.max_voters, config.move_vote_after) = (spares.voters.into(), spares.move_vote_after);
+        config.zone = spares.zones.get(usize::from(ordinal)).copied().flatten().map(String::from);
+    }
     let node = match Node::start_within(super::total_loss::configure(shared, pod, config), env).await {
         Ok(node) => node,
         Err(error) => {

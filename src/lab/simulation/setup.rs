@@ -21,6 +21,17 @@ pub(super) struct Setup {
     pub(super) crash: Option<Crash>,
     /// The phases that end the run.
     pub(super) calm: &'static [Phase],
+    /// `None` if all pods may vote.
+    pub(super) spares: Option<Spares>,
+}
+
+/// The settings of a cluster that has more pods than voters.
+#[derive(Clone, Debug)]
+pub(super) struct Spares {
+    pub(super) voters: u16,
+    pub(super) move_vote_after: Duration,
+    /// The zone of each pod at its next start; `None` if it is unknown.
+    pub(super) zones: Vec<Option<char>>,
 }
 
 impl Setup {
@@ -29,7 +40,7 @@ impl Setup {
         let plan = Plan::of(seed);
         let ground = if fast_ground { Ground::default() } else { Ground::of(seed, plan.size) };
         let calm = if fast_ground { &[] } else { calm::phases(seed) };
-        Self { plan: ground.fit(plan), ground, sizes: damage::sizes(seed), crash: None, calm }
+        Self { plan: ground.fit(plan), ground, sizes: damage::sizes(seed), crash: None, calm, spares: None }
     }
 
     /// Returns what a scenario states. The seed decides only small differences in timing.
@@ -40,6 +51,7 @@ impl Setup {
             sizes: Sizes::default(),
             crash: Some(Crash::LoseAll),
             calm: &[],
+            spares: None,
         };
         (scenario.setup)(&mut setup);
         setup.plan.spec.replicas = setup.plan.size;

@@ -23,6 +23,7 @@ use super::network::Zone;
 use super::permission_check::Round;
 use super::plan::{Mode, Plan};
 use super::scenarios::Scenario;
+use super::setup::Spares;
 use super::trace::Trace;
 use super::upkeep::Treatment;
 use super::upkeep_check::Book;
@@ -99,6 +100,7 @@ pub(super) struct Simulation {
     /// See [`Setup`](super::setup::Setup).
     pub(super) crash: Option<Crash>,
     pub(super) calm: &'static [calm::Phase],
+    pub(super) spares: RefCell<Option<Spares>>,
     /// The scenario whose script takes the place of the plan's clients.
     pub(super) scenario: Option<&'static Scenario>,
     pub(super) links: Arc<Links>,

@@ -19,7 +19,7 @@
 //! * `world`: one installation
 //! * `report`: rows, and what is saved after a failure
 //! * `certificates`: certificate authorities and their certificates
-//! * `pods`, `scaling`, `volumes`, `outside`, `limits`, `lists`, `embedded`, `tls`, `tour`: the groups
+//! * `pods`, `scaling`, `volumes`, `outside`, `zones`, `limits`, `lists`, `embedded`, `tls`, `tour`: the groups
 
 #![allow(clippy::pedantic)]
 #![allow(clippy::indexing_slicing, clippy::disallowed_methods, clippy::disallowed_types)]
@@ -37,6 +37,7 @@ mod tls;
 mod tour;
 mod volumes;
 mod world;
+mod zones;
 
 use std::process::ExitCode;
 use std::sync::{Mutex, PoisonError};
@@ -64,7 +65,7 @@ const fn alone(name: &'static str, steps: fn(&mut Run) -> Step) -> Group {
 }
 
 /// The groups in the order of their start, long ones first.
-const GROUPS: [Group; 19] = [
+const GROUPS: [Group; 20] = [
     // A short version of all others, which runs only by name.
     beside_others("tour-ordered", tour::ordered),
     beside_others("tour-parallel", tour::parallel),
@@ -86,6 +87,7 @@ const GROUPS: [Group; 19] = [
     // Its pods are not optimized, and an election on a busy machine would leave outcomes unknown.
     alone("embedded", embedded::embedded),
     alone("nodes", outside::nodes),
+    alone("zones", zones::zones),
     alone("dns", outside::dns),
     // The last one, because the cluster's own controllers are slow for a while afterwards.
     alone("api-server", outside::api_server),

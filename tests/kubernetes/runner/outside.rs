@@ -38,16 +38,16 @@ fn install_apart(run: &mut Run) -> Step {
 
 /// Returns the name that the cluster's script uses for a component of a node, which contains the node's
 /// number.
-fn part_of(kind: &str, node: &str) -> String {
+pub fn part_of(kind: &str, node: &str) -> String {
     format!("{kind}{}", node.trim_start_matches(|c: char| !c.is_ascii_digit()))
 }
 
-fn node_names(world: &World) -> Step<Vec<String>> {
+pub fn node_names(world: &World) -> Step<Vec<String>> {
     let names = world.global.run(&["get", "nodes", "-o", "jsonpath={.items[*].metadata.name}"])?;
     Ok(names.split_whitespace().map(str::to_owned).collect())
 }
 
-fn node_is(world: &World, node: &str, ready: bool) -> Step {
+pub fn node_is(world: &World, node: &str, ready: bool) -> Step {
     let path = "jsonpath={.status.conditions[?(@.type==\"Ready\")].status}";
     world.until(&format!("{node} is ready: {ready}"), NODE, || {
         let status = world.global.run(&["get", "node", node, "-o", path]).ok()?;

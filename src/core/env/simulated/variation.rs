@@ -48,6 +48,8 @@ pub(crate) enum Cure {
     IdentityFirst,
     /// The snapshots of a founder get the cluster id of the last attempt at a first bootstrap.
     SecondAttempt,
+    /// A vote moves only if a majority of the new voters answers. No version has lacked this.
+    FitMajority,
 }
 
 /// The differences of one run.

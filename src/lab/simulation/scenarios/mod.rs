@@ -5,12 +5,13 @@
 //! seed.
 //!
 //! * `stage`: what a script can do
-//! * `replication`, `disks`, `clients`: the scripts and their settings
+//! * `replication`, `disks`, `clients`, `zones`: the scripts and their settings
 
 mod clients;
 mod disks;
 mod replication;
 mod stage;
+mod zones;
 
 use std::fmt;
 
@@ -65,6 +66,11 @@ impl Scenario {
 /// Returns the scenario that shows a flaw.
 pub(crate) fn showing(flaw: Flaw) -> Option<&'static Scenario> {
     ALL.iter().find(|scenario| scenario.shows.iter().any(|(shown, _)| *shown == flaw))
+}
+
+/// Returns the scenario that takes the place of a seed's plan, if one does.
+pub(super) fn drawn(seed: u64) -> Option<&'static Scenario> {
+    ALL.iter().find(|scenario| seed % 32 == 31 && scenario.name == "drawn_pods_die_one_after_another")
 }
 
 macro_rules! scenarios {
@@ -181,6 +187,13 @@ scenarios! {
     disks::one_store_differs(disks::spoiled_store) [
         Planted(Bug::CorruptUntold) => "owes the alarm CORRUPT",
         Planted(Bug::CorruptMisnamed) => "is wrong, and the alarms are",
+    ]
+
+    zones::seven_pods_survive_four_deaths(zones::seven_pods) []
+    zones::six_pods_survive_a_zone_and_one_more(zones::six_pods) []
+    zones::drawn_pods_die_one_after_another(zones::drawn_pods) []
+    zones::a_better_spare_dies_with_a_voter(zones::one_zone) [
+        Reverted(Cure::FitMajority) => "only 1 of them are there",
     ]
 
     clients::a_lease_is_abandoned(one_pod) [
