@@ -1,6 +1,6 @@
 //! Decides whether the source continues the history of the cluster (`docs/design/standby.md`).
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use super::old::Old;
@@ -39,7 +39,7 @@ struct Pair {
 /// The keys that exist at a revision, by their hashes. A store may not fit into the memory of this command.
 struct Pairs {
     revision: i64,
-    keys: HashMap<u64, Pair>,
+    keys: BTreeMap<u64, Pair>,
 }
 
 /// Judges by the revision of the cluster, and one that the source had later.
@@ -68,7 +68,7 @@ fn can_become(ours: &Pairs, theirs: &Pairs) -> bool {
 async fn pairs(snapshot: &mut Snapshot, revision: i64) -> Result<Pairs, Error> {
     let mut content = snapshot.content().await?;
     let read = move || {
-        let mut keys = HashMap::new();
+        let mut keys = BTreeMap::new();
         let unreadable = |error| Error::Invalid(format!("cannot compare the snapshots: {error}"));
         while let Some(item) = content.next().map_err(unreadable)? {
             let Some(Item::Change(change)) = item.item else { continue };
