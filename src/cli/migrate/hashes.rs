@@ -21,12 +21,27 @@ pub(super) enum Hashes {
 pub(super) async fn compare(old: &Old, to: &Target) -> Result<Hashes, Error> {
     let ours = to.hash().await.map_err(cannot("hash the cluster"))?;
     let (_, newest) = old.newest().await?;
-    // The hash of a named revision may be from before its compaction, and etcd 3.4 refuses the compacted one.
-    match old.hash(if newest == ours.hash_revision { 0 } else { ours.hash_revision }).await {
+    match hash_at(ours.hash_revision, newest, async |revision| old.hash(revision).await).await {
         Ok(theirs) => Ok(judge(theirs, ours)),
         Err(error) if is_compacted(&error) => Ok(Hashes::Unrelated),
         Err(error) => Err(cannot("hash the etcd")(error)),
     }
+}
+
+/// Returns the hash at `revision` of a store that was just at `newest`. For 0, `hash` takes the newest revision.
+async fn hash_at(
+    revision: i64,
+    newest: i64,
+    hash: impl AsyncFn(i64) -> Result<StoreHash, Error>,
+) -> Result<StoreHash, Error> {
+    // The hash of a named revision may be from before its compaction, and etcd 3.4 refuses the compacted one.
+    if newest == revision {
+        let found = hash(0).await?;
+        if found.hash_revision <= revision {
+            return Ok(found);
+        }
+    }
+    hash(revision).await
 }
 
 fn judge(theirs: StoreHash, ours: StoreHash) -> Hashes {
@@ -44,6 +59,18 @@ fn judge(theirs: StoreHash, ours: StoreHash) -> Hashes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_write_just_before_the_hash_does_not_change_its_revision() {
+        for (newest, at_the_hash, is_named) in [(9, 9, false), (9, 10, true), (10, 10, true)] {
+            let hash = async |named: i64| {
+                let hash_revision = if named == 0 { at_the_hash } else { named };
+                Ok(StoreHash { hash: u32::from(named != 0), compact_revision: 3, hash_revision })
+            };
+            let found = hash_at(9, newest, hash).await.unwrap();
+            assert_eq!((found.hash_revision, found.hash == 1), (9, is_named), "{newest} {at_the_hash}");
+        }
+    }
 
     #[test]
     fn only_hashes_of_the_same_history_are_compared() {
