@@ -93,6 +93,16 @@ fn a_standby_takes_users_and_limits_and_is_promoted_without_a_loss() {
 }
 
 #[test]
+fn an_empty_standby_stays_open_after_its_promotion() {
+    let source = Member::start(&["--memory"]);
+    let mut standby = Standby::start(Some(&source), &["--memory"], &[]);
+    block_on(standby.follower.says("0 behind"));
+    assert_eq!(json(&standby.migrate("--promote --json")), json!({ "revision": 1 }));
+    block_on(standby.follower.says("it stays open"));
+    assert_eq!(standby.member.must("put a first"), "written at revision 2\n");
+}
+
+#[test]
 fn a_standby_follows_through_a_compaction_and_refuses_another_or_a_restored_cluster() {
     let (source, other) = (Member::start(&["--memory"]), Member::start(&["--memory"]));
     for line in ["put a one", "put b deleted", "put c kept"] {

@@ -15,15 +15,16 @@ use crate::client::Refusal;
 use crate::core::backups::Empty;
 use crate::core::backups::folder::names::time;
 use crate::core::error::Error;
+use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::mvcc::lag::SYNCED;
 
 /// Follows, and starts again after every error. It also outlives a promotion, or a supervisor would restart it forever.
 pub(super) async fn run(old: &Old, to: &mut Target) -> Infallible {
-    let (mut said, mut pause) = (String::new(), PAUSE);
+    let (mut said, mut pause, mut opened) = (String::new(), PAUSE, None);
     loop {
         let started = Instant::now();
-        let text = match Box::pin(follow(old, to)).await {
+        let text = match Box::pin(follow(old, to, &mut opened)).await {
             Ok(revision) => format!("the cluster was opened for writes at revision {revision}"),
             Err(error) => failure(error).text,
         };
@@ -36,16 +37,23 @@ pub(super) async fn run(old: &Old, to: &mut Target) -> Infallible {
     }
 }
 
-async fn follow(old: &Old, to: &mut Target) -> Result<i64, Error> {
+/// `opened` is the cluster that this process has seen promoted.
+async fn follow(old: &Old, to: &mut Target, opened: &mut Option<ClusterId>) -> Result<i64, Error> {
     let state = to.state().await?;
     if state.value.source.is_none() {
-        // From now on the cluster refuses writes and reports an unknown lag, also if the source never answers.
         to.check_takes_a_snapshot().await?;
+        if *opened == Some(state.header.cluster) {
+            return Err(Error::Invalid("the cluster is empty, but was promoted; it stays open".into()));
+        }
+        // From now on the cluster refuses writes and reports an unknown lag, also if the source never answers.
         load::replace(to, Box::new(Empty::default()), NO_SOURCE, &state, &Progress::new()).await?;
     }
     let mut mover = Mover::new(old.clone(), to.clone()).await?;
     let ended = mover.retry(Duration::MAX, Mover::follow_to_the_end).await;
     mover.progress.clear();
+    if ended.is_ok() {
+        *opened = Some(state.header.cluster);
+    }
     ended
 }
 
