@@ -177,7 +177,13 @@ impl Consensus {
         let (peer_state, times) = (PeerState::default(), EntryTimes::default());
         let (raft, leader_changes) = start_raft(&parts, &peer_state, &times).await?;
         let (tasks, cancel) = (TaskTracker::new(), CancellationToken::new());
-        let peers = PeerChannels::new(parts.mine, parts.dial.clone(), raft.clone(), parts.metrics.clone());
+        let peers = PeerChannels::new(
+            parts.mine,
+            parts.boots.clone(),
+            parts.dial.clone(),
+            raft.clone(),
+            parts.metrics.clone(),
+        );
         parts.machine.bind_metrics(parts.metrics.clone());
         let room = Arc::new(Room::new(parts.tuning.maintenance.quota()));
         let times = (times, peer_state.round_trips.clone());

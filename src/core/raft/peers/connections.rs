@@ -20,7 +20,7 @@ use crate::core::mvcc::command::Refusal;
 use crate::core::proto::confirmations::{TermRequest, TermResponse};
 use crate::core::proto::peer;
 use crate::core::proto::peer::raft_client::RaftClient;
-use crate::core::raft::messages::boots::Sender;
+use crate::core::raft::messages::boots::{Boots, Sender};
 use crate::core::raft::messages::wire;
 use crate::core::raft::store::StoreHash;
 use crate::core::raft::types::{LogId, Raft, TypeConfig, Vote};
@@ -83,6 +83,7 @@ fn is_answer<T>(result: &Result<T, tonic::Status>) -> bool {
 #[derive(Clone)]
 pub struct PeerChannels {
     mine: Sender,
+    boots: Boots,
     dial: Arc<dyn Dial>,
     raft: Raft,
     metrics: Metrics,
@@ -92,9 +93,9 @@ pub struct PeerChannels {
 }
 
 impl PeerChannels {
-    pub(crate) fn new(mine: Sender, dial: Arc<dyn Dial>, raft: Raft, metrics: Metrics) -> Self {
+    pub(crate) fn new(mine: Sender, boots: Boots, dial: Arc<dyn Dial>, raft: Raft, metrics: Metrics) -> Self {
         let (read_indexes, terms) = (Arc::new(Dialogues::new()), Arc::new(Dialogues::new()));
-        Self { mine, dial, raft, metrics, read_indexes, terms, commits: ToldCommits::default() }
+        Self { mine, boots, dial, raft, metrics, read_indexes, terms, commits: ToldCommits::default() }
     }
 
     /// Ends the streams that wait for the next question.
@@ -238,6 +239,11 @@ impl PeerChannels {
         let response = answer.map_err(|status| {
             tracing::debug!(%leader, %status, "no read index");
             self.note_refusal(leader, &status);
+            Error::NoLeader
+        })?;
+        // The leader counts itself as a witness, but a later process may have voted with its disk.
+        self.boots.heard(leader, response.boot, response.boot_random).map_err(|error| {
+            tracing::debug!(%leader, %error, "no read index");
             Error::NoLeader
         })?;
         if let Some(committed) = &response.committed {

@@ -86,7 +86,8 @@ impl Service {
         };
         let committed = consensus.commit_for(follower).as_ref().map(wire::log_id_to_wire);
         consensus.note_awaited(index);
-        Ok(ReadIndexResponse { id: Some(LogId { term: 0, index }), committed })
+        let (boot, boot_random) = consensus.boot();
+        Ok(ReadIndexResponse { id: Some(LogId { term: 0, index }), committed, boot, boot_random })
     }
 
     fn answer_term(&self, speaker: &Speaker, message: TermRequest) -> Result<TermResponse, Status> {

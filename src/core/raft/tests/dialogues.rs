@@ -1,6 +1,7 @@
 //! Heartbeats and read indexes, on streams and with peers that have none.
 
 use super::harness::*;
+use crate::core::error::Error;
 use crate::core::proto::confirmations::confirmations_client::ConfirmationsClient;
 
 #[apply(story!)]
@@ -12,6 +13,17 @@ async fn a_stream_that_broke_while_it_was_idle_fails_no_read() {
     cluster.reset(follower, leader, HEARTBEATS);
     advance(MOMENT).await;
     reader.read_index().await.unwrap();
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_read_index_from_an_earlier_boot_of_the_leader_is_refused() {
+    let cluster = Cluster::start(3).await;
+    let [leader, follower, _] = cluster.roles().await.map(|member| &cluster.members[member]);
+    follower.consensus.read_index().await.unwrap();
+    let (boot, boot_random) = leader.consensus.boot();
+    follower.consensus.boots().heard(leader.id, boot + 1, boot_random).unwrap();
+    assert_eq!(follower.consensus.read_index().await, Err(Error::NoLeader));
     cluster.stop().await;
 }
 
