@@ -63,9 +63,11 @@ fn rows(run: &mut Run, cluster: &Tool) -> Step {
         };
         (pods.iter().enumerate().all(is_located) && survival["zones"] == 1).then_some(())
     })?;
+    // Another founder may be the spare at first, until the lowest ordinals have the votes.
+    let spare = PODS - 1;
+    world
+        .until("the last pod is the spare", LONG, || world.member(0, spare).ok()?.is_learner.then_some(()))?;
     // A node without the spare has two voters.
-    let spare = world.members(0)?.into_iter().find(|member| member.is_learner).ok_or("there is no spare")?;
-    let spare = (0..PODS).find(|ordinal| world.name(*ordinal) == spare.name).ok_or("the spare has no pod")?;
     let safe = &pods[usize::from(spare)].node;
     let dead = &pods.iter().find(|pod| pod.node != *safe).ok_or("all pods are on one node")?.node;
     world.start_load(Some(safe))?;
