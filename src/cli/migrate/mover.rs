@@ -398,12 +398,9 @@ impl Mover {
         let users =
             Box::pin(async { if all { old.users_at_any_cost().await.map(Some) } else { old.users().await } });
         // No change is repeated meanwhile, and the etcd may be far away.
-        let (users, prefix_limits, theirs, compacted) = tokio::try_join!(
-            users,
-            old.limits(),
-            old.leases(),
-            old.compacted(state.compacted, self.revision)
-        )?;
+        let compacted = old.compacted(state.compacted, self.revision);
+        let all_four = futures::future::try_join4(users, old.limits(), old.leases(), compacted);
+        let (users, prefix_limits, theirs, compacted) = Box::pin(all_four).await?;
         let is_enabled = self.to.remote().auth_status().await?.value.enabled;
         if users.is_some_and(|users| !load::has_users(users, is_enabled, &state)) {
             return Ok(Some(End::Load("users or roles of the etcd have changed".into())));

@@ -20,3 +20,6 @@ pub const RESTORE_IDLE: Duration = Duration::from_mins(2);
 pub const RESTORE_LOOK_INTERVAL: Duration = Duration::from_secs(10);
 /// Time for which a member retries one step of a restore, for example while there is no leader.
 pub const RESTORE_PATIENCE: Duration = Duration::from_mins(1);
+/// Time for which a piece of a restore waits until a member has reclaimed space. That takes a snapshot, a cut of the log and
+/// the removal of its segments, each with some flushes of a slow disk.
+pub(crate) const RESTORE_RECLAIM_PATIENCE: Duration = Duration::from_secs(10);

@@ -212,7 +212,7 @@ impl<'a> Restore<'a> {
             };
             // A member that is short of space may be about to reclaim some.
             let since = first_refusal.get_or_insert_with(Instant::now);
-            if error != Refusal::NoSpace.into() || since.elapsed() >= limits::RESTORE_ROOM_PATIENCE {
+            if error != Refusal::NoSpace.into() || since.elapsed() >= limits::RESTORE_RECLAIM_PATIENCE {
                 return Err(error);
             }
             tokio::time::sleep(limits::HEARTBEAT).await;

@@ -145,7 +145,7 @@ impl Room {
     /// Waits until the volume can take a piece of `bytes` after `staged` stored bytes of a restore, and still has the
     /// space that other writes need.
     pub(in crate::core::raft) async fn check_piece(&self, bytes: u64, staged: u64) -> Result<(), Error> {
-        let deadline = Instant::now() + limits::RESTORE_ROOM_PATIENCE;
+        let deadline = Instant::now() + limits::RESTORE_RECLAIM_PATIENCE;
         loop {
             let (checked, spare) = (self.checked.notified(), self.for_copies().spare);
             let since_check = spare.map_or(0, |spare| self.proposed().saturating_sub(spare.proposed));

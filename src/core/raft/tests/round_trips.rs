@@ -21,7 +21,7 @@ async fn distant(size: u16, unknown_calls: Option<&'static str>) -> (Cluster, Ve
     let cluster = Cluster::with(size, setup).await;
     for member in 0..size.into() {
         cluster.links_to(member, &PEER_PORTS, |link| {
-            (link.requests.delay, link.answers.delay) = (ONE_WAY, ONE_WAY)
+            (link.requests.delay, link.answers.delay) = (ONE_WAY, ONE_WAY);
         });
     }
     // The members measure the distance, and write their marks.
