@@ -21,7 +21,7 @@ use super::upkeep::Treatment;
 use super::workload::Caller;
 use super::world::{BEGIN_UNIX_MILLIS, Dice, Pod};
 use crate::client::Kv;
-use crate::config::{Backups, MemberConfig, Place};
+use crate::config::{Backups, MemberConfig, Place, Tuning};
 use crate::core::backups::folder::{self, At, Folder, Wanted};
 use crate::core::backups::place::Spool;
 use crate::core::env::simulated::mix;
@@ -72,7 +72,9 @@ impl Uploads {
         if dice.chance(50) {
             (settings.every, settings.keep) = (limits::BACKUP_INTERVAL_MIN, 1);
         }
-        Some(Self { objects, settings, has_changes: dice.chance(75), dice, is_lost: Cell::new(false) })
+        // Without changes, the test restores a backup, which a cluster that stays at the first level rightly refuses.
+        let has_changes = dice.chance(75) || plan.tuning.level_delay >= Tuning::default().level_delay;
+        Some(Self { objects, settings, has_changes, dice, is_lost: Cell::new(false) })
     }
 }
 
