@@ -99,13 +99,19 @@ func TestRowsAreChosenByID(t *testing.T) {
 	}
 }
 
-func TestABadDayRunsOnlyByName(t *testing.T) {
-	for text, want := range map[string]int{"": 0, "watch": 0, "bad-day": 17, "bad-day/lists,bad-day/flood": 2} {
+// checkChosen checks how many rows of a kind each text of --only chooses.
+func checkChosen(t *testing.T, kind rowKind, wanted map[string]int) {
+	t.Helper()
+	for text, want := range wanted {
 		chosen, err := choose((&benchmark{}).rows(), text)
-		if got := len(slices.DeleteFunc(chosen, func(r row) bool { return r.kind != badDayRow })); err != nil || got != want {
-			t.Errorf("%q chooses %d scenarios: %v", text, got, err)
+		if got := len(slices.DeleteFunc(chosen, func(r row) bool { return r.kind != kind })); err != nil || got != want {
+			t.Errorf("%q chooses %d rows: %v", text, got, err)
 		}
 	}
+}
+
+func TestABadDayRunsOnlyByName(t *testing.T) {
+	checkChosen(t, badDayRow, map[string]int{"": 0, "watch": 0, "bad-day": 17, "bad-day/lists,bad-day/flood": 2})
 }
 
 func TestABadDayShowsZerosAndTheWorstRound(t *testing.T) {

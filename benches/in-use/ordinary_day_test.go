@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,12 +16,7 @@ import (
 )
 
 func TestAnOrdinaryDayRunsOnlyByName(t *testing.T) {
-	for text, want := range map[string]int{"": 0, "far,tls": 0, "ordinary-day": 7, "ordinary-day/far": 2} {
-		chosen, err := choose((&benchmark{}).rows(), text)
-		if got := len(slices.DeleteFunc(chosen, func(r row) bool { return r.kind != ordinaryDayRow })); err != nil || got != want {
-			t.Errorf("%q chooses %d rows: %v", text, got, err)
-		}
-	}
+	checkChosen(t, ordinaryDayRow, map[string]int{"": 0, "far,tls": 0, "ordinary-day": 7, "ordinary-day/far": 2})
 }
 
 func TestACountThatIsMissingIsShownAsUnknown(t *testing.T) {

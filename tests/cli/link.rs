@@ -63,6 +63,7 @@ fn relay(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
     });
     thread::spawn(move || {
         for (arrival, bytes) in under_way {
+            // The pause is the delay of the link.
             thread::sleep(arrival.saturating_duration_since(Instant::now()));
             if to.write_all(&bytes).is_err() {
                 break;

@@ -215,6 +215,7 @@ impl<'a> Restore<'a> {
             if error != Refusal::NoSpace.into() || since.elapsed() >= limits::RESTORE_RECLAIM_PATIENCE {
                 return Err(error);
             }
+            // The refusal comes at once. The pause prevents a busy loop.
             tokio::time::sleep(limits::HEARTBEAT).await;
         }
         self.pieces += 1;
