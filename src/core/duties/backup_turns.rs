@@ -50,13 +50,15 @@ pub(super) struct Schedule {
     due: Instant,
     /// End of the pause after a failure of this member.
     earliest: Instant,
+    /// Length of that pause; zero if a backup was made since.
+    pause: Duration,
     newest: Option<Name>,
     looked: Option<Instant>,
 }
 
 impl Schedule {
     pub(super) fn new(every: Duration, now: Instant) -> Self {
-        Self { every, due: now, earliest: now, newest: None, looked: None }
+        Self { every, due: now, earliest: now, pause: Duration::ZERO, newest: None, looked: None }
     }
 
     /// Returns the time until a member makes a backup.
@@ -69,9 +71,12 @@ impl Schedule {
         self.due <= now
     }
 
-    /// Gives this member no turn before `until`.
-    pub(super) fn postpone(&mut self, until: Instant) {
-        self.earliest = until;
+    /// Gives this member no turn for a while after a failure, and returns for how long. Most failures pass soon, but each
+    /// attempt may read the whole store, so the pause doubles.
+    pub(super) fn postpone(&mut self, now: Instant) -> Duration {
+        self.pause = (2 * self.pause).max(limits::BACKUP_RETRY).min(patience(self.every));
+        self.earliest = now + self.pause;
+        self.pause
     }
 
     pub(super) fn newest(&self) -> Option<Name> {
@@ -97,13 +102,13 @@ impl Schedule {
             }
         };
         if let Some(left) = self.every.checked_sub(age).filter(|left| !left.is_zero()) {
-            self.due = now + left;
+            (self.due, self.pause) = (now + left, Duration::ZERO);
         }
     }
 
     /// Notes a backup of this member.
     pub(super) fn made(&mut self, name: Name, taken: Instant) {
-        (self.newest, self.due) = (Some(name), taken + self.every);
+        (self.newest, self.due, self.pause) = (Some(name), taken + self.every, Duration::ZERO);
     }
 }
 
@@ -169,6 +174,21 @@ mod tests {
         assert_eq!(waits(&[(0, 12, Some(10))]), [240, 270]);
         assert_eq!(waits(&[(0, 99, Some(10))]), [0, 30], "all members were down for long");
         assert_eq!(waits(&[(0, 12, Some(13))]), [0, 30]);
+    }
+
+    #[test]
+    fn the_pause_after_a_failure_doubles_until_any_member_makes_a_backup() {
+        let now = Instant::now();
+        let mut schedule = Schedule::new(EVERY, now);
+        let pauses = [(); 9].map(|()| schedule.postpone(now).as_secs());
+        assert_eq!(pauses, [15, 30, 60, 120, 240, 480, 960, 1_800, 1_800]);
+        assert_eq!(schedule.until_turn(0, now), limits::BACKUP_PATIENCE_MAX);
+        schedule.made(name(1), now);
+        assert_eq!(schedule.postpone(now), limits::BACKUP_RETRY);
+        schedule.saw(Some(name(2)), now, 2 * HOUR * 1_000);
+        assert_eq!(schedule.postpone(now), limits::BACKUP_RETRY);
+        let mut frequent = Schedule::new(limits::BACKUP_INTERVAL_MIN, now);
+        assert_eq!(frequent.postpone(now), limits::BACKUP_PATIENCE_MIN);
     }
 
     #[test]

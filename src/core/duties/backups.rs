@@ -214,10 +214,8 @@ impl<M: Member> Keeper<M> {
             if let Err(failure) = done.unwrap_or(Err(Failure::Late(limits::BACKUP_LONGEST))) {
                 let waits =
                     !(self.is_urgent() || matches!(failure, Failure::NoFolder(_) | Failure::Unverified(_)));
-                if waits {
-                    self.schedule.postpone(Instant::now() + patience);
-                }
-                self.report(&failure, if waits { patience } else { soon }).await;
+                let pause = if waits { self.schedule.postpone(Instant::now()) } else { soon };
+                self.report(&failure, pause).await;
                 return soon;
             }
             if self.member.has_reported_failure() && self.is_up_to_date() {

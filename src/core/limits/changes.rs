@@ -19,7 +19,7 @@ pub(crate) const PIECE_HOLD: Duration = Duration::from_secs(3);
 /// Age of changes at which a failure to upload them becomes an event.
 pub(crate) const PIECE_LATE: Duration = Duration::from_secs(5);
 /// Pause after a failure to reach the folder, or to make a backup that cannot wait: the first one of a chain, or one after a
-/// jump of the revision. Each attempt may read the whole store.
+/// jump of the revision. For other backups it is the first pause. Each attempt may read the whole store.
 pub(crate) const BACKUP_RETRY: Duration = Duration::from_secs(15);
 /// Interval at which the event of a lasting failure is repeated, so that other events do not displace it.
 pub(crate) const UPLOAD_FAILURE_REMINDER: Duration = Duration::from_hours(1);

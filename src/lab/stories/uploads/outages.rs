@@ -150,6 +150,23 @@ async fn failed_backups_show_in_status_and_events() {
 }
 
 #[apply(story!)]
+async fn the_first_pause_after_a_failed_backup_is_short_and_the_next_one_longer() {
+    let (folder, every) = (Folder::new(), 24 * limits::BACKUP_RETRY);
+    let configure = |config: &mut MemberConfig| {
+        full_backups_only(config);
+        settings(config).every = every;
+    };
+    let cluster = folder.found(1, configure).await;
+    (0..2).for_each(|_| folder.on_store(".snapshot", Mishap::Dropped));
+    says(&cluster, "automatic backups fail", every).await;
+    let begin = Instant::now();
+    is_calm(&cluster, every).await;
+    let pauses = 3 * limits::BACKUP_RETRY;
+    assert_took(begin, pauses.saturating_sub(MOMENT)..=pauses + 2 * BACKUP);
+    assert_eq!(folder.sizes(".snapshot").len(), 2);
+}
+
+#[apply(story!)]
 async fn a_failure_ends_when_backups_are_switched_off() {
     let folder = Folder::new();
     folder.set_away(true);
