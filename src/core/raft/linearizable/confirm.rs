@@ -105,13 +105,11 @@ impl Consensus {
     /// Returns the term of a peer. A peer that is late, or of an older version, is not asked again for a while.
     async fn ask_witness(&self, peer: NodeId) -> Option<Witness> {
         let patience = limits::WITNESS_PATIENCE + 2 * self.inner.liveness.delays.of(peer);
-        let answer = tokio::time::timeout(patience, self.inner.peers.term(peer)).await.ok().flatten();
-        let answer =
-            answer.filter(|answer| self.boots().heard(peer, answer.boot, answer.boot_random).is_ok());
-        if answer.is_none() {
+        let term = tokio::time::timeout(patience, self.inner.peers.term(peer)).await.ok().flatten();
+        if term.is_none() {
             self.inner.peer_state.round_trips.pass_over(peer);
         }
-        answer.map(|answer| (peer, answer.term))
+        term.map(|term| (peer, term))
     }
 }
 

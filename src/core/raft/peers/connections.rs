@@ -17,7 +17,7 @@ use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::metrics::{Metrics, PeerTraffic};
 use crate::core::mvcc::command::Refusal;
-use crate::core::proto::confirmations::{TermRequest, TermResponse};
+use crate::core::proto::confirmations::TermRequest;
 use crate::core::proto::peer;
 use crate::core::proto::peer::raft_client::RaftClient;
 use crate::core::raft::messages::boots::{Boots, Sender};
@@ -253,11 +253,13 @@ impl PeerChannels {
         Ok(wire::log_id_from_wire(&id))
     }
 
-    /// Asks a member for its term.
-    pub(in crate::core::raft) async fn term(&self, of: NodeId) -> Option<TermResponse> {
+    /// Asks a member for its term. The answer of an earlier process counts as none: a later one may have voted since.
+    pub(in crate::core::raft) async fn term(&self, of: NodeId) -> Option<u64> {
         let question = TermRequest { envelope: Some(self.mine.envelope(of)) };
         let answer = self.terms.ask(of, || self.heartbeat_channel(of), question).await;
-        answer.inspect_err(|status| self.note_refusal(of, status)).ok()
+        let answer = answer.inspect_err(|status| self.note_refusal(of, status)).ok()?;
+        self.boots.heard(of, answer.boot, answer.boot_random).ok()?;
+        Some(answer.term)
     }
 
     fn heartbeat_channel(&self, to: NodeId) -> Option<Channel> {

@@ -28,6 +28,18 @@ async fn a_read_index_from_an_earlier_boot_of_the_leader_is_refused() {
 }
 
 #[apply(story!)]
+async fn a_term_from_an_earlier_boot_of_a_witness_is_refused() {
+    let cluster = Cluster::start(3).await;
+    let [leader, witness, _] = cluster.roles().await.map(|member| &cluster.members[member]);
+    let peers = &leader.consensus.inner.peers;
+    assert_eq!(peers.term(witness.id).await, Some(witness.consensus.witnessed_term()));
+    let (boot, boot_random) = witness.consensus.boot();
+    leader.consensus.boots().heard(witness.id, boot + 1, boot_random).unwrap();
+    assert_eq!(peers.term(witness.id).await, None);
+    cluster.stop().await;
+}
+
+#[apply(story!)]
 async fn peers_without_streams_get_calls() {
     let cluster = Cluster::with(3, Setup { unknown_calls: Some("Confirmations"), ..Setup::default() }).await;
     // The leader's own read succeeds only if its heartbeats are answered.

@@ -168,7 +168,7 @@ async fn a_deposed_leader_finds_no_witness() {
         cluster.link(old, peer, HEARTBEATS, |link| link.reach = Reach::Open);
     }
     advance(MOMENT).await;
-    assert_eq!(deposed.inner.peers.term(witness.id).await.unwrap().term, witness.consensus.witnessed_term());
+    assert_eq!(deposed.inner.peers.term(witness.id).await, Some(witness.consensus.witnessed_term()));
     deposed.inner.peer_state.round_trips.note(witness.id, MOMENT);
     assert!(deposed.is_leader());
     assert_eq!(deposed.witnessed_index(witness.id, witness.consensus.witnessed_term()).await, None);
