@@ -219,6 +219,9 @@ fn sweep((first, end): (u64, u64), arguments: &Arguments, out: &mut dyn Write) -
         text.lines().for_each(|line| totals.add(line));
         ledger = Some(std::fs::OpenOptions::new().create(true).append(true).open(path)?);
     }
+    if let Some(directory) = &arguments.traces {
+        std::fs::create_dir_all(directory)?;
+    }
     let known = totals.seeds.clone();
     let todo: Vec<u64> = (first..end).filter(|seed| !known.contains(seed)).collect();
     let options = Options { echo: false, bug: arguments.bug };

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::history::Action;
 use super::shared::{Phase, Shared};
+use super::watch_check::Watching;
 use super::workload::{Caller, is_compacted};
 use super::{disaster, restoring, upkeep};
 use crate::lab::playground::controller::PodManagement;
@@ -59,10 +60,24 @@ pub(super) async fn run(mut caller: Caller, shared: Shared) {
             waits(&mut caller, &shared, member).await;
         }
     }
+    let newest = end_history(&caller, &shared, &serving, newest).await;
     upkeep::run(&mut caller, &shared, &serving, newest).await;
-    shared.waiting_for.replace("watchers that have not seen everything".into());
     disaster::run(&mut caller, &shared, newest).await;
     restoring::run(&mut caller, &shared).await;
+}
+
+/// Waits for the watchers, and returns the last revision of the history. They may have seen a write of unknown outcome
+/// that arrived after `newest`.
+async fn end_history(caller: &Caller, shared: &Shared, serving: &[u16], newest: i64) -> i64 {
+    shared.waiting_for.replace("watchers that have not seen everything".into());
+    while shared.watching.get() > 0 {
+        tokio::time::sleep(AGAIN).await;
+    }
+    let seen = shared.watchings.borrow().iter().map(Watching::reached).fold(newest, i64::max);
+    if seen > newest {
+        read_history(caller, shared, serving, seen).await;
+    }
+    seen
 }
 
 /// Checks that all leases end once no client keeps them alive.

@@ -91,9 +91,6 @@ pub(super) async fn run(shared: &Shared, place: &Pod) {
     if shared.calm.is_empty() {
         return;
     }
-    while shared.watching.get() > 0 {
-        sleep(AGAIN).await;
-    }
     // The audit has checked that the other pods have a reason to wait.
     let members: Vec<u16> =
         shared.reports.borrow().iter().filter(|(_, report)| report.serving).map(|(pod, _)| *pod).collect();

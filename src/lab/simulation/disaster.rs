@@ -56,9 +56,6 @@ pub(super) async fn run(caller: &mut Caller, shared: &Shared, before: i64) {
     if shared.plan.lost.is_empty() {
         return;
     }
-    while shared.watching.get() > 0 {
-        tokio::time::sleep(AGAIN).await;
-    }
     let Some(held) = shared.states.borrow().get(&before).cloned() else { return };
     shared.waiting_for.replace("the loss of a majority of the volumes".into());
     shared.phase.set(Phase::Disaster);

@@ -57,9 +57,6 @@ struct Act<'a> {
 /// Runs the test if the plan has it. The driver limits the time.
 pub(super) async fn run(shared: &Shared, place: &Pod) {
     let Some(Backup::Restore(exchange)) = &shared.plan.backup else { return };
-    while shared.watching.get() > 0 {
-        sleep(AGAIN).await;
-    }
     let act = Act {
         shared,
         calls: RefCell::default(),

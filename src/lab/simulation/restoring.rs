@@ -27,9 +27,6 @@ const LAST_WRITES: u16 = 3;
 /// Runs the test if the plan has it. The driver limits the time.
 pub(super) async fn run(caller: &mut Caller, shared: &Shared) {
     let Some(restore) = &shared.plan.restored else { return };
-    while shared.watching.get() > 0 {
-        tokio::time::sleep(AGAIN).await;
-    }
     shared.waiting_for.replace("copies of all volumes".into());
     let (size, mut others) = (usize::from(shared.plan.size), usize::from(shared.plan.size));
     let (at, held) = match restore {

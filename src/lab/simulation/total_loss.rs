@@ -35,6 +35,8 @@ use crate::lab::world::Objects;
 const AGAIN: Duration = Duration::from_millis(100);
 /// Time in which the uploads recover: the last delayed request, a pause after its failure, and an inspection.
 const RECOVERY: Duration = Duration::from_secs(40);
+/// Time by which that pause has grown if a backup has failed three times.
+const GROWTH: Duration = limits::BACKUP_RETRY.saturating_mul(3);
 /// Age of the writes that a total loss may cost.
 const AT_RISK: Duration = Duration::from_secs(5);
 /// Share of the requests that have a mishap in the last seconds before the object store works again, in percent.
@@ -91,9 +93,6 @@ pub(super) fn configure(shared: &Shared, pod: &Pod, mut config: MemberConfig) ->
 
 /// Runs the test, in the place of the calm phases. The driver limits the time.
 pub(super) async fn run(shared: &Shared, uploads: &Uploads, place: &Pod) {
-    while shared.watching.get() > 0 {
-        sleep(AGAIN).await;
-    }
     let places = uploads.objects.observer(&place.files, Arc::new(place.tasks.clone()));
     let mut operator = Operator {
         shared,
@@ -219,7 +218,9 @@ impl Operator<'_> {
     }
 
     async fn uploads_recover(&self, revision: i64) -> Result<(), String> {
-        let limit = self.shared.ground.stretched(RECOVERY);
+        // A short interval limits the pause.
+        let may_grow = self.uploads.settings.every > limits::BACKUP_INTERVAL_MIN;
+        let limit = self.shared.ground.stretched(RECOVERY) + if may_grow { GROWTH } else { Duration::ZERO };
         let deadline = Instant::now() + limit;
         while let Err(why) = self.check_uploads(revision).await {
             if Instant::now() > deadline {

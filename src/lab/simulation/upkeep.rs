@@ -50,11 +50,6 @@ pub(super) async fn run(caller: &mut Caller, shared: &Shared, serving: &[u16], n
     if !shared.plan.upkeep {
         return;
     }
-    // The history ends here, so the watchers have to finish first.
-    shared.waiting_for.replace("watchers that have not seen everything".into());
-    while shared.watching.get() > 0 {
-        tokio::time::sleep(AGAIN).await;
-    }
     if shared.plan.tuning.maintenance.auto_compaction.is_some() {
         compaction(caller, shared, serving, newest).await;
     }
