@@ -1,23 +1,19 @@
-//! Alarms, the quota, free space, defragmentation, snapshots and automatic compaction on whole nodes.
+//! Alarms, the quota, defragmentation and snapshots on whole nodes.
 
 use std::path::Path;
 use std::time::Duration;
 
 use harness::command::{command, succeeds};
-use harness::waiting::{DEADLINE, within};
-use setstone::client::{Alarm, AlarmKind, Client, Compact, Consistency, Kv, Put, Range};
-use setstone::config::{AutoCompaction, Data, Maintenance, Tuning};
-use setstone::env::Files as _;
+use harness::waiting::within;
+use setstone::client::{Alarm, AlarmKind, Client, Compact, Kv, Put};
+use setstone::config::{Data, Maintenance, Tuning};
 use setstone::env::real_files::RealFiles;
-use setstone::env::simulated_files::SimulatedFiles;
 use setstone::identity::NodeId;
 use setstone::mvcc::command::Refusal;
 use setstone::proto::content::{Change, Head, item};
 use setstone::testing::TestCluster;
 use setstone::{Config, Error, Node, backups};
-use tokio::time::Instant;
 
-use super::disks::world;
 use crate::support::{ClientPort as _, bytes_of, leader_among};
 
 const MIB: usize = 1 << 20;
@@ -90,10 +86,9 @@ async fn alarms_hold_on_every_member_and_outlive_restarts() {
     cluster.shutdown().await;
 }
 
-/// Writes until a write is refused, and returns the error. Each write first waits for `pause`.
-async fn fill(store: &impl Client, prefix: &str, bytes: usize, pause: impl AsyncFn()) -> Error {
+/// Writes until a write is refused, and returns the error.
+async fn fill(store: &impl Client, prefix: &str, bytes: usize) -> Error {
     for number in 0.. {
-        pause().await;
         match Client::put(store, put(&format!("{prefix}{number}"), bytes)).await {
             Ok(_) => assert!(number < 1_000, "it is never refused"),
             Err(error) => return error,
@@ -110,7 +105,7 @@ async fn over_the_quota_the_alarm_stays_until_space_was_made_and_somebody_disarm
         let tuning = tuned(Maintenance { quota_bytes: quota, ..Maintenance::default() });
         let node = Node::start(Config { data, tuning, ..Config::in_memory("alone") }).await.unwrap();
         let store = node.client();
-        let refused = fill(&store, "k", MIB / 2, async || ()).await;
+        let refused = fill(&store, "k", MIB / 2).await;
         assert!(no_space(&refused), "{refused:?}");
         let id = store.status().await.unwrap().header.member;
         let alarm = Alarm { kind: AlarmKind::NoSpace, member: id };
@@ -131,59 +126,6 @@ async fn over_the_quota_the_alarm_stays_until_space_was_made_and_somebody_disarm
         assert!(size < quota / 2, "{size}");
         node.shutdown().await;
     }
-}
-
-/// Returns settings with small segments, so that only little space must stay free.
-fn on_a_small_volume(reserve: u64) -> Tuning {
-    let maintenance = Maintenance { disk_reserve_bytes: reserve, ..Maintenance::default() };
-    Tuning { log_segment_bytes: 8 << 20, log_bytes_before_snapshot: 8 << 20, ..tuned(maintenance) }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn before_the_volume_is_full_writes_are_refused_and_they_go_on_by_themselves() {
-    let files = SimulatedFiles::new(7);
-    // Disable snapshots. They would purge the log and so free space without an operator.
-    let tuning = Tuning { log_bytes_before_snapshot: u64::MAX, ..on_a_small_volume(16 << 20) };
-    let config = Config { tuning, ..Config::in_memory("alone") };
-    let node = Node::start_in(config.clone(), world(&files)).await.unwrap();
-    let store = node.client();
-    Client::put(&store, put("first", 10)).await.unwrap();
-    let by_hand = Alarm { kind: AlarmKind::NoSpace, member: NodeId(5) };
-    for round in 0..2 {
-        // Some writes still fit.
-        files.set_free(64 << 20);
-        // In production, members check the free space faster than the disk fills. Simulated files do not slow
-        // writes down, so each write waits for a check.
-        let seen = async || {
-            let free = || files.space(Path::new("/")).unwrap().free as i64;
-            until("a look", async || (node.metrics().disk_free_bytes.get() <= free()).then_some(())).await;
-        };
-        let refused = fill(&store, &format!("k{round}-"), MIB, seen).await;
-        assert!(no_space(&refused), "{refused:?}");
-        let id = store.status().await.unwrap().header.member;
-        let full = Alarm { kind: AlarmKind::NoSpace, member: id };
-        until("the alarm", async || (store.alarms().await.unwrap().value == [full]).then_some(())).await;
-        assert!(Kv::delete(&store, "first").await.unwrap() || round > 0);
-        assert!(store.get_prefix("k").await.unwrap().len() > 1);
-        // An operator can disarm the alarm, but it is raised again, because the volume is still full.
-        assert_eq!(store.set_alarm(full, false).await.unwrap().value, [full]);
-        until("the alarm again", async || (store.alarms().await.unwrap().value == [full]).then_some(()))
-            .await;
-        // An alarm that an operator raised must not be cleared together with the automatic one.
-        store.set_alarm(by_hand, true).await.unwrap();
-        files.set_free(1 << 40);
-        until("room", async || (store.alarms().await.unwrap().value == [by_hand]).then_some(())).await;
-        assert!(no_space(&Client::put(&store, put("k", 1)).await.unwrap_err()));
-        store.set_alarm(by_hand, false).await.unwrap();
-        Client::put(&store, put("again", 10)).await.unwrap();
-    }
-    let written = store.get_prefix("").await.unwrap().len();
-    assert!(tokio::time::timeout(Duration::from_millis(1), node.failed()).await.is_err());
-    node.shutdown().await;
-    let node = Node::start_in(config, world(&files)).await.unwrap();
-    node.ready(Instant::now() + DEADLINE).await.unwrap();
-    assert_eq!(node.client().get_prefix("").await.unwrap().len(), written);
-    node.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -292,27 +234,6 @@ async fn few_snapshots_are_fetched_at_a_time_and_one_that_is_given_up_makes_room
     assert!(futures::poll!(&mut sixth).is_pending());
     node.shutdown().await;
     assert_eq!(sixth.await.unwrap_err(), Error::Stopped);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_old_is_compacted_by_itself() {
-    let maintenance = Maintenance {
-        auto_compaction: Some(AutoCompaction::Periodic(Duration::from_secs(1))),
-        ..Maintenance::default()
-    };
-    let config = Config { tuning: tuned(maintenance), ..Config::in_memory("alone") };
-    let node = Node::start(config).await.unwrap();
-    let store = node.client();
-    let old = Kv::put(&store, "k", "old").await.unwrap();
-    Kv::put(&store, "k", "new").await.unwrap();
-    let at = Range { key: "k".into(), revision: old, ..Range::default() };
-    until("the compaction", async || {
-        let read = Client::get(&store, at.clone(), Consistency::Serializable).await;
-        matches!(read, Err(Error::Refused(Refusal::Compacted))).then_some(())
-    })
-    .await;
-    assert_eq!(&Kv::get(&store, "k").await.unwrap().unwrap().value[..], b"new");
-    node.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

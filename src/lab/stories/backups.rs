@@ -78,7 +78,7 @@ async fn a_member_without_a_quorum_saves_what_it_has() {
 async fn a_reader_that_pauses_blocks_no_compaction_and_loses_its_snapshot_in_the_end() {
     let cluster = Cluster::start(1).await;
     let store = cluster.node(0).client();
-    let value = |number: u8| Bytes::from(vec![number; 1 << 20]);
+    let value = |number| noise(number, 1 << 20);
     let written: Vec<_> = (0..5).map(|number| (Bytes::from("k"), value(number))).collect();
     for (key, value) in &written {
         Kv::put(&store, key, value).await.unwrap();

@@ -8,8 +8,12 @@ use tokio::time::{Instant, timeout};
 
 use super::Cluster;
 use crate::client::toolkit::{Queue, ViewExt as _};
-use crate::client::{Change, Client, KeptLease, Keyspace, Kv, Leadership, Lock, Range, Watched};
+use crate::client::{
+    Change, Client, Credentials, Dial, KeptLease, Keyspace, Kv, Leadership, Lock, Options, Range, Remote,
+    Watched,
+};
 use crate::core::error::Error;
+use crate::core::limits;
 use crate::lab::world::{MOMENT, advance, apply, assert_took, soon, story};
 
 const TTL: Duration = Duration::from_secs(10);
@@ -129,4 +133,32 @@ async fn the_final_stop_ends_every_wait_and_a_retry_loop_can_be_cancelled() {
     assert_can_be_cancelled(async || store.watch("k").next().await?.err()).await;
     let range = Range { key: "k".into(), ..Range::default() };
     assert_can_be_cancelled(async || Client::pages(&store, range.clone()).next().await?.err()).await;
+}
+
+#[apply(story!)]
+async fn a_watch_begins_although_a_login_takes_longer_than_its_first_attempt() {
+    let cluster = Cluster::start(2).await;
+    // The first attempt gets a quarter of the timeout.
+    let (attempt, address) = (limits::CALLER_ATTEMPT_MIN, cluster.address(0));
+    let options = Options {
+        timeout: 4 * attempt,
+        // Only the links between members can be slow.
+        dial: Dial::Env(cluster.hosts[1].env()),
+        // Without authentication the client gets no token, so each attempt begins with a login.
+        credentials: Some(Credentials::new("user", "password")),
+        ..Options::default()
+    };
+    let remote = Remote::new(&address.to_string(), &options).unwrap();
+    Kv::put(&remote, "k", "v").await.unwrap();
+    let delay = attempt * 3 / 2;
+    cluster.link(1, 0, address.port(), |link| link.answers.delay = delay);
+    let begin = Instant::now();
+    let mut watcher = Kv::watch(&remote, "k");
+    assert!(matches!(soon(watcher.next()).await, Some(Ok(Watched::Began(_)))));
+    // The second attempt has time for the login, and for the stream.
+    let least = attempt + 2 * delay;
+    assert_took(begin, least..=least + limits::CALLER_RETRY_MIN + MOMENT);
+    cluster.link(1, 0, address.port(), |link| link.answers.delay = Duration::ZERO);
+    drop((watcher, remote));
+    cluster.shutdown().await;
 }

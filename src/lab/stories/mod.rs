@@ -4,12 +4,14 @@ mod backups;
 mod cluster;
 mod damage;
 mod disks;
+mod founding;
 mod handles;
 mod leases;
 mod levels;
 mod locks;
 mod queues;
 mod quota;
+mod space;
 mod transfers;
 #[cfg(feature = "clouds")]
 mod uploads;

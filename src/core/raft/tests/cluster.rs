@@ -371,3 +371,23 @@ async fn marks_that_a_restarted_member_has_not_applied_remain_evidence() {
     assert_eq!(member.consensus.known_marks_and(&opened.recovered.marks).get(&id), Some(&mark));
     cluster.stop().await;
 }
+
+/// A vote names no boot. A mark with the new vote and an older boot would make a sound disk look rolled back.
+#[apply(story!)]
+async fn a_new_leader_marks_a_restarted_voter_only_after_it_has_acknowledged_an_entry() {
+    let mut cluster = Cluster::start(3).await;
+    let [old, new, voter] = cluster.roles().await;
+    cluster.links_to(voter, &[DATA], |link| link.reach = Reach::Refused);
+    cluster.members[voter].restart_with(Setup::default()).await;
+    let (successor, id) = (cluster.members[new].id, cluster.members[voter].id);
+    assert!(cluster.members[old].consensus.hand_over(Instant::now() + PATIENCE, |to| to == successor).await);
+    let leader = &cluster.members[new].consensus;
+    leader.propose(put("k", "v")).await.unwrap();
+    advance(limits::HEARTBEAT + MOMENT).await;
+    let term = leader.position().term;
+    let mark = || leader.known_marks().get(&id).copied().filter(|mark| mark.vote_term == term);
+    assert_eq!(mark(), None);
+    cluster.links_to(voter, &[DATA], |link| link.reach = Reach::Open);
+    assert_eq!(wait_for("a mark of this term", mark).await.boot, 2);
+    cluster.stop().await;
+}

@@ -1,8 +1,16 @@
-//! The entries that a leader keeps for a peer that catches up.
+//! When a member cuts its log, and the entries that a leader keeps for a peer that catches up.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::harness::*;
 use super::snapshots::{compact_all, one_lags, received, small_logs};
+use crate::core::limits;
 use crate::core::raft::{Consensus, RoomForCopies};
+
+/// Time between two checks of the log's size, as in `housekeeping`.
+const CHECK: Duration = Duration::from_millis(500);
 
 /// A cluster in which one member answers heartbeats, and waits for a snapshot.
 struct HeldTransfer {
@@ -96,4 +104,35 @@ async fn for_a_learner_the_log_is_kept_while_the_volume_has_room() {
     leader.room().set_for_copies(RoomForCopies::default());
     cut_beyond(leader, sent).await;
     held.cluster.stop().await;
+}
+
+/// openraft must not plan cuts of its own. They would ignore the cut that waits, and the entries that a peer needs.
+#[apply(story!)]
+async fn a_snapshot_cuts_nothing_before_the_next_check_of_the_log() {
+    let cluster = Cluster::with(1, small_logs()).await;
+    let leader = &cluster.members[0].consensus;
+    next_snapshot(leader).await;
+    cut_beyond(leader, None).await;
+    let (checked, cut) = (Instant::now(), leader.log().purged().map(|id| id.index));
+    next_snapshot(leader).await;
+    cut_beyond(leader, cut).await;
+    assert_took(checked, CHECK.saturating_sub(MOMENT)..=CHECK + MOMENT);
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_snapshot_follows_soon_after_a_volume_was_full_for_a_moment() {
+    let cluster = Cluster::with(1, small_logs()).await;
+    let member = &cluster.members[0];
+    let snapshots = member.consensus.snapshots();
+    // The log still has room, but a snapshot has none.
+    member.files.set_free(limits::SPARE_BYTES);
+    member.consensus.propose(put("k", &"x".repeat(100_000))).await.unwrap();
+    wait_for("two failed attempts", || (snapshots.failures() == 2).then_some(())).await;
+    member.files.set_free(1 << 30);
+    let begin = Instant::now();
+    wait_for("the snapshot", || snapshots.newest_index()).await;
+    // The pause has doubled once, and the attempt comes with the first check after it.
+    assert_took(begin, (2 * CHECK).saturating_sub(MOMENT)..=3 * CHECK + MOMENT);
+    cluster.stop().await;
 }

@@ -1,0 +1,132 @@
+//! Volumes that are nearly full, and automatic compaction.
+
+use std::path::Path;
+use std::time::Duration;
+
+use harness::waiting::until;
+use tokio::time::{Instant, timeout};
+
+use super::Cluster;
+use crate::Error;
+use crate::client::{Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Range, Refusal};
+use crate::config::{AutoCompaction, Data};
+use crate::core::env::Files as _;
+use crate::core::env::simulated::noise;
+use crate::core::limits::{
+    DISK_ALARM_OF_SILENT, DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR, DISK_RESERVE_BYTES,
+    DISK_SHORT_PATIENCE, ELECTION_MAX,
+};
+use crate::lab::world::{MOMENT, advance, apply, assert_took, story, wait_for};
+
+const MIB: usize = 1 << 20;
+const NO_SPACE: Result<i64, Error> = Err(Error::Refused(Refusal::NoSpace));
+
+/// Waits for exactly these alarms. They must come with a check of the volume that is due within `check`.
+async fn alarms_become(store: &Embedded, expected: &[Alarm], check: Duration) {
+    let begin = Instant::now();
+    until("the expected alarms", async || (store.alarms().await.unwrap().value == expected).then_some(()))
+        .await;
+    assert_took(begin, Duration::ZERO..=check + MOMENT);
+}
+
+/// Returns the NOSPACE alarm that names the member of this client.
+async fn alarm_of(store: &Embedded) -> Alarm {
+    Alarm { kind: AlarmKind::NoSpace, member: store.status().await.unwrap().header.member }
+}
+
+/// Writes to the only member until it refuses a write for lack of space.
+async fn fill(cluster: &Cluster, prefix: &str) {
+    let (node, files) = (cluster.node(0), &cluster.hosts[0].files);
+    for number in 0..1_000 {
+        // In production, members check the free space faster than the disk fills. Simulated files do not slow
+        // writes down, so each write waits for a check.
+        let (begin, free) = (Instant::now(), || files.space(Path::new("/")).unwrap().free as i64);
+        wait_for("a check", || (node.metrics().disk_free_bytes.get() <= free()).then_some(())).await;
+        assert_took(begin, Duration::ZERO..=DISK_LOOK_INTERVAL + MOMENT);
+        let written = Kv::put(&node.client(), format!("{prefix}{number}"), noise(1, MIB)).await;
+        if written.is_err() {
+            assert_eq!(written, NO_SPACE);
+            return;
+        }
+    }
+    panic!("no write was refused");
+}
+
+#[apply(story!)]
+async fn before_the_volume_is_full_writes_are_refused_and_they_go_on_by_themselves() {
+    let mut cluster = Cluster::with(1, |config| {
+        config.data = Data::Memory;
+        // With small segments, only little space must stay free.
+        (config.tuning.maintenance.disk_reserve_bytes, config.tuning.log_segment_bytes) = (16 << 20, 8 << 20);
+        // Snapshots would purge the log, and so free space without an operator.
+        config.tuning.log_bytes_before_snapshot = u64::MAX;
+    })
+    .await;
+    let store = cluster.node(0).client();
+    Kv::put(&store, "first", "v").await.unwrap();
+    let (full, by_hand) = (alarm_of(&store).await, Alarm { kind: AlarmKind::NoSpace, member: NodeId(5) });
+    for round in 0..2 {
+        // Some writes still fit.
+        cluster.hosts[0].files.set_free(64 << 20);
+        fill(&cluster, &format!("k{round}-")).await;
+        alarms_become(&store, &[full], DISK_LOOK_INTERVAL_NEAR + DISK_SHORT_PATIENCE).await;
+        assert!(Kv::delete(&store, "first").await.unwrap() || round > 0);
+        assert!(store.get_prefix("k").await.unwrap().len() > 1);
+        // An operator can disarm the alarm, but it is raised again, because the volume is still full.
+        assert_eq!(store.set_alarm(full, false).await.unwrap().value, [full]);
+        alarms_become(&store, &[full], DISK_LOOK_INTERVAL_NEAR).await;
+        // An alarm that an operator raised must not be cleared together with the automatic one.
+        store.set_alarm(by_hand, true).await.unwrap();
+        cluster.hosts[0].files.set_free(1 << 40);
+        alarms_become(&store, &[by_hand], DISK_LOOK_INTERVAL_NEAR).await;
+        assert_eq!(Kv::put(&store, "k", "v").await, NO_SPACE);
+        store.set_alarm(by_hand, false).await.unwrap();
+        Kv::put(&store, "again", "v").await.unwrap();
+    }
+    let written = store.get_prefix("").await.unwrap().len();
+    assert!(timeout(MOMENT, cluster.node(0).failed()).await.is_err());
+    cluster.stop(0).await;
+    cluster.start_again(0).await;
+    assert_eq!(cluster.node(0).client().get_prefix("").await.unwrap().len(), written);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn the_leader_disarms_the_alarm_of_a_full_member_that_never_returns() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let (store, full) = (cluster.node(leader).client(), (leader + 1) % 3);
+    let alarm = alarm_of(&cluster.node(full).client()).await;
+    cluster.hosts[full].files.set_free(DISK_RESERVE_BYTES);
+    alarms_become(&store, &[alarm], DISK_LOOK_INTERVAL).await;
+
+    let begin = Instant::now();
+    cluster.crash(full).await;
+    advance(DISK_ALARM_OF_SILENT.saturating_sub(begin.elapsed())).await;
+    assert_eq!(Kv::put(&store, "k", "v").await, NO_SPACE);
+    // The member counts as silent after a timeout. One check notices that, and a later one that the time is over.
+    alarms_become(&store, &[], ELECTION_MAX + 2 * DISK_LOOK_INTERVAL).await;
+    Kv::put(&store, "k", "v").await.unwrap();
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn what_is_old_is_compacted_by_itself() {
+    const PERIOD: Duration = Duration::from_secs(1);
+    let mode = AutoCompaction::Periodic(PERIOD);
+    let cluster = Cluster::with(1, |config| config.tuning.maintenance.auto_compaction = Some(mode)).await;
+    let store = cluster.node(0).client();
+    let old = Kv::put(&store, "k", "old").await.unwrap();
+    let begin = Instant::now();
+    Kv::put(&store, "k", "new").await.unwrap();
+    let at = Range { key: "k".into(), revision: old, ..Range::default() };
+    until("the compaction", async || {
+        let read = Client::get(&store, at.clone(), Consistency::Serializable).await;
+        matches!(read, Err(Error::Refused(Refusal::Compacted))).then_some(())
+    })
+    .await;
+    // The member compacts once in each period. Its oldest sample is up to two tenths of a period older than that.
+    assert_took(begin, PERIOD..=2 * (PERIOD + PERIOD / 10) + MOMENT);
+    assert_eq!(Kv::get(&store, "k").await.unwrap().unwrap().value, "new");
+    cluster.shutdown().await;
+}
