@@ -91,6 +91,8 @@ pub(super) async fn run(shared: &Shared, place: &Pod) {
     if shared.calm.is_empty() {
         return;
     }
+    // The simulated TCP repeats no lost message. Its connection may work in one direction, until a ping ends it.
+    sleep(limits::PEER_KEEPALIVE + limits::PEER_PING_TIMEOUT).await;
     // The audit has checked that the other pods have a reason to wait.
     let members: Vec<u16> =
         shared.reports.borrow().iter().filter(|(_, report)| report.serving).map(|(pod, _)| *pod).collect();

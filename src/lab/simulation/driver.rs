@@ -417,7 +417,9 @@ impl<'a> Driver<'a> {
     fn take_steps(&mut self, now: u64) {
         let (due, later) = std::mem::take(&mut self.steps).into_iter().partition(|(at, _)| *at <= now);
         self.steps = later;
-        let due: Vec<(u64, Step)> = due;
+        let mut due: Vec<(u64, Step)> = due;
+        // Healing takes all repairs that are planned, so a link that broke after it would stay broken.
+        due.sort_by_key(|(_, step)| matches!(step, Step::Heal));
         for (_, step) in due {
             self.take(step);
         }
