@@ -19,7 +19,7 @@ use crate::core::raft::peers::majority::is_majority;
 use crate::core::raft::types::{self, TypeConfig};
 
 /// Time for one follower to be elected on a fast network, before the next one tries.
-const TURN: Duration = Duration::from_millis(100);
+pub(in crate::core::raft) const TURN: Duration = Duration::from_millis(100);
 /// Number of election steps in which a member lets another candidate go first only once. That one may never win.
 const STEPS_PER_YIELD: u32 = 3;
 /// Number of election steps for which a member in quarantine leaves the election to the others.

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::harness::*;
 use crate::core::env::simulated_files::Crash;
 use crate::core::limits::{ELECTION_MAX, ELECTION_MIN, SLACK_MAX};
+use crate::core::raft::leadership::timers::TURN;
 use crate::core::raft::store::Store;
 
 #[apply(story!)]
@@ -178,7 +179,9 @@ async fn a_leader_that_refuses_connections_is_replaced_after_its_timeout() {
         let (old, begin) = (leader_after_write(&cluster).await, Instant::now());
         cluster.members[old].crash(Crash::KeepAll).await;
         let new = cluster.leader_among(&cluster.others(old)).await;
-        assert_took(begin, ELECTION_MAX..=ELECTION_MAX + MOMENT);
+        // The timeouts differ by the measured delays. If the second voter's lasts longer, it refuses the first one.
+        let due = ELECTION_MAX + if cluster.others(old)[0] == new { Duration::ZERO } else { TURN };
+        assert_took(begin, due..=due + MOMENT);
         cluster.members[new].consensus.propose(put("k", "w")).await.unwrap();
         cluster.members[old].restart().await;
         cluster.converge().await;
