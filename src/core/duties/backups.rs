@@ -199,6 +199,8 @@ impl<M: Member> Keeper<M> {
         if self.is_urgent() || self.unverified.is_some() {
             return Duration::ZERO;
         }
+        // A member that has failed keeps its turn. The others may see no backup due, if its clock is wrong.
+        let rank = if self.member.has_reported_failure() { 0 } else { rank };
         self.schedule.until_turn(rank, Instant::now())
     }
 

@@ -31,11 +31,15 @@ struct World {
     ranks: Arc<Mutex<[Option<u32>; 3]>>,
 }
 
-struct Fake(u16, Arc<Mutex<[Option<u32>; 3]>>);
+struct Fake {
+    ordinal: u16,
+    ranks: Arc<Mutex<[Option<u32>; 3]>>,
+    has_reported_failure: bool,
+}
 
 impl Member for Fake {
     fn id(&self) -> (Branch, Ordinal) {
-        (Branch { cluster: ClusterId(7), timeline: 0 }, self.0)
+        (Branch { cluster: ClusterId(7), timeline: 0 }, self.ordinal)
     }
 
     fn introduce<'a>(&'a self, _: &'a mut Catalog) -> BoxFuture<'a, Result<(), PlaceError>> {
@@ -47,7 +51,7 @@ impl Member for Fake {
     }
 
     fn has_reported_failure(&self) -> bool {
-        false
+        self.has_reported_failure
     }
 
     fn has_jumped_since(&self, _: i64) -> bool {
@@ -59,7 +63,7 @@ impl Member for Fake {
     }
 
     fn rank(&self) -> Option<u32> {
-        self.1.lock()[usize::from(self.0)]
+        self.ranks.lock()[usize::from(self.ordinal)]
     }
 
     fn backup(&self) -> BoxFuture<'_, Result<(Backup, Label), Error>> {
@@ -86,7 +90,8 @@ impl World {
             keeping: crate::config::Keeping::default(),
             supersedes: Vec::new(),
         };
-        Keeper::new(Fake(ordinal, self.ranks.clone()), settings, world, Metrics::new())
+        let member = Fake { ordinal, ranks: self.ranks.clone(), has_reported_failure: false };
+        Keeper::new(member, settings, world, Metrics::new())
     }
 
     /// Runs all members for this time, as a process does from its start to its end.
@@ -121,6 +126,18 @@ async fn another_member_steps_in_for_a_dead_one() {
     let others = [1, 2].map(|ordinal| world.keeper(ordinal, 9).run());
     let _ = timeout(Duration::from_hours(11), futures::future::join_all(others)).await;
     assert_eq!(world.made(), [(0, 0), (6, 1)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_with_an_open_failure_does_not_wait_for_the_others() {
+    let world = World::new();
+    let mut last = world.keeper(2, 1);
+    last.step().await;
+    assert_eq!(world.made(), []);
+    last.member.has_reported_failure = true;
+    last.step().await;
+    last.step().await;
+    assert_eq!(world.made(), [(0, 2)], "and it makes none that is not due");
 }
 
 #[tokio::test(start_paused = true)]
