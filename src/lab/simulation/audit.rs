@@ -70,9 +70,7 @@ pub(super) async fn run(mut caller: Caller, shared: Shared) {
 /// that arrived after `newest`.
 async fn end_history(caller: &Caller, shared: &Shared, serving: &[u16], newest: i64) -> i64 {
     shared.waiting_for.replace("watchers that have not seen everything".into());
-    while shared.watching.get() > 0 {
-        tokio::time::sleep(AGAIN).await;
-    }
+    again(async || (shared.watching.get() == 0).then_some(())).await;
     let seen = shared.watchings.borrow().iter().map(Watching::reached).fold(newest, i64::max);
     if seen > newest {
         read_history(caller, shared, serving, seen).await;

@@ -77,7 +77,7 @@ async fn wait_for_alarms(store: &Embedded, expected: &[Alarm]) {
 }
 
 /// Returns the NOSPACE alarm that names this member.
-async fn alarm_of(node: &Node) -> Alarm {
+pub(super) async fn alarm_of(node: &Node) -> Alarm {
     let status = until("a status", async || node.client().status().await.ok()).await;
     Alarm { kind: AlarmKind::NoSpace, member: status.header.member }
 }

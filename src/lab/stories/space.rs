@@ -7,6 +7,7 @@ use harness::waiting::until;
 use tokio::time::{Instant, timeout};
 
 use super::Cluster;
+use super::quota::alarm_of;
 use crate::Error;
 use crate::client::{Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Range, Refusal};
 use crate::config::{AutoCompaction, Data};
@@ -27,11 +28,6 @@ async fn alarms_become(store: &Embedded, expected: &[Alarm], check: Duration) {
     until("the expected alarms", async || (store.alarms().await.unwrap().value == expected).then_some(()))
         .await;
     assert_took(begin, Duration::ZERO..=check + MOMENT);
-}
-
-/// Returns the NOSPACE alarm that names the member of this client.
-async fn alarm_of(store: &Embedded) -> Alarm {
-    Alarm { kind: AlarmKind::NoSpace, member: store.status().await.unwrap().header.member }
 }
 
 /// Writes to the only member until it refuses a write for lack of space.
@@ -64,7 +60,8 @@ async fn before_the_volume_is_full_writes_are_refused_and_they_go_on_by_themselv
     .await;
     let store = cluster.node(0).client();
     Kv::put(&store, "first", "v").await.unwrap();
-    let (full, by_hand) = (alarm_of(&store).await, Alarm { kind: AlarmKind::NoSpace, member: NodeId(5) });
+    let (full, by_hand) =
+        (alarm_of(cluster.node(0)).await, Alarm { kind: AlarmKind::NoSpace, member: NodeId(5) });
     for round in 0..2 {
         // Some writes still fit.
         cluster.hosts[0].files.set_free(64 << 20);
@@ -96,7 +93,7 @@ async fn the_leader_disarms_the_alarm_of_a_full_member_that_never_returns() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let (store, full) = (cluster.node(leader).client(), (leader + 1) % 3);
-    let alarm = alarm_of(&cluster.node(full).client()).await;
+    let alarm = alarm_of(cluster.node(full)).await;
     cluster.hosts[full].files.set_free(DISK_RESERVE_BYTES);
     alarms_become(&store, &[alarm], DISK_LOOK_INTERVAL).await;
 
