@@ -41,3 +41,10 @@ async fn it_embeds_a_member_and_saves_its_directory() {
     assert!(directory.backup(backup.to_str().unwrap()).await.unwrap() > revision);
     directory.recover(directory.cluster().unwrap(), &["shop-1"]).unwrap();
 }
+
+#[test]
+fn it_passes_a_builder_into_code_that_may_panic() {
+    let builder = Node::builder();
+    assert!(std::panic::catch_unwind(|| builder.clone()).is_ok());
+    assert!(std::panic::catch_unwind(move || builder).is_ok());
+}

@@ -237,6 +237,10 @@ pub struct Places {
     buckets: Arc<bucket::Buckets>,
 }
 
+// The released `Builder` has these traits, and its settings can hold an access. A panic leaves no handle half changed.
+impl std::panic::UnwindSafe for Places {}
+impl std::panic::RefUnwindSafe for Places {}
+
 impl Places {
     /// Creates an access to the files of this machine and to the network.
     pub fn real() -> Self {
