@@ -156,25 +156,34 @@ func (b *benchmark) longestPause(ctx context.Context, c *cluster, event func(con
 
 // measureUploads compares the rate of puts in the store with that in a second cluster, which uploads its changes.
 func (b *benchmark) measureUploads(ctx context.Context, plain *store) (result figures, err error) {
-	on := stage{keys: len(plain.revisions), valueBytes: smallValueBytes, backupTo: b.backupTo}
+	on := stage{keys: len(plain.revisions), valueBytes: smallValueBytes, fresh: true, backupTo: b.backupTo}
 	if on.backupTo == "" {
 		if on.backupTo, err = os.MkdirTemp(plain.folder, "backups-"); err != nil {
 			return result, err
 		}
 	}
-	writers := row{kind: writeRow, connect: goClient(128, 8, puts(smallValueBytes))}
 	err = b.withStore(ctx, setstoneSystem, on, func(uploading *store) error {
 		var rates [2]float64
 		for turn := range rates {
 			index := (turn + b.round) % 2
-			measured, err := b.measure(ctx, []*store{plain, uploading}[index], writers)
-			if err != nil {
+			if rates[index], err = b.rateOfPuts(ctx, []*store{plain, uploading}[index]); err != nil {
 				return err
 			}
-			rates[index] = measured[callsPerSecond]
 		}
 		result[speedPercent] = 100 * rates[1] / rates[0]
 		return uploading.checkRunning()
 	})
 	return result, err
+}
+
+// rateOfPuts measures the puts of 128 callers for a fixed time. It neither pads the log nor waits for a snapshot: a
+// backup makes one, so that would treat a cluster with backups differently.
+func (b *benchmark) rateOfPuts(ctx context.Context, s *store) (float64, error) {
+	writers, err := goClient(128, 8, puts(smallValueBytes))(ctx, s)
+	if err != nil {
+		return 0, err
+	}
+	defer writers.close()
+	measured, err := s.runPhase(ctx, phase{heavy: writers, duration: b.duration})
+	return measured[callsPerSecond], err
 }

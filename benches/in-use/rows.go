@@ -241,7 +241,7 @@ func (b *benchmark) addOperationRows(rows *rowList) {
 		fmt.Sprintf("resident memory after %s puts of new keys", grouped(float64(b.scaled(memoryPuts)))))
 	empty.needsPeers = true
 	rows.addMeasured("failover", failoverRow, empty, b.measureFailover, "the longest time without a write")
-	rows.addMeasured("backup", backupRow, stage{keys: b.scaled(10_000), valueBytes: smallValueBytes}, b.measureUploads,
+	rows.addMeasured("backup", backupRow, stage{keys: b.scaled(10_000), valueBytes: smallValueBytes, fresh: true}, b.measureUploads,
 		"puts of 128 callers with uploads of changes, relative to those without")
 
 	large := stage{keys: b.scaled(b.largeKeys), valueBytes: b.largeValueBytes, fresh: true, large: true}
