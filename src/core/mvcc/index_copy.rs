@@ -39,6 +39,8 @@ pub struct CopiedItems {
 /// Form of the items. Copies without it lack the sizes of values. A version reads the whole history instead of a copy
 /// in another form.
 const FORM: u8 = 2;
+/// Usual size of the value of an item, in bytes.
+const VALUE_BYTES: usize = 16;
 
 /// Returns the first item of a copy of the content in `area`.
 fn head(area: Area) -> (Bytes, Bytes) {
@@ -53,15 +55,17 @@ impl State {
         if from.is_empty() {
             copied.items.push(head(self.area));
         }
-        let mut value = BytesMut::new();
-        for (place, (key, versions)) in self.index.entries(Span::From(from)).enumerate() {
-            if place == count {
-                copied.next = Some(Bytes::copy_from_slice(key));
-                break;
-            }
-            encode_varint(self.leases.of_key(key) as u64, &mut value);
+        let mut entries = self.index.entries(Span::From(from));
+        let (keys, versions): (Vec<_>, Vec<_>) = entries.by_ref().take(count).unzip();
+        copied.next = entries.next().map(|(key, _)| Bytes::copy_from_slice(key));
+        // Each key misses the processor's cache. In a loop that only copies them, these misses overlap.
+        let mut joined = Bytes::from(keys.concat());
+        let mut value = BytesMut::with_capacity(keys.len() * VALUE_BYTES);
+        for (key, versions) in keys.into_iter().zip(versions) {
+            let key = joined.split_to(key.len());
+            encode_varint(self.leases.of_key(&key) as u64, &mut value);
             if versions.encode(revision, &mut value) {
-                copied.items.push((Bytes::copy_from_slice(key), value.split().freeze()));
+                copied.items.push((key, value.split().freeze()));
             }
             value.clear();
         }

@@ -168,14 +168,10 @@ pub(super) async fn copy_index(consensus: Consensus) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let machine = consensus.machine().clone();
-        // It seldom is, and looking needs no thread.
-        if !machine.is_index_copy_due(When::Serving) {
-            continue;
-        }
-        let copied =
-            run_blocking(&**consensus.snapshots().tasks(), move || machine.copy_index(When::Serving));
-        if let Ok(Err(error)) = copied.await {
+        let machine = consensus.machine();
+        if machine.is_index_copy_due(When::Serving)
+            && let Err(error) = machine.copy_index_slowly(&**consensus.snapshots().tasks()).await
+        {
             tracing::info!(%error, "the key index was not copied; a start after a kill takes longer");
             tokio::time::sleep(FULL_DISK_INTERVAL).await;
         }

@@ -99,7 +99,7 @@ impl Consensus {
                     damaged_store("a snapshot has met damage; the member's log names it")
                 });
             }
-            if !machine.is_pinned() && !self.make_snapshot().await {
+            if !machine.ask_to_unpin() && !self.make_snapshot().await {
                 return Err(Error::Stopped);
             }
             tokio::time::sleep(SNAPSHOT_INTERVAL).await;

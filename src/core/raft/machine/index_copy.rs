@@ -3,17 +3,17 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{EngineHistory, Machine, MachineError, Pin, Visit, applied_record};
-use crate::core::env::Files;
-use crate::core::env::simulated;
+use super::{EngineHistory, Machine, MachineError, Pin, applied_record};
+use crate::core::env::{Files, Tasks, run_blocking, simulated};
 use crate::core::identity::ClusterId;
 use crate::core::mvcc::{Area, IndexCopy, State, ToLoad};
 use crate::core::storage::Snapshots;
-use crate::core::storage::snapshot::{SnapshotError, SnapshotHeader, SnapshotReader};
+use crate::core::storage::snapshot::{SnapshotError, SnapshotHeader, SnapshotReader, SnapshotWriter};
 
 /// Number of changes that a start reads in a tenth of a second. A copy that saves less is not made.
 const LEAST_CHANGES: u64 = 100_000;
@@ -24,6 +24,8 @@ const LEAST_BYTES: u64 = 64 << 20;
 const HISTORY_PER_COPY: u64 = 4;
 /// Number of keys that are copied at a time. Writes wait meanwhile.
 const STEP_KEYS: usize = 1_024;
+/// Time between two steps while the member serves. A step takes about half a millisecond.
+const STEP_PAUSE: Duration = Duration::from_millis(2);
 /// Usual size of a copy for each key, in bytes.
 const KEY_BYTES: u64 = 64;
 
@@ -40,6 +42,14 @@ pub struct IndexCopies {
 
 /// [`State::history_bytes`] and [`State::saved_bytes`].
 type Sizes = (u64, u64);
+
+/// A copy that is not complete yet. Dropping it removes its file, and then its pin.
+struct Copying {
+    writer: SnapshotWriter,
+    pin: Pin,
+    /// The key with which it continues.
+    from: Bytes,
+}
 
 /// When a copy is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,8 +133,8 @@ impl IndexCopies {
         changes >= least.max(keys) || bytes >= LEAST_BYTES.max(HISTORY_PER_COPY * KEY_BYTES * keys)
     }
 
-    fn save(&self, pin: &Pin) -> Result<(), MachineError> {
-        let Some(applied) = &pin.applied else { return Ok(()) };
+    fn begin(&self, pin: Pin) -> Result<Option<Copying>, MachineError> {
+        let Some(applied) = &pin.applied else { return Ok(None) };
         let header = SnapshotHeader {
             cluster: self.cluster,
             last: super::types::stored_log_id(applied),
@@ -133,13 +143,38 @@ impl IndexCopies {
             membership_id: None,
         };
         self.files.check_room(KEY_BYTES * pin.machine.with_state(State::keys) as u64)?;
-        let mut writer = self.files.write(&header)?;
-        pin.visit_index(&mut |key, value| writer.pair(key, value))?;
+        self.step(Copying { writer: self.files.write(&header)?, pin, from: Bytes::new() })
+    }
+
+    /// Copies the next keys. Returns `None` when the copy is complete.
+    fn step(&self, Copying { mut writer, pin, from }: Copying) -> Result<Option<Copying>, MachineError> {
+        let is_same = |state: &State| state.area() == pin.content && pin.is_valid();
+        let copy = |state: &State| is_same(state).then(|| state.copy_index(&from, pin.revision, STEP_KEYS));
+        let copied = pin.machine.with_state(copy).ok_or(MachineError::Torn)?;
+        for (key, value) in &copied.items {
+            writer.pair(key, value)?;
+        }
+        if let Some(from) = copied.next {
+            return Ok(Some(Copying { writer, pin, from }));
+        }
         // The copy names leases as they are now, so the engine must not be found again as it was before.
         pin.flush()?;
         let (file, _) = writer.finish()?;
         *self.newest.lock() = Some((pin.content, pin.revision));
-        Ok(self.files.remove_before(&file)?)
+        self.files.remove_before(&file)?;
+        let mut state = pin.machine.write_state();
+        if is_same(&state) {
+            state.note_copied(pin.uncopied);
+        }
+        Ok(None)
+    }
+
+    fn save(&self, pin: Pin) -> Result<(), MachineError> {
+        let mut next = self.begin(pin)?;
+        while let Some(copying) = next {
+            next = self.step(copying)?;
+        }
+        Ok(())
     }
 }
 
@@ -152,16 +187,32 @@ impl Machine {
     /// Copies the key index to a file if that saves the next start much time. Blocks.
     pub fn copy_index(self: &Arc<Self>, when: When) -> Result<(), MachineError> {
         match &self.copies {
-            Some(copies) if self.is_index_copy_due(when) => {
-                let pin = self.pin_for_index()?;
-                copies.save(&pin)?;
-                let mut state = self.write_state();
-                if state.area() == pin.content && pin.is_valid() {
-                    state.note_copied(pin.uncopied);
-                }
-                Ok(())
-            }
+            Some(copies) if self.is_index_copy_due(when) => copies.save(self.pin_for_index()?),
             _ => Ok(()),
+        }
+    }
+
+    /// Copies the key index beside the writes. It pauses between its steps, unless other work waits for its pin.
+    pub(in crate::core::raft) async fn copy_index_slowly(
+        self: &Arc<Self>,
+        tasks: &dyn Tasks,
+    ) -> Result<(), MachineError> {
+        let mut next = None;
+        loop {
+            let machine = self.clone();
+            let step = move || match (&machine.copies, next) {
+                (None, _) => Ok(None),
+                (Some(copies), None) => copies.begin(machine.pin_for_index()?),
+                (Some(copies), Some(copying)) => copies.step(copying),
+            };
+            // Fails only if the member stops.
+            next = run_blocking(tasks, step).await.unwrap_or(Ok(None))?;
+            if next.is_none() {
+                return Ok(());
+            }
+            if !self.is_pin_in_the_way() {
+                tokio::time::sleep(STEP_PAUSE).await;
+            }
         }
     }
 
@@ -170,7 +221,7 @@ impl Machine {
     pub(in crate::core::raft) fn copy_index_of(&self, built: &Arc<Self>) -> Result<(), MachineError> {
         match &self.copies {
             Some(copies) if built.with_state(|state| copies.is_due(state, When::Stopping)) => {
-                copies.save(&built.pin_for_index()?)?;
+                copies.save(built.pin_for_index()?)?;
                 let sizes = built.with_state(|state| (state.history_bytes(), state.saved_bytes()));
                 *copies.next_sizes.lock() = Some(sizes);
                 Ok(())
@@ -189,24 +240,5 @@ impl Machine {
             loaded
         });
         Ok(loaded.map_or_else(|| State::load(&self.history), Ok)?)
-    }
-}
-
-impl Pin {
-    /// Passes the items of a copy of the key index to `visit`.
-    fn visit_index(&self, visit: &mut Visit<'_>) -> Result<(), MachineError> {
-        let mut next = Some(Bytes::new());
-        while let Some(from) = next {
-            let copied = self.machine.with_state(|state| {
-                let is_same = state.area() == self.content && self.is_valid();
-                is_same.then(|| state.copy_index(&from, self.revision, STEP_KEYS))
-            });
-            let copied = copied.ok_or(MachineError::Torn)?;
-            for (key, value) in &copied.items {
-                visit(key, value)?;
-            }
-            next = copied.next;
-        }
-        Ok(())
     }
 }

@@ -7,7 +7,7 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 
@@ -31,6 +31,8 @@ pub(super) struct Pins {
     snapshots: AtomicUsize,
     /// Held by backups and hashes.
     backups: AtomicUsize,
+    /// Whether someone has waited for the pins of snapshots since the last copy of the key index began.
+    awaited: AtomicBool,
 }
 
 impl Pins {
@@ -97,6 +99,7 @@ impl Machine {
 
     /// Pins the state for a copy of its index, at any time. The close of the member waits for it, as for a snapshot.
     pub(super) fn pin_for_index(self: &Arc<Self>) -> Result<Pin, MachineError> {
+        self.pins.awaited.store(false, Ordering::Release);
         self.pin_at_any_time(Kind::Snapshot).map_err(|_| MachineError::Torn)
     }
 
@@ -127,14 +130,21 @@ impl Machine {
         applied.ok_or_else(|| Error::NotServing("no entry was applied yet".into()))
     }
 
-    /// Whether this member is making a snapshot of its state.
-    pub(crate) fn is_pinned(&self) -> bool {
+    /// Asks a copy of the key index to hurry. Returns whether this member still makes one, or a snapshot of its state.
+    pub(crate) fn ask_to_unpin(&self) -> bool {
+        self.pins.awaited.store(true, Ordering::Release);
         self.pins.of(Kind::Snapshot).load(Ordering::Acquire) > 0
+    }
+
+    /// Whether a caller of [`Self::ask_to_unpin`] or a compaction waits for the pin of a copy of the key index.
+    pub(super) fn is_pin_in_the_way(&self) -> bool {
+        self.pins.awaited.load(Ordering::Acquire)
+            || self.with_state(|state| state.physically_compacted() < state.compacted())
     }
 
     /// Waits until this member makes no snapshot of its state.
     pub(crate) async fn wait_unpinned(&self) {
-        while self.is_pinned() {
+        while self.ask_to_unpin() {
             tokio::time::sleep(PIN_INTERVAL).await;
         }
     }

@@ -3,13 +3,17 @@
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::harness::{CLUSTER, get, put};
+use super::harness::{CLUSTER, env, get, put};
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::error::Error;
-use crate::core::mvcc::command::{Command, Put, Request, Txn, TxnOp};
+use crate::core::mvcc::command::{Command, Compact, Put, Request, Txn, TxnOp};
 use crate::core::raft::codec;
 use crate::core::raft::machine::{IndexCopies, Machine, When};
 use crate::core::raft::types::{self, Entry, EntryPayload};
@@ -28,12 +32,8 @@ fn load(files: &SimulatedFiles, engine: &MemoryEngine, is_complete: bool) -> Opt
 
 /// Writes `entries` times 100 changes, to 100 keys.
 fn write(machine: &Machine, entries: u64) {
-    let first = machine.applied().map_or(1, |id| id.index + 1);
-    for index in first..first + entries {
-        let requests: Vec<_> =
-            (0..100).map(|key| codec::encode_request(put(&format!("k{key:02}"), "v"))).collect();
-        let payload = EntryPayload::Normal(codec::encode_batch(&requests));
-        machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+    for _ in 0..entries {
+        apply(machine, (0..100).map(|key| put(&format!("k{key:02}"), "v")));
     }
 }
 
@@ -109,6 +109,58 @@ async fn a_few_large_transactions_are_worth_another_copy() {
     let restarted = load(&files, &engine, true).unwrap();
     write(&restarted, 21..27);
     assert!(restarted.is_index_copy_due(When::Serving), "65 MiB follow the copy");
+}
+
+/// Returns a machine with 100,000 keys, whose copy takes 98 steps.
+fn with_many_keys(files: &SimulatedFiles, engine: Arc<MemoryEngine>) -> Arc<Machine> {
+    let machine = Arc::new(Machine::load_with(engine, Some(copies(files)), true).unwrap());
+    for index in 1..=100 {
+        apply(&machine, (0..1_000).map(|key| put(&format!("{index}/{key}"), "v")));
+    }
+    machine
+}
+
+fn apply(machine: &Machine, requests: impl IntoIterator<Item = Request>) {
+    let index = machine.applied().map_or(1, |id| id.index + 1);
+    let requests: Vec<_> = requests.into_iter().map(codec::encode_request).collect();
+    let payload = EntryPayload::Normal(codec::encode_batch(&requests));
+    machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_pauses_for_writes_unless_other_work_waits_for_it() {
+    // Each job of the simulated tasks takes this long.
+    const STEP: Duration = Duration::from_millis(1);
+    const PAUSE: Duration = Duration::from_millis(2);
+    let in_pause_11 = 11 * STEP + 10 * PAUSE + PAUSE / 2;
+    let (files, engine) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
+    let (machine, tasks) = (with_many_keys(&files, engine.clone()), env(files.clone()).tasks);
+    // Does something in the eleventh pause of a copy, and returns how long that has paused in all.
+    let copy_beside = async |meanwhile: BoxFuture<'_, ()>| {
+        let (begin, copy) = (Instant::now(), machine.copy_index_slowly(&*tasks));
+        let copy = copy.map(|copied| copied.map(|()| begin.elapsed() - 98 * STEP).unwrap());
+        futures::join!(copy, sleep(in_pause_11).then(|()| meanwhile)).0
+    };
+
+    let write = async { apply(&machine, [put("1/1", "copied before"), put("99/1", "copied later")]) };
+    assert_eq!(copy_beside(write.boxed()).await, 97 * PAUSE);
+    assert!(!machine.is_index_copy_due(When::Stopping));
+    let found = load(&files, &engine, true).unwrap();
+    for key in ["1/1", "99/1", "99/2"] {
+        assert_eq!(found.range(&get(key)).await.unwrap(), machine.range(&get(key)).await.unwrap());
+    }
+
+    assert_eq!(copy_beside(machine.wait_unpinned().boxed()).await, 11 * PAUSE, "an installation waits");
+
+    // As at a stop.
+    apply(&machine, [put("a", "v")]);
+    assert!(timeout(in_pause_11, machine.copy_index_slowly(&*tasks)).await.is_err());
+    assert!(!machine.ask_to_unpin() && copied(&files) == 1, "a copy that was given up leaves nothing");
+
+    let compact = async {
+        apply(&machine, [Request::anonymous(Command::Compact(Compact { revision: 2, physical: false }))])
+    };
+    assert_eq!(copy_beside(compact.boxed()).await, 11 * PAUSE, "a compaction waits");
 }
 
 fn copied(files: &SimulatedFiles) -> usize {

@@ -361,7 +361,7 @@ async fn a_received_snapshot_may_replace_one_that_was_just_made() {
     let mut builder = Builder::new(machine.pin(), store.clone());
     let mut made = Box::pin(builder.build_snapshot());
     assert!(futures::poll!(&mut made).is_pending());
-    wait_for("it to be written", || (!machine.is_pinned()).then_some(())).await;
+    machine.wait_unpinned().await;
     let received = LogId { term: 1, index: 8 };
     write_snapshot(&env, CLUSTER, received);
     let file = store.files().newest().unwrap();
