@@ -184,6 +184,8 @@ func (b *benchmark) rateOfPuts(ctx context.Context, s *store) (float64, error) {
 		return 0, err
 	}
 	defer writers.close()
-	measured, err := s.runPhase(ctx, phase{heavy: writers, duration: b.duration})
+	measured, err := b.measure(ctx, s, row{kind: backupRow, measure: func(ctx context.Context, s *store) (figures, error) {
+		return s.runPhase(ctx, phase{heavy: writers, duration: b.duration})
+	}})
 	return measured[callsPerSecond], err
 }

@@ -169,11 +169,18 @@ pub(super) async fn copy_index(consensus: Consensus) {
     loop {
         ticks.tick().await;
         let machine = consensus.machine();
-        if machine.is_index_copy_due(When::Serving)
-            && let Err(error) = machine.copy_index_slowly(&**consensus.snapshots().tasks()).await
-        {
-            tracing::info!(%error, "the key index was not copied; a start after a kill takes longer");
-            tokio::time::sleep(FULL_DISK_INTERVAL).await;
+        if !machine.is_index_copy_due(When::Serving) {
+            continue;
+        }
+        let copied = machine.copy_index_slowly(&**consensus.snapshots().tasks()).await;
+        machine.resume_compaction();
+        match copied {
+            // A restore has replaced the content, which gets a copy of its own.
+            Ok(()) | Err(MachineError::Torn) => {}
+            Err(error) => {
+                tracing::info!(%error, "the key index was not copied; a start after a kill takes longer");
+                tokio::time::sleep(FULL_DISK_INTERVAL).await;
+            }
         }
     }
 }

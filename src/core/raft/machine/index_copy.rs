@@ -49,6 +49,8 @@ struct Copying {
     pin: Pin,
     /// The key with which it continues.
     from: Bytes,
+    /// Number of keys that the last step has copied. It skips those that are newer than the pin.
+    copied: usize,
 }
 
 /// When a copy is made.
@@ -143,11 +145,12 @@ impl IndexCopies {
             membership_id: None,
         };
         self.files.check_room(KEY_BYTES * pin.machine.with_state(State::keys) as u64)?;
-        self.step(Copying { writer: self.files.write(&header)?, pin, from: Bytes::new() })
+        self.step(Copying { writer: self.files.write(&header)?, pin, from: Bytes::new(), copied: 0 })
     }
 
     /// Copies the next keys. Returns `None` when the copy is complete.
-    fn step(&self, Copying { mut writer, pin, from }: Copying) -> Result<Option<Copying>, MachineError> {
+    fn step(&self, copying: Copying) -> Result<Option<Copying>, MachineError> {
+        let Copying { mut writer, pin, from, .. } = copying;
         let is_same = |state: &State| state.area() == pin.content && pin.is_valid();
         let copy = |state: &State| is_same(state).then(|| state.copy_index(&from, pin.revision, STEP_KEYS));
         let copied = pin.machine.with_state(copy).ok_or(MachineError::Torn)?;
@@ -155,7 +158,7 @@ impl IndexCopies {
             writer.pair(key, value)?;
         }
         if let Some(from) = copied.next {
-            return Ok(Some(Copying { writer, pin, from }));
+            return Ok(Some(Copying { writer, pin, from, copied: copied.items.len() }));
         }
         // The copy names leases as they are now, so the engine must not be found again as it was before.
         pin.flush()?;
@@ -207,10 +210,9 @@ impl Machine {
             };
             // Fails only if the member stops.
             next = run_blocking(tasks, step).await.unwrap_or(Ok(None))?;
-            if next.is_none() {
-                return Ok(());
-            }
-            if !self.is_pin_in_the_way() {
+            let Some(Copying { copied, .. }) = next else { return Ok(()) };
+            // With pauses among new keys, the copy might never catch up with their writers.
+            if copied > STEP_KEYS / 2 && !self.is_pin_in_the_way() {
                 tokio::time::sleep(STEP_PAUSE).await;
             }
         }

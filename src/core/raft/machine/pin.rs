@@ -139,7 +139,8 @@ impl Machine {
     /// Whether a caller of [`Self::ask_to_unpin`] or a compaction waits for the pin of a copy of the key index.
     pub(super) fn is_pin_in_the_way(&self) -> bool {
         self.pins.awaited.load(Ordering::Acquire)
-            || self.with_state(|state| state.physically_compacted() < state.compacted())
+            || self
+                .with_state(|state| state.physically_compacted() < state.compacted() || state.has_leftovers())
     }
 
     /// Waits until this member makes no snapshot of its state.

@@ -20,6 +20,9 @@ use crate::core::raft::types::{self, Entry, EntryPayload};
 use crate::core::storage::{Batch, Engine, LogId, MemoryEngine};
 
 const DIRECTORY: &str = "/index";
+/// Time of a step of a copy, as of each job of the simulated tasks.
+const STEP: Duration = Duration::from_millis(1);
+const PAUSE: Duration = Duration::from_millis(2);
 
 fn copies(files: &SimulatedFiles) -> IndexCopies {
     IndexCopies::open(Arc::new(files.clone()), Path::new(DIRECTORY), CLUSTER).unwrap()
@@ -129,9 +132,6 @@ fn apply(machine: &Machine, requests: impl IntoIterator<Item = Request>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_copy_pauses_for_writes_unless_other_work_waits_for_it() {
-    // Each job of the simulated tasks takes this long.
-    const STEP: Duration = Duration::from_millis(1);
-    const PAUSE: Duration = Duration::from_millis(2);
     let in_pause_11 = 11 * STEP + 10 * PAUSE + PAUSE / 2;
     let (files, engine) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
     let (machine, tasks) = (with_many_keys(&files, engine.clone()), env(files.clone()).tasks);
@@ -161,6 +161,20 @@ async fn a_copy_pauses_for_writes_unless_other_work_waits_for_it() {
         apply(&machine, [Request::anonymous(Command::Compact(Compact { revision: 2, physical: false }))])
     };
     assert_eq!(copy_beside(compact.boxed()).await, 11 * PAUSE, "a compaction waits");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_does_not_pause_among_keys_that_are_newer_than_it() {
+    let files = SimulatedFiles::new(1);
+    let (machine, tasks) = (with_many_keys(&files, Arc::new(MemoryEngine::new())), env(files.clone()).tasks);
+    let begin = Instant::now();
+    let write = sleep(2 * STEP).map(|()| {
+        for index in 0..10 {
+            apply(&machine, (0..1_024).map(|key| put(&format!("new/{index}/{key}"), "v")));
+        }
+    });
+    futures::join!(machine.copy_index_slowly(&*tasks), write).0.unwrap();
+    assert_eq!(begin.elapsed(), 98 * (STEP + PAUSE) + 10 * STEP);
 }
 
 fn copied(files: &SimulatedFiles) -> usize {
