@@ -120,6 +120,8 @@ fn with_many_keys(files: &SimulatedFiles, engine: Arc<MemoryEngine>) -> Arc<Mach
     for index in 1..=100 {
         apply(&machine, (0..1_000).map(|key| put(&format!("{index}/{key}"), "v")));
     }
+    // A state that was just loaded may have leftovers, until a step of compaction has looked for them.
+    assert!(!machine.compaction_step().unwrap());
     machine
 }
 
