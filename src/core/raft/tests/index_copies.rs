@@ -140,7 +140,8 @@ async fn a_copy_pauses_for_writes_unless_other_work_waits_for_it() {
     // Does something in the eleventh pause of a copy, and returns how long that has paused in all.
     let copy_beside = async |meanwhile: BoxFuture<'_, ()>| {
         let (begin, copy) = (Instant::now(), machine.copy_index_slowly(&*tasks));
-        let copy = copy.map(|copied| copied.map(|()| begin.elapsed() - 98 * STEP).unwrap());
+        let copy =
+            copy.map(|copied| copied.map(|()| begin.elapsed().checked_sub(98 * STEP).unwrap()).unwrap());
         futures::join!(copy, sleep(in_pause_11).then(|()| meanwhile)).0
     };
 
@@ -160,7 +161,7 @@ async fn a_copy_pauses_for_writes_unless_other_work_waits_for_it() {
     assert!(!machine.ask_to_unpin() && copied(&files) == 1, "a copy that was given up leaves nothing");
 
     let compact = async {
-        apply(&machine, [Request::anonymous(Command::Compact(Compact { revision: 2, physical: false }))])
+        apply(&machine, [Request::anonymous(Command::Compact(Compact { revision: 2, physical: false }))]);
     };
     assert_eq!(copy_beside(compact.boxed()).await, 11 * PAUSE, "a compaction waits");
 }
