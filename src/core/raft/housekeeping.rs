@@ -179,6 +179,7 @@ pub(super) async fn copy_index(consensus: Consensus) {
             Ok(()) | Err(MachineError::Torn) => {}
             Err(error) => {
                 tracing::info!(%error, "the key index was not copied; a start after a kill takes longer");
+                // The usual cause is a full disk, and no event announces that it has room again.
                 tokio::time::sleep(FULL_DISK_INTERVAL).await;
             }
         }

@@ -213,6 +213,7 @@ impl Machine {
             let Some(Copying { copied, .. }) = next else { return Ok(()) };
             // With pauses among new keys, the copy might never catch up with their writers.
             if copied > STEP_KEYS / 2 && !self.is_pin_in_the_way() {
+                // Leaves the lock of the state and the processor to the writes.
                 tokio::time::sleep(STEP_PAUSE).await;
             }
         }
