@@ -76,13 +76,20 @@ pub struct Setup {
     pub newest_level: Level,
     /// A part of the paths of the calls that the member does not know, as an older version.
     pub unknown_calls: Option<&'static str>,
+    pub engine: EngineKind,
 }
 
 impl Default for Setup {
     fn default() -> Self {
         let tuning =
             Tuning { log_bytes_before_snapshot: 1 << 40, log_segment_bytes: 64 << 10, ..Tuning::default() };
-        Self { tuning, flush: 0, newest_level: Level::NEWEST, unknown_calls: None }
+        Self {
+            tuning,
+            flush: 0,
+            newest_level: Level::NEWEST,
+            unknown_calls: None,
+            engine: EngineKind::Memory,
+        }
     }
 }
 
@@ -104,18 +111,21 @@ pub fn root() -> &'static Path {
 
 /// Opens the disk of a member, as a node does.
 pub fn open_disk(env: &Env) -> Result<Opened, crate::core::raft::OpenError> {
-    open_counted(env, &Metrics::default())
+    open_counted(env, EngineKind::Memory, &Metrics::default())
 }
 
-fn open_counted(env: &Env, metrics: &Metrics) -> Result<Opened, crate::core::raft::OpenError> {
+fn open_counted(
+    env: &Env,
+    engine: EngineKind,
+    metrics: &Metrics,
+) -> Result<Opened, crate::core::raft::OpenError> {
     let directory = DataDirectory::open(env.files.clone(), root()).unwrap();
     if !env.files.exists(&directory.log()).unwrap() {
         Log::create(env, &directory.log(), Options::default()).unwrap();
     }
     let options = Options { segment_bytes: 64 << 10, ..Options::default() };
-    let opened =
-        crate::core::raft::open(env, &directory, options, EngineKind::Memory, CLUSTER.into(), metrics)
-            .and_then(crate::core::raft::Opening::or_lost);
+    let opened = crate::core::raft::open(env, &directory, options, engine, CLUSTER.into(), metrics)
+        .and_then(crate::core::raft::Opening::or_lost);
     drop(directory);
     opened
 }
@@ -141,7 +151,7 @@ impl Member {
         host.unplug(false);
         host.tasks.flush = setup.flush;
         let (env, metrics) = (host.env(), Metrics::default());
-        let opened = open_counted(&env, &metrics).unwrap();
+        let opened = open_counted(&env, setup.engine, &metrics).unwrap();
         let dialer =
             Arc::new(Dialer { host: host.clone(), channels: Mutex::default(), refusals: Mutex::default() });
         let parts = Parts {

@@ -6,23 +6,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _, stream};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::harness::{CLUSTER, env, get, put};
+use super::harness::*;
+use crate::core::env::Files as _;
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::error::Error;
+use crate::core::mvcc::State;
+use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::command::{Command, Compact, Put, Request, Txn, TxnOp};
+use crate::core::mvcc::restore::RestoreMode;
+use crate::core::proto::content::Head;
 use crate::core::raft::codec;
 use crate::core::raft::machine::{IndexCopies, Machine, When};
+use crate::core::raft::store::Store as _;
 use crate::core::raft::types::{self, Entry, EntryPayload};
+use crate::core::storage::engine::state::EngineKind;
 use crate::core::storage::{Batch, Engine, LogId, MemoryEngine};
 
 const DIRECTORY: &str = "/index";
 /// Time of a step of a copy, as of each job of the simulated tasks.
 const STEP: Duration = Duration::from_millis(1);
 const PAUSE: Duration = Duration::from_millis(2);
+/// Time between two checks whether a copy is due, as in `housekeeping`.
+const CHECK: Duration = Duration::from_secs(5);
 
 fn copies(files: &SimulatedFiles) -> IndexCopies {
     IndexCopies::open(Arc::new(files.clone()), Path::new(DIRECTORY), CLUSTER).unwrap()
@@ -65,7 +74,7 @@ async fn a_start_reads_what_the_copy_lacks_or_everything() {
     assert_eq!(found.range(&get("k42")).await.unwrap(), machine.range(&get("k42")).await.unwrap());
 
     // A damaged copy is not used.
-    let name = crate::core::env::Files::list(&files, Path::new(DIRECTORY)).unwrap().remove(0);
+    let name = files.list(Path::new(DIRECTORY)).unwrap().remove(0);
     files.corrupt(&Path::new(DIRECTORY).join(name), 300).unwrap();
     assert!(load(&files, &engine, true).is_none(), "all is read");
 }
@@ -75,9 +84,8 @@ async fn a_few_large_values_are_worth_a_copy() {
     let (files, engine) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
     let machine = Arc::new(Machine::load_with(engine, Some(copies(&files)), true).unwrap());
     let value = "v".repeat(1 << 20);
-    for index in 1..=110 {
-        let payload = EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(put("k", &value))]));
-        machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+    for _ in 0..110 {
+        apply(&machine, [put("k", &value)]);
     }
     assert!(machine.is_index_copy_due(When::Serving), "a start would read 110 MiB");
     machine.copy_index(When::Serving).unwrap();
@@ -92,17 +100,7 @@ async fn a_few_large_transactions_are_worth_another_copy() {
     let value = Bytes::from(vec![7; 256 << 10]);
     let write = |machine: &Machine, transactions: std::ops::Range<u64>| {
         for index in transactions {
-            let put = |key| {
-                TxnOp::Put(Put {
-                    key: format!("{index}/{key}").into(),
-                    value: value.clone(),
-                    ..Put::default()
-                })
-            };
-            let txn = Txn { success: (0..20).map(put).collect(), ..Txn::default() };
-            let request = codec::encode_request(Request::anonymous(Command::Txn(txn)));
-            let payload = EntryPayload::Normal(codec::encode_batch(&[request]));
-            machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index }), payload }).unwrap();
+            apply(machine, [put_many(index, 20, &value)]);
         }
     };
     write(&machine, 1..14);
@@ -112,6 +110,13 @@ async fn a_few_large_transactions_are_worth_another_copy() {
     let restarted = load(&files, &engine, true).unwrap();
     write(&restarted, 21..27);
     assert!(restarted.is_index_copy_due(When::Serving), "65 MiB follow the copy");
+}
+
+/// Returns a transaction that writes `count` keys of a group.
+fn put_many(group: u64, count: u64, value: &Bytes) -> Request {
+    let put = |key| Put { key: format!("{group}/{key}").into(), value: value.clone(), ..Put::default() };
+    let success = (0..count).map(put).map(TxnOp::Put).collect();
+    Request::anonymous(Command::Txn(Txn { success, ..Txn::default() }))
 }
 
 /// Returns a machine with 100,000 keys, whose copy takes 98 steps.
@@ -164,6 +169,45 @@ async fn a_copy_pauses_for_writes_unless_other_work_waits_for_it() {
         apply(&machine, [Request::anonymous(Command::Compact(Compact { revision: 2, physical: false }))]);
     };
     assert_eq!(copy_beside(compact.boxed()).await, 11 * PAUSE, "a compaction waits");
+
+    let begin = Instant::now();
+    found.copy_index_slowly(&*tasks).await.unwrap();
+    assert_eq!(begin.elapsed(), 98 * STEP, "the search for leftovers waits");
+}
+
+/// Makes a copy due with 100,000 new keys, and waits for its file. Returns when that appeared.
+async fn begin_copy(member: &Member) -> Instant {
+    for group in 0..100 {
+        member.consensus.propose(put_many(group, 1_000, &"v".into())).await.unwrap();
+    }
+    wait_for("a copy", || has_file(member).then(Instant::now)).await
+}
+
+fn has_file(member: &Member) -> bool {
+    !member.files.list(&root().join("state/index")).unwrap().is_empty()
+}
+
+#[apply(story!)]
+async fn neither_a_restore_nor_a_compaction_during_a_copy_waits_for_a_timer() {
+    let mut setup = Setup { engine: EngineKind::Disk { cache_bytes: 8 << 20 }, ..Setup::default() };
+    setup.tuning.level_delay = Duration::ZERO;
+    let cluster = Cluster::with(1, setup).await;
+    let (member, consensus) = (&cluster.members[0], &cluster.members[0].consensus);
+    let torn = begin_copy(member).await;
+    let (head, items) = (Head { revision: 1, auth_revision: 1, ..Head::default() }, stream::empty().boxed());
+    consensus.restore(Principal::member(), RestoreMode::Rewrite, head, items).await.unwrap();
+    wait_for("the end of the copy", || (!has_file(member)).then_some(())).await;
+
+    // That was no failure of the disk, so the next check begins the next copy.
+    let begin = begin_copy(member).await;
+    assert_took(torn, CHECK.saturating_sub(MOMENT)..=CHECK + MOMENT);
+
+    let revision = consensus.machine().with_state(State::revision);
+    let compact = Command::Compact(Compact { revision, physical: false });
+    consensus.propose(Request::anonymous(compact)).await.unwrap();
+    consensus.machine().wait_compacted_on_disk(revision).await;
+    assert_took(begin, 98 * STEP - STEP..=98 * STEP + MOMENT);
+    cluster.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,7 +225,7 @@ async fn a_copy_does_not_pause_among_keys_that_are_newer_than_it() {
 }
 
 fn copied(files: &SimulatedFiles) -> usize {
-    crate::core::env::Files::list(files, Path::new(DIRECTORY)).unwrap().len()
+    files.list(Path::new(DIRECTORY)).unwrap().len()
 }
 
 /// Damage that a start has not seen shows when the record is read. The member must stop then, because only the next
