@@ -11,7 +11,7 @@ use setstone::proto::etcdserverpb::watch_client::WatchClient;
 use setstone::testing::TestCluster;
 use setstone::{Config, Node};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
@@ -136,19 +136,6 @@ async fn every_client_watches() {
 async fn the_example_keeps_its_copy() {
     let copy = crate::watch_example::run().await.unwrap();
     assert_eq!(copy.into_iter().collect::<Vec<_>>(), [("services/db".into(), "10.0.0.3".into())]);
-}
-
-#[tokio::test]
-async fn a_stream_ends_when_its_member_stops() {
-    let node = alone().await;
-    let (requests, mut responses) = stream(node.addresses().client, false).await;
-    requests.send(creation(create("a", "b"))).await.unwrap();
-    assert!(next(&mut responses).await.created);
-    let begun = Instant::now();
-    node.shutdown().await;
-    let status = timeout(PATIENCE, responses.message()).await.unwrap().unwrap_err();
-    assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: server stopped"));
-    assert!(begun.elapsed() < Duration::from_secs(5), "it waited for the stream");
 }
 
 #[tokio::test]

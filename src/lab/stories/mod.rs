@@ -12,9 +12,11 @@ mod locks;
 mod queues;
 mod quota;
 mod space;
+mod tokens;
 mod transfers;
 #[cfg(feature = "clouds")]
 mod uploads;
 mod votes;
+mod watches;
 
 pub(crate) use cluster::Cluster;

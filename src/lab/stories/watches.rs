@@ -1,0 +1,28 @@
+//! Streams of watches.
+
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use tokio::time::Instant;
+use tonic::Code;
+
+use super::Cluster;
+use crate::core::proto::etcdserverpb::watch_client::WatchClient;
+use crate::core::proto::etcdserverpb::watch_request::RequestUnion;
+use crate::core::proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use crate::lab::world::{MOMENT, apply, assert_took, story};
+
+#[apply(story!)]
+async fn a_member_that_stops_ends_an_open_stream_and_does_not_wait_for_it() {
+    let mut cluster = Cluster::start(1).await;
+    let create = WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() };
+    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let requests = stream::iter([request]).chain(stream::pending());
+    let mut responses = WatchClient::new(cluster.channel(0)).watch(requests).await.unwrap().into_inner();
+    assert!(responses.message().await.unwrap().unwrap().created);
+    let begin = Instant::now();
+    cluster.stop(0).await;
+    let status = responses.message().await.unwrap_err();
+    assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: server stopped"));
+    assert_took(begin, Duration::ZERO..=MOMENT);
+}
