@@ -40,6 +40,7 @@ mod watch_check;
 
 use std::process::{Command, Output};
 
+use setstone::simulation::plan::Plan;
 use setstone::simulation::{Options, run};
 
 fn simulate(arguments: &[&str]) -> Output {
@@ -54,6 +55,14 @@ fn the_first_seeds() {
         assert!(report.wrong.is_empty(), "seed {seed}: {:#?}", report.wrong);
         assert!(report.calls.0 > 0, "seed {seed}: no call was answered");
     }
+}
+
+#[test]
+fn a_seed_with_automatic_backups_survives_a_total_loss() {
+    let seed = (3..).step_by(8).find(|seed| !Plan::of(*seed).upkeep).unwrap();
+    let report = run(seed, Options::default());
+    assert!(report.wrong.is_empty(), "seed {seed}: {:#?}", report.wrong);
+    assert!(report.counts.keys().any(|what| what.starts_with("total losses")), "{:?}", report.counts);
 }
 
 #[test]

@@ -4,23 +4,41 @@
 
 use setstone::simulation::fault::Fault;
 use setstone::simulation::plan::Plan;
-use setstone::simulation::{Options, run};
+use setstone::simulation::{Options, Report, run};
 
 /// Runs a seed and fails if a check does.
-fn one_schedule(seed: u64) {
+fn passing(seed: u64) -> Report {
     let report = run(seed, Options::default());
     let tail = report.trace.iter().rev().take(40).rev().cloned().collect::<Vec<_>>().join("\n");
     assert!(report.wrong.is_empty(), "seed {seed}: {:#?}\n{tail}", report.wrong);
     assert!(report.calls.0 > 0, "seed {seed}: no call was answered");
+    report
+}
+
+fn one_schedule(seed: u64) {
+    passing(seed);
+}
+
+fn first_seed(is_wanted: impl Fn(Plan) -> bool) -> u64 {
+    (0..100_000).find(|seed| is_wanted(Plan::of(*seed))).unwrap()
 }
 
 #[test]
 fn every_kind_of_plan_passes() {
     // Each remainder by 8 has a kind of plan of its own.
     (0..16).for_each(one_schedule);
-    // These spoil a store. The first stops all members, the second only that one.
-    for seed in [96, 588] {
-        one_schedule(seed);
+}
+
+#[test]
+fn a_spoiled_store_is_found_and_replaced() {
+    // etcd's check stops all members, and the digests only the spoiled one.
+    for stops_all in [true, false] {
+        let counts = passing(first_seed(|plan| {
+            plan.spoiled.is_some() && plan.tuning.maintenance.corrupt_check_interval.is_some() == stops_all
+        }))
+        .counts;
+        assert!(counts.contains_key("stores that were spoiled, found and replaced"), "{counts:?}");
+        assert_eq!(counts.contains_key("members in quarantine"), !stops_all);
     }
 }
 
@@ -43,8 +61,9 @@ fn pods_without_an_expected_size_found_one_cluster() {
 
 #[test]
 fn the_same_seed_does_the_same() {
-    // The second has a client without a user, whose watches repeat their attempts.
-    let hashes = [2, 120].map(|seed| {
+    // A plan with users has a client without one, whose watches repeat their attempts.
+    let hashes = [false, true].map(|has_users| {
+        let seed = first_seed(|plan| plan.has_users == has_users);
         let (one, other) = (run(seed, Options::default()), run(seed, Options::default()));
         let first = one.trace.iter().zip(&other.trace).find(|(one, other)| one != other);
         assert_eq!(first, None, "the runs of seed {seed} differ");
