@@ -28,7 +28,8 @@ async fn log_in() -> (Cluster, String) {
 }
 
 async fn is_valid(cluster: &Cluster, token: &str) -> bool {
-    let mut request = tonic::Request::new(RangeRequest { key: "k".into(), ..RangeRequest::default() });
+    let range = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
+    let mut request = tonic::Request::new(range);
     request.metadata_mut().insert("token", token.parse().unwrap());
     let Err(status) = KvClient::new(cluster.channel(0)).range(request).await else { return true };
     assert_eq!((status.code(), status.message()), (Code::Unauthenticated, "etcdserver: invalid auth token"));
@@ -50,10 +51,9 @@ async fn a_token_is_void_when_it_was_not_used_for_its_time_to_live() {
 #[apply(story!)]
 async fn a_member_waits_only_for_a_token_whose_entry_may_still_come() {
     let (cluster, _) = log_in().await;
-    let (far, none) = (format!("x.{}", u64::MAX), Duration::ZERO);
-    for (token, wait) in
-        [(&*far, TOKEN_WAIT), ("x.1", none), ("x.-1", none), ("x.18446744073709551616", none)]
-    {
+    let far = format!("x.{}", u64::MAX);
+    for token in [&*far, "", "Basic x", "x.1", "x.-1", "x.18446744073709551616"] {
+        let wait = if token == far { TOKEN_WAIT } else { Duration::ZERO };
         let begin = Instant::now();
         assert!(!is_valid(&cluster, token).await);
         assert_took(begin, wait..=wait + MOMENT);
