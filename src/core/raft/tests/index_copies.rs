@@ -206,7 +206,7 @@ async fn neither_a_restore_nor_a_compaction_during_a_copy_waits_for_a_timer() {
     let compact = Command::Compact(Compact { revision, physical: false });
     consensus.propose(Request::anonymous(compact)).await.unwrap();
     consensus.machine().wait_compacted_on_disk(revision).await;
-    assert_took(begin, 98 * STEP - STEP..=98 * STEP + MOMENT);
+    assert_took(begin, 97 * STEP..=98 * STEP + MOMENT);
     cluster.stop().await;
 }
 
