@@ -90,16 +90,10 @@ pub(crate) fn level_in(headers: &MetadataMap) -> Level {
 /// Holds `outgoing` back until `checked` completes. If `checked` is dropped, the stream ends without a
 /// message.
 pub(crate) fn hold_until<S: Stream + Send + 'static>(
-    checked: Option<oneshot::Receiver<()>>,
+    checked: oneshot::Receiver<()>,
     outgoing: S,
 ) -> impl Stream<Item = S::Item> + Send + 'static {
-    let begin = async move {
-        let is_checked = match checked {
-            Some(checked) => checked.await.is_ok(),
-            None => true,
-        };
-        is_checked.then_some(outgoing)
-    };
+    let begin = async move { checked.await.is_ok().then_some(outgoing) };
     begin.into_stream().filter_map(std::future::ready).flatten()
 }
 
@@ -141,13 +135,12 @@ mod tests {
     #[tokio::test]
     async fn nothing_is_sent_before_the_peer_is_checked() {
         let (admit, checked) = oneshot::channel();
-        let mut sent = std::pin::pin!(hold_until(Some(checked), futures::stream::iter([1, 2])));
+        let mut sent = std::pin::pin!(hold_until(checked, futures::stream::iter([1, 2])));
         assert_eq!(sent.next().now_or_never(), None);
         admit.send(()).unwrap();
         assert_eq!(sent.collect::<Vec<_>>().await, [1, 2]);
         let (refuse, checked) = oneshot::channel::<()>();
         drop(refuse);
-        assert_eq!(hold_until(Some(checked), futures::stream::iter([1, 2])).count().await, 0);
-        assert_eq!(hold_until(None, futures::stream::iter([1, 2])).collect::<Vec<_>>().await, [1, 2]);
+        assert_eq!(hold_until(checked, futures::stream::iter([1, 2])).count().await, 0);
     }
 }

@@ -415,11 +415,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             let ahead = is_blank.then(|| outgoing.try_recv().ok()).flatten();
             let outgoing = UnboundedReceiverStream::new(outgoing);
             let mut client = client(self.channel.clone());
-            // Every member reads the first level, so in such a cluster no entry waits until the peer has
-            // named its level.
+            // Entries wait for the peer's level. So a peer that starts, and refuses every call, gets none in vain.
             let cluster = self.machine.level();
             let (admit, checked) = tokio::sync::oneshot::channel();
-            let checked = (cluster > Level::FIRST).then_some(checked);
             let outgoing = futures::stream::iter(ahead).chain(peer_levels::hold_until(checked, outgoing));
             let response = self.within(RPCTypes::AppendEntries, deadline, client.append(outgoing)).await?;
             let reads = peer_levels::level_in(response.metadata());
@@ -428,7 +426,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             if response.metadata().contains_key(wire::NOTICES_HEADER) {
                 appends.pipeline.allow_notices(self.target);
             }
-            // Fails in a cluster of the first level, where nothing waits for it.
+            // If the call has ended, its answers say why.
             let _ = admit.send(());
             let answers = futures::stream::unfold(Some((appends, response.into_inner())), |open| async {
                 let (mut appends, mut responses) = open?;

@@ -7,6 +7,8 @@ use openraft::network::v2::RaftNetworkV2;
 use openraft::raft::AppendEntriesRequest;
 
 use super::harness::*;
+use crate::core::identity::Level;
+use crate::core::limits;
 use crate::core::raft::messages::boots::Boots;
 use crate::core::raft::peers::network::Factory;
 use crate::core::raft::peers::peer_state::PeerState;
@@ -58,5 +60,23 @@ async fn a_peer_behind_the_cut_is_not_called_and_a_stop_ends_the_stream() {
     let requests = [last - 1, last].map(without_entries);
     let refused = peer.stream_append(futures::stream::iter(requests), option()).await.err().unwrap();
     assert!(refused.to_string().contains("the log was cut"), "{refused}");
+    cluster.stop().await;
+}
+
+/// A member refuses every call while it starts. The same entries in each attempt would fill its link.
+#[apply(story!)]
+async fn a_peer_that_refuses_the_stream_gets_no_entries() {
+    const BYTES: usize = 100_000;
+    let mut cluster = Cluster::start(3).await;
+    let [leader, starting, _] = cluster.roles().await;
+    assert_eq!(cluster.members[leader].consensus.level(), Level::FIRST, "it holds also at this level");
+    cluster.members[starting].restart_with(Setup { unknown_calls: Some("Append"), ..Setup::default() }).await;
+    let sent = || cluster.link(leader, starting, DATA, |link| link.requests.sent);
+    let before = sent();
+    cluster.members[leader].consensus.propose(put("k", &"x".repeat(BYTES))).await.unwrap();
+    advance(limits::PEER_REDIAL_MAX + limits::ELECTION_MAX).await;
+    assert!((1..BYTES / 10).contains(&(sent() - before)), "{} bytes", sent() - before);
+    cluster.members[starting].restart_with(Setup::default()).await;
+    cluster.converge().await;
     cluster.stop().await;
 }
