@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness::command::{run, stdout};
-use harness::files::{edit, entries};
+use harness::files::{contents, edit, entries};
 use harness::waiting::eventually;
 use setstone::client::{Client, Compact, Kv};
 use setstone::config::Tuning;
@@ -87,14 +87,19 @@ fn snapshots(directory: &Path) -> Vec<PathBuf> {
     entries(directory.join("snapshots"))
 }
 
-/// Changes a byte in the middle of each file of a snapshot.
-fn damage(snapshot: &Path) {
-    let files = if snapshot.is_dir() { entries(snapshot) } else { vec![snapshot.to_owned()] };
-    for file in files {
-        edit(&file, |bytes| {
-            let middle = bytes.len() / 2;
-            bytes.iter_mut().skip(middle).take(1).for_each(|byte| *byte ^= 1);
-        });
+/// Changes a byte in the middle of each file of the snapshots. A stop during a snapshot may leave the one that it replaces,
+/// and the two share files. So all files are read first, or a second change would undo the first.
+fn damage_snapshots(directory: &Path) {
+    let snapshots = directory.join("snapshots");
+    for (name, mut bytes) in contents(&snapshots) {
+        flip_middle(&mut bytes);
+        std::fs::write(snapshots.join(name), bytes).unwrap();
+    }
+}
+
+fn flip_middle(bytes: &mut [u8]) {
+    if let Some(byte) = bytes.get_mut(bytes.len() / 2) {
+        *byte ^= 1;
     }
 }
 
@@ -116,7 +121,7 @@ async fn damaged_snapshot(kind: (Duration, &str)) {
     node.shutdown().await;
 
     std::fs::remove_dir_all(directory.path().join("state")).unwrap();
-    snapshots(directory.path()).iter().for_each(|snapshot| damage(snapshot));
+    damage_snapshots(directory.path());
     let mut before = kept(directory.path());
     for _ in 0..2 {
         let node = Node::start(alone(directory.path())).await.unwrap();
@@ -171,7 +176,7 @@ async fn anew_after_damage(kind: (Duration, &str)) {
 async fn damage_to_what_state_and_snapshot_share_loses_the_disk() {
     let directory = tempfile::tempdir().unwrap();
     cut_volume(directory.path(), KINDS[1]).await;
-    snapshots(directory.path()).iter().for_each(|snapshot| damage(snapshot));
+    damage_snapshots(directory.path());
     let node = Node::start(alone(directory.path())).await.unwrap();
     assert!(node.client().get_prefix("").await.is_err(), "it is not whole");
     node.shutdown().await;
@@ -191,7 +196,9 @@ async fn check_reads_the_pages_of_a_linked_snapshot() {
     let (code, text) = check();
     assert!(code == Some(0) && text.contains(" pairs, "), "{text}");
     let pages = std::fs::read_dir(directory.path().join("state/pages")).unwrap().map(Result::unwrap);
-    pages.filter(|file| file.metadata().unwrap().nlink() > 1).for_each(|file| damage(&file.path()));
+    for shared in pages.filter(|file| file.metadata().unwrap().nlink() > 1) {
+        edit(&shared.path(), |bytes| flip_middle(bytes));
+    }
     let (code, text) = check();
     assert_eq!(code, Some(DISK), "{text}");
     assert!(text.contains(".linked") && text.contains("no sound snapshot can rebuild it"), "{text}");
