@@ -86,9 +86,24 @@ pub(crate) fn remove_empty_directory(directory: &Path) -> io::Result<()> {
 }
 
 #[derive(Debug)]
-struct RealLock(#[allow(dead_code)] fs::File); // The kernel holds the lock while the file is open.
+struct RealLock(fs::File);
+
+impl RealLock {
+    fn take(file: fs::File, kind: FlockOperation) -> io::Result<Box<dyn Lock>> {
+        uninterrupted(|| rustix::fs::flock(&file, kind))?;
+        Ok(Box::new(Self(file)))
+    }
+}
 
 impl Lock for RealLock {}
+
+impl Drop for RealLock {
+    /// Closing the file is not enough. A process that another thread is starting has a copy of each descriptor until its
+    /// `exec`, and the lock lasts while any copy is open (`flock(2)`).
+    fn drop(&mut self) {
+        let _ = uninterrupted(|| rustix::fs::flock(&self.0, FlockOperation::Unlock));
+    }
+}
 
 /// Repeats a system call for as long as signals interrupt it.
 fn uninterrupted<T>(mut call: impl FnMut() -> rustix::io::Result<T>) -> io::Result<T> {
@@ -134,8 +149,7 @@ pub(crate) fn lock_for_reading(path: &Path) -> io::Result<Option<Box<dyn Lock>>>
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened?,
     };
-    uninterrupted(|| rustix::fs::flock(&file, FlockOperation::NonBlockingLockShared))?;
-    Ok(Some(Box::new(RealLock(file))))
+    RealLock::take(file, FlockOperation::NonBlockingLockShared).map(Some)
 }
 
 impl RealFile {
@@ -318,7 +332,22 @@ impl Files for RealFiles {
             .truncate(false)
             .mode(FILE_MODE)
             .open(path)?;
-        uninterrupted(|| rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive))?;
-        Ok(Box::new(RealLock(file)))
+        RealLock::take(file, FlockOperation::NonBlockingLockExclusive)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dropped_lock_is_free_although_a_copy_of_its_descriptor_is_open() {
+        for kind in [FlockOperation::NonBlockingLockExclusive, FlockOperation::NonBlockingLockShared] {
+            let (inherited, path) = tempfile::NamedTempFile::new().unwrap().into_parts();
+            let lock = RealLock::take(inherited.try_clone().unwrap(), kind).unwrap();
+            assert_eq!(RealFiles.lock(&path).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+            drop(lock);
+            RealFiles.lock(&path).unwrap();
+        }
     }
 }

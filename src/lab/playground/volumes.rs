@@ -11,14 +11,18 @@
 //! | `saved/<pod>` | copy of the volume, like a volume snapshot |
 //! | `restored/<pod>` | copy of that copy, which is to replace the volume |
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rand::RngExt;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
+
+use crate::core::env::files::{Files as _, Lock};
+use crate::core::env::real_files::RealFiles;
 
 /// Maximum number of attempts to remove a temporary directory.
 const REMOVALS: u32 = 10;
@@ -53,7 +57,8 @@ pub enum VolumeError {
 pub struct Volumes {
     root: PathBuf,
     temporary: bool,
-    _lock: File,
+    /// The wrapper keeps the auto traits of this released type.
+    _lock: AssertUnwindSafe<Box<dyn Lock>>,
 }
 
 impl Volumes {
@@ -74,12 +79,11 @@ impl Volumes {
             (root, true)
         };
         let path = root.join("playground.lock");
-        let lock = File::create(&path).map_err(failed("create", &path))?;
-        lock.try_lock().map_err(|error| match error {
-            fs::TryLockError::WouldBlock => VolumeError::InUse(root.clone()),
-            fs::TryLockError::Error(source) => failed("lock", &path)(source),
+        let lock = RealFiles.lock(&path).map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => VolumeError::InUse(root.clone()),
+            _ => failed("lock", &path)(error),
         })?;
-        Ok(Self { root, temporary, _lock: lock })
+        Ok(Self { root, temporary, _lock: AssertUnwindSafe(lock) })
     }
 
     /// Returns the data directory.
