@@ -41,28 +41,33 @@ mod watch_check;
 use std::process::{Command, Output};
 
 use setstone::simulation::plan::Plan;
-use setstone::simulation::{Options, run};
+use setstone::simulation::{Options, Report, run};
 
 fn simulate(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_setstone")).arg("simulate").args(arguments).output().unwrap()
+}
+
+/// Runs a seed and fails if a check does.
+fn passing(seed: u64) -> Report {
+    let report = run(seed, Options::default());
+    assert!(report.wrong.is_empty(), "seed {seed}: {:#?}", report.wrong);
+    assert!(report.calls.0 > 0, "seed {seed}: no call was answered");
+    report
 }
 
 /// The clusters start from a backup, restore one, and follow another store.
 #[test]
 fn the_first_seeds() {
     for seed in 0..3 {
-        let report = run(seed, Options::default());
-        assert!(report.wrong.is_empty(), "seed {seed}: {:#?}", report.wrong);
-        assert!(report.calls.0 > 0, "seed {seed}: no call was answered");
+        passing(seed);
     }
 }
 
 #[test]
 fn a_seed_with_automatic_backups_survives_a_total_loss() {
     let seed = (3..).step_by(8).find(|seed| !Plan::of(*seed).upkeep).unwrap();
-    let report = run(seed, Options::default());
-    assert!(report.wrong.is_empty(), "seed {seed}: {:#?}", report.wrong);
-    assert!(report.counts.keys().any(|what| what.starts_with("total losses")), "{:?}", report.counts);
+    let counts = passing(seed).counts;
+    assert!(counts.keys().any(|what| what.starts_with("total losses")), "{counts:?}");
 }
 
 #[test]

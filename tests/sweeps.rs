@@ -15,10 +15,6 @@ fn passing(seed: u64) -> Report {
     report
 }
 
-fn one_schedule(seed: u64) {
-    passing(seed);
-}
-
 fn first_seed(is_wanted: impl Fn(Plan) -> bool) -> u64 {
     (0..100_000).find(|seed| is_wanted(Plan::of(*seed))).unwrap()
 }
@@ -26,7 +22,9 @@ fn first_seed(is_wanted: impl Fn(Plan) -> bool) -> u64 {
 #[test]
 fn every_kind_of_plan_passes() {
     // Each remainder by 8 has a kind of plan of its own.
-    (0..16).for_each(one_schedule);
+    for seed in 0..16 {
+        passing(seed);
+    }
 }
 
 #[test]
@@ -86,5 +84,7 @@ fn the_same_seeds_do_the_same_side_by_side() {
 
 #[test]
 fn a_sound_majority_serves_while_a_fault_lasts() {
-    (7..100).step_by(8).for_each(one_schedule);
+    for seed in (7..100).step_by(8) {
+        passing(seed);
+    }
 }

@@ -23,7 +23,7 @@ use crate::core::raft::codec;
 use crate::core::raft::machine::{IndexCopies, Machine, When};
 use crate::core::raft::store::Store as _;
 use crate::core::raft::types::{self, Entry, EntryPayload};
-use crate::core::storage::engine::state::EngineKind;
+use crate::core::storage::engine::state::{self, EngineKind};
 use crate::core::storage::{Batch, Engine, LogId, MemoryEngine};
 
 const DIRECTORY: &str = "/index";
@@ -184,7 +184,7 @@ async fn begin_copy(member: &Member) -> Instant {
 }
 
 fn has_file(member: &Member) -> bool {
-    !member.files.list(&root().join("state/index")).unwrap().is_empty()
+    !member.files.list(&state::index(&root().join("state"))).unwrap().is_empty()
 }
 
 #[apply(story!)]
