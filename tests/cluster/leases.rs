@@ -26,16 +26,16 @@ async fn a_killed_leader_takes_no_lease_along() {
     let world = World::start(&[]).await;
     for round in 0..3 {
         let (kept, left) = (format!("kept/{round}"), format!("left/{round}"));
+        let (leader, asked) = (world.leader().await, Instant::now());
         let lease = world.remote.grant(0, 3).await.unwrap().value.id;
         let abandoned = world.remote.grant(0, 3).await.unwrap().value.id;
         world.remote.put(leased(&kept, lease)).await.unwrap();
         world.remote.put(leased(&left, abandoned)).await.unwrap();
         // Let most of the time to live pass, to show that the next leader restarts it.
-        tokio::time::sleep(TTL - Duration::from_millis(700)).await;
+        tokio::time::sleep_until(asked + TTL - Duration::from_millis(700)).await;
         // The next leader must honour this keep-alive.
         let renewed = Instant::now();
         assert_eq!(world.remote.keep_alive(lease).await.unwrap().value, 3);
-        let leader = world.leader().await;
         let killed = Instant::now();
         world.playground.kill(leader).await.unwrap();
         let others = world.without(leader);

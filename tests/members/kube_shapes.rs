@@ -27,6 +27,7 @@ use futures::stream::{self, StreamExt as _};
 use harness::waiting::Looks;
 use server::{Done, Kube};
 use setstone::testing::TestCluster;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tonic::Code;
 use watchers::{Kind, Log, Stream};
@@ -95,7 +96,8 @@ async fn an_api_servers_day() {
     create_objects(&kube, &log).await;
 
     let stop = Arc::new(AtomicBool::new(false));
-    let compacting = tokio::spawn(compact(kube.clone(), stop.clone()));
+    let reached = streams.iter().chain([&of_events]).map(|stream| stream.reached.clone()).collect();
+    let compacting = tokio::spawn(compact(kube.clone(), stop.clone(), reached));
     let listing = tokio::spawn(list_in_pages(kube.clone()));
     let (reads, cache) = (Kube::connect(&cluster, 0).await, Stream::open(&cluster, 0).await);
     let caching = tokio::spawn(consistent_lists(reads, kube.clone(), cache));
@@ -201,15 +203,16 @@ fn check_expiry(seen: &[watchers::Seen]) {
 }
 
 /// Compacts as the API servers do. About every two seconds, the server that wins the comparison compacts up
-/// to the revision that it noted the last time.
-async fn compact(kube: Kube, stop: Arc<AtomicBool>) -> i64 {
+/// to the revision that it noted the last time. API servers leave their watchers five minutes; here the compaction waits
+/// until all streams have `reached` that revision.
+async fn compact(kube: Kube, stop: Arc<AtomicBool>, mut reached: Vec<watch::Receiver<i64>>) -> i64 {
     let (mut version, mut last, mut compacted) = (0, 0, 0);
     while !stop.load(Ordering::Relaxed) {
         let now = kube.swap_compact_revision(version, last).await;
         // Another API server that tries the same must lose.
         assert!(kube.swap_compact_revision(version, last).await.is_err(), "two have won");
         if last > 0 {
-            kube.compact(last).await.unwrap();
+            compact_behind(&kube, last, &mut reached).await;
             compacted = last;
         }
         (version, last) = (version + 1, now.unwrap());
@@ -217,8 +220,15 @@ async fn compact(kube: Kube, stop: Arc<AtomicBool>) -> i64 {
         tokio::time::sleep(Duration::from_millis(1_500)).await;
     }
     // Compact once more, so that something is compacted in any case.
-    kube.compact(last).await.unwrap();
+    compact_behind(&kube, last, &mut reached).await;
     compacted.max(last)
+}
+
+async fn compact_behind(kube: &Kube, revision: i64, streams: &mut [watch::Receiver<i64>]) {
+    for stream in streams {
+        timeout(PATIENCE, stream.wait_for(|reached| *reached >= revision)).await.expect("in time").unwrap();
+    }
+    kube.compact(revision).await.unwrap();
 }
 
 /// Lists everything twice in pages while it changes. Returns each list with the revision that its first page

@@ -23,6 +23,8 @@ use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item, Lease, Repeat};
 use setstone::testing::TestCluster;
 
+use crate::support::known_leader;
+
 const DEADLINE: Duration = Duration::from_secs(30);
 const KEYS: i64 = 2_000;
 
@@ -33,9 +35,7 @@ fn connection(cluster: &TestCluster, index: usize, credentials: Option<Credentia
 }
 
 async fn leader(cluster: &TestCluster) -> usize {
-    let any = connection(cluster, 0, None);
-    let leader = within(DEADLINE, "a leader", async || any.status().await.unwrap().value.leader).await;
-    usize::from(leader.ordinal())
+    known_leader(&connection(cluster, 0, None)).await
 }
 
 fn head(items: i64) -> Head {

@@ -18,6 +18,7 @@ use setstone::{Config, Node};
 use tokio::time::Instant;
 
 use crate::disks::world;
+use crate::support::known_leader;
 
 /// A network in which an address can lead to another one.
 #[derive(Debug, Default)]
@@ -83,8 +84,7 @@ async fn three() -> Vec<Member> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_refuses_is_not_taken_for_another() {
     let mut members = three().await;
-    let leader = members[0].node.as_ref().unwrap().client().status().await.unwrap().value.leader.unwrap();
-    let leader = usize::try_from(leader.0 >> 48).unwrap();
+    let leader = known_leader(&members[0].node.as_ref().unwrap().client()).await;
     let (moved, other) = ((leader + 1) % 3, (leader + 2) % 3);
     members[moved].node.take().unwrap().shutdown().await;
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use harness::waiting::until;
 use setstone::client::{
     Client, Compact, Consistency, Embedded, Kv, Options, Range, Remote, Txn, TxnOp, Watched,
 };
@@ -11,7 +12,7 @@ use setstone::{Config, Error, Node};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{ClientPort as _, started};
+use crate::support::{ClientPort as _, known_leader, started};
 
 #[tokio::test]
 async fn the_example_runs_and_finds_its_directory_again() {
@@ -82,13 +83,17 @@ async fn transactions_that_only_read_stay_out_of_the_log() {
     Kv::put(&store, "k", "v").await.unwrap();
     node.ready(Instant::now() + Duration::from_secs(20)).await.unwrap();
     let index = async || store.status().await.unwrap().value.index;
-    let before = index().await;
     let range = || TxnOp::Range(Range { key: "k".into(), ..Range::default() });
     let reads = Txn { success: vec![range(), range()], ..Txn::default() };
-    for result in [store.txn(reads.clone()).await.unwrap(), remote.txn(reads.clone()).await.unwrap()] {
-        assert_eq!((result.value.outcomes.len(), result.header.revision), (2, 2));
-    }
-    assert_eq!(index().await, before);
+    // The member appends its marks some time after a write.
+    let before = until("reads without an entry", async || {
+        let before = index().await;
+        for result in [store.txn(reads.clone()).await.unwrap(), remote.txn(reads.clone()).await.unwrap()] {
+            assert_eq!((result.value.outcomes.len(), result.header.revision), (2, 2));
+        }
+        (index().await == before).then_some(before)
+    })
+    .await;
     // A nested transaction goes through the log, as in etcd.
     let nested = Txn { success: vec![TxnOp::Txn(reads)], ..Txn::default() };
     remote.txn(nested).await.unwrap();
@@ -142,8 +147,7 @@ async fn write_on(member: Embedded, key: String, stop: CancellationToken) -> usi
 async fn a_leader_that_stops_leaves_no_write_of_the_others_unanswered() {
     let mut cluster = TestCluster::start(3).await.unwrap();
     for round in 0..12 {
-        let status = Client::status(&cluster.node(0).unwrap().client()).await.unwrap();
-        let leader = usize::from(status.value.leader.unwrap().ordinal());
+        let leader = known_leader(&cluster.node(0).unwrap().client()).await;
         let stop = CancellationToken::new();
         let mut writers = tokio::task::JoinSet::new();
         for member in (0..3).filter(|member| *member != leader) {

@@ -8,7 +8,7 @@ use harness::web;
 use setstone::client::{Client, Put, Txn, TxnOp};
 
 use crate::process;
-use crate::support::ClientPort as _;
+use crate::support::{ClientPort as _, known_leader};
 
 const KEYS: usize = 100_000;
 /// Number of times that each request is made.
@@ -40,9 +40,8 @@ async fn pages_of_five_members_with_many_keys() {
         let success = (first..first + 100).map(put).collect();
         store.txn(Txn { success, ..Txn::default() }).await.unwrap();
     }
-    let status = store.status().await.unwrap().value;
-    let broken = (1..5).find(|ordinal| status.leader.unwrap().ordinal() != *ordinal).unwrap();
-    members[usize::from(broken)].pause().await;
+    let broken = if known_leader(&store).await == 1 { 2 } else { 1 };
+    members[broken].pause().await;
 
     let (client, admin) = (members[0].client, members[0].admin);
     let range = |limit| {

@@ -11,6 +11,8 @@ use setstone::client::{Client, Consistency, Kv, Range};
 use setstone::identity::NodeId;
 use setstone::testing::TestCluster;
 
+use crate::support::known_leader;
+
 /// A cluster with its volumes and its acknowledged writes.
 struct World {
     root: tempfile::TempDir,
@@ -72,8 +74,7 @@ impl World {
     }
 
     async fn leader(&self) -> usize {
-        let status = self.cluster.client().status().await.unwrap().value;
-        usize::from(status.leader.unwrap().ordinal())
+        known_leader(&self.cluster.client()).await
     }
 }
 

@@ -16,7 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
 use crate::process;
-use crate::support::{ClientPort as _, channel, started};
+use crate::support::{ClientPort as _, channel, known_leader, started};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -181,8 +181,8 @@ async fn a_watch_outlives_the_leader_and_its_own_member_and_misses_nothing() {
     let mut leaders = 0;
     for number in 0..400 {
         if number == 150 {
-            let leader = members[0].remote().status().await.unwrap().value.leader.unwrap();
-            drop(members.remove(usize::from(leader.ordinal())));
+            let leader = known_leader(&members[0].remote()).await;
+            drop(members.remove(leader));
             leaders += 1;
         }
         // A write of unknown outcome may have happened. The history shows it in the end.

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::process::Command;
 
 use harness::status::MemberStatus;
-use harness::waiting::DEADLINE;
+use harness::waiting::{DEADLINE, until};
 use setstone::client::{Client, Options, Remote, Snapshot};
 use setstone::{Config, Node};
 use tonic::transport::Channel;
@@ -50,6 +50,11 @@ pub async fn channel(address: impl Display) -> Channel {
 /// Returns whether the member of a client reports that it is the leader.
 pub async fn leads(member: &impl Client) -> bool {
     member.status().await.is_ok_and(|status| status.value.leader == Some(status.header.member))
+}
+
+/// Waits until a member knows the leader, and returns its ordinal. A member knows none while the leader is late.
+pub async fn known_leader(member: &impl Client) -> usize {
+    usize::from(until("a leader", async || member.status().await.unwrap().value.leader).await.ordinal())
 }
 
 /// Returns the position of the member that reports that it is the leader.

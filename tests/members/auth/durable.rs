@@ -19,12 +19,10 @@ async fn users_survive_a_restart_a_lost_engine_and_a_snapshot() {
     let (node, root) = with_users(config()).await;
     let before = root.auth_status().await.unwrap().value;
     let token = Calls::to(node.addresses().client).await.token("alice", "alice").await.unwrap();
-    // Wait until there is a snapshot.
-    let snapshots = directory.path().join("snapshots");
     let deadline = Instant::now() + PATIENCE;
-    while std::fs::read_dir(&snapshots).map_or(0, Iterator::count) == 0 {
+    while node.metrics().snapshots_made.get() == 0 {
         assert!(Instant::now() < deadline, "no snapshot was made");
-        let value = vec![7; 16 << 10].into();
+        let value = harness::noise(16 << 10).into();
         root.put(Put { key: "k".into(), value, ..Put::default() }).await.unwrap();
     }
     root.user_add("after", Some("the snapshot")).await.unwrap();

@@ -11,6 +11,7 @@ use super::held::stop_all;
 use super::phases::open_cluster;
 use super::tokens::jwt;
 use super::world::*;
+use crate::support::known_leader;
 
 async fn with_signed_tokens() -> (Node, setstone::client::Remote) {
     with_users(config(jwt("ES256", None, Some("ec.pem")), limits::TOKEN_TTL)).await
@@ -79,8 +80,8 @@ async fn a_token_is_void_in_another_cluster_with_the_same_key_and_auth_revision(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_missed_a_new_password_passes_on_no_change_of_users() {
     let (_directory, mut members) = open_cluster(3).await;
-    let leader = members[0].node().client().status().await.unwrap().value.leader.unwrap();
-    let (leads, lags) = (usize::from(leader.ordinal()), usize::from(leader.ordinal() + 1) % 3);
+    let leads = known_leader(&members[0].node().client()).await;
+    let lags = (leads + 1) % 3;
     set_up(&remote(members[leads].address(), None)).await;
     let calls = Calls::to(members[lags].address()).await;
     let token = calls.token("root", "root").await.unwrap();

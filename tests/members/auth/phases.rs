@@ -15,8 +15,8 @@ use tempfile::TempDir;
 use super::anonymous::{Call, KEY, Outcome, Round, call_until_all_ask_for_a_user};
 use super::held::{Member, start_all, stop_all};
 use super::world::*;
-use crate::support::bytes_of;
 use crate::support::member_status;
+use crate::support::{bytes_of, known_leader};
 
 /// Starts a cluster without users, and waits until every member has caught up.
 pub async fn open_cluster(count: u16) -> (TempDir, Vec<Member>) {
@@ -130,10 +130,10 @@ async fn not_as_a_new_pod_that_installs_a_snapshot() {
     }
     start_all(&mut members[..2]).await;
     close(&members[0]).await;
-    let has_snapshot = |member: &Member| member_status(member.node()).disk.snapshot_bytes != 0;
-    until("both members have a snapshot", async || {
-        Kv::put(&members[0].node().client(), "k", vec![7; 16 << 10]).await.unwrap();
-        members[..2].iter().all(has_snapshot).then_some(())
+    let has_cut = |member: &Member| member_status(member.node()).consensus.purged_index.is_some();
+    until("both members have cut their logs", async || {
+        Kv::put(&members[0].node().client(), "k", harness::noise(16 << 10)).await.unwrap();
+        members[..2].iter().all(has_cut).then_some(())
     })
     .await;
     stop_all(&mut members).await;
@@ -142,7 +142,7 @@ async fn not_as_a_new_pod_that_installs_a_snapshot() {
     }
     start_all(&mut members[..2]).await;
     start_held_under_calls(&mut members[2]).await;
-    assert!(has_snapshot(&members[2]));
+    assert_ne!(member_status(members[2].node()).disk.snapshot_bytes, 0);
     stop_all(&mut members).await;
 }
 
@@ -252,8 +252,8 @@ async fn not_with_what_a_restore_brings_into_an_open_cluster() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_missed_the_users_passes_on_no_change_of_the_cluster() {
     let (_directory, mut members) = open_cluster(3).await;
-    let leader = members[0].node().client().status().await.unwrap().value.leader.unwrap();
-    let (leads, lags) = (usize::from(leader.ordinal()), usize::from(leader.ordinal() + 1) % 3);
+    let leads = known_leader(&members[0].node().client()).await;
+    let lags = (leads + 1) % 3;
     members[lags].hold();
     close(&members[leads]).await;
     let changes = [

@@ -10,7 +10,7 @@ use setstone::client::prefix_end;
 use setstone::proto::etcdserverpb::watch_client::WatchClient;
 use setstone::proto::{etcdserverpb as pb, mvccpb};
 use setstone::testing::TestCluster;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -200,9 +200,10 @@ impl Stream {
         }
     }
 
-    /// Reads the stream in a separate task.
+    /// Reads the stream in a separate task, which keeps requesting progress.
     pub fn run(self) -> Running {
         let (ask, mut asked) = mpsc::channel::<i64>(1);
+        let (progress, reached) = watch::channel(self.reached);
         let task = tokio::spawn(async move {
             let mut stream = self;
             let mut until = i64::MAX;
@@ -212,14 +213,15 @@ impl Stream {
                     response = stream.responses.message() => {
                         let response = response.unwrap().expect("more");
                         stream.take(response);
+                        progress.send_replace(stream.reached);
                     }
                     revision = asked.recv() => until = revision.unwrap_or(0),
-                    _ = looks.tick(), if until < i64::MAX => stream.request_progress().await,
+                    _ = looks.tick() => stream.request_progress().await,
                 }
             }
             stream
         });
-        Running { task, ask }
+        Running { task, ask, reached }
     }
 }
 
@@ -227,6 +229,8 @@ impl Stream {
 pub struct Running {
     task: JoinHandle<Stream>,
     ask: mpsc::Sender<i64>,
+    /// Follows [`Stream::reached`].
+    pub reached: watch::Receiver<i64>,
 }
 
 impl Running {
