@@ -372,7 +372,7 @@ impl Calm<'_> {
     /// Large values pass narrow links, and a follower that has missed them gets them about once.
     async fn catch_up(&self, before: &Standing) -> Checked {
         let (ground, leader) = (&self.shared.ground, before.leader);
-        let Some((rate, away)) = self.narrowest(leader) else { return Ok(()) };
+        let Some((_, away)) = self.narrowest(leader) else { return Ok(()) };
         let others = without(&self.members, away);
         let mut missed = self.shared.reports.borrow().get(&leader).map_or(0, |report| report.snapshot_bytes);
         self.shared.treat(Treatment::PowerOff(away));
@@ -401,8 +401,7 @@ impl Calm<'_> {
         self.within(
             "TRANSFER: bytes for a member that catches up",
             self.shared.links.sent_to(away) - sent,
-            // While it starts, it refuses what arrives.
-            COPIES * missed + rate,
+            COPIES * missed,
         )?;
         self.elections(before, &others, 0).await?;
         self.shared.count("members that caught up behind a narrow link");
