@@ -115,6 +115,14 @@ impl Listener for TcpPort {
     }
 }
 
+impl Drop for TcpPort {
+    /// A process that another thread is starting has a copy of the descriptor until its `exec`. On Linux, a shutdown ends
+    /// the listening of all copies, so that a restart can bind the port. macOS refuses it.
+    fn drop(&mut self) {
+        let _ = socket2::SockRef::from(&self.0).shutdown(std::net::Shutdown::Read);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
@@ -122,6 +130,18 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_dropped_port_is_free_although_a_copy_of_its_descriptor_is_open() {
+        // No connection of another test comes from this address and takes the port.
+        let at = TcpPort(listen(([127, 0, 0, 77], 0).into()).unwrap()).local_address().unwrap();
+        let port = TcpPort(listen(at).unwrap());
+        let _inherited = socket2::SockRef::from(&port.0).try_clone().unwrap();
+        assert_eq!(listen(at).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        drop(port);
+        listen(at).unwrap();
+    }
 
     #[tokio::test]
     async fn hundreds_of_clients_may_come_at_once() {
