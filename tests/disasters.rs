@@ -77,7 +77,10 @@ async fn with_backups(root: &std::path::Path) -> Member {
     member.set("BACKUPS", root.join("backups").to_str().unwrap());
     member.succeeds(r#"mkdir "$BACKUPS""#);
     member.start(&serve).await;
-    member.succeeds("setstone put config/a 1; setstone put config/b 1; setstone put other 1");
+    member.succeeds("setstone put config/a 1");
+    // The time of a full backup is rounded up. So only uploaded changes tell the state of a moment ago.
+    uploaded(&member).await;
+    member.succeeds("setstone put config/b 1; setstone put other 1");
     let time = uploaded(&member).await;
     member.set("TIME", &time);
     member.succeeds(&list);

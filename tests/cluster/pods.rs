@@ -29,8 +29,8 @@ async fn replaced(world: &World, before: &Status, ordinals: impl Fn(Ordinal) -> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deleted_pods_come_back_and_nothing_is_lost() {
-    // Pods know no leader during a hand-over. Faster probes than those of the manifests could find a second pod unready.
-    let world = World::with(&[], |options| options.probe_period = Duration::from_secs(1)).await;
+    // Pods know no leader during a hand-over. These probes tolerate that for a second, as those of the manifests do.
+    let world = World::with(&[], |options| options.probe_period = Duration::from_millis(500)).await;
     rolling_restart(&world).await;
     without_names(&world).await;
     let load = Load::start(&world, "load");

@@ -55,9 +55,8 @@ async fn the_majority_serves_until_the_member_that_differs_is_replaced() {
     until("a write", async || sound.run(&format!("setstone put k {SENT}")).ok()).await;
     odd.spawn(SERVE);
 
-    let alarms =
-        until("the alarm", async || sound.run(&look).ok().filter(|said| said.contains("CORRUPT"))).await;
-    assert!(alarms.contains("2#1 differ from the majority"), "{alarms}");
+    let has_both = |said: &String| said.contains("CORRUPT") && said.contains("2#1 differ from the majority");
+    until("the alarm and its event", async || sound.run(&look).ok().filter(has_both)).await;
     odd.fails_with("setstone status", "store_agrees").await;
     assert!(odd.run("setstone get k --consistency s --timeout 1s").is_err());
     assert!(odd.log().contains("it serves no client and sends no snapshot"));

@@ -351,7 +351,10 @@ async fn a_hundred_thousand_watchers_on_a_hundred_streams() {
         Kv::put(&remote, format!("/registry/pods/{stream:03}/{watcher:04}"), "v").await.unwrap();
         assert_eq!(next(&mut idle[stream].1).await.watch_id, watcher as i64);
     }
-    println!("{:?} of the server for a put that one of them sees", (cpu(&member) - began) / puts as u32);
+    println!(
+        "{:?} of the server for a put that one of them sees",
+        cpu(&member).saturating_sub(began) / puts as u32
+    );
     drop(idle);
 
     // One hundred thousand watchers of one prefix, which all receive every event.
@@ -378,7 +381,10 @@ async fn a_hundred_thousand_watchers_on_a_hundred_streams() {
         delivered += reader.await.unwrap();
     }
     assert_eq!(delivered, STREAMS * PER_STREAM * puts);
-    println!("{:?} of the server for each delivered event", (cpu(&member) - began) / delivered as u32);
+    println!(
+        "{:?} of the server for each delivered event",
+        cpu(&member).saturating_sub(began) / delivered as u32
+    );
 }
 
 #[tokio::test]
