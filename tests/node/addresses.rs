@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use harness::ports::free_addresses;
 use harness::waiting::Looks;
-use setstone::client::{Client, Kv};
+use setstone::client::Kv;
 use setstone::config::Cluster;
 use setstone::env::network::Tcp;
 use setstone::env::simulated_files::SimulatedFiles;
