@@ -246,15 +246,12 @@ impl Raft for Service {
         let first = first_of(&mut chunks, limits::REQUEST_TIMEOUT).await?;
         let head = first.head.ok_or_else(|| Status::invalid_argument("the snapshot has no head"))?;
         let consensus = self.admit(&speaker, head.envelope.as_ref())?;
-        let committed = consensus.committed();
         let from = head.envelope.map_or(0, |envelope| envelope.from);
         let transfer = consensus.metrics().receiving_snapshot(from);
-        let (vote, received) =
-            snapshot::receive(consensus.snapshots(), head, level, &mut chunks, committed).await?;
-        let response = consensus.raft().install_full_snapshot(vote, received).await.map_err(stopped)?;
+        let vote = snapshot::receive(consensus, head, level, &mut chunks).await?;
         transfer.complete();
         let (boot, boot_random) = consensus.boot();
-        let vote = Some(wire::vote_to_wire(&response.vote));
+        let vote = Some(wire::vote_to_wire(&vote));
         Ok(Response::new(InstallSnapshotResponse { vote, boot, boot_random }))
     }
 

@@ -10,6 +10,7 @@
 //! * `holding`: keeps one for its readers
 //! * `transfer`: reads a held one for a peer
 //! * `sending`: sends one to a follower
+//! * `receiving`: takes one from the leader
 //! * `fetching`: takes one from a peer, without a leader
 //! * `scrubbing`: reads one in steps
 
@@ -17,6 +18,7 @@ mod build;
 mod fetching;
 pub(crate) mod holding;
 mod name;
+mod receiving;
 mod scrubbing;
 mod sending;
 mod transfer;
@@ -24,38 +26,32 @@ mod transfer;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use parking_lot::Mutex;
-use prometheus_client::metrics::counter::Counter;
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::codec;
 use super::machine::{Machine, MachineError};
-use super::messages::wire;
-use super::types::{self, SnapshotMeta, StoredMembership, TypeConfig, Vote};
+use super::types::{self, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::identity::{ClusterId, Level, Lineage};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
-use crate::core::proto::peer::{SnapshotChunk, SnapshotHead};
 use crate::core::storage::snapshot::{Arrival, SnapshotError, SnapshotHeader, SnapshotReader};
 use crate::core::storage::{self, Snapshots};
 
 pub use build::Builder;
 pub(super) use fetching::{Chunks, fetch, offer, stream};
 pub(crate) use holding::{Hold, HoldEnded, slowest_pass};
+pub(super) use receiving::receive;
 pub(crate) use scrubbing::Scrubbed;
 pub(crate) use sending::send;
 pub(crate) use transfer::Transfer;
 
 /// A snapshot in openraft's form.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
-
-/// Maximum time between two chunks of a transfer. A link that needs longer carries less than 70 kbit/s.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A complete, verified snapshot on disk; `None` if it could not be made.
 #[derive(Clone, Debug)]
@@ -432,63 +428,8 @@ pub(super) fn meta_of(header: &SnapshotHeader) -> Result<SnapshotMeta, SnapshotE
     Ok(SnapshotMeta { last_log_id: Some(types::log_id(header.last)), last_membership: membership })
 }
 
-/// Receives a snapshot from [`send`] and verifies it. `level` is that of the cluster, and `committed` the last entry
-/// that this member knows to be committed.
-pub(crate) async fn receive(
-    store: &Arc<Store>,
-    head: SnapshotHead,
-    level: Level,
-    chunks: &mut Streaming<SnapshotChunk>,
-    committed: Option<storage::LogId>,
-) -> Result<(Vote, Snapshot), Status> {
-    let vote = wire::leader_vote(head.vote.as_ref(), head.envelope.as_ref())
-        .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let (_turn, replaced) = store.start_receiving().await;
-    let incoming = store.begin(&head.snapshot_id, head.length).await.map_err(unavailable)?;
-    let received = store.metrics.peer_traffic(head.envelope.map_or(0, |envelope| envelope.from)).received;
-    let incoming = fill(&*store.tasks, incoming, chunks, &received, &replaced).await?;
-    let is_linked = store.links_at(level);
-    let (lineage, term) = (store.lineage(), vote.leader_id.term);
-    let finish = move || incoming.finish(is_linked, |header| check_header(header, &lineage, term, committed));
-    let (file, header) = run_blocking(&*store.tasks, finish).await.map_err(unavailable)?.map_err(refused)?;
-    let meta = meta_of(&header).map_err(|error| Status::data_loss(error.to_string()))?;
-    Ok((vote, Snapshot { meta, snapshot: SnapshotFile(Some(file)) }))
-}
-
-/// Returns the answer to a sender. After a loss of data, it verifies its own snapshot.
-fn refused(error: SnapshotError) -> Status {
-    match error {
-        SnapshotError::Invalid(text) => Status::failed_precondition(text),
-        error @ SnapshotError::Damaged(_) => Status::data_loss(error.to_string()),
-        error => unavailable(error),
-    }
-}
-
 fn unavailable(error: impl std::fmt::Display) -> Status {
     Status::unavailable(error.to_string())
-}
-
-/// Writes chunks to `incoming` until it is complete, or another transfer has `replaced` this one.
-async fn fill(
-    tasks: &dyn Tasks,
-    mut incoming: Arrival,
-    chunks: &mut Streaming<SnapshotChunk>,
-    received: &Counter,
-    replaced: &CancellationToken,
-) -> Result<Arrival, Status> {
-    while incoming.offset() < incoming.length() {
-        let chunk = tokio::select! {
-            chunk = tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()) => chunk,
-            () = replaced.cancelled() => return Err(Status::aborted("another transfer has begun")),
-        };
-        let chunk = chunk
-            .map_err(|_| Status::deadline_exceeded("the next chunk did not come"))??
-            .ok_or_else(|| Status::data_loss("the snapshot ended early"))?;
-        received.inc_by(chunk.data.len() as u64);
-        let write = move || incoming.write(chunk.offset, &chunk.data).map(|()| incoming);
-        incoming = run_blocking(tasks, write).await.map_err(unavailable)?.map_err(refused)?;
-    }
-    Ok(incoming)
 }
 
 /// Fails if a snapshot of the cluster `found` cannot be used on a disk with this lineage.
@@ -497,25 +438,4 @@ pub(super) fn check_cluster(lineage: &Lineage, found: ClusterId) -> Result<(), S
         return Ok(());
     }
     Err(SnapshotError::Invalid(format!("it is of cluster {found}, not {}", lineage.cluster)))
-}
-
-/// Refuses a snapshot that no leader of this cluster can have sent. openraft would stop at it.
-fn check_header(
-    header: &SnapshotHeader,
-    lineage: &Lineage,
-    term: u64,
-    committed: Option<storage::LogId>,
-) -> Result<(), SnapshotError> {
-    check_cluster(lineage, header.cluster)?;
-    if header.last.term > term {
-        let text = format!("it ends with entry {}, its sender leads term {term}", header.last);
-        return Err(SnapshotError::Invalid(text));
-    }
-    if let Some(committed) = committed
-        && (header.last > committed) != (header.last.index > committed.index)
-    {
-        let text = format!("it ends with entry {}, but entry {committed} is committed here", header.last);
-        return Err(SnapshotError::Invalid(text));
-    }
-    meta_of(header).map(drop)
 }

@@ -14,9 +14,10 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::holding::slowest_pass;
+use super::receiving::fill;
 use super::sending::PAGES_LEVEL;
 use super::transfer::Transfer;
-use super::{Store, check_cluster, fill, name, unavailable};
+use super::{Store, check_cluster, name, unavailable};
 use crate::core::env::run_blocking;
 use crate::core::identity::{Level, NodeId};
 use crate::core::limits;

@@ -268,6 +268,20 @@ impl Store {
         }
     }
 
+    /// Removes a received snapshot, unless it was installed and still is the newest one, or a reader holds it.
+    pub(super) async fn remove_unless_newest(self: &Arc<Self>, file: SnapshotFile) {
+        let replace = move |store: &Self| {
+            let is_newest = store.newest().is_some_and(|newest| newest.snapshot.0.as_ref() == Some(&file));
+            // A snapshot of this member may have removed it.
+            if !is_newest && store.snapshots.list().is_ok_and(|listed| listed.contains(&file)) {
+                let mut replaced = store.holds.replaced.lock();
+                replaced.retain(|other| *other != file);
+                replaced.push(file);
+            }
+        };
+        self.remove_unheld_after(replace).await;
+    }
+
     async fn remove_unheld_after(self: &Arc<Self>, prepare: impl FnOnce(&Self) + Send + 'static) {
         let store = self.clone();
         let remove = move || {

@@ -23,6 +23,7 @@ mod misdirected;
 mod partitions;
 mod proposals;
 mod quarantine_tests;
+mod received;
 mod repair_turns;
 mod restores;
 mod round_trips;

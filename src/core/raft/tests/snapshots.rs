@@ -12,12 +12,13 @@ use super::harness::*;
 use crate::config::Tuning;
 use crate::core::env::files::Files;
 use crate::core::env::simulated_files::SimulatedFiles;
-use crate::core::identity::{ClusterId, NodeId};
+use crate::core::identity::{ClusterId, Level, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::command::{Command, Compact, Request};
 use crate::core::proto::peer;
 use crate::core::raft::Consensus;
 use crate::core::raft::codec;
+use crate::core::raft::messages::peer_levels;
 use crate::core::raft::snapshot::{Builder, SnapshotFile};
 use crate::core::raft::store::Store;
 use crate::core::raft::types::{self, Entry, EntryPayload, SnapshotMeta, StoredMembership};
@@ -178,7 +179,12 @@ async fn what_is_kept_behind_a_snapshot_is_bounded_in_bytes_and_goes_where_room_
 }
 
 /// Sends bytes as a snapshot, in the way of a sound leader.
-async fn send(target: &Member, from: NodeId, bytes: &[u8], term: u64) -> Result<(), tonic::Status> {
+pub(super) async fn send(
+    target: &Member,
+    from: NodeId,
+    bytes: &[u8],
+    term: u64,
+) -> Result<(), tonic::Status> {
     let envelope =
         peer::Envelope { cluster_id: CLUSTER.0, to: target.id.0, from: from.0, boot: 1, boot_random: 1 };
     let head = peer::SnapshotHead {
@@ -196,8 +202,9 @@ async fn send(target: &Member, from: NodeId, bytes: &[u8], term: u64) -> Result<
             ..peer::SnapshotChunk::default()
         },
     ];
-    let mut client = target.client();
-    client.install_snapshot(tokio_stream::iter(chunks)).await.map(|_| ())
+    let mut request = tonic::Request::new(tokio_stream::iter(chunks));
+    peer_levels::set_level(request.metadata_mut(), Level::LINKED_SNAPSHOTS);
+    target.client().install_snapshot(request).await.map(|_| ())
 }
 
 /// Returns the bytes of a snapshot.
@@ -331,7 +338,7 @@ async fn a_damaged_snapshot_is_needless_if_the_log_has_all_of_it() {
 }
 
 /// Adds a snapshot of a state with only the entry `last` to those of a member.
-fn write_snapshot(env: &crate::core::env::Env, cluster: ClusterId, last: LogId) {
+pub(super) fn write_snapshot(env: &crate::core::env::Env, cluster: ClusterId, last: LogId) {
     let snapshots =
         Snapshots::open(env.files.clone(), &root().join("snapshots"), &root().join("incoming")).unwrap();
     let machine = crate::core::raft::machine::Machine::load(Arc::new(storage::MemoryEngine::new())).unwrap();

@@ -1,0 +1,130 @@
+//! Receiving a snapshot from the leader.
+//!
+//! A received snapshot gets its name before openraft installs it. One that stayed without being installed would take the
+//! room that the next transfer needs. So a complete transfer is installed or removed, also if its call has ended.
+
+use std::time::Duration;
+
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::OwnedMutexGuard;
+use tokio_util::sync::CancellationToken;
+use tonic::{Status, Streaming};
+
+use super::{Snapshot, SnapshotFile, check_cluster, meta_of, unavailable};
+use crate::core::env::{Tasks, run_blocking};
+use crate::core::identity::{Level, Lineage};
+use crate::core::proto::peer::{SnapshotChunk, SnapshotHead};
+use crate::core::raft::handle::Consensus;
+use crate::core::raft::messages::wire;
+use crate::core::raft::types::Vote;
+use crate::core::storage;
+use crate::core::storage::snapshot::{Arrival, SnapshotError, SnapshotHeader};
+
+/// Maximum time between two chunks of a transfer. A link that needs longer carries less than 70 kbit/s.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A transfer of which all bytes have arrived.
+struct Complete {
+    incoming: Arrival,
+    /// The vote of the sender.
+    vote: Vote,
+    is_linked: bool,
+    /// The next transfer waits, because its snapshot may get the same name.
+    _turn: OwnedMutexGuard<()>,
+}
+
+/// Receives a snapshot from [`send`](super::send), verifies it and installs it. `level` is that of the cluster. Returns
+/// the vote of this member.
+pub(crate) async fn receive(
+    consensus: &Consensus,
+    head: SnapshotHead,
+    level: Level,
+    chunks: &mut Streaming<SnapshotChunk>,
+) -> Result<Vote, Status> {
+    let store = consensus.snapshots();
+    let vote = wire::leader_vote(head.vote.as_ref(), head.envelope.as_ref())
+        .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let (turn, replaced) = store.start_receiving().await;
+    let incoming = store.begin(&head.snapshot_id, head.length).await.map_err(unavailable)?;
+    let received = store.metrics.peer_traffic(head.envelope.map_or(0, |envelope| envelope.from)).received;
+    let incoming = fill(&*store.tasks, incoming, chunks, &received, &replaced).await?;
+    let complete = Complete { incoming, vote, is_linked: store.links_at(level), _turn: turn };
+    // openraft ends the call at any moment, also for a new address of this member.
+    let (member, (answer, answered)) = (consensus.clone(), tokio::sync::oneshot::channel());
+    consensus.spawn(async move { drop(answer.send(complete.install(&member).await)) });
+    answered.await.map_err(|_| unavailable("this member stops"))?
+}
+
+impl Complete {
+    async fn install(self, consensus: &Consensus) -> Result<Vote, Status> {
+        let Self { incoming, vote, is_linked, _turn } = self;
+        let (store, committed) = (consensus.snapshots(), consensus.committed());
+        let (lineage, term) = (store.lineage(), vote.leader_id.term);
+        let finish =
+            move || incoming.finish(is_linked, |header| check_header(header, &lineage, term, committed));
+        let (file, header) =
+            run_blocking(&*store.tasks, finish).await.map_err(unavailable)?.map_err(refused)?;
+        let meta = meta_of(&header).map_err(|error| Status::data_loss(error.to_string()))?;
+        let snapshot = Snapshot { meta, snapshot: SnapshotFile(Some(file.clone())) };
+        // openraft answers after the installation. It ignores the snapshot of a deposed leader, and one with nothing new.
+        let answer = consensus.raft().install_full_snapshot(vote, snapshot).await.map_err(unavailable)?;
+        // A single file may be this member's own snapshot of the same entry. The next snapshot removes it.
+        if file.shares_files() || Some(file.id.index) > consensus.machine().applied().map(|id| id.index) {
+            store.remove_unless_newest(file).await;
+        }
+        Ok(answer.vote)
+    }
+}
+
+/// Returns the answer to a sender. After a loss of data, it verifies its own snapshot.
+fn refused(error: SnapshotError) -> Status {
+    match error {
+        SnapshotError::Invalid(text) => Status::failed_precondition(text),
+        error @ SnapshotError::Damaged(_) => Status::data_loss(error.to_string()),
+        error => unavailable(error),
+    }
+}
+
+/// Writes chunks to `incoming` until it is complete, or another transfer has `replaced` this one.
+pub(super) async fn fill(
+    tasks: &dyn Tasks,
+    mut incoming: Arrival,
+    chunks: &mut Streaming<SnapshotChunk>,
+    received: &Counter,
+    replaced: &CancellationToken,
+) -> Result<Arrival, Status> {
+    while incoming.offset() < incoming.length() {
+        let chunk = tokio::select! {
+            chunk = tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()) => chunk,
+            () = replaced.cancelled() => return Err(Status::aborted("another transfer has begun")),
+        };
+        let chunk = chunk
+            .map_err(|_| Status::deadline_exceeded("the next chunk did not come"))??
+            .ok_or_else(|| Status::data_loss("the snapshot ended early"))?;
+        received.inc_by(chunk.data.len() as u64);
+        let write = move || incoming.write(chunk.offset, &chunk.data).map(|()| incoming);
+        incoming = run_blocking(tasks, write).await.map_err(unavailable)?.map_err(refused)?;
+    }
+    Ok(incoming)
+}
+
+/// Refuses a snapshot that no leader of this cluster can have sent. openraft would stop at it.
+fn check_header(
+    header: &SnapshotHeader,
+    lineage: &Lineage,
+    term: u64,
+    committed: Option<storage::LogId>,
+) -> Result<(), SnapshotError> {
+    check_cluster(lineage, header.cluster)?;
+    if header.last.term > term {
+        let text = format!("it ends with entry {}, its sender leads term {term}", header.last);
+        return Err(SnapshotError::Invalid(text));
+    }
+    if let Some(committed) = committed
+        && (header.last > committed) != (header.last.index > committed.index)
+    {
+        let text = format!("it ends with entry {}, but entry {committed} is committed here", header.last);
+        return Err(SnapshotError::Invalid(text));
+    }
+    meta_of(header).map(drop)
+}
