@@ -13,11 +13,11 @@ use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt, TryStreamExt as _};
+use futures::{Stream, StreamExt, TryFutureExt as _, TryStreamExt as _};
 use openraft::raft::AppendError;
 use parking_lot::Mutex;
 use prost::Message as _;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
@@ -248,10 +248,18 @@ impl Raft for Service {
         let consensus = self.admit(&speaker, head.envelope.as_ref())?;
         let from = head.envelope.map_or(0, |envelope| envelope.from);
         let transfer = consensus.metrics().receiving_snapshot(from);
-        let vote = snapshot::receive(consensus, head, level, &mut chunks).await?;
+        let complete = snapshot::receive(consensus.snapshots(), head, level, &mut chunks).await?;
+        // The installation outlasts the call, which openraft ends at any moment, also for a new address of this member.
+        let (member, (answer, answered)) = (consensus.clone(), oneshot::channel());
+        consensus.spawn(async move {
+            let install =
+                |vote, snapshot| member.raft().install_full_snapshot(vote, snapshot).map_err(stopped);
+            drop(answer.send(complete.install(member.machine(), member.committed(), install).await));
+        });
+        let response = answered.await.map_err(|_| stopped("this member stops"))??;
         transfer.complete();
         let (boot, boot_random) = consensus.boot();
-        let vote = Some(wire::vote_to_wire(&vote));
+        let vote = Some(wire::vote_to_wire(&response.vote));
         Ok(Response::new(InstallSnapshotResponse { vote, boot, boot_random }))
     }
 

@@ -1,8 +1,10 @@
 //! Receiving a snapshot from the leader.
 //!
 //! A received snapshot gets its name before openraft installs it. One that stayed without being installed would take the
-//! room that the next transfer needs. So a complete transfer is installed or removed, also if its call has ended.
+//! room that the next transfer needs. So a complete transfer is installed or removed. openraft ignores
+//! the snapshot of a deposed leader, and one with nothing new.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
@@ -10,11 +12,11 @@ use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
-use super::{Snapshot, SnapshotFile, check_cluster, meta_of, unavailable};
+use super::{Snapshot, SnapshotFile, Store, check_cluster, meta_of, unavailable};
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::identity::{Level, Lineage};
 use crate::core::proto::peer::{SnapshotChunk, SnapshotHead};
-use crate::core::raft::handle::Consensus;
+use crate::core::raft::machine::Machine;
 use crate::core::raft::messages::wire;
 use crate::core::raft::types::Vote;
 use crate::core::storage;
@@ -24,55 +26,55 @@ use crate::core::storage::snapshot::{Arrival, SnapshotError, SnapshotHeader};
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A transfer of which all bytes have arrived.
-struct Complete {
+pub(in crate::core::raft) struct Complete {
+    store: Arc<Store>,
     incoming: Arrival,
     /// The vote of the sender.
     vote: Vote,
     is_linked: bool,
     /// The next transfer waits, because its snapshot may get the same name.
-    _turn: OwnedMutexGuard<()>,
+    turn: OwnedMutexGuard<()>,
 }
 
-/// Receives a snapshot from [`send`](super::send), verifies it and installs it. `level` is that of the cluster. Returns
-/// the vote of this member.
-pub(crate) async fn receive(
-    consensus: &Consensus,
+/// Receives a snapshot from [`send`](super::send). `level` is that of the cluster.
+pub(in crate::core::raft) async fn receive(
+    store: &Arc<Store>,
     head: SnapshotHead,
     level: Level,
     chunks: &mut Streaming<SnapshotChunk>,
-) -> Result<Vote, Status> {
-    let store = consensus.snapshots();
+) -> Result<Complete, Status> {
     let vote = wire::leader_vote(head.vote.as_ref(), head.envelope.as_ref())
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     let (turn, replaced) = store.start_receiving().await;
     let incoming = store.begin(&head.snapshot_id, head.length).await.map_err(unavailable)?;
     let received = store.metrics.peer_traffic(head.envelope.map_or(0, |envelope| envelope.from)).received;
     let incoming = fill(&*store.tasks, incoming, chunks, &received, &replaced).await?;
-    let complete = Complete { incoming, vote, is_linked: store.links_at(level), _turn: turn };
-    // openraft ends the call at any moment, also for a new address of this member.
-    let (member, (answer, answered)) = (consensus.clone(), tokio::sync::oneshot::channel());
-    consensus.spawn(async move { drop(answer.send(complete.install(&member).await)) });
-    answered.await.map_err(|_| unavailable("this member stops"))?
+    Ok(Complete { store: store.clone(), incoming, vote, is_linked: store.links_at(level), turn })
 }
 
 impl Complete {
-    async fn install(self, consensus: &Consensus) -> Result<Vote, Status> {
-        let Self { incoming, vote, is_linked, _turn } = self;
-        let (store, committed) = (consensus.snapshots(), consensus.committed());
+    /// Verifies the snapshot, and passes it to `install`, which returns when openraft has installed or ignored it.
+    /// `committed` is the last entry that this member knows to be committed. The caller must not cancel this while the
+    /// member runs.
+    pub(in crate::core::raft) async fn install<T, F: Future<Output = Result<T, Status>>>(
+        self,
+        machine: &Machine,
+        committed: Option<storage::LogId>,
+        install: impl FnOnce(Vote, Snapshot) -> F,
+    ) -> Result<T, Status> {
+        let Self { store, incoming, vote, is_linked, turn: _turn } = self;
         let (lineage, term) = (store.lineage(), vote.leader_id.term);
         let finish =
             move || incoming.finish(is_linked, |header| check_header(header, &lineage, term, committed));
         let (file, header) =
             run_blocking(&*store.tasks, finish).await.map_err(unavailable)?.map_err(refused)?;
         let meta = meta_of(&header).map_err(|error| Status::data_loss(error.to_string()))?;
-        let snapshot = Snapshot { meta, snapshot: SnapshotFile(Some(file.clone())) };
-        // openraft answers after the installation. It ignores the snapshot of a deposed leader, and one with nothing new.
-        let answer = consensus.raft().install_full_snapshot(vote, snapshot).await.map_err(unavailable)?;
+        let answer = install(vote, Snapshot { meta, snapshot: SnapshotFile(Some(file.clone())) }).await?;
         // A single file may be this member's own snapshot of the same entry. The next snapshot removes it.
-        if file.shares_files() || Some(file.id.index) > consensus.machine().applied().map(|id| id.index) {
+        if file.shares_files() || Some(file.id.index) > machine.applied().map(|id| id.index) {
             store.remove_unless_newest(file).await;
         }
-        Ok(answer.vote)
+        Ok(answer)
     }
 }
 
