@@ -172,6 +172,12 @@ async fn leader_after_write(cluster: &Cluster) -> usize {
     leader
 }
 
+/// Returns how much later than the first voter the `new` leader campaigned. The timeouts differ by the measured delays. If
+/// the second voter's lasts longer, it refuses the first one.
+fn turn_of(cluster: &Cluster, old: usize, new: usize) -> Duration {
+    if cluster.others(old)[0] == new { Duration::ZERO } else { TURN }
+}
+
 #[apply(story!)]
 async fn a_leader_that_refuses_connections_is_replaced_after_its_timeout() {
     let mut cluster = Cluster::start(3).await;
@@ -179,8 +185,7 @@ async fn a_leader_that_refuses_connections_is_replaced_after_its_timeout() {
         let (old, begin) = (leader_after_write(&cluster).await, Instant::now());
         cluster.members[old].crash(Crash::KeepAll).await;
         let new = cluster.leader_among(&cluster.others(old)).await;
-        // The timeouts differ by the measured delays. If the second voter's lasts longer, it refuses the first one.
-        let due = ELECTION_MAX + if cluster.others(old)[0] == new { Duration::ZERO } else { TURN };
+        let due = ELECTION_MAX + turn_of(&cluster, old, new);
         assert_took(begin, due..=due + MOMENT);
         cluster.members[new].consensus.propose(put("k", "w")).await.unwrap();
         cluster.members[old].restart().await;
@@ -194,8 +199,9 @@ async fn a_leader_that_is_only_silent_gets_one_more_election_timeout() {
     let cluster = Cluster::start(3).await;
     let (old, begin) = (leader_after_write(&cluster).await, Instant::now());
     cluster.partition(old);
-    cluster.leader_among(&cluster.others(old)).await;
-    assert_took(begin, ELECTION_MAX + ELECTION_MIN..=ELECTION_MAX + ELECTION_MIN + MOMENT);
+    let new = cluster.leader_among(&cluster.others(old)).await;
+    let due = ELECTION_MAX + ELECTION_MIN + turn_of(&cluster, old, new);
+    assert_took(begin, due..=due + MOMENT);
     cluster.stop().await;
 }
 
