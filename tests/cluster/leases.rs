@@ -31,7 +31,8 @@ async fn a_killed_leader_takes_no_lease_along() {
         let abandoned = world.remote.grant(0, 3).await.unwrap().value.id;
         world.remote.put(leased(&kept, lease)).await.unwrap();
         world.remote.put(leased(&left, abandoned)).await.unwrap();
-        // Let most of the time to live pass, to show that the next leader restarts it.
+        // Let most of the time to live pass, to show that the next leader restarts it. The pods are processes on the real
+        // clock, so only a sleep ages the leases. It counts from before the grants, so slow commits do not shorten the rest.
         tokio::time::sleep_until(asked + TTL - Duration::from_millis(700)).await;
         // The next leader must honour this keep-alive.
         let renewed = Instant::now();
