@@ -27,6 +27,8 @@ mod lock_check;
 mod origin;
 #[path = "simulation/os_clock.rs"]
 mod os_clock;
+#[path = "simulation/passing.rs"]
+mod passing;
 #[path = "simulation/permission_check.rs"]
 mod permission_check;
 #[path = "simulation/plan.rs"]
@@ -41,18 +43,12 @@ mod watch_check;
 use std::process::{Command, Output};
 
 use setstone::simulation::plan::Plan;
-use setstone::simulation::{Options, Report, run};
+use setstone::simulation::{Options, run};
+
+use self::passing::passing;
 
 fn simulate(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_setstone")).arg("simulate").args(arguments).output().unwrap()
-}
-
-/// Runs a seed and fails if a check does.
-fn passing(seed: u64) -> Report {
-    let report = run(seed, Options::default());
-    assert!(report.wrong.is_empty(), "seed {seed}: {:#?}", report.wrong);
-    assert!(report.calls.0 > 0, "seed {seed}: no call was answered");
-    report
 }
 
 /// The clusters start from a backup, restore one, and follow another store.

@@ -2,18 +2,14 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::disallowed_methods, missing_docs)]
 
+#[path = "simulation/passing.rs"]
+mod passing;
+
 use setstone::simulation::fault::Fault;
 use setstone::simulation::plan::Plan;
-use setstone::simulation::{Options, Report, run};
+use setstone::simulation::{Options, run};
 
-/// Runs a seed and fails if a check does.
-fn passing(seed: u64) -> Report {
-    let report = run(seed, Options::default());
-    let tail = report.trace.iter().rev().take(40).rev().cloned().collect::<Vec<_>>().join("\n");
-    assert!(report.wrong.is_empty(), "seed {seed}: {:#?}\n{tail}", report.wrong);
-    assert!(report.calls.0 > 0, "seed {seed}: no call was answered");
-    report
-}
+use self::passing::passing;
 
 fn first_seed(is_wanted: impl Fn(Plan) -> bool) -> u64 {
     (0..100_000).find(|seed| is_wanted(Plan::of(*seed))).unwrap()
