@@ -26,6 +26,10 @@ jobs:
         with:
           go-version: "1.26.8"
           cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          post-cleanup: none
       - name: Install Rust
         run: |
           rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt
