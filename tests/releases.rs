@@ -21,6 +21,10 @@ mod d0b9095;
 mod d0b9095_client;
 #[path = "releases/d0b9095_items.rs"]
 mod d0b9095_items;
+#[path = "releases/d13297b.rs"]
+mod d13297b;
+#[path = "releases/d13297b_items.rs"]
+mod d13297b_items;
 #[path = "releases/ffebf6a.rs"]
 mod ffebf6a;
 #[path = "releases/ffebf6a_items.rs"]

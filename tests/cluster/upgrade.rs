@@ -32,26 +32,27 @@ use crate::support::SETSTONE;
 struct Release {
     commit: &'static str,
     reads: Level,
-    /// Part of the message with which it refuses a disk of the newest level. `None` if it reads that level.
-    refusal: Option<&'static str>,
 }
 
-const FIRST: Release = Release {
-    commit: "ffebf6a",
-    reads: Level::FIRST,
-    refusal: Some("format version 4; this version of setstone supports 1"),
-};
-const SECOND: Release = Release {
-    commit: "d0b9095",
-    reads: Level(2),
-    refusal: Some("which reads up to level 2. Nothing was changed"),
-};
-const THIRD: Release = Release {
-    commit: "14cec6d",
-    reads: Level(3),
-    refusal: Some("which reads up to level 3. Nothing was changed"),
-};
-const LATEST: Release = Release { commit: "6e9ef0e", reads: Level(4), refusal: None };
+const FIRST: Release = Release { commit: "ffebf6a", reads: Level::FIRST };
+const SECOND: Release = Release { commit: "d0b9095", reads: Level(2) };
+const THIRD: Release = Release { commit: "14cec6d", reads: Level(3) };
+const FOURTH: Release = Release { commit: "6e9ef0e", reads: Level(4) };
+const LATEST: Release = Release { commit: "d13297b", reads: Level(4) };
+
+impl Release {
+    /// Returns part of the message with which it refuses a disk of the newest level, or `None` if it reads that level.
+    fn refusal(self) -> Option<String> {
+        match self.reads {
+            Level::NEWEST => None,
+            Level::FIRST => {
+                Some(format!("format version {}; this version of setstone supports 1", Level::NEWEST.0))
+            }
+            Level(reads @ ..=3) => Some(format!("which reads up to level {reads}. Nothing was changed")),
+            Level(reads) => Some(format!("which reads levels 1 to {reads}. Nothing was changed")),
+        }
+    }
+}
 
 fn decompress(archive: &Path) -> Vec<u8> {
     let output = Command::new("xz").arg("-dc").arg(archive).output().expect("xz must be on the PATH");
@@ -143,13 +144,19 @@ pub async fn at_level(world: &World, level: Level, newest: Level) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binaries"]
-async fn a_rollout_from_the_release_can_be_taken_back_at_any_time() {
+async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
     roll(LATEST, &Programs::unpack(LATEST)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binaries"]
-async fn a_rollout_from_the_release_before_can_be_taken_back_until_the_level_rises() {
+async fn a_rollout_from_the_release_before_can_be_taken_back_too() {
+    roll(FOURTH, &Programs::unpack(FOURTH)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binaries, and is slow"]
+async fn a_rollout_from_the_third_release_can_be_taken_back_too() {
     roll(THIRD, &Programs::unpack(THIRD)).await;
 }
 
@@ -183,6 +190,7 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
     // A release before the third that coordinates the founders starts the cluster at the first level.
     for (release, old, level) in [
         (LATEST, 0, LATEST.reads),
+        (FOURTH, 0, FOURTH.reads),
         (THIRD, 0, THIRD.reads),
         (THIRD, 1, THIRD.reads),
         (SECOND, 1, SECOND.reads),
@@ -203,11 +211,21 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
     }
 }
 
-/// The release has another version of openraft. In each mix, the new leader must find the end of a shorter log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binaries, and is slow"]
 async fn a_mix_with_the_release_survives_faults_under_either_leader() {
-    let programs = Programs::unpack(LATEST);
+    survive_faults_beside(LATEST).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binaries, and is slow"]
+async fn a_mix_with_an_older_openraft_survives_faults_under_either_leader() {
+    survive_faults_beside(FOURTH).await;
+}
+
+/// In each mix, the new leader must find the end of a shorter log.
+async fn survive_faults_beside(release: Release) {
+    let programs = Programs::unpack(release);
     let (old, new) = (&*programs.released, Path::new(SETSTONE));
     for mix in [[old, new, new], [new, old, old]] {
         programs.choose_each(mix, "1h");
@@ -277,10 +295,11 @@ async fn roll(release: Release, programs: &Programs) {
     let history = load.stop().await;
 
     programs.choose(&released, "0s");
-    if let Some(refusal) = release.refusal {
+    if let Some(refusal) = release.refusal() {
         // The release refuses the disk, names the versions, and leaves the disk untouched.
         world.playground.kill(2).await.unwrap();
-        until("the release refuses the disk", async || world.log_of(2).contains(refusal).then_some(())).await;
+        until("the release refuses the disk", async || world.log_of(2).contains(&refusal).then_some(()))
+            .await;
     } else {
         replace(&world, 2).await;
         let version = until("the release answers", async || world.member(2).version().await.ok()).await;
@@ -303,7 +322,7 @@ fn identity_of(world: &World, ordinal: Ordinal) -> PathBuf {
 #[test]
 #[ignore = "needs xz"]
 fn what_a_release_saved_is_read() {
-    [FIRST, SECOND, THIRD, LATEST].into_iter().for_each(read_backup_of);
+    [FIRST, SECOND, THIRD, FOURTH, LATEST].into_iter().for_each(read_backup_of);
 }
 
 fn read_backup_of(release: Release) {
@@ -343,7 +362,17 @@ fn what_a_release_stored_is_whole() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binaries"]
 async fn members_of_the_release_lose_a_vote_gain_it_and_lead_afterwards() {
-    let programs = Programs::unpack(LATEST);
+    move_votes_beside(LATEST).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binaries"]
+async fn members_of_the_release_before_lose_a_vote_and_gain_it_too() {
+    move_votes_beside(FOURTH).await;
+}
+
+async fn move_votes_beside(release: Release) {
+    let programs = Programs::unpack(release);
     let (new, old) = (Path::new(SETSTONE), programs.released.as_path());
     programs.choose_each([new, new, old, old], "1h");
     let world = World::with(&[], |options| {
