@@ -65,8 +65,9 @@ const fn alone(name: &'static str, steps: fn(&mut Run) -> Step) -> Group {
 }
 
 /// The groups in the order of their start, long ones first.
-const GROUPS: [Group; 20] = [
-    // A short version of all others, which runs only by name.
+const GROUPS: [Group; 21] = [
+    // Short versions of all others, which run only by name.
+    beside_others("tour", tour::unoptimized),
     beside_others("tour-ordered", tour::ordered),
     beside_others("tour-parallel", tour::parallel),
     beside_others("ordered", pods::ordered),

@@ -29,11 +29,16 @@ fn votes_as_new(world: &World, ordinal: u16, old: (&str, &str), limit: Duration)
 }
 
 pub fn lose(world: &World, ordinal: u16) -> Step<Option<Duration>> {
+    lose_within(world, ordinal, VOTING)
+}
+
+/// Deletes a pod and its volume, and waits until the pod votes again in the same cluster.
+pub fn lose_within(world: &World, ordinal: u16, limit: Duration) -> Step<Option<Duration>> {
     let cluster = world.cluster()?;
     let (volume, id) = (world.volume(ordinal)?, world.member((ordinal + 1) % 3, ordinal)?.id);
     let begin = Instant::now();
     world.delete_volumes(&[ordinal])?;
-    votes_as_new(world, ordinal, (&volume, &id), VOTING)?;
+    votes_as_new(world, ordinal, (&volume, &id), limit)?;
     let took = begin.elapsed();
     world.settled(3, LONG)?;
     let now = world.cluster()?;
