@@ -22,18 +22,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26.8"
-          cache: false
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-          post-cleanup: none
-      - name: Install Rust
-        run: |
-          rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt
-          rustup default 1.95.0
+      - uses: ./.github/actions/prepare
       # As root, because the tests install packages, mount file systems and create namespaces.
       - name: Check and test
         run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run
