@@ -18,9 +18,9 @@ use crate::core::limits;
 /// Where the disk of a member is.
 enum Found<'a> {
     /// This pod answers with the disk, which is sound.
-    Sound(&'a str, LogId),
+    Sound,
     /// This pod answers with the disk, which is lost. It may still hold entries that no other disk has.
-    Lost(&'a str, LogId),
+    Lost,
     /// This pod answers with the disk, which is lost and cannot tell how much it holds. It may hold the newest data.
     Unreadable(&'a str),
     /// The pod with the disk's ordinal answers with another disk, or with none.
@@ -35,8 +35,8 @@ fn find_disk(cluster: ClusterId, id: NodeId, answers: &Answers) -> Found<'_> {
         if peer.has_identity() && peer.cluster == cluster && peer.node_id == id {
             return match peer.what {
                 What::Lost { .. } if peer.holds_unknown() => Found::Unreadable(name),
-                What::Lost { .. } => Found::Lost(name, peer.held.last),
-                _ => Found::Sound(name, peer.held.last),
+                What::Lost { .. } => Found::Lost,
+                _ => Found::Sound,
             };
         }
     }
@@ -79,6 +79,12 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
     if let Some((name, ..)) = answers.described().find(|of| led(&of)) {
         return Err(format!("{name} knows a leader: the cluster works"));
     }
+    // No membership decides this: the last entries of a disk may be those that remove it.
+    let holds_more =
+        |peer: &Disk| peer.has_identity() && peer.cluster == disk.cluster && peer.held.last > disk.held.last;
+    if let Some((name, ..)) = answers.described().find(|(.., described)| holds_more(&described.disk)) {
+        return Err(format!("{name} holds more than this disk: recover there"));
+    }
     let membership = last_membership(disk, answers);
     let mut sound: BTreeSet<NodeId> = BTreeSet::new();
     if disk.what == What::Member {
@@ -106,22 +112,19 @@ pub(super) fn may_recover(asked: &Recovery, disk: &Disk, answers: &Answers) -> R
     // An older disk of this pod's ordinal cannot be on another pod.
     for id in members.into_iter().filter(|id| id.ordinal() != disk.ordinal) {
         match find_disk(disk.cluster, id, answers) {
-            Found::Sound(name, last) | Found::Lost(name, last) if last > disk.held.last => {
-                return Err(format!("{name} holds more than this disk: recover there"));
-            }
             Found::Unreadable(name) if !asked.everyone && !is_given_up(id, pod_name(name)) => {
                 return Err(format!(
                     "{name} cannot read its log and may hold more than this disk, and the request does not name it as gone"
                 ));
             }
-            Found::Sound(..) => {
+            Found::Sound => {
                 sound.insert(id);
             }
             Found::Silent(_) if asked.everyone && was_silent_for(answers, id, limits::RESUME_PATIENCE) => {}
             Found::Silent(pod) if !is_given_up(id, &pod) => {
                 return Err(format!("{pod} does not answer, and the request does not name it as gone"));
             }
-            Found::Lost(..) | Found::Unreadable(_) | Found::Gone | Found::Silent(_) => {}
+            Found::Lost | Found::Unreadable(_) | Found::Gone | Found::Silent(_) => {}
         }
     }
     if membership.has_quorum(|id| sound.contains(&id)) {
@@ -204,8 +207,8 @@ pub(super) fn advice(disk: &Disk, answers: &Answers, facts: &Facts, site: &Site)
             Found::Silent(_) if id.ordinal() == facts.ordinal => Missing::Gone,
             Found::Silent(pod) if was_silent_for_long(answers, id) => Missing::Silent(pod),
             Found::Unreadable(name) => Missing::Unreadable(pod_name(name).to_owned()),
-            Found::Lost(..) | Found::Gone => Missing::Gone,
-            Found::Sound(..) | Found::Silent(_) => continue,
+            Found::Lost | Found::Gone => Missing::Gone,
+            Found::Sound | Found::Silent(_) => continue,
         };
         missing.insert(id, why);
     }

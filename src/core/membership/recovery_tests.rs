@@ -59,6 +59,20 @@ fn advice(disk: &Disk, answers: &Answers, facts: &Facts) -> Option<String> {
 }
 
 #[test]
+fn a_longer_log_counts_also_if_its_disk_has_left_the_membership_or_not_reached_it_yet() {
+    let without_it = Membership { configs: vec![vec![id(0), id(2)]], members: Vec::new() };
+    let removed = Disk { membership: without_it, ..member(1, 99) };
+    let catching_up = Disk { node_id: NodeId::new(1, 40), ..member(1, 99) };
+    for longer in [removed, catching_up] {
+        let beside = |disk: &Disk| answers([(disk.ordinal, Some(disk.clone())), (2, Some(Disk::blank(2)))]);
+        let refusal = may_recover(&recovery(), &member(0, 10), &beside(&longer)).unwrap_err();
+        assert_eq!(refusal, "s-1.s.default.svc holds more than this disk: recover there");
+        let there = Recovery { node: longer.node_id, ..recovery() };
+        assert_eq!(may_recover(&there, &longer, &beside(&member(0, 10))), Ok(()));
+    }
+}
+
+#[test]
 fn a_survivor_goes_on_when_all_others_are_known_to_be_gone() {
     let blank = || Some(Disk::blank(1));
     let all_gone = answers([(1, blank()), (2, blank())]);
@@ -66,7 +80,7 @@ fn a_survivor_goes_on_when_all_others_are_known_to_be_gone() {
     assert_eq!(may_recover(&recovery(), &lost(member(0, 10)), &all_gone), Ok(()));
     let older = answers([(1, Some(lost(member(1, 10)))), (2, Some(lost(member(2, 9))))]);
     assert_eq!(may_recover(&recovery(), &lost(member(0, 10)), &older), Ok(()));
-    let replaced = Disk { node_id: NodeId::new(1, 40), ..member(1, 99) };
+    let replaced = Disk { node_id: NodeId::new(1, 40), ..member(1, 10) };
     assert_eq!(
         may_recover(&recovery(), &member(0, 10), &answers([(1, Some(replaced)), (2, blank())])),
         Ok(())

@@ -447,9 +447,7 @@ proptest! {
             prop_assert!(was_member);
             for (_, _, of) in answers.described().filter(|(_, _, of)| of.disk.cluster == disk.cluster) {
                 prop_assert_eq!(of.leader(), None);
-                prop_assert!(!disk.membership.voters().any(|id| id == of.disk.node_id)
-                    || of.disk.held.last <= disk.held.last || of.disk.node_id.ordinal() == disk.ordinal
-                    || !of.disk.has_identity());
+                prop_assert!(of.disk.held.last <= disk.held.last || !of.disk.has_identity());
             }
         }
     }
