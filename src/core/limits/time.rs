@@ -35,8 +35,8 @@ pub(crate) const STALL_PAUSE: Duration = Duration::from_mins(10);
 /// Number of rounds after which a pod that did not report its state gets the full time again. It may be far away.
 pub(crate) const REPORT_OF_SILENT_ROUNDS: u32 = 5;
 
-/// Time for which a read waits for the nearest peers, besides twice their delay, before it asks all. A busy machine delays
-/// single answers by some milliseconds.
+/// Time for which a read waits for the nearest peers, beyond their shortest round trip, before it asks all. A busy machine
+/// delays single answers by some milliseconds.
 pub(crate) const WITNESS_PATIENCE: Duration = Duration::from_millis(20);
 /// Time for which reads pass over a peer that was late. The heartbeats to a peer that hangs fail soon after.
 pub(crate) const WITNESS_PAUSE: Duration = Duration::from_secs(2);

@@ -2,16 +2,19 @@
 
 use std::sync::Arc;
 
-use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use futures::{Stream, StreamExt as _};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, ServerState};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
+use super::choice::Choice;
 use super::rule::{self, Witness};
 use crate::core::env::simulated::{self, contacts};
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
-use crate::core::limits;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::types::{self, LogId, Raft, StoredMembership, TypeConfig};
 use crate::core::storage;
@@ -38,6 +41,21 @@ impl LeaderView {
         rule::confirms(self.membership.get_joint_config(), (leader, self.committed.term), witnesses)
             .then(|| types::log_id(self.committed))
     }
+
+    /// Adds `answers` to the `witnesses`, until these confirm the view or no question is open.
+    async fn hear(
+        &self,
+        leader: NodeId,
+        answers: &mut (impl Stream<Item = Option<Witness>> + Unpin),
+        witnesses: &mut Vec<Witness>,
+    ) -> Option<LogId> {
+        loop {
+            if let Some(id) = self.confirmed(leader, witnesses) {
+                return Some(id);
+            }
+            witnesses.extend(answers.next().await?);
+        }
+    }
 }
 
 impl Consensus {
@@ -59,10 +77,17 @@ impl Consensus {
         if rule::is_current(shown.committed, self.log().last(), self.witnessed_term()) {
             return Some(shown);
         }
-        let view = self.raft().with_raft_state(|state| {
+        // openraft's `with_raft_state` logs an error if its caller has given up, as at a stop.
+        let (sender, view) = oneshot::channel();
+        let asking = self.raft().external_request(|state| {
             let role = (state.server_state, state.vote_ref().leader_id.term);
-            LeaderView::new(role, state.local_committed(), state.membership_state.effective())
+            let _ = sender.send(LeaderView::new(
+                role,
+                state.local_committed(),
+                state.membership_state.effective(),
+            ));
         });
+        asking.await.ok()?;
         view.await.ok()?
     }
 
@@ -82,8 +107,8 @@ impl Consensus {
     /// Returns the read index of this member, if it leads and a quorum confirms that.
     pub(in crate::core::raft) async fn leader_read_index(&self) -> Result<LogId, Error> {
         let observed = observed_read(self.raft());
-        let id = match self.confirm_by_terms().await {
-            Some(id) => id,
+        let id = match self.current_view().await {
+            Some(view) => self.confirm(&view).await?,
             None => confirm_by_heartbeats(self.raft()).await?,
         };
         // A leader that has become the only voter meanwhile needs no peer.
@@ -93,23 +118,37 @@ impl Consensus {
         Ok(id)
     }
 
-    /// Asks the nearest majority for its terms.
-    async fn confirm_by_terms(&self) -> Option<LogId> {
-        let view = self.current_view().await?;
-        let nearest = self.inner.peer_state.round_trips.witnesses();
-        let peers = rule::enough(view.membership.get_joint_config(), self.id(), &nearest)?;
-        let witnesses = join_all(peers.into_iter().map(|peer| self.ask_witness(peer))).await;
-        view.confirmed(self.id(), &witnesses.into_iter().flatten().collect::<Vec<_>>())
+    /// Asks the nearest majority for its terms, and all peers if it is late. The first majority that answers counts.
+    async fn confirm(&self, view: &LeaderView) -> Result<LogId, Error> {
+        let (leader, round_trips) = (self.id(), &self.inner.peer_state.round_trips);
+        let Some(choice) = Choice::of(view.membership.get_joint_config(), leader, &round_trips.nearest())
+        else {
+            return confirm_by_heartbeats(self.raft()).await;
+        };
+        let (mut answers, mut witnesses) = (FuturesUnordered::new(), Vec::new());
+        answers.extend(choice.first.iter().map(|peer| self.ask_witness(*peer)));
+        if let Ok(Some(id)) = timeout(choice.patience, view.hear(leader, &mut answers, &mut witnesses)).await
+        {
+            return Ok(id);
+        }
+        // A heartbeat waits for the one before it, so a question is up to a round trip quicker.
+        answers.extend(choice.others.iter().map(|peer| self.ask_witness(*peer)));
+        let confirmed = tokio::select! {
+            biased;
+            Some(id) = view.hear(leader, &mut answers, &mut witnesses) => Ok(id),
+            confirmed = confirm_by_heartbeats(self.raft()) => confirmed,
+        };
+        for peer in choice.first.iter().chain(&choice.others) {
+            if witnesses.iter().all(|(witness, _)| witness != peer) {
+                round_trips.pass_over(*peer);
+            }
+        }
+        confirmed
     }
 
-    /// Returns the term of a peer. A peer that is late, or of an older version, is not asked again for a while.
+    /// Returns the term of a peer; `None` if the call fails, as it does with an older version.
     async fn ask_witness(&self, peer: NodeId) -> Option<Witness> {
-        let patience = limits::WITNESS_PATIENCE + 2 * self.inner.liveness.delays.of(peer);
-        let term = tokio::time::timeout(patience, self.inner.peers.term(peer)).await.ok().flatten();
-        if term.is_none() {
-            self.inner.peer_state.round_trips.pass_over(peer);
-        }
-        term.map(|term| (peer, term))
+        Some((peer, self.inner.peers.term(peer).await?))
     }
 }
 

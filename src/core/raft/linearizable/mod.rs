@@ -5,10 +5,12 @@
 //!
 //! * `rule`: when a leader's commit index is a read index
 //! * `confirm`: how the leader finds that out
+//! * `choice`: which peers it asks for that
 //! * `read_index`: the rounds in which a member takes an index
 //! * `barrier`: a reader joins a round, and waits until its index is applied
 
 mod barrier;
+mod choice;
 pub(super) mod confirm;
 #[cfg(test)]
 mod model_tests;

@@ -25,34 +25,3 @@ pub(super) fn is_current(committed: LogId, last: Option<LogId>, term: u64) -> bo
 pub(super) fn confirms(voters: &[BTreeSet<NodeId>], (leader, term): Witness, witnesses: &[Witness]) -> bool {
     is_majority(voters, |id| id == leader || witnesses.iter().any(|(of, seen)| *of == id && *seen <= term))
 }
-
-/// Returns the first of `peers` that make a majority with the leader; `None` if all of them do not.
-pub(super) fn enough(voters: &[BTreeSet<NodeId>], leader: NodeId, peers: &[NodeId]) -> Option<Vec<NodeId>> {
-    let mut chosen = Vec::new();
-    let mut voting = peers.iter().filter(|peer| voters.iter().any(|set| set.contains(peer)));
-    while !is_majority(voters, |id| id == leader || chosen.contains(&id)) {
-        chosen.push(*voting.next()?);
-    }
-    Some(chosen)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_leader_asks_no_more_peers_than_a_majority_needs() {
-        let ids =
-            |ordinals: &[u16]| ordinals.iter().map(|ordinal| NodeId::new(*ordinal, 1)).collect::<Vec<_>>();
-        let asks = |voters: &[&[u16]], peers: &[u16]| {
-            let voters: Vec<_> = voters.iter().map(|set| ids(set).into_iter().collect()).collect();
-            enough(&voters, NodeId::new(0, 1), &ids(peers))
-        };
-        assert_eq!(asks(&[&[0]], &[1]), Some(ids(&[])));
-        assert_eq!(asks(&[&[0, 1, 2]], &[3, 2, 1]), Some(ids(&[2])), "3 is a spare");
-        assert_eq!(asks(&[&[0, 1, 2, 3, 4]], &[4, 1, 2, 3]), Some(ids(&[4, 1])));
-        assert_eq!(asks(&[&[0, 1, 2], &[0, 1, 3]], &[2, 3, 1]), Some(ids(&[2, 3])));
-        assert_eq!(asks(&[&[1, 2, 3]], &[1, 2, 3]), Some(ids(&[1, 2])), "the leader has lost its vote");
-        assert_eq!(asks(&[&[0, 1, 2]], &[3]), None);
-    }
-}

@@ -122,6 +122,16 @@ impl Shortest {
     }
 }
 
+/// How far away a peer is.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Distance {
+    pub(crate) peer: NodeId,
+    /// The shortest recent round trip.
+    pub(crate) round_trip: Duration,
+    /// Whether a recent read had to do without its answer.
+    pub(crate) was_late: bool,
+}
+
 impl RoundTrips {
     /// Notes the round trip of a heartbeat.
     pub(crate) fn note(&self, peer: NodeId, time: Duration) {
@@ -151,13 +161,16 @@ impl RoundTrips {
         }
     }
 
-    /// Returns the peers that a read may ask, the nearest first.
-    pub(crate) fn witnesses(&self) -> Vec<NodeId> {
-        let peers = self.0.lock();
-        let may_ask = |of: &Shortest| of.passed_over.is_none_or(|at| at.elapsed() >= limits::WITNESS_PAUSE);
-        let mut nearest: Vec<_> = peers.iter().filter(|(_, of)| may_ask(of)).collect();
-        nearest.sort_by_key(|(_, of)| of.time());
-        nearest.into_iter().map(|(peer, _)| *peer).collect()
+    /// Returns the peers that answer, the nearest first.
+    pub(crate) fn nearest(&self) -> Vec<Distance> {
+        let distance = |(peer, of): (&NodeId, &Shortest)| Distance {
+            peer: *peer,
+            round_trip: of.time(),
+            was_late: of.passed_over.is_some_and(|at| at.elapsed() < limits::WITNESS_PAUSE),
+        };
+        let mut nearest: Vec<_> = self.0.lock().iter().map(distance).collect();
+        nearest.sort_by_key(|to| to.round_trip);
+        nearest
     }
 
     /// Returns the round trip to the nearest majority; zero without peers.

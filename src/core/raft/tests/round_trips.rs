@@ -136,16 +136,46 @@ async fn calls_wait_neither_for_an_earlier_round_nor_for_a_later_entry() {
 async fn a_witness_that_hangs_delays_one_read() {
     let (cluster, roles) = distant(3, None).await;
     let leader = &cluster.members[roles[0]].consensus;
-    let nearest = leader.inner.peer_state.round_trips.witnesses()[0];
-    cluster.partition(nearest.ordinal().into());
-    let (begin, patience) =
-        (Instant::now(), limits::WITNESS_PATIENCE + 2 * leader.inner.liveness.delays.of(nearest));
+    let nearest = leader.inner.peer_state.round_trips.nearest()[0];
+    // It has stalled before, which earns it no more patience.
+    leader.inner.liveness.delays.note(nearest.peer, Duration::from_millis(600));
+    cluster.partition(nearest.peer.ordinal().into());
+    let (begin, patience) = (Instant::now(), limits::WITNESS_PATIENCE + nearest.round_trip);
     leader.barrier().await.unwrap();
-    // A heartbeat may be on its way to the other peer.
-    assert_took(begin, patience + 2 * ONE_WAY..=patience + 4 * ONE_WAY + Duration::from_millis(9));
+    assert_took(begin, patience + 2 * ONE_WAY..=patience + 2 * ONE_WAY + Duration::from_millis(9));
     let begin = Instant::now();
     leader.barrier().await.unwrap();
     assert_eq!(round_trips(begin), 1);
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_far_witness_holds_up_no_read_that_a_near_one_can_confirm() {
+    let (cluster, roles) = distant(3, None).await;
+    let (leader, near) = (&cluster.members[roles[0]].consensus, cluster.members[roles[1]].id);
+    cluster.links_to(roles[2], &PEER_PORTS, |link| link.answers.delay = 20 * ONE_WAY);
+    advance(Duration::from_secs(12)).await;
+    leader.inner.peer_state.round_trips.pass_over(near);
+    let begin = Instant::now();
+    leader.confirm_lead().await.unwrap();
+    assert_eq!(round_trips(begin), 2, "the patience, and a heartbeat to the near peer");
+    cluster.stop().await;
+}
+
+#[cfg(feature = "cli")]
+#[apply(story!)]
+async fn a_read_that_is_given_up_logs_no_error() {
+    let (cluster, roles) = distant(3, None).await;
+    let leader = &cluster.members[roles[0]].consensus;
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let errors = tracing_subscriber::fmt().with_max_level(tracing::Level::ERROR);
+    let _in_use = tracing::subscriber::set_default(errors.with_writer(log.reopen().unwrap()).finish());
+    tokio::join!(write(leader), async {
+        // While an entry is on its way, a read asks openraft's task.
+        advance(ONE_WAY).await;
+        assert!(futures::FutureExt::now_or_never(leader.leader_read_index()).is_none());
+    });
+    assert_eq!(std::io::read_to_string(log).unwrap(), "");
     cluster.stop().await;
 }
 
