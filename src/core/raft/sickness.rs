@@ -32,7 +32,7 @@ impl Symptom {
         times.recent.into_iter().min().filter(|least| *least >= limits::SLOW_SYNC).map(Self::Slow)
     }
 
-    fn delay(self) -> Duration {
+    pub(in crate::core::raft) fn delay(self) -> Duration {
         let (Self::Hangs(delay) | Self::Slow(delay)) = self;
         delay
     }
@@ -104,7 +104,7 @@ impl Judge {
                 .filter(|before| now < before.until)
                 .map(|before| Sickness { has_passed: true, ..before }),
         };
-        // A member that is out is not needed back for a peer's write that is a little late.
+        // Older peers report single writes also to a member that is out. One that is a little late does not bring it back.
         let tolerated = if before.is_some() { limits::SLOW_SYNC } else { Duration::ZERO };
         self.verdict = sickness.filter(|sickness| {
             peers.have_majority_within(tolerated.max(sickness.symptom.delay() / limits::SICK_DISK_FACTOR))

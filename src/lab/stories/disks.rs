@@ -74,27 +74,58 @@ async fn keep_alives_that_require_a_leader_leave_a_member_without_one() {
     cluster.shutdown().await;
 }
 
+fn is_sick(cluster: &Cluster) -> bool {
+    cluster.node(0).health().status["disk"]["sick"].is_string()
+}
+
+/// Starts three members, and waits until the first has found its disk slow.
+async fn with_slow_disk(serve_when_slow: bool) -> Cluster {
+    let mut cluster = Cluster::new(3);
+    cluster.configs[0].serve_when_slow = serve_when_slow;
+    cluster.world.hosts[0].tasks.flush = 2 * limits::SLOW_SYNC.as_millis() as u64;
+    for member in 0..3 {
+        cluster.launch(member).await;
+    }
+    cluster.serves(1).await;
+    until("the disk is found slow", async || {
+        // Each write is another measurement.
+        Kv::put(&cluster.node(1).client(), "k", "v").await.unwrap();
+        is_sick(&cluster).then_some(())
+    })
+    .await;
+    cluster
+}
+
+#[apply(story!)]
+async fn a_slow_member_returns_if_the_disk_of_a_peer_hangs_but_not_for_a_late_write() {
+    let cluster = with_slow_disk(false).await;
+    let leader = cluster.leader_among(&[1, 2]).await;
+    let stall_follower = async || {
+        cluster.stall_disk(3 - leader);
+        Kv::put(&cluster.node(leader).client(), "k", "late").await.unwrap();
+    };
+    advance(limits::ELECTION_MAX).await;
+    stall_follower().await;
+    cluster.resume_disks();
+    for _ in 0..40 {
+        advance(limits::HEARTBEAT).await;
+        assert!(is_sick(&cluster));
+    }
+    stall_follower().await;
+    advance(3 * limits::ELECTION_MAX / 2).await;
+    assert!(!is_sick(&cluster));
+    cluster.resume_disks();
+    cluster.shutdown().await;
+}
+
 #[apply(story!)]
 async fn a_slow_member_keeps_its_clients_only_with_the_setting() {
     for serve_when_slow in [true, false] {
-        let mut cluster = Cluster::new(3);
-        cluster.configs[0].serve_when_slow = serve_when_slow;
-        cluster.world.hosts[0].tasks.flush = 2 * limits::SLOW_SYNC.as_millis() as u64;
-        for member in 0..3 {
-            cluster.launch(member).await;
-        }
-        cluster.serves(1).await;
-        let is_sick = || cluster.node(0).health().status["disk"]["sick"].is_string();
-        until("the disk is found slow", async || {
-            // Each write is another measurement.
-            Kv::put(&cluster.node(1).client(), "k", "v").await.unwrap();
-            is_sick().then_some(())
-        })
-        .await;
+        let cluster = with_slow_disk(serve_when_slow).await;
         if serve_when_slow {
             cluster.serves(0).await;
         }
-        assert_eq!((is_sick(), cluster.node(0).health().serving), (true, serve_when_slow));
+        assert_eq!((is_sick(&cluster), cluster.node(0).health().serving), (true, serve_when_slow));
         cluster.shutdown().await;
     }
 }

@@ -48,8 +48,9 @@ pub(in crate::core::raft) async fn run(consensus: Consensus) {
         answers.extend(join_all(asked).await.into_iter().flatten());
         answers.retain(|_, (at, _)| at.elapsed() < election_max * ANSWER_ELECTIONS);
         let able = answers.iter().filter(|(_, (_, answer))| answer.is_able);
-        let delays =
-            able.map(|(id, (_, answer))| (*id, Duration::from_micros(answer.delay_micros))).collect();
+        // A member that is out is not needed back because single writes of a peer are late.
+        let delay = |of: &ConditionResponse| before.and(of.lasting_delay_micros).unwrap_or(of.delay_micros);
+        let delays = able.map(|(id, (_, answer))| (*id, Duration::from_micros(delay(answer)))).collect();
         // The symptom is taken after the answers: a process that was paused finds its write done by now.
         let verdict = judge.next(symptom(), &Peers { voters, delays }, Instant::now());
         consensus.note_verdict(before, verdict);
@@ -71,12 +72,15 @@ impl Consensus {
         let liveness = &self.inner.liveness;
         let is_led = self.leader_is_alive()
             || liveness.last_contact.within(liveness.election_max * LEADERLESS_ELECTIONS);
-        let delay = sickness::reported_delay(&self.disk_times());
+        let times = self.disk_times();
+        let lasting = Symptom::of(&times, liveness.election_max).map(Symptom::delay);
+        let delay = sickness::reported_delay(&times);
         if delay.is_none() {
             self.probe_idle_disk();
         }
         ConditionResponse {
             delay_micros: delay.unwrap_or_default().as_micros() as u64,
+            lasting_delay_micros: Some(lasting.unwrap_or_default().as_micros() as u64),
             is_able: delay.is_some() && is_led && !self.shuns_lead() && self.log().failed().is_none(),
         }
     }
