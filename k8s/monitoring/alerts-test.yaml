@@ -52,7 +52,7 @@ tests:
       - {series: 'setstone_quorum_in_one_location{job="s", instance="0", kind="node", location="n1", member="s-2"}', values: 1x60}
       - {series: 'setstone_quorum_in_one_location{job="s", instance="1", kind="node", location="n1", member="s-2"}', values: 1x60}
       - {series: 'setstone_quorum_in_one_location{job="s", instance="0", kind="zone", location="a", member="s-3"}', values: 1x10 stale}
-      - {series: 'setstone_quorum_in_one_location{job="t", instance="0", kind="zone", location="b", member="t-4"}', values: 1x60}
+      - {series: 'setstone_quorum_in_one_location{job="t", instance="0", kind="zone", location="b"}', values: 1x60}
     promql_expr_test:
       - {expr: 'ALERTS{alertname="SetstoneQuorumInOneLocation", alertstate="firing"}', eval_time: 10m, exp_samples: []}
     alert_rule_test:
@@ -62,11 +62,11 @@ tests:
           - exp_labels: {severity: warning, job: s, kind: node, location: n1, member: s-2}
             exp_annotations:
               summary: The loss of the node n1 would stop all writes.
-              description: Move the pod s-2 to another node. docs/zones.md tells how.
-          - exp_labels: {severity: warning, job: t, kind: zone, location: b, member: t-4}
+              description: Move the pod s-2, so that no node has half of the voters. See docs/zones.md.
+          - exp_labels: {severity: warning, job: t, kind: zone, location: b}
             exp_annotations:
               summary: The loss of the zone b would stop all writes.
-              description: Move the pod t-4 to another zone. docs/zones.md tells how.
+              description: Bring the failed members back; no move helps before. See docs/zones.md.
 
   - name: no member knows a leader
     interval: 1m

@@ -147,7 +147,11 @@ fn may_fail(survival: &Survival) -> Vec<String> {
         [survival.nodes, survival.zones].map(|count| count.map_or("unknown".into(), |is| is.to_string()));
     let risks = survival.risks.iter().map(|risk| {
         let [kind, name, member] = [&risk.kind, &risk.name, &risk.member].map(|text| super::text::name(text));
-        format!("{kind} {name} holds the quorum: move {member} to another {kind}")
+        if risk.member.is_empty() {
+            format!("{kind} {name} holds the quorum: bring the failed members back; no move helps before")
+        } else {
+            format!("{kind} {name} holds the quorum: move {member}, so that no {kind} has half of the voters")
+        }
     });
     std::iter::once(format!("members: {}, nodes: {nodes}, zones: {zones}", survival.members))
         .chain(risks)
@@ -283,7 +287,7 @@ mod tests {
                    nothing to change
         locations  setstone-2: node n1, zone unknown; votes; silent, sick or not serving
         may fail   members: 0, nodes: 0, zones: unknown
-                   node n1 holds the quorum: move setstone-2 to another node
+                   node n1 holds the quorum: move setstone-2, so that no node has half of the voters
         ");
     }
 

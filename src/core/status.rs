@@ -136,12 +136,12 @@ parts! {
         pub well: bool,
     }
 
-    /// A node or zone whose loss would be that of the quorum, although the pods could be spread better.
+    /// A node or zone whose loss would be that of the quorum.
     pub struct QuorumRisk {
         /// `node` or `zone`.
         pub kind: String,
         pub name: String,
-        /// Name of the member to move elsewhere.
+        /// Name of the member to move elsewhere; empty if no move helps before failed members return.
         pub member: String,
     }
 

@@ -41,8 +41,7 @@ async fn a_spare_stands_in_while_a_zone_is_down() {
     assert!(zone_b("down").contains("zone b is down: setstone-1"));
     voters_are(&world, [0, 2, 3]).await;
     exports(&world, r#"setstone_tolerated_failures{kind="zone"} 0"#).await;
-    exports(&world, r#"setstone_quorum_in_one_location{kind="zone",location="a",member="setstone-3"} 1"#)
-        .await;
+    exports(&world, r#"setstone_quorum_in_one_location{kind="zone",location="a",member=""} 1"#).await;
     load.more(20).await;
 
     zone_b("up");

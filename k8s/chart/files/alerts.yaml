@@ -90,7 +90,9 @@ groups:
           severity: warning
         annotations:
           summary: The loss of the {{ $labels.kind }} {{ $labels.location }} would stop all writes.
-          description: Move the pod {{ $labels.member }} to another {{ $labels.kind }}. docs/zones.md tells how.
+          description: >-
+            {{ if $labels.member }}Move the pod {{ $labels.member }}, so that no {{ $labels.kind }} has half of the
+            voters.{{ else }}Bring the failed members back; no move helps before.{{ end }} See docs/zones.md.
       - alert: SetstoneDiskReplaced
         expr: max by (namespace, job, ordinal) (changes(setstone_member_disk[1h])) > 0
         labels:

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::leading::{Change, Leading};
 use super::scale;
-use super::survival::{Domain, Spread};
+use super::survival::{Crowding, Domain, Spread};
 use crate::core::identity::{NodeId, Ordinal};
 use crate::core::status::Location;
 
@@ -18,7 +18,7 @@ pub struct Observed {
     pub silent: BTreeSet<NodeId>,
     /// Members that have kept up for a while. The spares among them have also been well.
     pub steady: BTreeSet<NodeId>,
-    /// Members that were absent, and must keep up for longer before they replace a voter that answers.
+    /// Members that were absent, and must keep up for longer before their lower ordinal earns them a vote.
     pub on_probation: BTreeSet<NodeId>,
     /// Where the pods run.
     pub locations: BTreeMap<Ordinal, Location>,
@@ -30,20 +30,25 @@ pub struct Observed {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Cost {
     silent: usize,
-    in_one_zone: usize,
-    on_one_node: usize,
+    zones: Crowding,
+    nodes: Crowding,
     ordinals: u32,
 }
 
 impl Cost {
     fn of(voters: &BTreeSet<NodeId>, observed: &Observed) -> Self {
-        let largest = |domain| Spread::of(voters, domain, &observed.locations).largest();
+        let crowding = |domain| Spread::of(voters, domain, &observed.locations).crowding();
         Self {
             silent: voters.intersection(&observed.silent).count(),
-            in_one_zone: largest(Domain::Zone),
-            on_one_node: largest(Domain::Node),
+            zones: crowding(Domain::Zone),
+            nodes: crowding(Domain::Node),
             ordinals: voters.iter().map(|id| u32::from(id.ordinal())).sum(),
         }
+    }
+
+    /// Returns the part that decides which failures the voters survive.
+    fn risk(self) -> Self {
+        Self { ordinals: 0, ..self }
     }
 }
 
@@ -54,23 +59,21 @@ pub(super) fn exchange(view: &Leading, observed: &Observed) -> Option<(Change, S
         return None;
     }
     let before = Cost::of(voters, observed);
+    let may_replace_any = voters.is_subset(&observed.steady);
     let mut candidates = Vec::new();
     for spare in scale::spares(view, voters).intersection(&observed.steady) {
-        let is_partly_known =
-            |domain| Spread::of(voters.iter().chain([spare]), domain, &observed.locations).is_partly_known();
-        let may_replace_any = voters.is_subset(&observed.steady)
-            && !observed.on_probation.contains(spare)
-            && !is_partly_known(Domain::Zone)
-            && !is_partly_known(Domain::Node);
         for voter in voters.iter().filter(|voter| may_replace_any || observed.silent.contains(voter)) {
             let next: BTreeSet<NodeId> =
                 voters.iter().filter(|id| *id != voter).chain([spare]).copied().collect();
-            if view.has_fit_majority(voters) && view.has_fit_majority(&next) {
-                candidates.push((Cost::of(&next, observed), *voter, *spare, next));
+            let after = Cost::of(&next, observed);
+            let helps =
+                after.risk() < before.risk() || after < before && !observed.on_probation.contains(spare);
+            if helps && view.has_fit_majority(voters) && view.has_fit_majority(&next) {
+                candidates.push((after, *voter, *spare, next));
             }
         }
     }
-    let (after, voter, spare, next) = candidates.into_iter().min().filter(|(after, ..)| *after < before)?;
+    let (after, voter, spare, next) = candidates.into_iter().min()?;
     let reason = reason(before, after);
     if voter != view.id {
         return Some((
@@ -89,12 +92,19 @@ pub(super) fn exchange(view: &Leading, observed: &Observed) -> Option<(Change, S
 }
 
 fn reason(before: Cost, after: Cost) -> String {
+    let spreads = |domain: Domain, before: Crowding, after: Crowding| {
+        if after.largest < before.largest {
+            format!("one {} had {} votes", domain.name(), before.largest)
+        } else {
+            format!("its {} is unknown", domain.name())
+        }
+    };
     if after.silent < before.silent {
         "it has not answered for too long".into()
-    } else if after.in_one_zone < before.in_one_zone {
-        format!("one zone had {} votes", before.in_one_zone)
-    } else if after.on_one_node < before.on_one_node {
-        format!("one node had {} votes", before.on_one_node)
+    } else if after.zones < before.zones {
+        spreads(Domain::Zone, before.zones, after.zones)
+    } else if after.nodes < before.nodes {
+        spreads(Domain::Node, before.nodes, after.nodes)
     } else {
         "lower ordinals vote, so that the set can wake with fewer pods".into()
     }

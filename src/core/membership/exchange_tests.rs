@@ -65,6 +65,11 @@ fn zones_weigh_more_than_nodes_and_nodes_more_than_ordinals() {
         (&[0, 1, 2], "????", "1123", &[0, 2, 3], "one node had 2 votes"),
         (&[0, 1, 3], "????", "????", &[0, 1, 2], "lower ordinals"),
         (&[0, 1, 2, 3, 4], "aaabbcc", "1234567", &[0, 1, 3, 4, 5], "one zone had 3 votes"),
+        (&[0, 2, 3], "ab?a", "12?4", &[0, 1, 2], "one zone had 2 votes"),
+        (&[0, 2, 3], "a?ca", "1?34", &[0, 1, 2], "one zone had 2 votes"),
+        (&[0, 2, 3], "abc?", "123?", &[0, 1, 2], "its zone is unknown"),
+        (&[2, 0, 3], "?bca", "????", &[1, 2, 3], "its zone is unknown"),
+        (&[0, 2, 3], "a???", "????", &[0, 1, 2], "lower ordinals"),
     ] {
         let (view, observed) = cluster(voters, zones, nodes);
         let (change, text) = next_step(&view, &observed).unwrap();
@@ -75,9 +80,9 @@ fn zones_weigh_more_than_nodes_and_nodes_more_than_ordinals() {
 }
 
 #[test]
-fn an_unknown_location_moves_no_vote() {
+fn no_vote_moves_on_the_guess_that_an_unknown_location_is_safe_or_crowded() {
     for (voters, zones, nodes) in
-        [([0, 1, 2], "aab?", "1234"), ([0, 1, 3], "abc?", "1234"), ([0, 1, 3], "abcc", "1?34")]
+        [([0, 1, 3], "ab?c", "1234"), ([0, 1, 3], "abcc", "12?4"), ([0, 1, 2], "??ca", "1234")]
     {
         assert_eq!(change(&cluster(&voters, zones, nodes)), None, "{zones} {nodes}");
     }
@@ -121,6 +126,7 @@ fn each_condition_holds_back_the_exchange_of_a_silent_voter() {
 fn a_voter_that_answers_stays_while_another_is_unsteady_or_the_spare_is_on_probation() {
     let (view, observed) = cluster(&[0, 2, 3], "abca", "");
     assert_eq!(change(&(view.clone(), Observed { steady: ids(&[0, 1, 3]), ..observed.clone() })), None);
+    let (view, observed) = cluster(&[0, 2, 3], "abcd", "");
     assert_eq!(change(&(view, Observed { on_probation: ids(&[1]), ..observed })), None);
 }
 

@@ -22,7 +22,11 @@ pub(super) struct Steadiness {
 #[derive(Default)]
 struct Record {
     silent_since: Option<Instant>,
+    unfit_since: Option<Instant>,
+    /// Since when the member has been fit, but for short pauses.
     fit_since: Option<Instant>,
+    /// Since when it has been fit, but for pauses that cost no voter its vote.
+    back_since: Option<Instant>,
     /// Whether the present silence has been counted as an absence.
     is_absent: bool,
     absences: u32,
@@ -36,7 +40,7 @@ impl Steadiness {
     /// Starts all times again, because a member that does not lead sees nothing. The absences stay.
     pub(super) fn interrupt(&mut self) {
         for record in self.members.values_mut() {
-            (record.silent_since, record.fit_since) = (None, None);
+            *record = Record { is_absent: record.is_absent, absences: record.absences, ..Record::default() };
         }
     }
 
@@ -50,20 +54,23 @@ impl Steadiness {
             let record = self.members.entry(*id).or_default();
             let votes = view.configs.iter().any(|voters| voters.contains(id));
             let is_fit = view.is_fit(*id) && (votes || survey.well.contains(id));
-            record.fit_since = is_fit.then(|| record.fit_since.unwrap_or(now));
+            record.unfit_since = (!is_fit).then(|| record.unfit_since.unwrap_or(now));
             record.silent_since = (!view.answering.contains(id)).then(|| record.silent_since.unwrap_or(now));
             let lasts = |since: Option<Instant>, time| since.is_some_and(|since| now - since >= time);
+            for (since, pause) in [(&mut record.fit_since, steady / 2), (&mut record.back_since, absence)] {
+                *since = since.filter(|_| !lasts(record.unfit_since, pause)).or(is_fit.then_some(now));
+            }
             let is_absent = lasts(record.silent_since, absence);
             if is_absent && !record.is_absent {
                 record.absences = limits::ABSENCES.min(record.absences + 1);
-            } else if lasts(record.fit_since, steady * limits::ABSENCES_KEPT) {
+            } else if lasts(record.back_since, steady * limits::ABSENCES_KEPT) {
                 record.absences = 0;
             }
             record.is_absent = is_absent || record.is_absent && record.silent_since.is_some();
             let probation = steady * limits::STEADY_FACTOR.pow(record.absences);
             observed.silent.extend((is_absent && !self.move_after.is_zero()).then_some(*id));
-            observed.steady.extend(lasts(record.fit_since, steady).then_some(*id));
-            observed.on_probation.extend((!lasts(record.fit_since, probation)).then_some(*id));
+            observed.steady.extend((is_fit && lasts(record.fit_since, steady)).then_some(*id));
+            observed.on_probation.extend((!lasts(record.back_since, probation)).then_some(*id));
         }
         observed
     }
@@ -76,9 +83,18 @@ mod tests {
     use super::super::plan::next_step;
     use super::*;
 
-    /// Runs four pods in the zones a, b, c, a for two hours. Returns the seconds at which a vote moved.
+    /// Runs four pods in four zones for two hours. Returns the seconds at which a vote moved.
     fn moves(move_after: u64, is_up: impl Fn(u16, u64) -> bool, is_spare_well: bool) -> Vec<u64> {
-        let (mut view, Observed { locations, .. }) = cluster(&[0, 1, 2], "abca", "");
+        moves_in("abcd", move_after, is_up, is_spare_well)
+    }
+
+    fn moves_in(
+        zones: &str,
+        move_after: u64,
+        is_up: impl Fn(u16, u64) -> bool,
+        is_spare_well: bool,
+    ) -> Vec<u64> {
+        let (mut view, Observed { locations, .. }) = cluster(&[0, 1, 2], zones, "");
         let well = (0..3).chain(is_spare_well.then_some(3)).map(id).collect();
         let (survey, begin) = (Survey { locations, well }, Instant::now());
         let mut steadiness = Steadiness::new(Duration::from_secs(move_after));
@@ -110,6 +126,25 @@ mod tests {
     fn a_flapping_pod_stays_without_its_vote_until_it_has_been_steady_for_long() {
         let is_up = |pod, second| pod != 2 || second % 300 < 200 || second > 3_600;
         assert_eq!(moves(60, is_up, true), [260, 360, 560, 3_600 + 36 * 60]);
+    }
+
+    #[test]
+    fn no_probation_keeps_the_quorum_in_one_zone() {
+        let is_up = |pod, second| pod != 2 || second % 300 < 200 || second > 900;
+        assert_eq!(moves_in("abca", 60, is_up, true), [260, 310, 560, 610, 860, 910]);
+    }
+
+    #[test]
+    fn pauses_do_not_keep_a_vote_from_returning() {
+        let pausing = |pause: u64, every: u64| {
+            move |pod, second| {
+                pod != 2 || second < 100 || second >= 300 && (second - 300) % every < every - pause
+            }
+        };
+        assert_eq!(moves_in("abca", 60, pausing(2, 8), true), [160, 310]);
+        assert_eq!(moves(60, pausing(2, 8), true), [160, 360]);
+        assert_eq!(moves(60, pausing(20, 45), true), [160, 360]);
+        assert_eq!(moves_in("abca", 60, pausing(10, 15), true), [160], "it crashes again and again");
     }
 
     #[test]

@@ -29,6 +29,15 @@ impl Domain {
     }
 }
 
+/// How much a set of voters depends on one zone or node. Earlier fields weigh more.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Crowding {
+    /// Whether one holds the quorum, if all voters of unknown location are there too.
+    may_hold_quorum: bool,
+    /// The largest number of voters that certainly share one.
+    pub(super) largest: usize,
+}
+
 /// Members by their zone, or by their node.
 pub(super) struct Spread<'a> {
     /// The members of each known zone or node, the largest group first.
@@ -58,13 +67,10 @@ impl<'a> Spread<'a> {
         Self { groups, unknown }
     }
 
-    /// Returns the largest number of members that may be in one zone or on one node.
-    pub(super) fn largest(&self) -> usize {
-        self.groups.first().map_or(0, |(_, members)| members.len()) + self.unknown
-    }
-
-    pub(super) fn is_partly_known(&self) -> bool {
-        self.unknown > 0 && !self.groups.is_empty()
+    pub(super) fn crowding(&self) -> Crowding {
+        let mut sizes = self.groups.iter().map(|(_, members)| members.len());
+        let largest = sizes.next().unwrap_or(0);
+        Crowding { may_hold_quorum: largest + self.unknown >= sizes.sum(), largest: largest.max(1) }
     }
 
     /// Returns how many groups, whichever they are, have at most `members` members together.
@@ -103,29 +109,29 @@ pub(crate) fn survival(membership: &Membership, survey: &Survey) -> Survival {
         locations: newest.into_values().map(located).collect(),
         risks: [Domain::Node, Domain::Zone]
             .into_iter()
-            .filter_map(|of| risk(membership, of, locations))
+            .filter_map(|of| risk(membership, of, survey))
             .collect(),
     }
 }
 
-/// Returns the node or zone without which the voters have no quorum, if moving a pod can cure that. It cannot with
-/// fewer than three voters, or three zones.
-fn risk(
-    membership: &Membership,
-    domain: Domain,
-    locations: &BTreeMap<Ordinal, Location>,
-) -> Option<QuorumRisk> {
+/// Returns the node or zone without which the voters have no quorum. Fewer than three voters survive no failure
+/// anyway, and pods that all run in one zone are not meant to survive it.
+fn risk(membership: &Membership, domain: Domain, survey: &Survey) -> Option<QuorumRisk> {
     let voters = membership.configs.last().filter(|voters| voters.len() >= 3)?;
-    if domain == Domain::Zone && Spread::of(&membership.ids(), domain, locations).groups.len() < 3 {
+    let (name, there) = Spread::of(voters, domain, &survey.locations).groups.into_iter().next()?;
+    let [used, working] = [&membership.ids(), &survey.well]
+        .map(|members| Spread::of(members, domain, &survey.locations).groups.len());
+    if 2 * there.len() < voters.len() || domain == Domain::Zone && used < 2 {
         return None;
     }
-    let (name, there) = Spread::of(voters, domain, locations).groups.into_iter().next()?;
-    let member = membership.member(*there.iter().max()?)?.name.clone();
-    (2 * there.len() >= voters.len()).then(|| QuorumRisk {
-        kind: domain.name().into(),
-        name: name.into(),
-        member,
-    })
+    // One of two zones always holds the quorum, so only the return of a third helps.
+    let lacks_zone = domain == Domain::Zone && working < used.min(3);
+    // A move takes a voter away for a while, and the others must keep the quorum meanwhile.
+    let is_dispensable =
+        |moved: &&NodeId| membership.has_quorum(|id| id != **moved && survey.well.contains(&id));
+    let moved = there.iter().filter(is_dispensable).max().filter(|_| !lacks_zone);
+    let member = moved.and_then(|id| membership.member(*id)).map(|member| member.name.clone());
+    Some(QuorumRisk { kind: domain.name().into(), name: name.into(), member: member.unwrap_or_default() })
 }
 
 #[cfg(test)]
@@ -170,17 +176,22 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_risk_is_named_if_moving_a_pod_cures_it() {
-        for (voters, zones, nodes, expected) in [
-            (&[0, 1, 2][..], "abc", "123", ""),
-            (&[0, 1, 2], "???", "121", "node 1: s-2"),
-            (&[0, 1, 2], "aab", "123", ""),
-            (&[0, 1, 2], "aabc", "1234", "zone a: s-1"),
-            (&[0, 1, 2, 3], "aabc", "1234", "zone a: s-1"),
-            (&[0, 1, 2], "???", "???", ""),
-            (&[0, 1], "aa", "11", ""),
+    fn a_risk_names_a_pod_only_if_moving_it_can_help() {
+        for (voters, zones, nodes, down, expected) in [
+            (&[0, 1, 2][..], "abc", "123", &[][..], ""),
+            (&[0, 1, 2], "???", "121", &[], "node 1: s-2"),
+            (&[0, 1, 2], "???", "121", &[1], "node 1: "),
+            (&[0, 1, 2], "aaa", "123", &[], ""),
+            (&[0, 1, 2], "aab", "123", &[], "zone a: s-1"),
+            (&[0, 1, 2], "aab", "123", &[0], "zone a: s-0"),
+            (&[0, 1, 2], "aabc", "1234", &[], "zone a: s-1"),
+            (&[0, 1, 2, 3], "aabc", "1234", &[], "zone a: s-1"),
+            (&[0, 2, 3], "abca", "1234", &[1], "zone a: "),
+            (&[0, 1, 2, 3, 4], "aaabcd", "123456", &[5], "zone a: s-2"),
+            (&[0, 1, 2], "???", "???", &[], ""),
+            (&[0, 1], "aa", "11", &[], ""),
         ] {
-            let risks = of(&[voters], zones, nodes, &[]).risks;
+            let risks = of(&[voters], zones, nodes, down).risks;
             let said: Vec<_> =
                 risks.iter().map(|is| format!("{} {}: {}", is.kind, is.name, is.member)).collect();
             assert_eq!(said.concat(), expected, "{zones} {nodes}");

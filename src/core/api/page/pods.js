@@ -132,7 +132,8 @@ function notices(pods, own, cluster) {
     found.push(`An operator must help ${names.join(", ")}: ${hint}`);
   }
   for (const { kind, name, member } of cluster.survival?.risks ?? []) {
-    found.push(`The ${kind} ${name} holds the quorum. Move ${member} to another ${kind}.`);
+    const step = member ? `Move ${member}, so that no ${kind} has half of the voters.` : "Bring the failed members back.";
+    found.push(`The ${kind} ${name} holds the quorum. ${step}`);
   }
   found.push(...own.alarms.map((alarm) => "Alarm " + alarm));
   return found;
