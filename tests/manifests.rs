@@ -3,7 +3,7 @@
 //! or about the program.
 //!
 //! Overlays are checked file by file, without kustomize. A patch is a part of an object, so the object's type
-//! must contain all of its fields. Only the tests of names render, with `KUBECTL` or `kubectl`.
+//! must contain all of its fields. Only the tests in `names` and `platform` render, with `KUBECTL` or `kubectl`.
 
 #![allow(
     clippy::unwrap_used,
@@ -25,6 +25,8 @@ mod kinds;
 mod monitoring;
 #[path = "manifests/names.rs"]
 mod names;
+#[path = "manifests/platform.rs"]
+mod platform;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -111,7 +113,7 @@ fn every_file_is_named_and_every_name_is_a_file() {
     files(&root().join("k8s"), &mut kustomizations);
     files(&root().join(EXAMPLE), &mut kustomizations);
     kustomizations.retain(|path| path.ends_with("kustomization.yaml"));
-    assert_eq!(kustomizations.len(), 9);
+    assert_eq!(kustomizations.len(), 11);
     for path in kustomizations {
         let folder = path.parent().unwrap();
         let [document] = &documents(&path)[..] else { panic!("{}: not one document", path.display()) };
@@ -131,14 +133,14 @@ fn every_file_is_named_and_every_name_is_a_file() {
     }
 }
 
-/// Returns the `ConfigMap` that kustomize generates in a folder, without the digest in its name.
+/// Returns the `ConfigMap` that kustomize generates in a folder.
 fn generated(folder: &str) -> Option<Value> {
     let folder = root().join(folder);
     let generator = &documents(&folder.join("kustomization.yaml"))[0]["configMapGenerator"][0];
     let text = std::fs::read_to_string(folder.join(generator["envs"][0].as_str()?)).unwrap();
     let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let data: BTreeMap<_, _> = lines.map(|line| line.split_once('=').unwrap()).collect();
-    let metadata = json!({ "name": generator["name"], "annotations": generator["options"]["annotations"] });
+    let metadata = json!({ "name": generator["name"] });
     Some(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data }))
 }
 
@@ -304,6 +306,7 @@ fn a_pod_may_read_what_it_asks_for_and_nothing_else() {
         assert_eq!(Some(&binding.role_ref.name), role.metadata.name.as_ref(), "{base}");
         let account: ServiceAccount = typed(base, "ServiceAccount");
         assert_eq!(set.pod.service_account_name, account.metadata.name, "{base}");
+        assert_eq!(set.pod.automount_service_account_token, Some(true), "{base}");
         let [subject] = &binding.subjects.unwrap()[..] else { panic!("{base}: not one subject") };
         assert_eq!(Some(&subject.name), account.metadata.name.as_ref(), "{base}");
     }

@@ -8,12 +8,13 @@ resources:
   - stateful-set.yaml
   - disruption-budget.yaml
   - network-policy.yaml
-# Kustomize appends a digest of the settings to the name, so each revision of the pods keeps its own.
 configMapGenerator:
   - name: setstone
     envs: [settings.env]
     options:
-      # Pods of an earlier revision read their ConfigMap whenever they restart.
+      # Kustomize would also append the digest to `setstone` in a Role, where that is the StatefulSet's name.
+      disableNameSuffixHash: true
+      # With the component settings-per-revision, pods of an earlier revision still read their ConfigMap.
       annotations:
         argocd.argoproj.io/compare-options: IgnoreExtraneous
         argocd.argoproj.io/sync-options: Prune=false
@@ -23,8 +24,8 @@ labels:
       app.kubernetes.io/name: setstone
 configurations:
   - names.yaml
-# In a Role, kustomize takes `setstone` for the ConfigMap's name, whatever the resource, and appends the digest. So the
-# Role uses a name that only the StatefulSet has had, which kustomize replaces with the final one.
+# Gives the StatefulSet the alias `setstone-stateful-set`, which kustomize replaces with the final name. A Role needs it
+# with the component settings-per-revision.
 patches:
   - target: {kind: StatefulSet}
     patch: '[{"op": "replace", "path": "/metadata/name", "value": "setstone-stateful-set"}]'

@@ -20,8 +20,13 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: setstone
+      annotations:
+        # Otherwise the Cluster Autoscaler never removes the pod's node. Do not add `data`.
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
     spec:
       serviceAccountName: setstone
+      # The pod reads its StatefulSet, also if the ServiceAccount mounts no token by default.
+      automountServiceAccountToken: true
       # The variables of service links also begin with SETSTONE_, and would be read as settings.
       enableServiceLinks: false
       # Must exceed SETSTONE_GRACE_PERIOD. No preStop hook is needed, because the pod hands over on SIGTERM.
@@ -116,7 +121,7 @@ spec:
           resources:
             requests:
               cpu: 100m
-              memory: 64Mi
+              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -115,8 +115,8 @@ standby:
 # Pods of all revisions read them, so give changed content a new name.
 extraEnvVarsCM: ""
 extraEnvVarsSecret: ""
-# true lets all revisions of the pods read one ConfigMap with the StatefulSet's name, so that patches of it reach them.
-# false gives each revision its own. null means false, unless Helm finds that ConfigMap changed outside the chart.
+# By default, all pods read one ConfigMap with the StatefulSet's name, which you may patch. false gives each revision of
+# the pods its own, with a digest in its name: see "Settings" in k8s/README.md.
 sharedConfigMap: null
 
 auth:
@@ -164,7 +164,8 @@ certManager:
 resources:
   requests:
     cpu: 100m
-    memory: 64Mi
+    # Enough for a small store (docs/production.md). A lower memory limit replaces this default.
+    memory: 256Mi
 podLabels: {}
 podAnnotations: {}
 priorityClassName: ""
@@ -258,6 +259,10 @@ serviceAccount:
   create: true
   name: ""
   annotations: {}
+# The pods need a token to read their StatefulSet. null means true with rbac.create, and otherwise leaves it to the
+# ServiceAccount. false leaves out the token and the alert SetstoneStatefulSetUnreadable: then run
+# `setstone members resize` before each change of replicaCount.
+automountServiceAccountToken: null
 # Lets the pods read their StatefulSet, among others. Without it the membership does not follow replicaCount.
 rbac:
   create: true
@@ -273,6 +278,14 @@ networkPolicy:
   # false admits only pods with the label RELEASE-client="true" to the client port.
   allowExternal: true
   extraIngress: []
+  # For a namespace that denies egress by default. false lets the pods reach only each other, DNS, the API server and
+  # extraEgress. true lets them reach everything. null adds no egress rules.
+  allowExternalEgress: null
+  # Ports and addresses of the API server's endpoints. Default: 443, 6443 and 8443, at any address.
+  kubeAPIServerPorts: []
+  kubeAPIServerCIDRs: []
+  # Further rules, such as for the object store of the backups, or the source of a standby.
+  extraEgress: []
 
 metrics:
   # false leaves out all of the objects below. The pods always serve their metrics.

@@ -15,7 +15,7 @@ use super::{objects, root, words_of_help};
 pub(super) type Objects = BTreeMap<(String, String), Value>;
 
 /// Returns the objects, or what Helm says against the values.
-fn render(release: &str, values: &str) -> Result<Objects, String> {
+pub(super) fn render(release: &str, values: &str) -> Result<Objects, String> {
     render_chart(&root().join("k8s/chart"), release, values)
 }
 
@@ -47,13 +47,12 @@ pub(super) fn render_with(
 
 /// Removes what only a chart has: labels and the namespace of the release, and the digest of the settings.
 fn without_release(value: &mut Value) {
-    const OF_RELEASES: [&str; 7] = [
+    const OF_RELEASES: [&str; 6] = [
         "app.kubernetes.io/instance",
         "app.kubernetes.io/managed-by",
         "app.kubernetes.io/version",
         "app.kubernetes.io/component",
         "helm.sh/chart",
-        "helm.sh/resource-policy",
         "checksum/config",
     ];
     match value {
@@ -72,13 +71,6 @@ fn without_release(value: &mut Value) {
 fn the_chart_holds_what_the_base_holds() {
     let rendered = render("setstone", "initialReplicaCount: 3");
     let mut rendered = rendered.unwrap();
-    // Kustomize appends its own digest to the name, and has no shared ConfigMap.
-    let set = rendered.get_mut(&("StatefulSet".into(), "setstone".into())).unwrap();
-    let name = set.pointer_mut("/spec/template/spec/containers/0/envFrom/0/configMapRef/name").unwrap();
-    let name = std::mem::replace(name, json!("setstone"));
-    let mut config = rendered.remove(&("ConfigMap".into(), name.as_str().unwrap().into())).unwrap();
-    config["metadata"]["name"] = json!("setstone");
-    rendered.insert(("ConfigMap".into(), "setstone".into()), config);
     rendered.values_mut().for_each(without_release);
     let [kustomization] = &documents(&root().join("k8s/base/kustomization.yaml"))[..] else { panic!() };
     let labels = &kustomization["labels"][0]["pairs"];
@@ -100,6 +92,11 @@ const STANDBY: &str = "{standby: {source: 'east:2379', caSecret: ca, certSecret:
 const VALUES: &[(&str, &str)] = &[
     ("replicaCount: 0", r#""replicas":0"#),
     (STANDBY, r#""args":["migrate","--standby"]"#),
+    ("networkPolicy: {allowExternalEgress: false, kubeAPIServerCIDRs: ['fd00::/64']}", "fd00::/64"),
+    (
+        "{automountServiceAccountToken: false, metrics: {prometheusRule: {enabled: true}}}",
+        "SetstoneLeaderWaits",
+    ),
     ("standby: null", r#""replicas":3"#),
     (
         "{minReadySeconds: 5, service: {trafficDistribution: PreferClose, ipFamilyPolicy: SingleStack}}",

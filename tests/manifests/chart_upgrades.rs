@@ -20,10 +20,14 @@ fn install(values: &str) -> Objects {
     upgrade(&Objects::new(), values).unwrap()
 }
 
-/// Returns the objects as version 0.3 installs them: with one `ConfigMap`, which has no annotations.
-fn released(values: &str) -> Objects {
-    let mut objects = install(&format!("sharedConfigMap: true\n{values}"));
-    objects.get_mut(&key("ConfigMap", NAME)).unwrap()["metadata"] = json!({ "name": NAME });
+/// Returns the objects as version 0.4 leaves them after an upgrade from 0.3: the pods read a `ConfigMap` with a digest,
+/// and the shared one keeps the settings of 0.3.
+fn with_digest(first: &str, then: &str) -> Objects {
+    let mut objects = install(&format!("sharedConfigMap: false\ninitialReplicaCount: 5\n{then}"));
+    let first = install(&format!("initialReplicaCount: 3\n{first}"));
+    let shared = objects.get_mut(&key("ConfigMap", NAME)).unwrap();
+    shared["data"] = variables(&first, &first);
+    shared["metadata"]["annotations"]["setstone/expected"] = json!("5");
     objects
 }
 
@@ -31,10 +35,17 @@ fn pod(objects: &Objects) -> &Value {
     &objects[&key("StatefulSet", NAME)]["spec"]["template"]["spec"]
 }
 
-/// Returns the `ConfigMap` in `cluster` that a pod of `revision` reads.
-fn config<'a>(revision: &Objects, cluster: &'a Objects) -> &'a Value {
-    let name = &pod(revision)["containers"][0]["envFrom"][0]["configMapRef"]["name"];
-    &cluster[&key("ConfigMap", name.as_str().unwrap())]
+/// Returns the variables that a pod of `revision` takes from `cluster`. Panics if the kubelet could not start it.
+fn variables(revision: &Objects, cluster: &Objects) -> Value {
+    let mut found = serde_json::Map::new();
+    for source in pod(revision)["containers"][0]["envFrom"].as_array().unwrap() {
+        let source = &source["configMapRef"];
+        match cluster.get(&key("ConfigMap", source["name"].as_str().unwrap())) {
+            Some(config) => found.extend(config["data"].as_object().unwrap().clone()),
+            None => assert_eq!(source["optional"], true, "{source} is missing"),
+        }
+    }
+    found.into()
 }
 
 fn notes(objects: &Objects) -> &str {
@@ -43,64 +54,87 @@ fn notes(objects: &Objects) -> &str {
 
 #[test]
 #[ignore = "needs helm"]
-fn each_revision_keeps_its_settings() {
-    for first in [install(""), released(""), install("sharedConfigMap: true")] {
-        let second = upgrade(&first, "logLevel: debug").unwrap();
-        let third = upgrade(&second, "logLevel: warn").unwrap();
+fn with_a_digest_each_revision_keeps_its_settings() {
+    for first in [install(""), install("sharedConfigMap: false")] {
+        let second = upgrade(&first, "{sharedConfigMap: false, logLevel: debug}").unwrap();
+        let third = upgrade(&second, "{sharedConfigMap: false, logLevel: warn}").unwrap();
         for (revision, level) in [(&first, None), (&second, Some("debug")), (&third, Some("warn"))] {
-            assert_eq!(config(revision, &third)["data"]["SETSTONE_LOG"].as_str(), level);
+            assert_eq!(variables(revision, &third)["SETSTONE_LOG"].as_str(), level);
         }
-        assert_eq!(config(&third, &third)["metadata"]["annotations"]["helm.sh/resource-policy"], "keep");
+        let name = pod(&third)["containers"][0]["envFrom"][0]["configMapRef"]["name"].as_str().unwrap();
+        assert_eq!(
+            third[&key("ConfigMap", name)]["metadata"]["annotations"]["helm.sh/resource-policy"],
+            "keep"
+        );
     }
 }
 
 #[test]
 #[ignore = "needs helm"]
-fn released_pods_find_their_settings_without_lookup() {
-    let (old, new) = (released("quota: 1Gi"), install("quota: 1Gi"));
-    assert_eq!(config(&old, &new)["data"], config(&old, &old)["data"]);
+fn pods_of_both_revisions_start_after_a_tool_has_pruned() {
+    for values in ["quota: 1Gi", "quota: 1Gi\nsharedConfigMap: true"] {
+        let (old, new) = (install(values), install(&format!("{values}\nlogLevel: warn")));
+        assert!(old.keys().eq(new.keys()));
+        for (revision, cluster) in [(&old, &new), (&new, &old)] {
+            assert_eq!(variables(revision, cluster)["SETSTONE_QUOTA_BACKEND_BYTES"], "1073741824");
+        }
+    }
 }
 
 #[test]
 #[ignore = "needs helm"]
 fn upgrades_keep_the_number_of_founders() {
-    for mut cluster in [install("initialReplicaCount: 3"), released("initialReplicaCount: 3")] {
-        for (values, expected) in [("replicaCount: 1", "3"), ("initialReplicaCount: 5", "5"), ("", "5")] {
-            cluster = upgrade(&cluster, values).unwrap();
-            assert_eq!(config(&cluster, &cluster)["data"]["SETSTONE_EXPECTED"], expected);
+    for mode in ["", "sharedConfigMap: false"] {
+        for mut cluster in [install("initialReplicaCount: 5"), with_digest("", "")] {
+            for (values, expected) in
+                [("replicaCount: 1", "5"), ("initialReplicaCount: 7", "7"), ("replicaCount: 3", "7")]
+            {
+                cluster = upgrade(&cluster, &format!("{mode}\n{values}")).unwrap();
+                assert_eq!(variables(&cluster, &cluster)["SETSTONE_EXPECTED"], expected);
+            }
         }
     }
 }
 
 #[test]
 #[ignore = "needs helm"]
-fn a_patched_config_map_still_reaches_the_pods() {
-    let mut cluster = released("");
-    for _ in 0..2 {
-        cluster.get_mut(&key("ConfigMap", NAME)).unwrap()["data"]["SETSTONE_MAX_VOTERS"] = json!("3");
-        let moved = upgrade(&cluster, "sharedConfigMap: false").unwrap();
-        let moved = upgrade(&moved, "").unwrap();
-        assert_ne!(config(&moved, &moved)["metadata"]["name"], NAME);
-        cluster = upgrade(&cluster, "logLevel: debug").unwrap();
-        assert_eq!(config(&cluster, &cluster)["metadata"]["name"], NAME);
-        assert_eq!(config(&cluster, &cluster)["data"]["SETSTONE_LOG"], "debug");
-        assert!(notes(&cluster).contains("changed outside the chart"));
+fn a_patch_of_the_config_map_reaches_the_pods() {
+    for cluster in [Objects::new(), install(""), install("sharedConfigMap: false"), with_digest("", "")] {
+        let mut new = upgrade(&cluster, "backup: {to: /values}").unwrap();
+        new.get_mut(&key("ConfigMap", NAME)).unwrap()["data"]["SETSTONE_BACKUP_TO"] = json!("/patch");
+        assert_eq!(variables(&new, &new)["SETSTONE_BACKUP_TO"], "/patch");
     }
+}
+
+/// Older versions of Helm 3 cannot roll back to an object that exists outside the release.
+#[test]
+#[ignore = "needs helm"]
+fn config_maps_with_a_digest_stay_in_the_release_until_they_are_deleted() {
+    let old = with_digest("logLevel: info", "logLevel: debug");
+    let mut new = upgrade(&upgrade(&old, "logLevel: warn").unwrap(), "").unwrap();
+    assert_eq!(variables(&old, &new)["SETSTONE_LOG"], "debug");
+    assert_eq!(pod(&new)["containers"][0]["envFrom"], json!([{ "configMapRef": { "name": NAME } }]));
+    new.retain(|(kind, name), _| kind != "ConfigMap" || name == NAME);
+    let shared = key("ConfigMap", NAME);
+    assert_eq!(upgrade(&new, "").unwrap()[&shared], install("initialReplicaCount: 5")[&shared]);
 }
 
 #[test]
 #[ignore = "needs helm"]
-fn a_patch_is_recognized_after_the_released_set_was_deleted_or_undone() {
-    let set = key("StatefulSet", NAME);
-    for earlier in [None, released("logLevel: debug").remove_entry(&set)] {
-        let mut cluster = released("");
-        cluster.remove(&set);
-        cluster.extend(earlier);
-        let plain = upgrade(&cluster, "").unwrap();
-        assert_ne!(config(&plain, &plain)["metadata"]["name"], NAME);
-        cluster.get_mut(&key("ConfigMap", NAME)).unwrap()["data"]["SETSTONE_MAX_VOTERS"] = json!("3");
-        let patched = upgrade(&cluster, "").unwrap();
-        assert_eq!(config(&patched, &patched)["metadata"]["name"], NAME);
+fn a_pod_that_restarts_during_a_rollback_keeps_its_tls() {
+    const TLS: &str = "auth: {client: {secureTransport: true, enableAuthentication: true}}";
+    let old = with_digest("", TLS);
+    let first = upgrade(&old, TLS).unwrap();
+    let second = upgrade(&first, &format!("{TLS}\nlogLevel: warn")).unwrap();
+    for new in [first, second] {
+        let (mut rolled_back, mut pruned) = (new.clone(), new.clone());
+        rolled_back.extend(old.clone());
+        pruned.retain(|(_, name), _| name == NAME);
+        for cluster in [rolled_back, pruned] {
+            let found = variables(&new, &cluster);
+            assert_eq!(found["SETSTONE_CERT_FILE"], "/tls/client/tls.crt");
+            assert_eq!(found["SETSTONE_CLIENT_CERT_AUTH"], "true");
+        }
     }
 }
 

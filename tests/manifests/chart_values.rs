@@ -20,6 +20,7 @@ const POD_MONITOR: &str = "metrics: {podMonitor: {enabled: true}}";
 const NODES: &str = "nodeAffinityPreset: {type: hard, key: a, values: [b]}";
 const RULE: &str = "metrics: {prometheusRule: {enabled: true}}";
 const STANDBY: &str = "standby: {source: 'east:2379'}";
+const EGRESS: &str = "networkPolicy: {allowExternalEgress: false}";
 const DASHBOARDS: &str = "metrics: {dashboards: {enabled: true}}";
 
 /// Path, the other values that it needs, a value, and a part of the objects that this value adds. A part that
@@ -63,7 +64,8 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("service.ipFamilyPolicy", "", "PreferDualStack", r#""spec":{"ipFamilyPolicy":"PreferDualStack""#),
     ("service.ipFamilyPolicy", "", "PreferDualStack", r#""clusterIP":"None","ipFamilyPolicy":"PreferDualStack""#),
     ("minReadySeconds", "", "7", r#""minReadySeconds":7"#),
-    ("sharedConfigMap", "", "true", r#""configMapRef":{"name":"a-setstone"}"#),
+    ("sharedConfigMap", "", "false", r#""configMapRef":{"name":"a-setstone-"#),
+    ("automountServiceAccountToken", "", "false", r#""automountServiceAccountToken":false"#),
     ("metrics.podMonitor.enabled", "", "true", r#""podMetricsEndpoints":[{"path":"/metrics","port":"admin""#),
     ("metrics.podMonitor.namespace", POD_MONITOR, "other", r#""namespace":"other""#),
     ("metrics.podMonitor.interval", POD_MONITOR, "7s", r#""interval":"7s""#),
@@ -179,6 +181,10 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("pdb.minAvailable", "", "0", r#""minAvailable":0"#),
     ("networkPolicy.enabled", "", "false", "!NetworkPolicy"),
     ("networkPolicy.allowExternal", "", "false", r#""a-setstone-client":"true""#),
+    ("networkPolicy.allowExternalEgress", "", "true", r#""egress":[{}]"#),
+    ("networkPolicy.kubeAPIServerPorts", EGRESS, "[7443]", r#"{"ports":[{"port":7443}]}"#),
+    ("networkPolicy.kubeAPIServerCIDRs", EGRESS, "[10.0.0.1/32]", r#""to":[{"ipBlock":{"cidr":"10.0.0.1/32"}}]"#),
+    ("networkPolicy.extraEgress", EGRESS, "[{ports: [{port: 1}]}]", r#"{"ports":[{"port":1}]}"#),
     ("networkPolicy.extraIngress", "", "[{ports: [{port: 1}]}]", r#"{"ports":[{"port":1}]}"#),
     ("metrics.serviceMonitor.enabled", "", "true", r#""kind":"ServiceMonitor""#),
     ("metrics.serviceMonitor.namespace", MONITOR, "other", r#""namespace":"other""#),

@@ -6,6 +6,8 @@ use serde_json::Value;
 
 use super::{documents, kind, manifests, objects, root};
 
+const PER_REVISION: &str = "../k8s/components/settings-per-revision";
+
 /// Fields that refer to other objects, and that kustomize changes with their names by itself.
 const REFERENCES: [&str; 6] = [
     "RoleBinding/roleRef/name",
@@ -60,7 +62,7 @@ fn a_prefix_reaches_every_name() {
 }
 
 /// Writes kustomizations into folders beside `k8s`, and renders the last one.
-fn kustomize(overlays: &[(&str, &str)]) -> Vec<Value> {
+pub(super) fn kustomize(overlays: &[(&str, &str)]) -> Vec<Value> {
     let folder = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink(root().join("k8s"), folder.path().join("k8s")).unwrap();
     for (name, text) in overlays {
@@ -80,7 +82,7 @@ fn kustomize(overlays: &[(&str, &str)]) -> Vec<Value> {
 
 #[test]
 #[ignore = "needs kubectl"]
-fn patched_settings_get_a_config_map_of_their_own() {
+fn patched_settings_reach_the_pods_and_get_a_digest_only_on_request() {
     let mut names = BTreeSet::new();
     for (overlay, variable) in [
         ("resources: [../k8s/base]", "SETSTONE_EXPECTED"),
@@ -94,33 +96,43 @@ fn patched_settings_get_a_config_map_of_their_own() {
             "A",
         ),
     ] {
-        let objects = kustomize(&[("mine", overlay)]);
-        let one = |wanted: &str| objects.iter().find(|object| kind(object) == wanted).unwrap();
-        let container = &one("StatefulSet")["spec"]["template"]["spec"]["containers"][0];
-        let name = &container["envFrom"][0]["configMapRef"]["name"];
-        assert_eq!(name, &one("ConfigMap")["metadata"]["name"]);
-        assert!(one("ConfigMap")["data"][variable].is_string(), "{overlay}");
-        assert!(name != "setstone" && names.insert(name.to_string()), "{overlay}: {name}");
-        assert_eq!(one("Role")["rules"][0]["resourceNames"][0], "setstone");
+        for (components, has_digest) in [("", false), (PER_REVISION, true)] {
+            let top = format!("resources: [../mine]\ncomponents: [{components}]");
+            let objects = kustomize(&[("mine", overlay), ("top", &top)]);
+            let one = |wanted: &str| objects.iter().find(|object| kind(object) == wanted).unwrap();
+            let container = &one("StatefulSet")["spec"]["template"]["spec"]["containers"][0];
+            let name = &container["envFrom"][0]["configMapRef"]["name"];
+            assert_eq!(name, &one("ConfigMap")["metadata"]["name"]);
+            assert!(one("ConfigMap")["data"][variable].is_string(), "{overlay}");
+            assert_eq!(name != "setstone", has_digest, "{overlay}: {name}");
+            assert!(!has_digest || names.insert(name.to_string()), "{overlay}: {name}");
+            assert_eq!(one("Role")["rules"][0]["resourceNames"][0], "setstone");
+        }
     }
 }
 
-/// Checks both ways that `k8s/README.md` gives to keep the digest out of a patched Role.
+/// Roles for version 0.3 use the set's name. Those for 0.4 use its alias, or switch the digest off.
 #[test]
 #[ignore = "needs kubectl"]
 fn a_patched_role_can_name_the_stateful_set() {
-    for (name, generator) in [
-        ("setstone-stateful-set", ""),
-        ("setstone", "{name: setstone, behavior: merge, options: {disableNameSuffixHash: true}}"),
+    for (name, generator, components) in [
+        ("setstone", "", ""),
+        ("setstone", "{name: setstone, behavior: merge, literals: [A=b]}", ""),
+        ("setstone", "{name: setstone, behavior: replace, literals: [A=b]}", ""),
+        ("setstone", "{name: setstone, behavior: merge, options: {disableNameSuffixHash: true}}", ""),
+        ("setstone-stateful-set", "", ""),
+        ("setstone-stateful-set", "", PER_REVISION),
     ] {
-        let patch = format!("- {{op: replace, path: /rules/0/resourceNames, value: [{name}]}}");
-        let overlay = format!(
-            "resources: [../k8s/base]\nnamePrefix: a-\nconfigMapGenerator: [{generator}]\n\
-             patches: [{{target: {{kind: Role}}, patch: '{patch}'}}]"
-        );
-        let objects = kustomize(&[("mine", overlay.as_str())]);
-        let role = objects.iter().find(|object| kind(object) == "Role").unwrap();
-        assert_eq!(role["rules"][0]["resourceNames"][0], "a-setstone", "{overlay}");
+        for prefix in ["", "a-"] {
+            let patch = format!("- {{op: replace, path: /rules/0/resourceNames, value: [{name}]}}");
+            let overlay = format!(
+                "resources: [../k8s/base]\nnamePrefix: '{prefix}'\nconfigMapGenerator: [{generator}]\n\
+                 components: [{components}]\npatches: [{{target: {{kind: Role}}, patch: '{patch}'}}]"
+            );
+            let objects = kustomize(&[("mine", overlay.as_str())]);
+            let role = objects.iter().find(|object| kind(object) == "Role").unwrap();
+            assert_eq!(role["rules"][0]["resourceNames"][0], format!("{prefix}setstone"), "{overlay}");
+        }
     }
 }
 
@@ -129,7 +141,7 @@ fn a_patched_role_can_name_the_stateful_set() {
 #[ignore = "needs kubectl"]
 fn two_installations_in_a_namespace_share_nothing() {
     let objects = kustomize(&[
-        ("a", "resources: [../k8s/base]\nnamePrefix: a-\n"),
+        ("a", "resources: [../k8s/base]\nnamePrefix: a-\ncomponents: [../k8s/components/egress]\n"),
         ("b", "resources: [../k8s/overlays/prod]\nnamePrefix: b-\nnameSuffix: -z\n"),
         ("both", "resources: [../a, ../b]\n"),
     ]);

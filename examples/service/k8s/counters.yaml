@@ -109,6 +109,8 @@ spec:
         app.kubernetes.io/name: counters
     spec:
       serviceAccountName: counters
+      # The pod reads its StatefulSet, also if the ServiceAccount mounts no token by default.
+      automountServiceAccountToken: true
       enableServiceLinks: false
       # Must exceed SETSTONE_GRACE_PERIOD, within which `Node::shutdown` ends.
       terminationGracePeriodSeconds: 30

@@ -198,10 +198,20 @@ spec:
 {{- add (mul 3 (include "setstone.bytes" . | int64)) 268435456 -}}
 {{- end -}}
 
-{{/* Sources of the variables of a container. */}}
+{{/* Sources of the variables of a container. A later one wins. */}}
 {{- define "setstone.envFrom" -}}
+{{- $isShared := include "setstone.sharesSettings" . }}
+{{- with include "setstone.digest" . }}
 - configMapRef:
-    name: {{ include "setstone.settingsName" . }}
+    name: {{ include "setstone.fullname" $ }}-{{ . }}
+    {{- if $isShared }}
+    optional: true
+    {{- end }}
+{{- end }}
+{{- if $isShared }}
+- configMapRef:
+    name: {{ include "setstone.fullname" . }}
+{{- end }}
 {{- with .Values.extraEnvVarsCM }}
 - configMapRef:
     name: {{ tpl . $ | quote }}

@@ -41,3 +41,25 @@
 {{- end }}
 {{- with $affinity }}{{ include "setstone.render" (dict "value" . "context" $) }}{{ end }}
 {{- end -}}
+
+{{/* Empty if the values opt out of the ServiceAccount's token. */}}
+{{- define "setstone.mountsToken" -}}
+{{- if ne (toJson .Values.automountServiceAccountToken) "false" }}true{{ end -}}
+{{- end -}}
+
+{{/* The resources of a container, as JSON. Kubernetes refuses a request above the limit, so the default yields to it. */}}
+{{- define "setstone.resources" -}}
+{{- $resources := .Values.resources | default dict | deepCopy -}}
+{{- $requests := $resources.requests | default dict -}}
+{{- with ($resources.limits | default dict).memory -}}
+{{- if and (eq (toString $requests.memory) "256Mi") (lt (include "setstone.bytes" . | int64) (include "setstone.bytes" "256Mi" | int64)) -}}
+{{- $_ := set $requests "memory" . -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $resources -}}
+{{- end -}}
+
+{{/* The annotation that lets the Cluster Autoscaler evict a pod in spite of its volume `tmp`. */}}
+{{- define "setstone.evictable" -}}
+cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
+{{- end -}}

@@ -96,42 +96,35 @@ SETSTONE_PEER_TRUSTED_CA_FILE: /tls/peer/{{ $peer.caFilename }}
 {{- include "setstone.settings" . | fromYaml | toJson | sha256sum -}}
 {{- end -}}
 
-{{/* Name of the ConfigMap that the pods of this revision read. */}}
-{{- define "setstone.settingsName" -}}
-{{- include "setstone.fullname" . }}{{ if not (include "setstone.sharesSettings" .) }}-{{ include "setstone.checksum" . | trunc 10 }}{{ end -}}
-{{- end -}}
-
-{{/* The ConfigMap with the StatefulSet's own name in the cluster, as JSON. All pods read it up to version 0.3. */}}
+{{/* The ConfigMap with the StatefulSet's own name in the cluster, as JSON. */}}
 {{- define "setstone.sharedConfig" -}}
 {{- include "setstone.lookup" (list "v1" "ConfigMap" (include "setstone.namespace" .) (include "setstone.fullname" .)) -}}
 {{- end -}}
 
-{{/* Checksum of the settings in the installed pod template, if it reads the shared ConfigMap. */}}
-{{- define "setstone.sharedChecksum" -}}
-{{- $template := dig "spec" "template" dict (include "setstone.installed" . | fromJson) -}}
-{{- $source := dict "configMapRef" (dict "name" (include "setstone.fullname" .)) -}}
-{{- range dig "spec" "containers" list $template -}}
-{{- if and (eq .name "setstone") (has $source (.envFrom | default list)) -}}
-{{- dig "metadata" "annotations" "checksum/config" "" $template -}}
-{{- end -}}
-{{- end -}}
+{{/* Not empty if the pods read the shared ConfigMap. */}}
+{{- define "setstone.sharesSettings" -}}
+{{- if ne (toJson .Values.sharedConfigMap) "false" }}true{{ end -}}
 {{- end -}}
 
 {{/*
-Not empty if the pods read the shared ConfigMap. By default they do if it differs from what the chart wrote, because
-they would otherwise lose what a post-renderer or `kubectl edit` has set there. Version 0.3 records what it wrote only in
-the StatefulSet, which may have been deleted or undone since, so the present values also count as written.
+Not empty if `helm rollback` can put outdated settings into the shared ConfigMap: a revision whose pods did not read it
+has left it without a setting that is now in use. A pod that restarts during that rollback would lose the setting, which
+may be its TLS. So the pods fall back on a ConfigMap of their own revision.
 */}}
-{{- define "setstone.sharesSettings" -}}
-{{- if kindIs "bool" .Values.sharedConfigMap -}}
-{{- if .Values.sharedConfigMap }}true{{ end -}}
-{{- else -}}
+{{- define "setstone.needsFallback" -}}
 {{- $shared := include "setstone.sharedConfig" . | fromJson -}}
 {{- $recorded := dig "metadata" "annotations" dict $shared -}}
-{{- $written := get $recorded "checksum/config" | default (include "setstone.sharedChecksum" .) -}}
-{{- if and $shared (or $written (not (hasKey $recorded "setstone/revisions"))) -}}
-{{- if not (has (toJson $shared.data | sha256sum) (list $written (include "setstone.checksum" .))) }}true{{ end -}}
+{{- if hasKey $recorded "setstone/fallback" -}}
+true
+{{- else if hasKey $recorded "setstone/expected" -}}
+{{- range include "setstone.settings" . | fromYaml | keys }}{{ if not (hasKey ($shared.data | default dict) .) }}true{{ end }}{{ end -}}
 {{- end -}}
+{{- end -}}
+
+{{/* Digest in the name of this revision's own ConfigMap. Empty if it has none. */}}
+{{- define "setstone.digest" -}}
+{{- if or (not (include "setstone.sharesSettings" .)) (include "setstone.needsFallback" .) -}}
+{{- include "setstone.checksum" . | trunc 10 -}}
 {{- end -}}
 {{- end -}}
 

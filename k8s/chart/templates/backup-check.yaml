@@ -35,6 +35,9 @@ spec:
           restartPolicy: Never
           # It may carry the right to read the bucket.
           serviceAccountName: {{ include "setstone.serviceAccountName" . }}
+          {{- if not (include "setstone.mountsToken" .) }}
+          automountServiceAccountToken: false
+          {{- end }}
           enableServiceLinks: false
           {{- with concat (.Values.global.imagePullSecrets | default list) .Values.image.pullSecrets }}
           imagePullSecrets:
@@ -72,7 +75,7 @@ spec:
                 - --max-age={{ . }}
                 {{- end }}
               envFrom:
-                {{- include "setstone.envFrom" . | nindent 16 }}
+                {{- include "setstone.envFrom" . | trim | nindent 16 }}
               {{- if or (include "setstone.hasUsers" .) .Values.extraEnvVars }}
               env:
                 {{- if include "setstone.hasUsers" . }}
@@ -86,7 +89,7 @@ spec:
                 {{- include "setstone.render" (dict "value" . "context" $) | nindent 16 }}
                 {{- end }}
               {{- end }}
-              {{- with .Values.resources }}
+              {{- with include "setstone.resources" . | fromJson }}
               resources:
                 {{- toYaml . | nindent 16 }}
               {{- end }}

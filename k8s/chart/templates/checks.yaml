@@ -75,6 +75,8 @@
     "service.loadBalancerSourceRanges" list "service.loadBalancerIP" "" "service.loadBalancerClass" ""))
   (list (or (not $v.pdb.create) (not (include "setstone.scalar" $v.pdb.minAvailable))) "an empty pdb.minAvailable" (dict
     "pdb.maxUnavailable" (ternary "" 1 (eq (toJson $v.pdb.maxUnavailable) `""`))))
+  (list (or (not $v.networkPolicy.enabled) (kindIs "bool" $v.networkPolicy.allowExternalEgress)) "networkPolicy.allowExternalEgress=false" (dict
+    "networkPolicy.extraEgress" list "networkPolicy.kubeAPIServerPorts" list "networkPolicy.kubeAPIServerCIDRs" list))
   (list $set.prometheusRule "metrics.prometheusRule.enabled" (dict
     "metrics.prometheusRule.namespace" "" "metrics.prometheusRule.additionalLabels" dict "metrics.prometheusRule.rules" list))
   (list $set.dashboards "metrics.dashboards.enabled" (dict

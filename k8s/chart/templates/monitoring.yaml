@@ -35,7 +35,12 @@ spec:
         {{- with .relabelings }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- with .metricRelabelings }}
+      {{- $relabelings := .metricRelabelings | default list }}
+      {{- /* The rules of another release also see these pods. */}}
+      {{- if not (include "setstone.mountsToken" $) }}
+      {{- $relabelings = append $relabelings (dict "action" "drop" "sourceLabels" (list "__name__") "regex" "setstone_stateful_set_unreadable") }}
+      {{- end }}
+      {{- with $relabelings }}
       metricRelabelings:
         {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -50,7 +55,11 @@ kind: PrometheusRule
 metadata:
   {{- include "setstone.metadata" (dict "context" $ "namespace" .namespace "labels" .additionalLabels) | nindent 2 }}
 spec:
-  {{- $.Files.Get "files/alerts.yaml" | nindent 2 }}
+  {{- $alerts := $.Files.Get "files/alerts.yaml" }}
+  {{- if not (include "setstone.mountsToken" $) }}
+  {{- $alerts = regexReplaceAll ` {6}- alert: SetstoneStatefulSetUnreadable\r?\n( {8}.*\n)+` $alerts "" }}
+  {{- end }}
+  {{- $alerts | nindent 2 }}
   {{- with .rules }}
     - name: {{ include "setstone.fullname" $ }}
       rules:

@@ -22,10 +22,9 @@ spec:
       labels:
         {{- $labels := list $selector (dict (printf "%s-client" $name) "true") .Values.podLabels .Values.commonLabels }}
         {{- include "setstone.merged" (dict "context" . "all" $labels) | nindent 8 }}
-      {{- with include "setstone.merged" (dict "context" . "all" (list .Values.podAnnotations .Values.commonAnnotations)) }}
       annotations:
-        {{- . | nindent 8 }}
-      {{- end }}
+        {{- $annotations := list .Values.podAnnotations .Values.commonAnnotations (include "setstone.evictable" . | fromYaml) }}
+        {{- include "setstone.merged" (dict "context" . "all" $annotations) | nindent 8 }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -55,7 +54,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [migrate, --standby]
           envFrom:
-            {{- include "setstone.envFrom" . | nindent 12 }}
+            {{- include "setstone.envFrom" . | trim | nindent 12 }}
           # Variables, so that `kubectl exec … -- setstone migrate --promote` finds both clusters.
           env:
             - name: SETSTONE_ENDPOINTS
@@ -93,7 +92,7 @@ spec:
             {{- with .Values.extraEnvVars }}
             {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
             {{- end }}
-          {{- with .Values.resources }}
+          {{- with include "setstone.resources" . | fromJson }}
           resources:
             {{- toYaml . | nindent 12 }}
           {{- end }}

@@ -41,9 +41,17 @@ spec:
         # Pods read their settings when they start, so other settings restart them.
         {{- $checksum := include "setstone.checksum" . }}
         {{- $annotations := list (dict "checksum/config" $checksum) .Values.podAnnotations .Values.commonAnnotations }}
+        {{- /* The autoscaler ignores a volume in memory, so only `tmp` keeps it from evicting such data. */}}
+        {{- if $kept.volumeClaimTemplates }}
+        {{- $annotations = append $annotations (include "setstone.evictable" . | fromYaml) }}
+        {{- end }}
         {{- include "setstone.merged" (dict "context" . "all" $annotations) | nindent 8 }}
     spec:
       serviceAccountName: {{ include "setstone.serviceAccountName" . }}
+      {{- /* Without our Role the ServiceAccount decides: a token without permissions would only disable `members resize`. */}}
+      {{- if or .Values.rbac.create (kindIs "bool" .Values.automountServiceAccountToken) }}
+      automountServiceAccountToken: {{ include "setstone.mountsToken" . | default "false" }}
+      {{- end }}
       # The variables of service links also begin with SETSTONE_, and would be read as settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
@@ -101,7 +109,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [serve]
           envFrom:
-            {{- include "setstone.envFrom" . | nindent 12 }}
+            {{- include "setstone.envFrom" . | trim | nindent 12 }}
           env:
             - name: SETSTONE_POD_NAME
               valueFrom:
@@ -134,7 +142,7 @@ spec:
             - name: admin
               containerPort: 2381
           {{- include "setstone.probes" . | nindent 10 }}
-          {{- with .Values.resources }}
+          {{- with include "setstone.resources" . | fromJson }}
           resources:
             {{- toYaml . | nindent 12 }}
           {{- end }}

@@ -6,6 +6,10 @@ spec:
   persistentVolumeClaimRetentionPolicy: null
   volumeClaimTemplates: null
   template:
+    metadata:
+      annotations:
+        # The Cluster Autoscaler ignores a volume in memory, so only `tmp` keeps it from evicting the data.
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: ""
     spec:
       volumes:
         - name: data
