@@ -33,7 +33,7 @@ it waits.
 
 When `setstone lock` is interrupted, the command and all its processes get SIGTERM, and the lock is held
 until they have ended. When the lock is lost or `setstone lock` is killed, SIGKILL follows after a second.
-Processes that the command leaves in the background are ended too, except daemons.")]
+When the command exits by itself, the lock is released, and its background processes keep running.")]
 pub(super) struct Arguments {
     /// Time for which the lock is held after this process has died, in seconds or such as 1m
     #[arg(long, value_name = "TIME", default_value_t = 10, value_parser = super::lease::positive_seconds)]

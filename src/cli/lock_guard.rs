@@ -1,5 +1,5 @@
-//! The process between `setstone lock` and its command. It ends all processes of the command, also if `setstone lock`
-//! is killed, and exits after the last one.
+//! The process between `setstone lock` and its command. If the command is cut short, also by a kill of `setstone lock`,
+//! it ends all processes of the command, and exits after the last one. After a normal end it signals none.
 //!
 //! It finds them by descent. A process group would miss what `timeout` or a shell with job control starts, and would
 //! take the terminal from either the command or the rest of its pipeline.
@@ -23,8 +23,8 @@ pub(super) const STOP: Signal = Signal::USR2;
 pub(super) const LOST: Signal = Signal::USR1;
 /// Time until SIGKILL once the lock is lost or no longer renewed. The shortest lease outlasts it.
 const GRACE_WITHOUT_LOCK: Duration = Duration::from_secs(1);
-/// Times until SIGTERM and SIGKILL for processes that outlive the command's first one. A `tee` ends by itself before,
-/// and a daemon has detached.
+/// Times until SIGTERM and SIGKILL for processes that outlive the first one of a command that was cut short. A `tee`
+/// ends by itself before, and a daemon has detached.
 const LINGER: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_secs(10);
 /// Interval at which the guard checks these times and its parent.
@@ -108,6 +108,8 @@ struct Job {
     first: Option<Pid>,
     /// When the first process ended, and its exit code.
     ended: Option<(Instant, i32)>,
+    /// When the first process exited, unless a signal ended it.
+    exited: Option<Instant>,
     /// When the lock was lost.
     lost: Option<Instant>,
     /// Whether the command was cut short. Otherwise the daemons that it has started are its result, and stay.
@@ -147,13 +149,15 @@ impl Job {
         self.send(&[Signal::TERM, Signal::CONT]);
     }
 
-    /// Sends the signals that are due. Returns the exit code once no process is left.
+    /// Sends the signals that are due. Returns the exit code after a normal end, or once no process is left.
     fn advance(&mut self) -> Option<i32> {
         let has_children = self.reap();
         if let Some((at, code)) = self.ended {
             let has_lingered = at.elapsed() >= LINGER;
             let only_daemons = || !self.is_stopped && self.processes().is_ok_and(|left| left.is_empty());
-            if !has_children || has_lingered && only_daemons() {
+            // The first process may have handled a signal to the whole group before this one has.
+            let is_normal = !self.is_stopped && self.exited.is_some_and(|at| at.elapsed() >= INTERVAL);
+            if !has_children || is_normal || has_lingered && only_daemons() {
                 return Some(code);
             }
             if has_lingered && !self.was_told {
@@ -177,6 +181,7 @@ impl Job {
                 Ok(Some((child, status))) if Some(child) == self.first => {
                     let code =
                         status.exit_status().or(status.terminating_signal().map(|signal| 128 + signal));
+                    self.exited = status.exited().then(Instant::now);
                     (self.first, self.ended) = (None, Some((Instant::now(), code.unwrap_or(1))));
                 }
                 Ok(Some(_)) => {}

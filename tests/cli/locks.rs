@@ -165,15 +165,33 @@ fn a_lost_lock_or_a_killed_holder_ends_even_a_deaf_process_in_another_group() {
 }
 
 #[test]
-fn only_a_daemon_outlives_a_command_that_ends_by_itself() {
+fn background_processes_outlive_a_command_that_exits() {
     let member = Member::start(&["--memory"]);
-    let script = "exec 2>&-; sleep 600 & echo $!; echo $(setsid sh -c 'echo $$; exec sleep 600 >&-' &)";
+    for code in [0, 3] {
+        let worker =
+            r#"sh -c 'trap "echo complete; exit" USR1; echo $$; for _ in $(seq 600); do sleep 1; done'"#;
+        let script = format!("exec 2>&-; {worker} & exit {code}");
+        let mut holder = Running::start(&member, &["lock", "--ttl", "600", "job", "--", "sh", "-c", &script]);
+        let worker = holder.line();
+        block_on(holder.process.ended());
+        queued(&member, "job", 0);
+        harness::signal_to(worker.parse().unwrap(), Signal::USR1);
+        assert_eq!(holder.line(), "complete");
+        assert_eq!(holder.end(), (Some(code), String::new()));
+    }
+}
+
+#[test]
+fn only_a_daemon_outlives_a_command_that_is_killed() {
+    let member = Member::start(&["--memory"]);
+    let script =
+        "exec 2>&-; sleep 600 & echo $!; echo $(setsid sh -c 'echo $$; exec sleep 600 >&-' &); kill -KILL $$";
     let (holder, background) = locked_script(&member, "job", script);
     let daemon = holder.line();
     let (code, errors) = holder.end();
     // Fails if it has ended.
     harness::signal_to(daemon.parse().unwrap(), Signal::KILL);
-    assert_eq!(code, Some(0));
+    assert_eq!(code, Some(137));
     assert!(!background.exists() && errors.contains("left behind"), "{errors}");
 }
 
