@@ -68,6 +68,9 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
 impl Consensus {
     /// Returns the entry up to which the log should be cut.
     ///
+    /// A complete log stays until it is due for its first snapshot, even if a backup has made one earlier. A snapshot
+    /// shares its pages with the state, so only the log can repair them without a peer.
+    ///
     /// The last `log_entries_kept` entries of the snapshot stay. They take no more bytes than lie between two
     /// snapshots, because entries can be large.
     ///
@@ -76,6 +79,10 @@ impl Consensus {
     /// snapshot once the log has twice its size; that is also the bound on a volume that is not watched.
     pub(super) fn last_needless_entry(&self, tuning: &Tuning) -> Option<u64> {
         let (log, newest) = (self.log(), self.snapshots().newest_index()?);
+        let raw_bytes = log.bytes_from(0) + self.machine().saved_in_log();
+        if log.purged().is_none() && raw_bytes <= tuning.log_bytes_before_snapshot {
+            return None;
+        }
         let most = tuning.log_bytes_before_snapshot.max(self.snapshots().worth_of_log());
         let old = newest.checked_sub(tuning.log_entries_kept).max(log.excess(newest, most));
         let bound = most.max(self.snapshots().bytes()).saturating_mul(2);

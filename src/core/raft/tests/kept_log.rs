@@ -106,11 +106,23 @@ async fn for_a_learner_the_log_is_kept_while_the_volume_has_room() {
     held.cluster.stop().await;
 }
 
+#[apply(story!)]
+async fn an_early_snapshot_leaves_a_small_log_complete() {
+    let cluster = Cluster::with(1, small_logs()).await;
+    let leader = &cluster.members[0].consensus;
+    next_snapshot(leader).await;
+    assert_eq!(leader.last_needless_entry(&small_logs().tuning), None);
+    leader.propose(put("k", &"x".repeat(70_000))).await.unwrap();
+    cut_beyond(leader, None).await;
+    cluster.stop().await;
+}
+
 /// openraft must not plan cuts of its own. They would ignore the cut that waits, and the entries that a peer needs.
 #[apply(story!)]
 async fn a_snapshot_cuts_nothing_before_the_next_check_of_the_log() {
     let cluster = Cluster::with(1, small_logs()).await;
     let leader = &cluster.members[0].consensus;
+    leader.propose(put("k", &"x".repeat(70_000))).await.unwrap();
     next_snapshot(leader).await;
     cut_beyond(leader, None).await;
     let (checked, cut) = (Instant::now(), leader.log().purged().map(|id| id.index));
