@@ -11,6 +11,8 @@
 
 #[path = "etcd/installers.rs"]
 mod installers;
+#[path = "etcd/member_folder.rs"]
+mod member_folder;
 #[path = "etcd/probes.rs"]
 mod probes;
 #[path = "etcd/restored.rs"]

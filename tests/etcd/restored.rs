@@ -54,7 +54,6 @@ fn files_of_etcd(member: &Member, folder: &str) -> BTreeMap<PathBuf, u32> {
 }
 
 fn put_database_back(member: &Member) {
-    fs::remove_file(member.data.join("member/snap")).unwrap();
     fs::rename(member.data.join(OUTDATED).join("snap"), member.data.join("member/snap")).unwrap();
 }
 
@@ -65,11 +64,11 @@ async fn shuts_etcd_out(member: &mut Member) {
     etcd.args(member.flags()).arg(initial_cluster(&[member]));
     member.replace(&mut etcd);
     assert_ne!(member.exit_code().await, 0);
-    assert!(member.process().log().contains("member/snap"));
+    assert!(member.process().log().contains("both member and proxy"));
     fs::symlink_metadata(member.data.join("member/snap/db")).unwrap_err();
 }
 
-fn lose_own_files(member: &mut Member) {
+pub(super) fn lose_own_files(member: &mut Member) {
     member.kill();
     for path in fs::read_dir(&member.data).unwrap().map(|entry| entry.unwrap().path()) {
         if !path.ends_with("member") {
@@ -79,7 +78,7 @@ fn lose_own_files(member: &mut Member) {
 }
 
 /// Checks that a start is refused with this text.
-async fn is_refused(member: &mut Member, more: &[&str], text: &str) {
+pub(super) async fn is_refused(member: &mut Member, more: &[&str], text: &str) {
     let mut command = member.command();
     member.replace(command.args(more));
     assert_eq!((member.exit_code().await, member.process().log().contains(text)), (12, true), "{text}");
@@ -273,7 +272,7 @@ async fn a_member_with_data_has_the_folder_member_also_without_a_quorum() {
         fs::remove_dir_all(member.data.join("member")).unwrap();
     }
     members[0].spawn(&[]);
-    until("the folder is back", async || members[0].data.join("member/snap").read_link().ok()).await;
+    until("the folder is back", async || members[0].data.join("member/wal").metadata().ok()).await;
     members[1].start(&[]).await;
     assert_eq!(at(&members[1], 0).await, Ok(("v".into(), 2)));
 }
@@ -306,4 +305,51 @@ async fn a_member_among_etcds_says_so_and_leaves_the_way_back() {
     fs::remove_dir_all(&members[1].data).unwrap();
     spawn(&mut members[1], super::etcd(&["--initial-cluster-state=existing"]));
     members[1].process().says("`setstone migrate`").await;
+}
+
+#[tokio::test]
+#[ignore = "needs ETCD_BIN"]
+async fn etcd_starts_on_no_part_of_the_directory() {
+    super::member_folder::stops(&etcd_directory().join("etcd")).await;
+}
+
+#[tokio::test]
+#[ignore = "needs ETCD_BIN"]
+async fn a_restore_beside_the_marker_is_imported() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut member, restored) = (Member::new(root.path(), "m"), root.path().join("restored"));
+    restore(&backup(root.path(), "saved").await, &restored, &[]);
+    member.start(&[]).await;
+    lose_own_files(&mut member);
+    succeeds(command("cp", &["-R"]).arg(restored.join("member")).arg(&member.data));
+    member.start(&[]).await;
+    assert_eq!(at(&member, 0).await, Ok(("saved".into(), 3)));
+}
+
+#[tokio::test]
+#[ignore = "needs ETCD_BIN, and the right to mount"]
+async fn only_an_existing_store_starts_with_a_volume_at_member() {
+    let root = tempfile::tempdir().unwrap();
+    let mut member = Member::new(root.path(), "m");
+    let folder = member.data.join("member");
+    // The mount is on the same device, and ends with the process.
+    let spawn = |member: &mut Member| {
+        let mut mounted = command("unshare", &["-m", "sh", "-c", r#"mount --bind "$0" "$0" && exec "$@""#]);
+        mounted.arg(&folder).args([SETSTONE, "etcd"]).args(member.flags());
+        member.replace(&mut mounted);
+    };
+    let refuses = async |member: &mut Member, files: usize| {
+        spawn(member);
+        assert_eq!(member.exit_code().await, 12);
+        assert!(member.process().log().contains("is on another volume"));
+        assert_eq!([&member.data, &folder].map(|path| fs::read_dir(path).unwrap().count()), [1, files]);
+    };
+    fs::create_dir_all(&folder).unwrap();
+    refuses(&mut member, 0).await;
+    restore_member(&backup(root.path(), "saved").await, &member, &initial_cluster(&[&member]));
+    refuses(&mut member, 2).await;
+    member.start(&[]).await;
+    spawn(&mut member);
+    member.process().says("is on another volume").await;
+    assert_eq!(until("a read", async || at(&member, 0).await.ok()).await, ("saved".into(), 3));
 }

@@ -21,7 +21,8 @@ use crate::core::env::files::Open;
 use crate::core::env::real_files::RealFiles;
 use crate::core::limits;
 use crate::core::sha256::Sha256;
-use crate::core::storage::etcd_files::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_OUTDATED, ETCD_STORE};
+use crate::core::storage::directory::{Contents, contents};
+use crate::core::storage::etcd_files::{self, ETCD_IMPORTED, ETCD_IMPORTING, ETCD_OUTDATED, ETCD_STORE};
 use crate::core::storage::{read_small_file, replace_file};
 
 /// Tells one restore from the next, without reading the database at every start.
@@ -98,9 +99,21 @@ pub(super) fn prepare(options: &mut Options, warnings: &mut Vec<String>) -> Resu
     let (importing, imported) = (root.join(ETCD_IMPORTING), root.join(ETCD_IMPORTED));
     let (shown, member) = (root.display(), member.display());
     let has_identity = root.join("identity").exists();
-    match decide(read_note(&importing)?, read_note(&imported)?, database, has_identity) {
-        // Setstone 0.3 advised to remove the note, to start from etcd's files again.
-        Decision::Nothing if !has_identity && root.join(ETCD_OUTDATED).exists() => {
+    let decision = decide(read_note(&importing)?, read_note(&imported)?, database, has_identity);
+    // The member itself judges remains of a store, from which it may recover.
+    let is_blank = matches!(contents(&RealFiles, &root), Ok(Contents::Blank));
+    // Setstone 0.3 advised to remove the note, to start from etcd's files again.
+    let has_lost_data = is_blank
+        && (root.join(ETCD_OUTDATED).exists()
+            || etcd_files::is_marked(&RealFiles, &root).map_err(|error| format!("{member}: {error}"))?);
+    let is_first_start = match decision {
+        Decision::Nothing => is_blank && !has_lost_data,
+        Decision::Check(_) | Decision::Seed(_) => !has_identity,
+        Decision::Ignore(_) | Decision::JoinOnly(_) | Decision::Conflict => false,
+    };
+    warnings.extend(check_volume(&root, is_first_start)?);
+    match decision {
+        Decision::Nothing if has_lost_data => {
             warnings.push(only_join(options, &root.join(ETCD_OUTDATED))?);
             Ok(None)
         }
@@ -140,18 +153,55 @@ pub(super) fn prepare(options: &mut Options, warnings: &mut Vec<String>) -> Resu
     }
 }
 
-/// Keeps a member that has lost its data from founding a cluster, and returns the warning. `files` are etcd's.
+/// Refuses a first start if `member` is on another volume than the data, and returns a warning for a later start. In a
+/// container, only that volume may last.
+fn check_volume(root: &Path, is_first_start: bool) -> Result<Option<String>, String> {
+    // `member` may be missing, and the member reports a directory that cannot be read.
+    if volume(root).zip(volume(&root.join("member"))).is_none_or(|(outer, inner)| outer == inner) {
+        return Ok(None);
+    }
+    let root = root.display();
+    let fact = format!("{root}/member is on another volume than {root}, where Setstone keeps its data");
+    let advice = format!("the volume's files into a folder `member` on it, and mount the volume at {root}");
+    if is_first_start {
+        return Err(format!("{fact}. Nothing was changed. Move {advice}"));
+    }
+    Ok(Some(format!(
+        "{fact}. If {root} is part of a container, the data is lost with it: save a backup now. Then stop the \
+         member, move {advice}, with a copy of that directory's other files"
+    )))
+}
+
+/// Returns the device of a path and, if known, its mount. Two volumes of a container are often on one device.
+fn volume(path: &Path) -> Option<(u64, Option<u64>)> {
+    #[cfg(target_os = "linux")]
+    let mount = {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+        statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID).ok().map(|found| found.stx_mnt_id)
+    };
+    #[cfg(not(target_os = "linux"))]
+    let mount = None;
+    Some((std::fs::metadata(path).ok()?.dev(), mount))
+}
+
+/// Keeps a member that has lost its data from founding a cluster, and returns the warning. `files` is the place of etcd's.
 fn only_join(options: &mut Options, files: &Path) -> Result<String, String> {
-    let files = files.display();
-    let outdated = format!("this member has lost its data, and etcd's files in {files} are outdated");
+    let (root, database) = (&options.data_dir, files.join("snap/db"));
+    let lost = format!("this member has lost its data, which was in {root} itself and not in {root}/member");
     if !names_others(options) {
+        let outdated = if database.exists() {
+            format!(". {} is a backup of the day of the import", database.display())
+        } else {
+            String::new()
+        };
         return Err(format!(
-            "{outdated}. Nothing was changed. Restore a backup into an empty directory. etcd's database, if it \
-             is still in {files}/snap, is a backup of the day of the import"
+            "{lost}. Nothing was changed. Put the whole directory back, name the other members in \
+             --initial-cluster, or restore a backup into an empty directory. To start without keys, empty \
+             {root}/member{outdated}"
         ));
     }
     options.existing = true;
-    Ok(format!("{outdated}; it joins the other members, and founds no cluster"))
+    Ok(format!("{lost}; it joins the other members, and founds no cluster"))
 }
 
 fn names_others(options: &Options) -> bool {

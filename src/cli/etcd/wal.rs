@@ -10,6 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::core::limits;
+use crate::core::storage::etcd_files::MARKER;
 
 const METADATA: i64 = 1;
 const ENTRY: i64 = 2;
@@ -83,6 +84,8 @@ pub(super) fn reach(directory: &Path) -> Result<Reach, String> {
     let mut paths: Vec<std::path::PathBuf> =
         listed.map_err(|error| format!("{}: {error}", directory.display()))?;
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "wal"));
+    // A restore may have been copied into a marked folder.
+    paths.retain(|path| path.file_name() != Path::new(MARKER).file_name());
     if paths.is_empty() {
         return Err(format!("{} has no log file", directory.display()));
     }

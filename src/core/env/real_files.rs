@@ -75,11 +75,6 @@ pub(crate) fn restrict_directory(directory: &Path) -> io::Result<()> {
     fs::set_permissions(directory, fs::Permissions::from_mode(mode & !unwanted))
 }
 
-/// Creates a symbolic link.
-pub(crate) fn symbolic_link(target: &str, link: &Path) -> io::Result<()> {
-    std::os::unix::fs::symlink(target, link)
-}
-
 /// Removes a directory, and fails unless it is empty.
 pub(crate) fn remove_empty_directory(directory: &Path) -> io::Result<()> {
     fs::remove_dir(directory)

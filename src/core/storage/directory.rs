@@ -1,7 +1,7 @@
 //! The layout of a data directory, its lock, and how it is retired (docs/design/disk.md).
 //!
 //! ```text
-//! identity   identity.spare   lock   request   log/   snapshots/   state/   incoming/   retired-…/   member/ (see `etcd_files`)
+//! identity   identity.spare   lock   request   log/   snapshots/   state/   incoming/   retired-…/   member/ and proxy (see `etcd_files`)
 //! ```
 //!
 //! This module reports which files exist; `identity` decides what the disk *is* (blank, member, lost …).
@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::etcd_files::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_OUTDATED, ETCD_STORE};
+use super::etcd_files::{ETCD_IMPORTED, ETCD_IMPORTING, ETCD_OUTDATED, ETCD_STORE, is_marked};
 use super::{RETIRED_PREFIX, TEMPORARY_SUFFIX, parent_of, read_small_file, remains, replace_file};
 use crate::core::env::Files;
 use crate::core::env::files::{Lock, Space};
@@ -82,7 +82,7 @@ pub enum Contents {
 pub struct DataDirectory {
     files: Arc<dyn Files>,
     root: PathBuf,
-    /// Whether the directory was that of an etcd.
+    /// Whether the directory was that of an etcd, or of a `setstone etcd` whose data is gone.
     has_etcd: bool,
     lock: Mutex<Option<Box<dyn Lock>>>,
 }
@@ -98,7 +98,9 @@ impl DataDirectory {
         if exists(&*files, root, ETCD_STORE)? && !has_note {
             return Err(DirectoryError::OfEtcd(root.to_owned()));
         }
-        let has_etcd = has_note || exists(&*files, root, ETCD_OUTDATED)?;
+        let has_etcd = has_note
+            || exists(&*files, root, ETCD_OUTDATED)?
+            || !exists(&*files, root, "identity")? && is_marked(&*files, root).map_err(explain(root))?;
         let lock = files.lock(&root.join("lock")).map_err(explain(root))?;
         let writable = Self { files, root: root.to_owned(), has_etcd, lock: Mutex::new(Some(lock)) };
         // An existing lock file can be opened on a volume that cannot be written, so test that too.
@@ -127,7 +129,7 @@ impl DataDirectory {
         }
     }
 
-    /// Returns whether the directory was that of an etcd.
+    /// Returns whether the directory was that of an etcd, or of a `setstone etcd` whose data is gone.
     pub(crate) fn has_etcd(&self) -> bool {
         self.has_etcd
     }

@@ -1,9 +1,9 @@
 //! Which files in a data directory are those of a store, ours or etcd's. All others belong to the user.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use super::etcd_files::{FOLDERS, is_of_etcd};
+use super::etcd_files::{FOLDERS, is_of_etcd, names};
 use super::{RETIRED_PREFIX, TEMPORARY_SUFFIX, log, read_small_file, snapshot};
 use crate::core::env::Files;
 use crate::core::env::files::Kind;
@@ -111,7 +111,7 @@ fn is_identity(files: &dyn Files, path: &Path) -> io::Result<bool> {
 
 /// Returns whether a listed `member` has files of etcd, or links to a volume that is not mounted.
 fn is_member_of_etcd(files: &dyn Files, member: &Path) -> io::Result<bool> {
-    // `snap` says nothing: our own link dangles too.
+    // `snap` says nothing: the link of Setstone 0.4 dangles too.
     let has_log = names(files, member)?.iter().any(|name| name == "wal");
     if !files.exists(member)? || (has_log && !files.exists(&member.join("wal"))?) {
         return Ok(true);
@@ -125,14 +125,4 @@ fn has_files_of_etcd(files: &dyn Files, folder: &Path) -> io::Result<bool> {
     let mut of_etcd = names(files, folder)?.into_iter().filter(|name| is_of_etcd(name));
     // The dangling link is no file.
     of_etcd.try_fold(false, |found, name| Ok(found || files.exists(&folder.join(name))?))
-}
-
-/// Returns the names in a directory; none if it is something else.
-fn names(files: &dyn Files, path: &Path) -> io::Result<Vec<String>> {
-    match files.list(path) {
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-            Ok(Vec::new())
-        }
-        listed => listed,
-    }
 }
