@@ -171,6 +171,9 @@ async fn a_learner_that_answers_and_takes_nothing_keeps_the_log_for_a_while_only
             cluster.link(at, away, SNAPSHOTS, |link| link.requests.breaks_after = Some(1_000));
             cluster.rejoin(away);
         } else {
+            // A smaller log is not cut at all.
+            leader.propose(put("k", &"x".repeat(70_000))).await.unwrap();
+            cluster.converge().await;
             cluster.link(at, away, DATA, |link| link.requests.is_held = true);
             next_snapshot(leader).await;
         }
