@@ -28,6 +28,9 @@ pub(super) fn is_remnant(files: &dyn Files, root: &Path, name: &str, is_imported
     if is_own {
         return Ok(true);
     }
+    if is_of_installer(name) {
+        return Ok(false);
+    }
     let is_of_etcd = || match name {
         _ if is_imported => Ok(false),
         "member" => is_member_of_etcd(files, &path),
@@ -47,10 +50,16 @@ pub(super) fn is_remnant(files: &dyn Files, root: &Path, name: &str, is_imported
     }
 }
 
-/// Returns whether the name suggests an installer's file, not a data directory. Setstone 0.3 starts beside those, also if
-/// they are unreadable. etcd's default directory is `NAME.etcd`.
+/// Returns whether installers use this name for settings, so that no wrong mount puts this member's store there. Setstone
+/// 0.3 starts beside these, whatever they hold.
+fn is_of_installer(name: &str) -> bool {
+    const EXTENSIONS: [&str; 10] = ["conf", "crt", "env", "json", "key", "log", "pem", "toml", "yaml", "yml"];
+    name.rsplit_once('.').map_or(matches!(name, "config" | "name"), |(_, end)| EXTENSIONS.contains(&end))
+}
+
+/// Returns whether the name suggests a file, not a data directory. etcd's default directory is `NAME.etcd`.
 fn is_named_like_a_file(name: &str) -> bool {
-    name.rsplit_once('.').map_or(matches!(name, "config" | "name"), |(_, extension)| extension != "etcd")
+    name.rsplit_once('.').is_some_and(|(_, extension)| extension != "etcd")
 }
 
 /// Returns whether a member has retired its data to this directory. Without the identity, which is written last and may be

@@ -65,6 +65,7 @@ fn files_of_the_user_block_nothing_and_stay_where_they_are() {
 fn remains_of_a_store_count_also_where_a_wrong_mount_puts_them() {
     for (name, counts_after_import) in [
         ("data/identity", true),
+        ("node.example/identity", true),
         ("data/log/0000000000000002.log", true),
         ("etcd/member/snap/db", true),
         ("snapshots/0000000000000001-0000000000000009.snapshot", true),
@@ -87,7 +88,13 @@ fn remains_of_a_store_count_also_where_a_wrong_mount_puts_them() {
 #[test]
 fn a_store_that_was_put_out_of_the_way_blocks_nothing() {
     let world = World::new(1);
-    for name in [".old/identity", "restore.tmp/member/snap/db", "member/outdated-etcd/snap/db"] {
+    for name in [
+        ".old/identity",
+        "config/identity",
+        "app.conf/member/snap/db",
+        "restore.tmp/member/snap/db",
+        "member/outdated-etcd/snap/db",
+    ] {
         create(&world, name, crate::core::identity::IDENTITY_MAGIC);
     }
     let directory = open(&world).unwrap();
