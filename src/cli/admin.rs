@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 use super::exit::{Exit, Failure};
 use crate::client::Endpoint;
-use crate::core::status::{LocatedMember, MemberStatus, Survival, Timing};
+use crate::core::status::{LocatedMember, MemberStatus, Survival, Timing, UnreadableCause, UnreadableSet};
 use crate::core::transport::http1::Requests;
 
 /// Maximum size of a response, in bytes.
@@ -99,7 +99,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
             .find(|member| is_there(&member.id) && !member.name.is_empty())
             .map(|member| member.name.clone())
     };
-    let sections: [(&str, Vec<String>); 17] = [
+    let sections: [(&str, Vec<String>); 18] = [
         ("start", [&start.decided].into_iter().chain(&start.hint).cloned().collect()),
         ("request", status.request.iter().cloned().collect()),
         ("last stop", last_stop.collect()),
@@ -122,6 +122,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         ("members", status.scale.iter().map(|line| super::named::with_names(line, pod_at)).collect()),
         ("locations", status.survival.iter().flat_map(|is| &is.locations).map(located).collect()),
         ("may fail", status.survival.iter().flat_map(may_fail).collect()),
+        ("scaling", status.unreadable_stateful_set.iter().map(unreadable_set).collect()),
         ("policy", status.pod_management.iter().cloned().collect()),
     ];
     for (title, lines) in sections {
@@ -130,6 +131,22 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Returns the line of a pod that cannot read its `StatefulSet`.
+fn unreadable_set(set: &UnreadableSet) -> String {
+    let next_step = match set.cause {
+        UnreadableCause::NoToken => "Mount a token, or run `setstone members resize N` before each scale",
+        UnreadableCause::Forbidden => {
+            "Before you scale down, allow its service account to get the StatefulSet"
+        }
+        UnreadableCause::NotFound => "Create the StatefulSet again, with the same number of pods",
+        UnreadableCause::Unreachable => "Before you scale down, restore its access to the API server",
+    };
+    let detail = super::text::name(&set.detail);
+    format!(
+        "this pod cannot read its StatefulSet, so it does not follow `kubectl scale`: {detail}. {next_step}"
+    )
 }
 
 /// Returns the line about where a member runs.
@@ -289,6 +306,17 @@ mod tests {
         may fail   members: 0, nodes: 0, zones: unknown
                    node n1 holds the quorum: move setstone-2, so that no node has half of the voters
         ");
+    }
+
+    #[test]
+    fn a_pod_says_why_it_cannot_read_its_stateful_set() {
+        for (cause, next_step) in [("noToken", "members resize"), ("ofALaterVersion", "API server")] {
+            let status = json!({ "unreadableStatefulSet": { "cause": cause, "detail": "the error" } });
+            let mut out = Vec::new();
+            print(&MemberStatus::of(&status).unwrap(), &mut out).unwrap();
+            let out = String::from_utf8(out).unwrap();
+            assert!(out.contains("`kubectl scale`: the error.") && out.contains(next_step), "{out}");
+        }
     }
 
     #[test]

@@ -505,8 +505,8 @@ pub const OWNER_BYTES: usize = 4 << 20;
 pub const OWNER_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval at which a follower reads its `StatefulSet`.
 pub const OWNER_INTERVAL_FOLLOWER: Duration = Duration::from_secs(15);
-/// Time for which readiness relies on the last read of a `StatefulSet` while further reads fail. It outlasts the restart of an
-/// API server.
+/// Time for which readiness relies on the last read of a `StatefulSet` while further reads fail, and after which the
+/// status reports them. It outlasts the restart of an API server.
 pub(crate) const OWNER_MEMORY: Duration = Duration::from_secs(30);
 /// Default maximum number of voters. Five survive two failures, and more would slow down every write.
 pub const MAX_VOTERS: usize = 5;

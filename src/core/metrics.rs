@@ -83,6 +83,7 @@ pub struct Metrics {
     pub(crate) changes: changes::ChangeMetrics,
     /// `setstone_follows_resize`: whether `setstone members resize` sets the desired size.
     pub(crate) follows_resize: Gauge,
+    pub(crate) stateful_set_unreadable: Gauge,
     pub(crate) damage: damage::DamageMetrics,
     pub(crate) isolation: isolation::IsolationMetrics,
     pub(crate) sharing: sharing::SharingMetrics,
@@ -419,6 +420,8 @@ impl Metrics {
                 "setstone_follows_resize",
                 "Whether `setstone members resize` sets the desired number of pods",
             ),
+            stateful_set_unreadable: r
+                .gauge("setstone_stateful_set_unreadable", "Whether this pod cannot read its StatefulSet"),
             isolation: isolation::IsolationMetrics::new(&mut r),
             sharing: sharing::SharingMetrics::new(&mut r),
             standby: standby::StandbyMetrics::new(&mut r),

@@ -32,6 +32,8 @@ parts! {
         pub scale: Vec<String>,
         /// What the policy of the pod's `StatefulSet` means for a lost node, and how to change it.
         pub pod_management: Option<String>,
+        /// `None` if the pod can read its `StatefulSet`, or if the member does not take its size from one.
+        pub unreadable_stateful_set: Option<UnreadableSet>,
         pub disk: DiskStatus,
         pub consensus: ConsensusStatus,
         /// `None` before consensus runs.
@@ -59,6 +61,14 @@ parts! {
         pub decided: String,
         /// The command that would help.
         pub hint: Option<String>,
+    }
+
+    /// Why a pod cannot read its `StatefulSet`, and so cannot follow `kubectl scale`.
+    #[derive(Eq)]
+    pub struct UnreadableSet {
+        pub cause: UnreadableCause,
+        /// The error, for people.
+        pub detail: String,
     }
 
     pub struct StopDecision {
@@ -155,6 +165,18 @@ parts! {
         pub learner: bool,
         pub leader: bool,
     }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum UnreadableCause {
+    NoToken,
+    Forbidden,
+    NotFound,
+    /// The API server gives no usable answer. It also stands for the causes of later versions.
+    #[default]
+    #[serde(other)]
+    Unreachable,
 }
 
 impl MemberStatus {

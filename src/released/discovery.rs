@@ -8,4 +8,8 @@ impl AddressBook {
     pub fn new(env: &crate::core::env::Env, directory: Directory) -> std::sync::Arc<Self> {
         Self::over(env, directory, None)
     }
+
+    pub async fn follow(&self, owner: &dyn super::env::Owner, cancel: tokio_util::sync::CancellationToken) {
+        self.follow_pods(&super::owner::Adapter(owner), cancel).await;
+    }
 }

@@ -1,8 +1,9 @@
 //! The released module `setstone::env`.
 
+pub use crate::core::env::owner::Owner;
 pub use crate::core::env::{
-    Clock, Env, File, Files, Listener, Lookup, Names, Network, Owner, Random, Stream, Tasks, Work, clock,
-    files, names, owner, random, run_blocking,
+    Clock, Env, File, Files, Listener, Lookup, Names, Network, Random, Stream, Tasks, Work, clock, files,
+    names, owner, random, run_blocking,
 };
 
 pub mod log_filter {

@@ -3,10 +3,9 @@
 pub use crate::core::membership::{
     Action, AdmitRefusal, Admitted, Answer, Answers, Applicant, Asked, Change, ConsensusView, Described,
     Desired, Disk, Facts, Founder, Held, Journal, JournalKeeper, Lead, Leading, Local, Located, LogId,
-    Member, Membership, MembershipService, Needed, Operate, Operator, Outlook, Own, PrepareLock,
-    PrepareRefusal, Prepared, Readiness, Reconciler, Retiring, Rules, Service, Size, SizeKeeper, SizeSource,
-    StartState, Starter, StarterConfig, Step, Update, Verdict, Vote, What, Wish, WishRefusal, below_mark,
-    decide, leave, locate, may_join, needed, peers_to_ask, plan, readiness, verdict,
+    Member, Membership, MembershipService, Needed, Operate, Own, PrepareLock, PrepareRefusal, Prepared,
+    Readiness, Retiring, Rules, Service, StartState, Starter, Step, Update, Verdict, Vote, What, Wish,
+    WishRefusal, below_mark, decide, leave, locate, may_join, needed, peers_to_ask, plan, readiness, verdict,
 };
 
 pub mod ready {
@@ -15,13 +14,12 @@ pub mod ready {
 
 use std::sync::Arc;
 
-use tokio_util::sync::CancellationToken;
-
+pub use super::membership_tasks::{
+    Operator, Outlook, Reconciler, Size, SizeKeeper, SizeSource, StarterConfig,
+};
 use super::proto::peer::membership_server::MembershipServer;
-use crate::core::env::owner::Seen;
-use crate::core::identity::OrdinalRange;
 use crate::core::limits;
-use crate::core::membership::{Exchanges, Publisher};
+use crate::core::membership::Publisher;
 pub use crate::core::membership::{PrepareLock as Gate, peers_to_ask as whom_to_ask};
 
 impl Starter {
@@ -29,24 +27,6 @@ impl Starter {
         MembershipServer::new(self.answerer())
             .max_decoding_message_size(limits::HELLO_BYTES)
             .max_encoding_message_size(limits::HELLO_BYTES)
-    }
-}
-
-impl Reconciler {
-    /// Runs until `cancel`. Without a survey no spare is well, so it exchanges no votes.
-    pub async fn run(self, cancel: CancellationToken) {
-        let exchanges = Exchanges {
-            move_after: limits::MOVE_VOTE_AFTER,
-            survey: tokio::sync::watch::Sender::default().subscribe(),
-            is_first_membership: Box::new(|| false),
-        };
-        self.reconcile(exchanges, cancel).await;
-    }
-}
-
-impl SizeSource {
-    pub async fn look(&self, recorded: Option<OrdinalRange>) -> Seen {
-        self.look_within(recorded, limits::OWNER_TIMEOUT).await
     }
 }
 

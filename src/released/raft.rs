@@ -1,23 +1,26 @@
 //! The released module `setstone::raft`.
 
+use std::sync::Arc;
+
 use super::commands::{Reply, released_replies};
 use super::proto::peer::Envelope;
 use super::store::with_revision;
-use crate::core::env::Env;
+use crate::config::Tuning;
+use crate::core::env::{Clock, Env, Random};
 use crate::core::error::Error;
-use crate::core::identity::{Lineage, NodeId};
+use crate::core::identity::{Level, Lineage, NodeId};
 use crate::core::metrics::Metrics;
 use crate::core::mvcc::command::{Range, RangeResult, Refusal, Txn, TxnResult};
 use crate::core::proto::peer;
 use crate::core::raft;
 use crate::core::raft::types::Entry;
 pub use crate::core::raft::{
-    Consensus, Dial, Gate, Lane, MembersSeen, OpenError, Opened, Parts, PeerNode, Recovered, Sender, Service,
+    Consensus, Dial, Gate, Lane, MembersSeen, OpenError, Opened, PeerNode, Recovered, Sender, Service,
     peer_node, recovery_entries,
 };
-use crate::core::storage::DataDirectory;
 use crate::core::storage::engine::state::EngineKind;
 use crate::core::storage::log::Options;
+use crate::core::storage::{self, DataDirectory, Log};
 
 pub mod access {
     pub use crate::core::raft::access::AccessState;
@@ -52,7 +55,7 @@ pub mod gate {
 }
 
 pub mod handle {
-    pub use crate::core::raft::handle::{Consensus, Parts};
+    pub use super::{Consensus, Parts};
 }
 
 pub mod lease {
@@ -94,7 +97,42 @@ pub fn open(
     raft::open(env, directory, options, engine, lineage, metrics)?.or_lost()
 }
 
+pub struct Parts {
+    pub mine: Sender,
+    pub log: Log,
+    pub committed: Option<storage::LogId>,
+    pub machine: Arc<machine::Machine>,
+    pub snapshots: Arc<snapshot::Store>,
+    pub dial: Arc<dyn Dial>,
+    pub boots: boots::Boots,
+    pub random: Arc<dyn Random>,
+    pub clock: Arc<dyn Clock>,
+    pub newest_level: Level,
+    pub tuning: Tuning,
+    pub metrics: Metrics,
+}
+
 impl Consensus {
+    pub async fn start(parts: Parts) -> Result<Self, Error> {
+        let parts = raft::Parts {
+            mine: parts.mine,
+            log: parts.log,
+            committed: parts.committed,
+            machine: parts.machine,
+            snapshots: parts.snapshots,
+            dial: parts.dial,
+            boots: parts.boots,
+            random: parts.random,
+            clock: parts.clock,
+            newest_level: parts.newest_level,
+            tuning: parts.tuning,
+            metrics: parts.metrics,
+            may_compress: false,
+            audit: None,
+        };
+        Self::launch(parts).await
+    }
+
     #[deprecated(note = "use `wait_for_leader_change`")]
     pub async fn another_leads_than(&self, leader: Option<NodeId>) -> bool {
         self.wait_for_leader_change(leader).await

@@ -118,6 +118,8 @@ async fn pods_without_a_token_serve_and_say_what_they_cannot_follow() {
     for ordinal in 0..3 {
         let log = world.log_of(ordinal);
         assert_eq!(log.matches("no service account token").count(), 1, "{log}");
+        let status = status_of(&world, ordinal).await.unwrap();
+        assert!(status.ready && status.unreadable_stateful_set.is_some(), "{status:?}");
     }
     world.stop().await;
 }

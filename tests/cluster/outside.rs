@@ -49,6 +49,13 @@ async fn without_an_answer_about_the_size_nothing_changes() {
     // One pod more than the last known size: it may join, because it is not known to be unwanted. One pod
     // less: no member is removed.
     world.playground.set_api_server(ApiMode::Forbidden).await.unwrap();
+    for ordinal in 0..3 {
+        until("a ready pod reports the missing permission", async || {
+            let status = status_of(&world, ordinal).await?;
+            (status.ready && status.unreadable_stateful_set?.detail.contains("no permission")).then_some(())
+        })
+        .await;
+    }
     world.playground.scale(4).await.unwrap();
     until("pod 3 says what it does", async || Some(status_of(&world, 3).await?.start.decided)).await;
     load.more(100).await;

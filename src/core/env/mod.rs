@@ -14,11 +14,12 @@
 //! * `tasks`: blocking work; `slices`: scheduler time slices of its threads; `workers`: waits in async tasks
 //! * `log_filter`: the filter of the process's log; `log_file`: the file of the audit log
 //! * `process`: what the operating system counts for this process; `cgroup`: its memory limit; `heap`: its freed memory
-//! * `owner`: the `StatefulSet` that a pod belongs to; `set_details`: its volume claims and its policy for pods
+//! * `kubernetes`: the `StatefulSet` that a pod belongs to; `owner`: plain values about it
 //! * `simulated`: hooks through which a simulation observes a node; no-ops without the feature `simulation`
 
 pub(crate) mod cgroup;
 pub(crate) mod heap;
+pub(crate) mod kubernetes;
 mod late_answers;
 pub(crate) mod log_file;
 pub mod log_filter;
@@ -26,7 +27,6 @@ pub mod network;
 pub mod process;
 pub mod real_files;
 pub mod real_names;
-pub(crate) mod set_details;
 pub mod simulated;
 pub mod simulated_files;
 #[cfg(target_os = "linux")]
@@ -41,7 +41,7 @@ pub mod unsynced_files;
 pub(crate) mod workers;
 
 pub use setstone_client::env::{
-    Clock, Env, File, Files, Listener, Lookup, Names, Network, Owner, Random, Stream, Tasks, Work, clock,
-    files, names, owner, random,
+    Clock, Env, File, Files, Listener, Lookup, Names, Network, Random, Stream, Tasks, Work, clock, files,
+    names, owner, random,
 };
 pub use tasks::run_blocking;

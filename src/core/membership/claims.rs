@@ -9,7 +9,7 @@ use super::evidence::all_are_fresh;
 use super::facts::Facts;
 use super::recovery::pod_name;
 use super::text::list;
-use crate::core::env::set_details::Claims;
+use crate::core::env::kubernetes::Claims;
 
 /// Maximum number of claims that a message names.
 const NAMED: usize = 10;

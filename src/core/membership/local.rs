@@ -101,6 +101,11 @@ pub trait Local: Send + Sync {
     fn join(&self, admitted: Admitted) -> BoxFuture<'_, Result<(), String>>;
 }
 
+/// Returns whether the pod's own consensus knows a leader.
+pub(super) fn is_led(local: &dyn Local) -> bool {
+    local.consensus().is_some_and(|view| view.leader.is_some())
+}
+
 /// Consensus, as this folder needs it on the leader.
 pub trait Lead: Send + Sync {
     /// Returns the leader's view; `None` if this member does not lead.

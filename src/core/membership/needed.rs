@@ -11,7 +11,7 @@ use super::evidence::{answered_as, last_membership, peers_to_ask};
 use super::facts::{Desired, Facts};
 use super::resume;
 use super::size::Size;
-use crate::core::env::set_details::PodManagement;
+use crate::core::env::kubernetes::PodManagement;
 use crate::core::identity::OrdinalRange;
 use crate::core::limits;
 
@@ -82,12 +82,12 @@ pub(super) struct KnownSet {
 }
 
 impl KnownSet {
-    pub(super) fn update(&mut self, size: &Size, management: PodManagement, now: Instant) {
+    pub(super) fn update(&mut self, size: &Size, now: Instant) {
         let recent = self.requested.filter(|(_, at)| now.duration_since(*at) < limits::OWNER_MEMORY);
         let requested = size.requested().map(|range| (range, now)).or(recent);
         let is_early = now.duration_since(*self.since.get_or_insert(now)) < limits::OWNER_PATIENCE;
         self.is_unread = is_early && requested.is_none() && matches!(size.desired, Desired::Unknown(_));
-        (self.requested, self.management) = (requested, management);
+        (self.requested, self.management) = (requested, size.management);
     }
 
     /// Returns the missing pods that make this pod ready while there is no leader.
@@ -134,7 +134,7 @@ mod tests {
             (first + later / 2, &failed, false),
             (first + later, &failed, true),
         ] {
-            set.update(size, PodManagement::OrderedReady, begin + after);
+            set.update(size, begin + after);
             assert_eq!(is_ready(&set), expected, "{size:?} after {after:?}");
         }
     }
@@ -150,7 +150,7 @@ mod tests {
             (Parallel, 0, true),
         ] {
             let mut set = KnownSet::default();
-            set.update(&pods(size), management, Instant::now());
+            set.update(&Size { management, ..pods(size) }, Instant::now());
             assert_eq!(is_ready(&set), expected, "{size} pods with {management:?}");
         }
     }

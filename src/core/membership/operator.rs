@@ -82,17 +82,17 @@ async fn add(
 }
 
 /// Forwards requests to the leader, or carries them out if this member leads.
-pub struct Operator {
+pub(crate) struct Operator {
     /// This member's disk and consensus.
-    pub local: Arc<dyn Local>,
+    pub(crate) local: Arc<dyn Local>,
     /// Consensus, where this member leads.
-    pub lead: Arc<dyn Lead>,
+    pub(crate) lead: Arc<dyn Lead>,
     /// Inputs of the leader's plan.
-    pub outlook: Outlook,
+    pub(crate) outlook: Outlook,
     /// Receives an event for each change.
-    pub journal: Journal,
+    pub(crate) journal: Journal,
     /// Channels to the peers; `None` for a single node.
-    pub channels: Option<PeerChannels>,
+    pub(crate) channels: Option<PeerChannels>,
 }
 
 impl Operator {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::time::sleep;
 
-use super::local::Local;
+use super::local::{Local, is_led};
 use super::operator::Operate;
 use super::own::Own;
 use super::wire;
@@ -45,7 +45,7 @@ impl Publisher {
         loop {
             sleep(limits::HELLO_INTERVAL).await;
             let disk = self.local.disk();
-            let led = self.local.consensus().is_some_and(|view| view.leader.is_some());
+            let led = is_led(self.local.as_ref());
             let Some(member) = disk.membership.member(disk.node_id).filter(|_| led) else { continue };
             let Some(update) = self.update_of(member) else { return member.clone() };
             if let Err(reason) = self.request(update).await {

@@ -11,6 +11,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::explain::{self, Ages};
+use super::facts::Desired;
 use super::journal::Journal;
 use super::leading::{Leading, Rules};
 use super::local::{Lead, Local};
@@ -85,58 +86,58 @@ impl LearnerAges {
 
 /// Inputs of the leader's plan besides the report of consensus.
 #[derive(Clone)]
-pub struct Outlook {
-    /// Desired size.
-    pub size: watch::Receiver<Size>,
+pub(crate) struct Outlook {
+    /// Returns the latest report about the desired size.
+    pub(crate) size: Arc<dyn Fn() -> Size + Send + Sync>,
     /// Maximum number of voters.
-    pub max_voters: usize,
+    pub(crate) max_voters: usize,
     /// Rules for members that are added and removed by hand; `None` in a `StatefulSet`.
-    pub rules: Option<Rules>,
+    pub(crate) rules: Option<Rules>,
 }
 
 impl Outlook {
+    pub(super) fn desired(&self) -> Desired {
+        (self.size)().desired
+    }
+
     /// Returns the leader's view; `None` if this member does not lead.
     pub(super) fn of(&self, lead: &dyn Lead) -> Option<Leading> {
-        let desired = self.size.borrow().desired.clone();
+        let desired = self.desired();
         Some(Leading { desired, max_voters: self.max_voters, rules: self.rules, ..lead.leading()? })
     }
 }
 
-/// Inputs of the plan that the released [`Outlook`] and [`Lead`] cannot gain.
-pub(crate) struct Exchanges {
+/// Task that carries out the leader's plan.
+pub(crate) struct Reconciler {
+    /// Consensus, where this member leads.
+    pub(crate) lead: Arc<dyn Lead>,
+    /// Provides the size in the applied state.
+    pub(crate) local: Arc<dyn Local>,
+    /// Inputs of the plan.
+    pub(crate) outlook: Outlook,
     /// Silence after which a vote moves to a spare; zero if none does.
     pub(crate) move_after: Duration,
     pub(crate) survey: watch::Receiver<Survey>,
     /// Returns whether the membership is still that of the first bootstrap.
     pub(crate) is_first_membership: Box<dyn Fn() -> bool + Send + Sync>,
-}
-
-/// Task that carries out the leader's plan.
-pub struct Reconciler {
-    /// Consensus, where this member leads.
-    pub lead: Arc<dyn Lead>,
-    /// Provides the size in the applied state.
-    pub local: Arc<dyn Local>,
-    /// Inputs of the plan.
-    pub outlook: Outlook,
     /// Members that asked to be retired.
-    pub retiring: Arc<Retiring>,
+    pub(crate) retiring: Arc<Retiring>,
     /// Receives an event for each change.
-    pub journal: Journal,
+    pub(crate) journal: Journal,
     /// Receives what this leader sees and waits for, as lines for people. Empty on a follower.
-    pub seen: watch::Sender<Vec<String>>,
+    pub(crate) seen: watch::Sender<Vec<String>>,
     /// Metrics of this member.
-    pub metrics: Metrics,
+    pub(crate) metrics: Metrics,
 }
 
 impl Reconciler {
     /// Runs until `cancel`. After a failed change it plans again from the current view.
-    pub(crate) async fn reconcile(self, exchanges: Exchanges, cancel: CancellationToken) {
+    pub(crate) async fn run(self, cancel: CancellationToken) {
         let mut looks = interval(limits::RECONCILE_INTERVAL);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut silent = SilentMembers::default();
         let mut learners = LearnerAges::default();
-        let mut steadiness = Steadiness::new(exchanges.move_after);
+        let mut steadiness = Steadiness::new(self.move_after);
         let mut logged = None;
         loop {
             tokio::select! {
@@ -156,8 +157,8 @@ impl Reconciler {
                 continue;
             };
             let ages = learners.look(&view);
-            let mut observed = steadiness.look(&view, &exchanges.survey.borrow(), Instant::now());
-            observed.is_first_membership = (exchanges.is_first_membership)();
+            let mut observed = steadiness.look(&view, &self.survey.borrow(), Instant::now());
+            observed.is_first_membership = (self.is_first_membership)();
             let step = next_step(&view, &observed);
             self.publish(explain::view(&view, step.as_ref().map(|(change, _)| change)));
             self.metrics.set_leader_waits(&explain::waits(&view));
@@ -204,7 +205,7 @@ impl Reconciler {
     /// A size from `setstone members resize` is there already, and may be newer than the one that this task
     /// has read.
     async fn record(&self) {
-        let Size { desired, generation, .. } = self.outlook.size.borrow().clone();
+        let Size { desired, generation, .. } = (self.outlook.size)();
         let is_news = |range: &OrdinalRange| generation.is_some() && self.local.recorded() != Some(*range);
         let Some(range) = desired.range().filter(is_news) else { return };
         let before = self.local.recorded();
@@ -219,7 +220,6 @@ impl Reconciler {
 
 #[cfg(test)]
 mod tests {
-    use super::super::facts::Desired;
     use super::*;
 
     #[test]

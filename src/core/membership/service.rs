@@ -107,7 +107,7 @@ impl MembershipService {
             self.retiring.ask(id);
             self.hurry.notify_one();
         }
-        match &self.outlook.size.borrow().desired {
+        match &self.outlook.desired() {
             desired if desired.excludes(id.ordinal()) => Err("its removal is not committed yet".into()),
             Desired::Known(range) => {
                 Err(format!("the desired size ({range}) does not exclude ordinal {}", id.ordinal()))
@@ -159,7 +159,7 @@ impl Membership for MembershipService {
         let mut consensus = self.local.consensus();
         let mut disk = self.local.disk();
         if let Some(view) = consensus.as_mut().filter(|view| view.leader == Some(disk.node_id)) {
-            view.desired = self.outlook.size.borrow().desired.range();
+            view.desired = self.outlook.desired().range();
         }
         if !disk.has_identity() {
             disk.ordinal = self.own.ordinal;
@@ -216,7 +216,7 @@ impl Membership for MembershipService {
         let applicant =
             wire::from_admit(request).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let view = self.outlook.of(self.lead.as_ref());
-        let desired = self.outlook.size.borrow().desired.clone();
+        let desired = self.outlook.desired();
         let admitted = match may_join(self.local.disk().cluster, view.as_ref(), &desired, &applicant) {
             Ok(()) => self.lead.admit(applicant).await,
             Err(refusal) => Err(refusal),

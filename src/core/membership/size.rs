@@ -9,36 +9,48 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::facts::Desired;
-use super::local::{Lead, Local};
-use crate::core::env::owner::{Owner, Seen, Traces};
+use super::local::{Lead, Local, is_led};
+use crate::core::env::kubernetes::{self, Kubernetes, PodManagement, SetError, StatefulSet, Volumes};
+use crate::core::env::owner::{Seen, Traces};
 use crate::core::identity::OrdinalRange;
 use crate::core::limits;
+use crate::core::metrics::Metrics;
+use crate::core::status::{UnreadableCause, UnreadableSet};
 
 /// Source of the desired size.
-#[derive(Clone, Default)]
-pub enum SizeSource {
+#[derive(Clone)]
+pub(crate) enum SizeSource {
     /// No source. No member is ever outside the desired range.
-    #[default]
     Fixed,
     /// The replicated setting (`setstone members resize N`).
     Setting,
     /// The pod's own `StatefulSet`.
-    Owner(Arc<dyn Owner>),
+    StatefulSet(Arc<dyn Kubernetes>),
+    /// The replicated setting, because the pod has no token with which to read its `StatefulSet`.
+    NoToken,
 }
 
 /// The latest report of the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Size {
+pub(crate) struct Size {
     /// The desired size.
-    pub desired: Desired,
+    pub(crate) desired: Desired,
     /// The `metadata.generation` of the `StatefulSet`: 1 at its creation, higher after each change. `None` if
     /// there is no `StatefulSet` or it cannot be read.
-    pub generation: Option<i64>,
-    /// Traces of earlier pods, for a pod whose disk is empty. `None` if they cannot be read.
-    pub traces: Option<Traces>,
+    pub(crate) generation: Option<i64>,
+    /// What earlier pods have left, for a pod whose disk is empty. `None` if that cannot be read.
+    pub(crate) volumes: Option<Volumes>,
+    /// The policy of the `StatefulSet` at its last successful read.
+    pub(crate) management: PodManagement,
+    /// Why the `StatefulSet` cannot be read, unless that may pass by itself.
+    pub(crate) unreadable: Option<UnreadableSet>,
 }
 
 impl Size {
+    pub(crate) fn traces(&self) -> Option<Traces> {
+        self.volumes.as_ref().map(|volumes| volumes.traces)
+    }
+
     /// Returns the pods that the `StatefulSet` requests now; `None` if it cannot be read.
     pub(super) fn requested(&self) -> Option<OrdinalRange> {
         self.generation.and(self.desired.range())
@@ -47,14 +59,14 @@ impl Size {
     /// Returns the number of pods that found a cluster if no setting names it: those that the `StatefulSet` requests.
     /// Returns 0 unless it is known that no further pod has a volume, which might hold a cluster.
     pub(super) fn founders(&self) -> u16 {
-        let has_no_others = self.traces.is_some_and(|traces| !traces.other_volumes);
+        let has_no_others = self.traces().is_some_and(|traces| !traces.other_volumes);
         self.requested().filter(|_| has_no_others).map_or(0, |range| range.size)
     }
 
     /// Returns whether Kubernetes shows that the volume of a pod that is alone is new, and not the replacement
     /// of a lost one (docs/design/start.md).
     pub(super) fn shows_new_volume(&self) -> bool {
-        match (self.generation, self.traces) {
+        match (self.generation, self.traces()) {
             // There is no StatefulSet, or it was not read, and then no cluster is founded.
             (None, _) => true,
             (Some(_), None) => false,
@@ -75,7 +87,7 @@ impl From<Seen> for Size {
             Seen::Wants { start, size, generation } => Self {
                 desired: Desired::Known(OrdinalRange { start, size }),
                 generation: Some(generation),
-                traces: None,
+                ..Self::default()
             },
         }
     }
@@ -83,10 +95,17 @@ impl From<Seen> for Size {
 
 impl SizeSource {
     /// Returns the size to assume before the source was read.
-    pub fn at_start(&self) -> Size {
+    pub(crate) fn at_start(&self) -> Size {
         match self {
             Self::Fixed | Self::Setting => Size::default(),
-            Self::Owner(_) => Seen::Unknown("it was not asked yet".into()).into(),
+            Self::NoToken => {
+                let detail = "it has no service account token".into();
+                Size {
+                    unreadable: Some(UnreadableSet { cause: UnreadableCause::NoToken, detail }),
+                    ..Size::default()
+                }
+            }
+            Self::StatefulSet(_) => Seen::Unknown("it was not asked yet".into()).into(),
         }
     }
 
@@ -94,68 +113,86 @@ impl SizeSource {
     pub(crate) async fn look_within(&self, recorded: Option<OrdinalRange>, limit: Duration) -> Seen {
         match self {
             Self::Fixed => Seen::Unknown("there is no source of the size".into()),
-            Self::Setting => match recorded {
+            Self::Setting | Self::NoToken => match recorded {
                 Some(OrdinalRange { start, size }) => Seen::Wants { start, size, generation: 0 },
                 None => Seen::Unknown("no size was set".into()),
             },
-            Self::Owner(owner) => timeout(limit, owner.look())
-                .await
-                .unwrap_or_else(|_| Seen::Unknown("no answer in time".into())),
+            Self::StatefulSet(api) => kubernetes::seen(&read_set(api.as_ref(), limit).await),
         }
     }
 }
 
+async fn read_set(api: &dyn Kubernetes, limit: Duration) -> Result<StatefulSet, SetError> {
+    timeout(limit, api.stateful_set())
+        .await
+        .unwrap_or_else(|_| Err(SetError::Failed("no answer in time".into())))
+}
+
+/// What the task remembers of failed requests.
+#[derive(Default)]
+struct Failures {
+    /// While the `StatefulSet` cannot be read: the time from which the status reports that.
+    report_from: Option<Instant>,
+    /// The last failure to list the claims that was logged.
+    logged: Option<String>,
+}
+
+impl Failures {
+    /// Notes a read, and returns what the status reports. A refusal counts at once, and any other failure when it lasts.
+    fn after(&mut self, read: &Result<StatefulSet, SetError>, now: Instant) -> Option<UnreadableSet> {
+        let earlier = self.report_from.take();
+        let (cause, from) = match read.as_ref().err()? {
+            SetError::BeingDeleted => return None,
+            SetError::Forbidden(_) => (UnreadableCause::Forbidden, now),
+            SetError::NotFound => (UnreadableCause::NotFound, now),
+            SetError::Failed(_) => {
+                (UnreadableCause::Unreachable, earlier.unwrap_or(now + limits::OWNER_MEMORY))
+            }
+        };
+        self.report_from = Some(from);
+        (from <= now).then(|| UnreadableSet { cause, detail: kubernetes::seen(read).to_string() })
+    }
+}
+
 /// Task that keeps [`Size`] up to date.
-pub struct SizeKeeper {
+pub(crate) struct SizeKeeper {
     /// The source to read.
-    pub source: SizeSource,
+    pub(crate) source: SizeSource,
     /// Provides the size in the applied state.
-    pub local: Arc<dyn Local>,
+    pub(crate) local: Arc<dyn Local>,
     /// Tells whether this member leads. A leader reads the source more often.
-    pub lead: Arc<dyn Lead>,
+    pub(crate) lead: Arc<dyn Lead>,
     /// Receives each new size.
-    pub size: watch::Sender<Size>,
+    pub(crate) size: watch::Sender<Size>,
     /// Wakes the task to read the source at once.
-    pub hurry: Arc<Notify>,
+    pub(crate) hurry: Arc<Notify>,
+    pub(crate) metrics: Metrics,
 }
 
 impl SizeKeeper {
     /// Reads the source until `cancel`.
-    pub async fn run(self, cancel: CancellationToken) {
+    pub(crate) async fn run(self, cancel: CancellationToken) {
         cancel.run_until_cancelled(self.keep()).await;
     }
 
     async fn keep(&self) {
-        let mut logged = None;
+        let mut failures = Failures::default();
         loop {
             let size = match &self.source {
                 SizeSource::Fixed => return,
                 // Without a setting no member is outside the range.
-                SizeSource::Setting => Size {
+                SizeSource::Setting | SizeSource::NoToken => Size {
                     desired: self.local.recorded().map_or(Desired::NotUsed, Desired::Known),
-                    ..Size::default()
+                    ..self.source.at_start()
                 },
-                SizeSource::Owner(owner) => {
-                    let look =
-                        async || Size::from(self.source.look_within(None, limits::OWNER_PATIENCE).await);
-                    let size = look().await;
-                    if size.requested().is_some() && self.local.disk().is_fresh() {
-                        // Readiness needs a new size at once, and the claims may take long.
-                        if self.size.borrow().requested() != size.requested() {
-                            self.size.send_replace(size.clone());
-                        }
-                        let traces = traces(owner.as_ref(), &mut logged).await;
-                        // Which volumes are those of other pods depends on the size.
-                        let later = look().await;
-                        Size { traces: traces.filter(|_| later == size), ..later }
-                    } else {
-                        size
-                    }
-                }
+                SizeSource::StatefulSet(api) => self.read(api.as_ref(), &mut failures).await,
             };
+            self.metrics.stateful_set_unreadable.set(size.unreadable.is_some().into());
             self.size.send_if_modified(|old| {
                 let changed = *old != size;
-                if changed && let Desired::Unknown(reason) = &size.desired {
+                if old.desired != size.desired
+                    && let Desired::Unknown(reason) = &size.desired
+                {
                     tracing::warn!(
                         reason,
                         "the desired size cannot be read; no member is added or removed because of it"
@@ -171,14 +208,29 @@ impl SizeKeeper {
         }
     }
 
+    /// Reads the `StatefulSet` once, and for an empty disk also its volume claims.
+    async fn read(&self, api: &dyn Kubernetes, failures: &mut Failures) -> Size {
+        let read = read_set(api, limits::OWNER_PATIENCE).await;
+        let size = Size {
+            management: read.as_ref().map_or(self.size.borrow().management, |set| set.management),
+            unreadable: failures.after(&read, Instant::now()),
+            ..kubernetes::seen(&read).into()
+        };
+        let Some(set) = read.ok().filter(|_| self.local.disk().is_fresh()) else { return size };
+        // Readiness needs a new size at once, and the claims may take long.
+        if self.size.borrow().requested() != size.requested() {
+            self.size.send_replace(size.clone());
+        }
+        Size { volumes: volumes(api, &set, &mut failures.logged).await, ..size }
+    }
+
     /// Waits until the next read. A follower waits longer, but reads soon after it loses or becomes the leader.
     async fn pause(&self) {
-        let SizeSource::Owner(_) = self.source else { return sleep(limits::RECONCILE_INTERVAL).await };
+        let SizeSource::StatefulSet(_) = self.source else { return sleep(limits::RECONCILE_INTERVAL).await };
         let begin = Instant::now();
         loop {
             sleep(limits::OWNER_INTERVAL).await;
-            let is_led = self.local.consensus().is_some_and(|view| view.leader.is_some());
-            let follows = is_led && self.lead.leading().is_none();
+            let follows = is_led(self.local.as_ref()) && self.lead.leading().is_none();
             if !follows || begin.elapsed() >= limits::OWNER_INTERVAL_FOLLOWER {
                 return;
             }
@@ -186,12 +238,12 @@ impl SizeKeeper {
     }
 }
 
-/// Reads the traces of earlier pods. `logged` is the last failure that was logged.
-async fn traces(owner: &dyn Owner, logged: &mut Option<String>) -> Option<Traces> {
-    // One request for the set, and one for each page of the claims.
-    let traces = timeout(2 * limits::OWNER_PATIENCE, owner.traces()).await;
-    let traces = traces.unwrap_or_else(|_| Err("no answer in time".into()));
-    let failure = traces.as_ref().err();
+/// Lists the volume claims. `logged` is the last failure that was logged.
+async fn volumes(api: &dyn Kubernetes, set: &StatefulSet, logged: &mut Option<String>) -> Option<Volumes> {
+    // The list may have several pages.
+    let volumes = timeout(2 * limits::OWNER_PATIENCE, api.volumes(set)).await;
+    let volumes = volumes.unwrap_or_else(|_| Err("no answer in time".into()));
+    let failure = volumes.as_ref().err();
     if let Some(reason) = failure.filter(|reason| logged.as_ref() != Some(reason)) {
         tracing::warn!(
             reason,
@@ -199,13 +251,16 @@ async fn traces(owner: &dyn Owner, logged: &mut Option<String>) -> Option<Traces
         );
     }
     *logged = failure.cloned();
-    traces.ok()
+    volumes.ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use futures::future::BoxFuture;
+
     use super::super::starter::tests::fake::Fake;
     use super::*;
+    use crate::core::env::kubernetes::PodList;
 
     /// The table in docs/design/start.md.
     #[test]
@@ -226,7 +281,7 @@ mod tests {
             (Some(2), traces(false, false), false),
             (Some(2), traces(true, true), false),
         ] {
-            let size = Size { generation, traces, ..Size::default() };
+            let size = Size { generation, volumes: traces.map(Volumes::unnamed), ..Size::default() };
             assert_eq!(size.shows_new_volume(), new, "{size:?}");
         }
     }
@@ -238,19 +293,23 @@ mod tests {
         delays: parking_lot::Mutex<Vec<Duration>>,
     }
 
-    impl Owner for Slow {
-        fn look(&self) -> futures::future::BoxFuture<'_, Seen> {
+    impl Kubernetes for Slow {
+        fn stateful_set(&self) -> BoxFuture<'_, Result<StatefulSet, SetError>> {
             Box::pin(async {
                 sleep(Duration::from_secs(6)).await;
-                Seen::Wants { start: 0, size: 1, generation: 1 }
+                Ok(StatefulSet { size: 1, generation: 1, ..StatefulSet::default() })
             })
         }
 
-        fn traces(&self) -> futures::future::BoxFuture<'_, Result<Traces, String>> {
+        fn pods(&self) -> BoxFuture<'_, Result<PodList, String>> {
+            unreachable!("the size does not depend on the pods")
+        }
+
+        fn volumes(&self, _: &StatefulSet) -> BoxFuture<'_, Result<Volumes, String>> {
             let delay = self.delays.lock().pop();
             Box::pin(async move {
                 sleep(delay.ok_or("the API server responded with 500")?).await;
-                Ok(Traces { other_volumes: self.other_volumes, never_ready: false })
+                Ok(Volumes::unnamed(Traces { other_volumes: self.other_volumes, never_ready: false }))
             })
         }
     }
@@ -258,10 +317,19 @@ mod tests {
     /// Returns whether a blank pod may found a cluster at any time in ten minutes.
     async fn may_ever_found(other_volumes: bool, seconds: &[u64]) -> bool {
         let delays = seconds.iter().rev().copied().map(Duration::from_secs).collect();
-        let source =
-            SizeSource::Owner(Arc::new(Slow { other_volumes, delays: parking_lot::Mutex::new(delays) }));
+        let source = SizeSource::StatefulSet(Arc::new(Slow {
+            other_volumes,
+            delays: parking_lot::Mutex::new(delays),
+        }));
         let ((size, mut sizes), fake) = (watch::channel(source.at_start()), Fake::blank());
-        let keeper = SizeKeeper { source, local: fake.clone(), lead: fake, size, hurry: Arc::default() };
+        let keeper = SizeKeeper {
+            source,
+            local: fake.clone(),
+            lead: fake,
+            size,
+            hurry: Arc::default(),
+            metrics: Metrics::new(),
+        };
         let cancel = CancellationToken::new();
         let running = tokio::spawn(keeper.run(cancel.clone()));
         let may_found = sizes.wait_for(|size| size.requested().is_some() && size.shows_new_volume());
@@ -280,11 +348,43 @@ mod tests {
         assert!(!may_ever_found(true, &[0, 0, 3600, 0]).await);
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_blank_pod_reads_its_set_once_in_a_round() {
+        let api = Slow { other_volumes: false, delays: vec![Duration::ZERO].into() };
+        let (size, fake, begin) = (watch::Sender::default(), Fake::blank(), Instant::now());
+        let (source, hurry, metrics) = (SizeSource::Fixed, Arc::default(), Metrics::new());
+        let keeper = SizeKeeper { source, local: fake.clone(), lead: fake, size, hurry, metrics };
+        assert_eq!(keeper.read(&api, &mut Failures::default()).await.founders(), 1);
+        assert_eq!(begin.elapsed(), Duration::from_secs(6));
+    }
+
+    #[test]
+    fn a_refusal_is_reported_at_once_and_another_failure_when_it_lasts() {
+        use UnreadableCause::{Forbidden, NotFound, Unreachable};
+        let (mut failures, begin) = (Failures::default(), Instant::now());
+        let failed = || Err(SetError::Failed("500".into()));
+        for (second, read, expected) in [
+            (0, failed(), None),
+            (29, failed(), None),
+            (30, failed(), Some(Unreachable)),
+            (31, Ok(StatefulSet::default()), None),
+            (32, failed(), None),
+            (33, Err(SetError::Forbidden("403".into())), Some(Forbidden)),
+            // Only a successful read ends the report.
+            (34, failed(), Some(Unreachable)),
+            (35, Err(SetError::BeingDeleted), None),
+            (36, Err(SetError::NotFound), Some(NotFound)),
+        ] {
+            let reported = failures.after(&read, begin + Duration::from_secs(second));
+            assert_eq!(reported.map(|set| set.cause), expected, "at {second} s");
+        }
+    }
+
     #[test]
     fn the_requested_pods_found_a_cluster_only_if_no_other_has_a_volume() {
         let three = Size::from(Seen::Wants { start: 0, size: 3, generation: 2 });
         let with = |other_volumes| Size {
-            traces: Some(Traces { other_volumes, never_ready: false }),
+            volumes: Some(Volumes::unnamed(Traces { other_volumes, never_ready: false })),
             ..three.clone()
         };
         let setting = Size { generation: None, ..with(false) };

@@ -17,7 +17,7 @@ use super::super::recovery::{Site, advice};
 use super::super::transcripts::{self, id, ids, replay_all};
 use super::super::wait::quorum_hint;
 use super::*;
-use crate::core::env::set_details::Claims;
+use crate::core::env::kubernetes::Claims;
 use crate::core::identity::{Boot, Member, Membership, OrdinalRange, Recovery};
 use crate::core::mvcc::cluster::Mark;
 

@@ -23,7 +23,7 @@ use super::facts::{Desired, Facts};
 use super::founding;
 use super::joining;
 use super::journal::Journal;
-use super::local::{Lead, Local, PrepareGuard, PrepareLock};
+use super::local::{Lead, Local, PrepareGuard, PrepareLock, is_led};
 use super::needed::{KnownSet, Needed, missing};
 use super::own::Own;
 use super::reconcile::{Outlook, Retiring};
@@ -36,35 +36,34 @@ use super::text::list;
 use super::wait::quorum_hint;
 use crate::core::discovery::{Directory, PeerChannels};
 use crate::core::env::Random;
-use crate::core::env::set_details::SetDetails;
 use crate::core::identity::{ClusterId, NodeId, Request};
 use crate::core::limits;
 
 /// Configuration of the starter.
-pub struct StarterConfig {
+pub(crate) struct StarterConfig {
     /// This pod as its peers see it.
-    pub own: Own,
+    pub(crate) own: Own,
     /// Number of pods at the first install; 1 for a single node.
-    pub expected: u16,
+    pub(crate) expected: u16,
     /// Ordinals of peers that the configuration names.
-    pub named: std::collections::BTreeSet<crate::core::identity::Ordinal>,
+    pub(crate) named: std::collections::BTreeSet<crate::core::identity::Ordinal>,
     /// Desired size, and the other inputs of the leader's plan.
-    pub outlook: Outlook,
+    pub(crate) outlook: Outlook,
     /// Wakes the task that reads the desired size.
-    pub hurry: Arc<Notify>,
+    pub(crate) hurry: Arc<Notify>,
     /// Members that asked to be retired.
-    pub retiring: Arc<Retiring>,
+    pub(crate) retiring: Arc<Retiring>,
     /// Whether a pod that is alone may found a cluster (see [`Facts::may_found_alone`]).
-    pub may_found_alone: bool,
+    pub(crate) may_found_alone: bool,
     /// Whether this pod is ready, as its probe reports. `None` where readiness does not control the creation
     /// of pods.
-    pub ready: Option<watch::Receiver<bool>>,
+    pub(crate) ready: Option<watch::Receiver<bool>>,
     /// Channels to the peers; `None` for a single node.
-    pub channels: Option<PeerChannels>,
+    pub(crate) channels: Option<PeerChannels>,
     /// Receives an event for each decision.
-    pub journal: Journal,
+    pub(crate) journal: Journal,
     /// Source of random numbers for the id of a new cluster.
-    pub random: Arc<dyn Random>,
+    pub(crate) random: Arc<dyn Random>,
 }
 
 /// Additions to the text of a decision.
@@ -87,7 +86,6 @@ pub struct Starter {
     prepare_lock: Arc<PrepareLock>,
     wake: Arc<Notify>,
     state: watch::Sender<StartState>,
-    details: watch::Receiver<SetDetails>,
     set: KnownSet,
     takes_part: bool,
     /// The beginning of [`Facts::ready_for`].
@@ -106,7 +104,7 @@ pub struct Starter {
 impl Starter {
     /// Creates the starter of this disk, and the state that `node` watches. Does nothing before
     /// [`Starter::run`].
-    pub fn new(
+    pub(crate) fn create(
         config: StarterConfig,
         local: Arc<dyn Local>,
         lead: Arc<dyn Lead>,
@@ -127,7 +125,6 @@ impl Starter {
             prepare_lock: Arc::default(),
             wake: Arc::default(),
             state,
-            details: watch::Sender::default().subscribe(),
             set: KnownSet::default(),
             takes_part: false,
             first_ready: None,
@@ -139,11 +136,6 @@ impl Starter {
             config,
         };
         (starter, watched)
-    }
-
-    /// Lets the starter heed the volume claims and the policy of its `StatefulSet`.
-    pub(crate) fn with_details(self, details: watch::Receiver<SetDetails>) -> Self {
-        Self { details, ..self }
     }
 
     /// Returns the service that answers peers. The caller must serve it before [`Starter::run`] and for the
@@ -195,10 +187,10 @@ impl Starter {
     /// Decides once and carries out the decision. Returns the latest time for the next decision.
     async fn look(&mut self, asking: &mut Asking) -> Instant {
         let now = Instant::now();
-        let led = self.is_led();
+        let led = is_led(self.local.as_ref());
         let request = self.request(led, asking, now);
-        let size = self.config.outlook.size.borrow().clone();
-        self.set.update(&size, self.details.borrow().management, now);
+        let size = (self.config.outlook.size)();
+        self.set.update(&size, now);
         let facts = self.facts(&size, now, request.as_ref());
         let prepare_lock = Arc::clone(&self.prepare_lock);
         // Held from reading the disk until the decision is published, so that the disk takes no identity in
@@ -215,8 +207,8 @@ impl Starter {
             // A process that has closed the lock founds no cluster.
             None if guard.is_closed() || is_allowed => decide(&disk, &answers, &facts),
             None => {
-                let details = self.details.borrow();
-                claims::objection(&disk, &answers, &facts, size.traces.map(|_| &details.claims))
+                let claims = size.volumes.as_ref().map(|volumes| &volumes.claims);
+                claims::objection(&disk, &answers, &facts, claims)
                     .unwrap_or_else(|| decide(&disk, &answers, &facts))
             }
         };
@@ -329,7 +321,7 @@ impl Starter {
     /// Returns the time between two questions to the same pod.
     fn interval(&self, asking: &Asking) -> Duration {
         match self.takes_part {
-            true if self.is_led() && !asking.lacks_member() => limits::HELLO_INTERVAL_RUNNING,
+            true if is_led(self.local.as_ref()) && !asking.lacks_member() => limits::HELLO_INTERVAL_RUNNING,
             true => limits::HELLO_INTERVAL_LEADERLESS,
             false => limits::HELLO_INTERVAL,
         }
@@ -372,11 +364,6 @@ impl Starter {
                 self.no_attempt_before = Instant::now() + limits::BOOTSTRAP_RETRY;
             }
         }
-    }
-
-    /// Returns whether this pod's own consensus knows a leader.
-    fn is_led(&self) -> bool {
-        self.local.consensus().is_some_and(|consensus| consensus.leader.is_some())
     }
 
     /// Returns the request of an administrator. Deletes it if the cluster has a leader: it is not needed

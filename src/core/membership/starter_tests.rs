@@ -83,7 +83,7 @@ fn config(own: Own, expected: u16, book: Arc<AddressBook>, local: &Arc<Fake>) ->
         own,
         expected,
         named: std::collections::BTreeSet::new(),
-        outlook: Outlook { size: watch::channel(Size::default()).1, max_voters: 5, rules: None },
+        outlook: Outlook { size: Arc::new(Size::default), max_voters: 5, rules: None },
         hurry: Arc::default(),
         retiring: Arc::default(),
         may_found_alone: true,
@@ -96,7 +96,7 @@ fn config(own: Own, expected: u16, book: Arc<AddressBook>, local: &Arc<Fake>) ->
 
 fn launch(own: Own, expected: u16, book: Arc<AddressBook>, listener: TcpListener, local: Arc<Fake>) -> Pod {
     let config = config(own, expected, book, &local);
-    let (starter, state) = Starter::new(config, Arc::clone(&local) as _, Arc::clone(&local) as _);
+    let (starter, state) = Starter::create(config, Arc::clone(&local) as _, Arc::clone(&local) as _);
     let cancel = CancellationToken::new();
     let service = starter.answerer().into_server();
     let (stop, stopped) = (cancel.clone(), cancel.clone());
@@ -202,7 +202,7 @@ async fn a_node_alone_founds_at_once() {
         own: own.clone(),
         expected: 1,
         named: std::collections::BTreeSet::new(),
-        outlook: Outlook { size: watch::channel(Size::default()).1, max_voters: 5, rules: None },
+        outlook: Outlook { size: Arc::new(Size::default), max_voters: 5, rules: None },
         hurry: Arc::default(),
         retiring: Arc::default(),
         may_found_alone,
@@ -212,7 +212,8 @@ async fn a_node_alone_founds_at_once() {
         random: Arc::new(crate::core::env::random::SystemRandom),
     };
     let local = Fake::blank();
-    let (starter, mut state) = Starter::new(config(true), Arc::clone(&local) as _, Arc::clone(&local) as _);
+    let (starter, mut state) =
+        Starter::create(config(true), Arc::clone(&local) as _, Arc::clone(&local) as _);
     let cancel = CancellationToken::new();
     let running = tokio::spawn(starter.run(cancel.clone()));
     let founded = state.wait_for(|state| matches!(state.step, Step::Initialise(_)));
@@ -224,7 +225,8 @@ async fn a_node_alone_founds_at_once() {
 
     // A single pod needs permission.
     let local = Fake::blank();
-    let (starter, mut state) = Starter::new(config(false), Arc::clone(&local) as _, Arc::clone(&local) as _);
+    let (starter, mut state) =
+        Starter::create(config(false), Arc::clone(&local) as _, Arc::clone(&local) as _);
     let _running = tokio::spawn(starter.run(CancellationToken::new()));
     let waiting =
         state.wait_for(|state| state.hint.as_deref().is_some_and(|hint| hint.contains("bootstrap")));
@@ -233,7 +235,7 @@ async fn a_node_alone_founds_at_once() {
 
     // After a restart it takes part at once.
     let (starter, mut state) =
-        Starter::new(config(false), Fake::member(0, 7, &[0], 9), Fake::member(0, 7, &[0], 9));
+        Starter::create(config(false), Fake::member(0, 7, &[0], 9), Fake::member(0, 7, &[0], 9));
     let _running = tokio::spawn(starter.run(CancellationToken::new()));
     let released = state.wait_for(|state| state.step == Step::Release);
     timeout(Duration::from_secs(10), released).await.unwrap().unwrap();
@@ -535,8 +537,9 @@ async fn the_minute_of_a_lone_voter_also_runs_while_it_is_not_ready() {
     let local = Fake::member(0, 7, &[0], 9);
     let mut config = config(Own::new(&directory, urls(0)), 3, book, &local);
     let one_pod = crate::core::env::owner::Seen::Wants { start: 0, size: 1, generation: 2 };
-    (config.outlook.size, config.ready) = (watch::channel(one_pod.into()).1, Some(watch::channel(false).1));
-    let (starter, mut state) = Starter::new(config, local.clone(), local);
+    config.outlook.size = Arc::new(move || one_pod.clone().into());
+    config.ready = Some(watch::channel(false).1);
+    let (starter, mut state) = Starter::create(config, local.clone(), local);
     let _running =
         tokio_util::task::AbortOnDropHandle::new(tokio::spawn(starter.run(CancellationToken::new())));
     let begin = Instant::now();

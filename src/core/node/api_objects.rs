@@ -1,20 +1,19 @@
 //! Interprets the responses of the Kubernetes API server. Pure.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use http::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::core::env::owner::{ListedPod, Seen, Traces};
-use crate::core::env::set_details::{Claims, PodManagement};
-use crate::core::identity::{Ordinal, PodFacts};
+use crate::core::env::kubernetes::{Claims, PodList, PodManagement, SetError, StatefulSet};
+use crate::core::env::owner::{ListedPod, Traces};
+use crate::core::identity::PodFacts;
 use crate::core::status::Location;
 
 /// The fields of a `StatefulSet` that are needed here.
 #[derive(Deserialize)]
-pub(super) struct StatefulSet {
+struct SetObject {
     metadata: Metadata,
     spec: Option<Spec>,
     #[serde(default)]
@@ -121,16 +120,12 @@ struct Refusal {
 
 /// Interprets the response to a request for the `StatefulSet`. The set counts as gone only if the API server
 /// itself reports `NotFound`. Any other 404 may come from a proxy and proves nothing.
-pub(super) fn seen(status: StatusCode, body: &[u8]) -> Seen {
-    if let Ok(refusal) = serde_json::from_slice::<Refusal>(body)
-        && status == StatusCode::NOT_FOUND
-        && refusal.reason == "NotFound"
-    {
-        return Seen::Gone;
-    }
+pub(super) fn stateful_set(status: StatusCode, body: &[u8]) -> Result<StatefulSet, SetError> {
     match object(status, body) {
-        Ok(set) => desired_size(&set),
-        Err(reason) => Seen::Unknown(reason),
+        Ok(set) => interpret(&set),
+        Err(_) if status == StatusCode::NOT_FOUND && has_reason(body, "NotFound") => Err(SetError::NotFound),
+        Err(reason) if is_forbidden(status, body) => Err(SetError::Forbidden(reason)),
+        Err(reason) => Err(SetError::Failed(reason)),
     }
 }
 
@@ -151,75 +146,63 @@ pub(super) fn object<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Re
 
 /// Returns whether the API server itself, and not a proxy, refuses a request for lack of a permission.
 pub(super) fn is_forbidden(status: StatusCode, body: &[u8]) -> bool {
-    status == StatusCode::FORBIDDEN
-        && serde_json::from_slice::<Refusal>(body).is_ok_and(|refusal| refusal.reason == "Forbidden")
+    status == StatusCode::FORBIDDEN && has_reason(body, "Forbidden")
 }
 
-/// Returns the desired size that an object requests.
-fn desired_size(set: &StatefulSet) -> Seen {
+fn has_reason(body: &[u8], reason: &str) -> bool {
+    serde_json::from_slice::<Refusal>(body).is_ok_and(|refusal| refusal.reason == reason)
+}
+
+fn interpret(set: &SetObject) -> Result<StatefulSet, SetError> {
     if set.metadata.deletion_timestamp.is_some() {
-        return Seen::BeingDeleted;
+        return Err(SetError::BeingDeleted);
     }
-    let Some(spec) = &set.spec else { return Seen::Unknown("the StatefulSet has no spec".into()) };
+    let Some(spec) = &set.spec else { return Err(SetError::Failed("the StatefulSet has no spec".into())) };
     // Kubernetes uses these defaults for missing fields.
     let start = spec.ordinals.as_ref().and_then(|ordinals| ordinals.start).unwrap_or(0);
     let size = spec.replicas.unwrap_or(1);
-    match (u16::try_from(start), u16::try_from(size)) {
-        (Ok(start), Ok(size)) => {
-            Seen::Wants { start, size, generation: set.metadata.generation.unwrap_or(0) }
-        }
-        _ => {
-            Seen::Unknown(format!("the StatefulSet's range is invalid: {size} pods from ordinal {start} on"))
-        }
-    }
+    let (Ok(start), Ok(size)) = (u16::try_from(start), u16::try_from(size)) else {
+        let reason = format!("the StatefulSet's range is invalid: {size} pods from ordinal {start} on");
+        return Err(SetError::Failed(reason));
+    };
+    let templates = spec.volume_claim_templates.iter().flatten();
+    Ok(StatefulSet {
+        start,
+        size,
+        generation: set.metadata.generation.unwrap_or(0),
+        management: spec.pod_management_policy.unwrap_or_default(),
+        claim_templates: templates.map(|template| template.metadata.name.clone()).collect(),
+        is_rollout_open: is_rollout_open(set),
+    })
 }
 
-/// Returns the addresses in a list of `EndpointSlice` objects.
+/// Returns the addresses in a list of `EndpointSlice` objects, and where the pods of this pod's set run.
 ///
 /// # Errors
 /// The same as [`object`], and if the response has only a part of the list: what it lacks may exist.
-pub(super) fn pods(status: StatusCode, body: &[u8]) -> Result<Vec<ListedPod>, String> {
+pub(super) fn pods(status: StatusCode, body: &[u8], pod: &PodFacts) -> Result<PodList, String> {
     let slices: List<EndpointSlice> = object(status, body)?;
     if slices.next_page().is_some() {
         return Err("the API server's response has only a part of the list".into());
     }
     let endpoints = slices.items.into_iter().flatten().flat_map(|slice| slice.endpoints.unwrap_or_default());
-    let listed = endpoints.flat_map(|endpoint| {
-        let name = endpoint.hostname.unwrap_or_default();
-        let addresses = endpoint.addresses.into_iter().filter_map(|address| address.parse::<IpAddr>().ok());
-        addresses.map(move |address| ListedPod { name: name.clone(), address }).collect::<Vec<_>>()
-    });
-    Ok(listed.collect())
-}
-
-/// Returns where the pods of this pod's set run, from a list of `EndpointSlice` objects.
-pub(super) fn locations(body: &[u8], pod: &PodFacts) -> BTreeMap<Ordinal, Location> {
-    let slices = serde_json::from_slice::<List<EndpointSlice>>(body).ok().and_then(|list| list.items);
-    let endpoints = slices.into_iter().flatten().flat_map(|slice| slice.endpoints.unwrap_or_default());
-    let located = |Endpoint { hostname, node_name, zone, .. }| {
-        let ordinal = hostname?.strip_prefix(&format!("{}-", pod.set_name()))?.parse().ok()?;
-        let [node, zone] = [node_name, zone].map(|name| name.filter(|name| !name.is_empty()));
-        Some((ordinal, Location { node, zone }))
-    };
-    endpoints.filter_map(located).collect()
-}
-
-impl StatefulSet {
-    /// Returns whether its specification, and with it the number of pods, is still the first one.
-    pub(super) fn is_unchanged(&self) -> bool {
-        self.metadata.generation == Some(1)
+    let (mut list, prefix) = (PodList::default(), format!("{}-", pod.set_name()));
+    for Endpoint { addresses, hostname, node_name, zone } in endpoints {
+        let name = hostname.unwrap_or_default();
+        if let Some(ordinal) = name.strip_prefix(&prefix).and_then(|ordinal| ordinal.parse().ok()) {
+            let [node, zone] = [node_name, zone].map(|name| name.filter(|name| !name.is_empty()));
+            list.locations.insert(ordinal, Location { node, zone });
+        }
+        let addresses = addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
+        list.addresses.extend(addresses.map(|address| ListedPod { name: name.clone(), address }));
     }
-
-    pub(super) fn management(&self) -> PodManagement {
-        self.spec.as_ref().and_then(|spec| spec.pod_management_policy).unwrap_or_default()
-    }
+    Ok(list)
 }
 
 /// Returns the claims of a `StatefulSet` in one page of the volume claims of its namespace.
 pub(super) fn claims(set: &StatefulSet, page: &List<Claim>, pod: &PodFacts) -> Claims {
-    let templates = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
     let prefixes: Vec<_> =
-        templates.map(|template| format!("{}-{}-", template.metadata.name, pod.set_name())).collect();
+        set.claim_templates.iter().map(|name| format!("{name}-{}-", pod.set_name())).collect();
     let of_set = |claim: &Claim| {
         let name = &claim.metadata.name;
         let mut rests = prefixes.iter().filter_map(|prefix| name.strip_prefix(prefix.as_str()));
@@ -230,18 +213,15 @@ pub(super) fn claims(set: &StatefulSet, page: &List<Claim>, pod: &PodFacts) -> C
 
 /// Returns the traces of earlier pods in a `StatefulSet` and its claims.
 pub(super) fn traces(set: &StatefulSet, claims: &Claims, pod: &PodFacts) -> Traces {
-    let requested = match desired_size(set) {
-        Seen::Wants { start, size, .. } => u32::from(start)..u32::from(start) + u32::from(size),
-        _ => 0..0,
-    };
+    let requested = u32::from(set.start)..u32::from(set.start) + u32::from(set.size);
     let is_another = |ordinal: &u32| *ordinal != u32::from(pod.ordinal) && !requested.contains(ordinal);
-    Traces { other_volumes: claims.values().any(is_another), never_ready: is_rollout_open(set) }
+    Traces { other_volumes: claims.values().any(is_another), never_ready: set.is_rollout_open }
 }
 
 /// Returns whether the rollout of the present pod template is not complete. The `StatefulSet` controller
 /// completes it when all pods have the new template and are ready. It does so only for rolling updates of the
 /// whole set.
-fn is_rollout_open(set: &StatefulSet) -> bool {
+fn is_rollout_open(set: &SetObject) -> bool {
     let strategy = set.spec.as_ref().and_then(|spec| spec.update_strategy.as_ref());
     let updates_all = strategy.is_none_or(|strategy| {
         let partition = strategy.rolling_update.as_ref().and_then(|update| update.partition);
@@ -260,6 +240,12 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::core::env::kubernetes;
+    use crate::core::env::owner::Seen;
+
+    fn seen(status: StatusCode, body: &[u8]) -> Seen {
+        kubernetes::seen(&stateful_set(status, body))
+    }
 
     fn answer(body: &Value) -> (StatusCode, Vec<u8>) {
         (StatusCode::OK, body.to_string().into_bytes())
@@ -293,11 +279,15 @@ mod tests {
     fn only_the_api_server_can_say_that_an_object_is_gone() {
         let refusal = |code: u16, reason: &str, message: &str| {
             let body = json!({ "kind": "Status", "code": code, "reason": reason, "message": message });
-            seen(StatusCode::from_u16(code).unwrap(), body.to_string().as_bytes())
+            stateful_set(StatusCode::from_u16(code).unwrap(), body.to_string().as_bytes())
         };
-        assert_eq!(refusal(404, "NotFound", r#"statefulsets.apps "setstone" not found"#), Seen::Gone);
+        assert_eq!(
+            refusal(404, "NotFound", r#"statefulsets.apps "setstone" not found"#),
+            Err(SetError::NotFound)
+        );
         let text = r#"statefulsets.apps "setstone" is forbidden: User "x" cannot get resource"#;
-        assert_eq!(refusal(403, "Forbidden", text), Seen::Unknown(format!("{text} (403)")));
+        assert_eq!(refusal(403, "Forbidden", text), Err(SetError::Forbidden(format!("{text} (403)"))));
+        assert!(matches!(stateful_set(StatusCode::FORBIDDEN, b"a proxy"), Err(SetError::Failed(_))));
         // A proxy, or an API server that does not know this kind of object.
         assert!(matches!(seen(StatusCode::NOT_FOUND, b"404 page not found"), Seen::Unknown(_)));
     }
@@ -317,7 +307,8 @@ mod tests {
             |name: &str, address: &str| ListedPod { name: name.into(), address: address.parse().unwrap() };
         let expected =
             [listed("setstone-0", "10.0.0.1"), listed("", "10.0.0.9"), listed("setstone-0", "fd00::1")];
-        assert_eq!(pods(status, &body).unwrap(), expected);
+        let pods = |status, body: &[u8]| pods(status, body, &pod());
+        assert_eq!(pods(status, &body).unwrap().addresses, expected);
         let refused = json!({ "message": "endpointslices is forbidden", "reason": "Forbidden" });
         let refused = pods(StatusCode::FORBIDDEN, refused.to_string().as_bytes());
         assert_eq!(refused.unwrap_err(), "endpointslices is forbidden (403)");
@@ -326,7 +317,16 @@ mod tests {
         pods(StatusCode::OK, br#"{"metadata":{"continue":""},"items":[]}"#).unwrap();
     }
 
-    fn traces_of(set: &Value, claims: &[&str]) -> Traces {
+    #[test]
+    fn slices_locate_only_the_pods_of_the_set() {
+        let endpoints = ["a-setstone-1", "setstone-2"]
+            .map(|name| json!({ "addresses": [], "hostname": name, "nodeName": "n", "zone": "" }));
+        let (status, body) = answer(&json!({ "items": [{ "endpoints": endpoints }] }));
+        let expected = [(1, Location { node: Some("n".into()), zone: None })];
+        assert_eq!(pods(status, &body, &pod()).unwrap().locations, expected.into());
+    }
+
+    fn pod() -> PodFacts {
         let variables = [
             ("SETSTONE_POD_NAME", "a-setstone-0"),
             ("SETSTONE_POD_NAMESPACE", "shop"),
@@ -334,10 +334,14 @@ mod tests {
         ];
         let variable =
             |name: &str| variables.iter().find(|(of, _)| *of == name).map(|(_, is)| (*is).to_owned());
-        let pod = PodFacts::from(variable, "").unwrap();
+        PodFacts::from(variable, "").unwrap()
+    }
+
+    fn traces_of(set: &Value, claims: &[&str]) -> Traces {
+        let pod = pod();
         let items: Vec<_> = claims.iter().map(|name| json!({ "metadata": { "name": name } })).collect();
         let (status, claims) = answer(&json!({ "items": items }));
-        let set = object(status, &answer(set).1).unwrap();
+        let set = stateful_set(status, &answer(set).1).unwrap();
         traces(&set, &super::claims(&set, &object(status, &claims).unwrap(), &pod), &pod)
     }
 
@@ -350,7 +354,7 @@ mod tests {
             (json!(null), PodManagement::Unknown),
         ] {
             let (status, set) = answer(&json!({ "metadata": {}, "spec": { "podManagementPolicy": policy } }));
-            assert_eq!(object::<StatefulSet>(status, &set).unwrap().management(), expected);
+            assert_eq!(stateful_set(status, &set).unwrap().management, expected);
         }
     }
 

@@ -14,13 +14,12 @@ use http_body_util::LengthLimitError;
 use parking_lot::Mutex;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
 
-use super::api_objects::{self, StatefulSet};
+use super::api_objects;
 use crate::client::Endpoint;
-use crate::core::env::owner::{ListedPod, Owner, Seen, Traces};
+use crate::core::env::kubernetes::{Claims, Kubernetes, PodList, SetError, StatefulSet, Volumes};
+use crate::core::env::owner::Traces;
 use crate::core::env::real_files::RealFiles;
-use crate::core::env::set_details::{Claims, SetDetails};
 use crate::core::env::{Stream, files};
 use crate::core::identity::PodFacts;
 use crate::core::limits;
@@ -48,7 +47,6 @@ pub(super) struct ApiServer {
     /// The connection of the last response, for reuse.
     kept: Mutex<Option<Requests>>,
     claims: Mutex<ClaimsAccess>,
-    details: watch::Sender<SetDetails>,
 }
 
 /// What this process has learned about its permission to list the volume claims.
@@ -96,13 +94,7 @@ impl ApiServer {
             sends_token: server.is_none(),
             kept: Mutex::default(),
             claims: Mutex::default(),
-            details: watch::Sender::default(),
         }))
-    }
-
-    /// Returns the details that the calls of [`Owner`] read along with their results.
-    pub(super) fn details(&self) -> watch::Receiver<SetDetails> {
-        self.details.subscribe()
     }
 
     /// Sends one GET request, on the kept connection or on a new one. The caller sets the deadline.
@@ -136,74 +128,65 @@ impl ApiServer {
         Ok(Requests::on(stream).await?)
     }
 
-    fn path_of_set(&self) -> String {
-        format!("/apis/apps/v1/namespaces/{}/statefulsets/{}", self.pod.namespace, self.pod.set_name())
-    }
-
     /// Reads the volume claims in pages of `limit`.
     ///
     /// No label can narrow this list: a `StatefulSet` also uses claims that it has not created, and does not label them.
     /// If a page fails, as it does when its token has expired, the earlier pages prove nothing.
-    async fn traces_in_claims(&self, set: &StatefulSet, limit: usize) -> Result<Traces, Failure> {
+    async fn list_claims(&self, set: &StatefulSet, limit: usize) -> Result<Volumes, Failure> {
         let first = format!("/api/v1/namespaces/{}/persistentvolumeclaims?limit={limit}", self.pod.namespace);
         let (mut path, mut claims) = (first.clone(), Claims::new());
         loop {
             let (status, body) = self.request(&path, METADATA).await?;
             if self.claims.lock().is_withheld_after(status, &body) {
                 // Only the generation counts then (docs/design/start.md).
-                return Ok(Traces { other_volumes: !set.is_unchanged(), never_ready: false });
+                return Ok(Volumes::unnamed(Traces {
+                    other_volumes: set.generation != 1,
+                    never_ready: false,
+                }));
             }
             let page = api_objects::object(status, &body)?;
             claims.extend(api_objects::claims(set, &page, &self.pod));
             let Some(token) = page.next_page() else {
-                let traces = api_objects::traces(set, &claims, &self.pod);
-                self.details.send_modify(|details| details.claims = claims);
-                return Ok(traces);
+                return Ok(Volumes { traces: api_objects::traces(set, &claims, &self.pod), claims });
             };
             path = format!("{first}&continue={}", utf8_percent_encode(token, NON_ALPHANUMERIC));
         }
     }
 }
 
-impl Owner for ApiServer {
-    fn look(&self) -> BoxFuture<'_, Seen> {
+impl Kubernetes for ApiServer {
+    fn stateful_set(&self) -> BoxFuture<'_, Result<StatefulSet, SetError>> {
         Box::pin(async move {
-            match self.get(&self.path_of_set()).await {
-                Ok((status, body)) => {
-                    if let Ok(set) = api_objects::object::<StatefulSet>(status, &body) {
-                        self.details.send_modify(|details| details.management = set.management());
-                    }
-                    api_objects::seen(status, &body)
-                }
-                Err(reason) => Seen::Unknown(reason),
-            }
+            let path = format!(
+                "/apis/apps/v1/namespaces/{}/statefulsets/{}",
+                self.pod.namespace,
+                self.pod.set_name()
+            );
+            let (status, body) = self.get(&path).await.map_err(SetError::Failed)?;
+            api_objects::stateful_set(status, &body)
         })
     }
 
-    fn pods(&self) -> BoxFuture<'_, Result<Vec<ListedPod>, String>> {
+    fn pods(&self) -> BoxFuture<'_, Result<PodList, String>> {
         Box::pin(async move {
             let path = format!(
                 "/apis/discovery.k8s.io/v1/namespaces/{}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{}",
                 self.pod.namespace, self.pod.service
             );
             let (status, body) = self.get(&path).await?;
-            let pods = api_objects::pods(status, &body)?;
-            self.details.send_modify(|details| details.locations = api_objects::locations(&body, &self.pod));
-            Ok(pods)
+            api_objects::pods(status, &body, &self.pod)
         })
     }
 
-    fn traces(&self) -> BoxFuture<'_, Result<Traces, String>> {
+    fn volumes<'a>(&'a self, set: &'a StatefulSet) -> BoxFuture<'a, Result<Volumes, String>> {
         Box::pin(async move {
-            let (status, set) = self.get(&self.path_of_set()).await?;
-            let set = api_objects::object(status, &set)?;
-            let traces = match self.traces_in_claims(&set, limits::CLAIMS_PAGE).await {
+            let volumes = match self.list_claims(set, limits::CLAIMS_PAGE).await {
                 Err(error) if error.is::<LengthLimitError>() => {
-                    self.traces_in_claims(&set, limits::CLAIMS_SMALL_PAGE).await
+                    self.list_claims(set, limits::CLAIMS_SMALL_PAGE).await
                 }
-                traces => traces,
+                volumes => volumes,
             };
-            traces.map_err(|error| format!("{}: {error}", self.server))
+            volumes.map_err(|error| format!("{}: {error}", self.server))
         })
     }
 }
@@ -272,10 +255,10 @@ mod tests {
                 }
             }
         });
-        let wants = Seen::Wants { start: 0, size: 5, generation: 2 };
-        assert_eq!((owner.look().await, owner.look().await), (wants.clone(), wants.clone()));
+        let wants = Ok(StatefulSet { size: 5, generation: 2, ..StatefulSet::default() });
+        assert_eq!((owner.stateful_set().await, owner.stateful_set().await), (wants.clone(), wants.clone()));
         // The client may not have noticed yet that the server closed the connection.
-        while owner.look().await != wants {}
+        while owner.stateful_set().await != wants {}
         serving.await.unwrap();
     }
 
@@ -284,7 +267,11 @@ mod tests {
         page: impl Fn(usize, usize) -> (u16, Value) + Send + 'static,
     ) -> Result<Traces, String> {
         let (owner, _serving) = server_with(1, page);
-        owner.traces().await
+        read_traces(&owner).await
+    }
+
+    async fn read_traces(server: &ApiServer) -> Result<Traces, String> {
+        Ok(server.volumes(&server.stateful_set().await.unwrap()).await?.traces)
     }
 
     /// Starts a server with a set of this generation, and with these claims. Returns its client.
@@ -386,9 +373,9 @@ mod tests {
             let (owner, _serving) =
                 server_with(generation, |_, _| (403, json!({ "reason": "Forbidden", "message": "no" })));
             for _ in 1..limits::CLAIMS_REFUSALS {
-                owner.traces().await.unwrap_err();
+                read_traces(&owner).await.unwrap_err();
             }
-            assert_eq!(owner.traces().await, Ok(Traces { other_volumes, never_ready: false }));
+            assert_eq!(read_traces(&owner).await, Ok(Traces { other_volumes, never_ready: false }));
         }
     }
 
@@ -414,9 +401,9 @@ mod tests {
     async fn nobody_there_is_unknown() {
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let owner = client(&format!("http://{port}")).unwrap().unwrap();
-        assert!(matches!(owner.look().await, Seen::Unknown(_)));
+        assert!(matches!(owner.stateful_set().await, Err(SetError::Failed(_))));
         owner.pods().await.unwrap_err();
-        owner.traces().await.unwrap_err();
+        owner.volumes(&StatefulSet::default()).await.unwrap_err();
         assert!(client("not a url").is_err());
     }
 }

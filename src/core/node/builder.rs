@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::handle::Node;
 use super::life::Plan;
 use super::threads::{self, Home};
-use super::world::real_with_details;
+use super::world;
 use crate::config::{Config, Data, MemberConfig};
 use crate::core::env::{cgroup, process, real_files, run_blocking};
 use crate::core::error::Error;
@@ -185,10 +185,14 @@ impl Builder {
             tracing::warn!("{}", crate::core::error::without_passwords(&warning));
         }
         let config = within_process(config).map_err(Error::Start)?;
-        let (env, set) = real_with_details(&config)?;
+        let (env, kubernetes) = (world::real(&config)?, world::kubernetes(&config)?);
         let start = || async {
-            let plan =
-                Plan { config: config.clone(), env: env.clone(), set: set.clone(), restarts: self.restarts };
+            let plan = Plan {
+                config: config.clone(),
+                env: env.clone(),
+                kubernetes: kubernetes.clone(),
+                restarts: self.restarts,
+            };
             match self.workers {
                 Some(count) => Home::of_its_own(plan, count).await,
                 None => Home::of_caller(plan).await,

@@ -13,6 +13,7 @@ use crate::client::{Embedded, Executor};
 use crate::config::MemberConfig;
 use crate::core::api::{Probe, Report};
 use crate::core::env::Env;
+use crate::core::env::kubernetes::Kubernetes;
 use crate::core::error::Error;
 use crate::core::metrics::Metrics;
 use crate::core::raft::access::AccessState;
@@ -40,7 +41,16 @@ impl Node {
     /// Starts a member in the given environment. Does not validate the configuration, because a simulated disk has
     /// smaller segments than that allows.
     pub(crate) async fn start_within(config: MemberConfig, env: Env) -> Result<Self, Error> {
-        let life = Life::begin(Plan { config, env, set: None, restarts: false }).await?;
+        Self::start_as_pod(config, env, None).await
+    }
+
+    /// The same, with the source of the member's `StatefulSet`.
+    pub(crate) async fn start_as_pod(
+        config: MemberConfig,
+        env: Env,
+        kubernetes: Option<Arc<dyn Kubernetes>>,
+    ) -> Result<Self, Error> {
+        let life = Life::begin(Plan { config, env, kubernetes, restarts: false }).await?;
         Ok(Self::new(life, None))
     }
 

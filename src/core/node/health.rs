@@ -13,13 +13,16 @@ use tokio_util::sync::CancellationToken;
 use super::disk::LocalDisk;
 use super::leaderless;
 use super::pods::Pods;
+use crate::config::{Cluster, MemberConfig};
 use crate::core::api::{Clause, Probe, Report};
 use crate::core::backups::folder::Uploads;
-use crate::core::env::set_details::{PodManagement, SetDetails};
+use crate::core::env::kubernetes::PodManagement;
 use crate::core::identity::{Membership, NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::membership::ready::{self, Look};
-use crate::core::membership::{Action, Local as _, Readiness, StartState, Step, Survey, readiness, survival};
+use crate::core::membership::{
+    Action, Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival,
+};
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 use crate::core::raft::store::{MemberInfo, Store};
 use crate::core::raft::{Gate, level_held_back};
@@ -43,7 +46,7 @@ pub(super) struct Health {
     start: watch::Receiver<StartState>,
     /// Observations and pending steps of the scale loop; empty unless this member is the leader.
     scale: watch::Receiver<Vec<String>>,
-    set: Option<watch::Receiver<SetDetails>>,
+    size: watch::Receiver<Size>,
     pods: Pods,
     /// The newest survey of the members; empty before the first.
     pub(super) survey: watch::Sender<Survey>,
@@ -90,16 +93,28 @@ impl Flushes {
     }
 }
 
+/// Returns the zone in a member's settings.
+fn configured_zone(config: &MemberConfig) -> Option<String> {
+    let of_pod = match &config.cluster {
+        Cluster::StatefulSet { pod, .. } => pod.zone.clone(),
+        Cluster::Single | Cluster::Fixed { .. } | Cluster::Initial(_) => None,
+    };
+    config.zone.clone().or(of_pod).filter(|zone| !zone.is_empty())
+}
+
+/// The sources of a member's health.
+pub(super) struct Sources {
+    pub(super) gate: Gate,
+    pub(super) disk: Arc<LocalDisk>,
+    pub(super) start: watch::Receiver<StartState>,
+    pub(super) scale: watch::Receiver<Vec<String>>,
+    pub(super) size: watch::Receiver<Size>,
+    pub(super) pods: Pods,
+}
+
 impl Health {
-    pub(super) fn new(
-        gate: Gate,
-        disk: Arc<LocalDisk>,
-        start: watch::Receiver<StartState>,
-        scale: watch::Receiver<Vec<String>>,
-        pods: Pods,
-        name: String,
-        ready: watch::Sender<bool>,
-    ) -> Self {
+    pub(super) fn new(sources: Sources, config: &MemberConfig, ready: watch::Sender<bool>) -> Self {
+        let Sources { gate, disk, start, scale, size, pods } = sources;
         let inner = Inner {
             draining: false,
             read_index: None,
@@ -113,32 +128,17 @@ impl Health {
             disk,
             start,
             scale,
-            set: None,
+            size,
             survey: watch::Sender::default(),
-            zone: None,
+            zone: configured_zone(config),
             pods,
-            name,
+            name: config.name.clone(),
             serving,
             ready,
-            serves_when_slow: false,
+            serves_when_slow: config.serve_when_slow,
             dismissal: OnceLock::new(),
             inner: Mutex::new(inner),
         }
-    }
-
-    /// See [`super::Builder::serve_when_slow`].
-    pub(super) fn serving_when_slow(self, serves_when_slow: bool) -> Self {
-        Self { serves_when_slow, ..self }
-    }
-
-    /// Lets the status report on the member's `StatefulSet`.
-    pub(super) fn with_details(self, set: watch::Receiver<SetDetails>) -> Self {
-        Self { set: Some(set), ..self }
-    }
-
-    /// Sets the zone that applies unless Kubernetes names one.
-    pub(super) fn in_zone(self, zone: Option<String>) -> Self {
-        Self { zone, ..self }
     }
 
     /// Returns the status of this member, and of each other one that answers.
@@ -377,8 +377,8 @@ impl Health {
         let follows = self.gate.consensus().and_then(|consensus| consensus.machine().figures().follows);
         let folder_note =
             Some(self.inner.lock()).and_then(|inner| inner.leaderless_since.and(inner.folder_note.clone()));
-        let is_ordered =
-            self.set.as_ref().is_some_and(|set| set.borrow().management == PodManagement::OrderedReady);
+        let size = self.size.borrow().clone();
+        let is_ordered = size.management == PodManagement::OrderedReady;
         MemberStatus {
             name: self.name.clone(),
             version: env!("CARGO_PKG_VERSION").into(),
@@ -391,6 +391,7 @@ impl Health {
             last_stop: last_stop.map(|stop| status::StopDecision { start: stop.boot, decided: stop.decided }),
             scale: self.scale.borrow().clone(),
             pod_management: (is_ordered && !start.answers.pods.is_empty()).then(|| ORDERED_READY.into()),
+            unreadable_stateful_set: size.unreadable,
             disk: self.disk_status(),
             times: self.gate.consensus().map(timing),
             alarms: self.gate.alarms().into_iter().map(|alarm| self.describe(alarm)).collect(),

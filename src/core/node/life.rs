@@ -13,7 +13,7 @@ use super::{Addresses, Instance, Lasting};
 use crate::client::{Link, SingleTasks, Starting};
 use crate::config::{Cluster, MemberConfig};
 use crate::core::env::Env;
-use crate::core::env::set_details::SetDetails;
+use crate::core::env::kubernetes::Kubernetes;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
@@ -22,8 +22,8 @@ use crate::core::metrics::Metrics;
 pub(super) struct Plan {
     pub(super) config: MemberConfig,
     pub(super) env: Env,
-    /// What the owner in `env` reads beside its results; `None` unless that is an API server.
-    pub(super) set: Option<watch::Receiver<SetDetails>>,
+    /// `None` if the member cannot or need not read a `StatefulSet`.
+    pub(super) kubernetes: Option<Arc<dyn Kubernetes>>,
     pub(super) restarts: bool,
 }
 
@@ -51,8 +51,7 @@ pub(super) struct Life {
 impl Life {
     /// Starts the first instance. All instances run on the caller's runtime.
     pub(super) async fn begin(plan: Plan) -> Result<Arc<Self>, Error> {
-        let set = plan.set.clone().unwrap_or_else(|| watch::Sender::default().subscribe());
-        let lasting = Lasting { metrics: Metrics::new(), watches: Starting::default(), set };
+        let lasting = Lasting { metrics: Metrics::new(), watches: Starting::default() };
         let first = start(&plan, &lasting).await?;
         let life = Arc::new(Self {
             link: watch::Sender::new(Link::new(first.local(), plan.restarts)),
@@ -209,7 +208,8 @@ impl Life {
 }
 
 async fn start(plan: &Plan, lasting: &Lasting) -> Result<Arc<Instance>, Error> {
-    let starting = Instance::start(plan.config.clone(), plan.env.clone(), lasting.clone());
+    let starting =
+        Instance::start(plan.config.clone(), plan.env.clone(), plan.kubernetes.clone(), lasting.clone());
     // Boxed, so that the callers' futures stay small.
     Box::pin(starting).await.map(Arc::new)
 }

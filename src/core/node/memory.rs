@@ -56,7 +56,7 @@ mod tests {
         };
         let config = MemberConfig { memory_limit: Some(limit), ..Config::in_memory("resized").into() };
         let env = real_world(&config).unwrap();
-        let life = Life::begin(Plan { config, env, set: None, restarts: false }).await.unwrap();
+        let life = Life::begin(Plan { config, env, kubernetes: None, restarts: false }).await.unwrap();
         let (budget, node) = (life.instance().hub.budget().clone(), Node::new(life, None));
         let mut sizes = vec![budget.memory_bytes()];
         let grown = async {

@@ -153,7 +153,7 @@ impl Runner {
         self.plant(founding).await?;
         watched::bind(&self.hub, &opened.machine, mine.node);
         opened.machine.access().set_token_ttl(self.token_ttl);
-        let consensus = Consensus::start(Parts {
+        let consensus = Consensus::launch(Parts {
             mine,
             log: opened.log.clone(),
             committed: opened.committed,
@@ -166,14 +166,10 @@ impl Runner {
             newest_level: Level::NEWEST,
             tuning: self.tuning.clone(),
             metrics: self.metrics.clone(),
+            may_compress: self.compresses,
+            audit: self.audit.clone(),
         })
         .await?;
-        if self.compresses {
-            consensus.allow_compression();
-        }
-        if let Some(audit) = &self.audit {
-            consensus.bind_audit(audit.clone());
-        }
         let surroundings = duties::Surroundings {
             places: self.places.clone(),
             clock: self.clock.clone(),

@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::health::Health;
-use crate::config::{Cluster, MemberConfig};
-use crate::core::env::Owner;
-use crate::core::env::set_details::SetDetails;
+use crate::core::env::kubernetes::Kubernetes;
 use crate::core::identity::{Membership, NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::membership::Survey;
@@ -18,21 +15,11 @@ use crate::core::raft::store::Store as _;
 use crate::core::raft::{Consensus, Gate};
 use crate::core::status::{Location, MemberStatus};
 
-/// Returns the zone in a member's settings.
-pub(super) fn configured_zone(config: &MemberConfig) -> Option<String> {
-    let of_pod = match &config.cluster {
-        Cluster::StatefulSet { pod, .. } => pod.zone.clone(),
-        Cluster::Single | Cluster::Fixed { .. } | Cluster::Initial(_) => None,
-    };
-    config.zone.clone().or(of_pod).filter(|zone| !zone.is_empty())
-}
-
 /// Task that keeps the survey in [`Health`] up to date.
 pub(super) struct Surveyor {
     pub(super) gate: Gate,
     pub(super) health: Arc<Health>,
-    pub(super) owner: Option<Arc<dyn Owner>>,
-    pub(super) set: watch::Receiver<SetDetails>,
+    pub(super) kubernetes: Option<Arc<dyn Kubernetes>>,
     pub(super) metrics: Metrics,
 }
 
@@ -63,8 +50,7 @@ impl Surveyor {
 
     /// Returns where Kubernetes runs the pods; `None` if they cannot be listed.
     async fn list(&self) -> Option<BTreeMap<Ordinal, Location>> {
-        timeout(limits::SURVEY_TIMEOUT, self.owner.as_ref()?.pods()).await.ok()?.ok()?;
-        Some(self.set.borrow().locations.clone())
+        Some(timeout(limits::SURVEY_TIMEOUT, self.kubernetes.as_ref()?.pods()).await.ok()?.ok()?.locations)
     }
 }
 

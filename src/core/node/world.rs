@@ -3,16 +3,14 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
 use super::api_server::ApiServer;
 use crate::config::{Cluster, Data, MemberConfig, SizeFrom};
 use crate::core::env::clock::SystemClock;
+use crate::core::env::kubernetes::Kubernetes;
 use crate::core::env::network::Tcp;
 use crate::core::env::random::SystemRandom;
 use crate::core::env::real_files::RealFiles;
 use crate::core::env::real_names::{Dns, DnsSetupError};
-use crate::core::env::set_details::SetDetails;
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::env::system_names::SystemNames;
 use crate::core::env::tasks::Threads;
@@ -23,13 +21,6 @@ use crate::core::error::Error;
 /// Returns the environment for this configuration. A node that keeps its data in memory gets a file system in
 /// memory.
 pub(crate) fn real(config: &MemberConfig) -> Result<Env, Error> {
-    real_with_details(config).map(|(env, _)| env)
-}
-
-/// As [`real`], with the details that its owner reads about the `StatefulSet`.
-pub(super) fn real_with_details(
-    config: &MemberConfig,
-) -> Result<(Env, Option<watch::Receiver<SetDetails>>), Error> {
     let random = SystemRandom;
     let files: Arc<dyn Files> = match config.data {
         Data::Memory => Arc::new(SimulatedFiles::new(random.next_u64())),
@@ -48,30 +39,31 @@ pub(super) fn real_with_details(
         (None, Cluster::StatefulSet { .. }) => dns(Dns::system())?,
         (None, _) => Arc::new(SystemNames::default()),
     };
-    let server = match (config.size_from, &config.cluster) {
-        (SizeFrom::StatefulSet, Cluster::StatefulSet { pod, .. }) => {
-            let server = ApiServer::new(pod, config.api_server.as_deref()).map_err(Error::Start)?;
-            if server.is_none() {
-                tracing::warn!(
-                    "this pod has no service account token, so it cannot follow `kubectl scale`: run `setstone members resize N` \
-                     before it. A single pod founds a cluster only after `setstone bootstrap`"
-                );
-            }
-            server
-        }
-        _ => None,
-    };
-    let details = server.as_ref().map(ApiServer::details);
-    let env = Env {
+    Ok(Env {
         clock: Arc::new(SystemClock),
         random: Arc::new(random),
         files,
         network: Arc::new(Tcp { source: source(config) }),
         names,
         tasks: Arc::new(Threads),
-        owner: server.map(|server| Arc::new(server) as _),
+        owner: None,
+    })
+}
+
+/// Returns the API server, if the member takes its size from a `StatefulSet` and has a token.
+pub(super) fn kubernetes(config: &MemberConfig) -> Result<Option<Arc<dyn Kubernetes>>, Error> {
+    let (SizeFrom::StatefulSet, Cluster::StatefulSet { pod, .. }) = (config.size_from, &config.cluster)
+    else {
+        return Ok(None);
     };
-    Ok((env, details))
+    let server = ApiServer::new(pod, config.api_server.as_deref()).map_err(Error::Start)?;
+    if server.is_none() {
+        tracing::warn!(
+            "this pod has no service account token, so it cannot follow `kubectl scale`: run `setstone members resize N` \
+             before it. A single pod founds a cluster only after `setstone bootstrap`"
+        );
+    }
+    Ok(server.map(|server| Arc::new(server) as _))
 }
 
 /// Returns the source address of outgoing connections: a pod uses its own address. Otherwise the system

@@ -40,32 +40,36 @@ use crate::core::mvcc::cluster::{Admission, ByHand, Mark};
 use crate::core::proto::peer::Envelope;
 use crate::core::storage::{self, Log};
 
-/// Everything that [`Consensus::start`] needs.
-pub struct Parts {
+/// Everything that [`Consensus::launch`] needs.
+pub(crate) struct Parts {
     /// This member, its cluster and its boot.
-    pub mine: Sender,
+    pub(crate) mine: Sender,
     /// The opened log.
-    pub log: Log,
+    pub(crate) log: Log,
     /// Last entry that the log recorded as committed.
-    pub committed: Option<storage::LogId>,
+    pub(crate) committed: Option<storage::LogId>,
     /// The loaded state.
-    pub machine: Arc<Machine>,
+    pub(crate) machine: Arc<Machine>,
     /// The snapshots on this disk.
-    pub snapshots: Arc<snapshot::Store>,
+    pub(crate) snapshots: Arc<snapshot::Store>,
     /// Connections to peers.
-    pub dial: Arc<dyn Dial>,
+    pub(crate) dial: Arc<dyn Dial>,
     /// Newest boot of each member that this process has heard of.
-    pub boots: Boots,
+    pub(crate) boots: Boots,
     /// Source of the ids of leases and events.
-    pub random: Arc<dyn Random>,
+    pub(crate) random: Arc<dyn Random>,
     /// Source of the time of events.
-    pub clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     /// Highest level that this member reads: [`Level::NEWEST`], unless a test plays an older version.
-    pub newest_level: Level,
+    pub(crate) newest_level: Level,
     /// Timings and sizes.
-    pub tuning: Tuning,
+    pub(crate) tuning: Tuning,
     /// Metrics of this member.
-    pub metrics: Metrics,
+    pub(crate) metrics: Metrics,
+    /// Whether this member compresses the values that it proposes or uploads, once all members can read them.
+    pub(crate) may_compress: bool,
+    /// Gets a line for each lease that expires.
+    pub(crate) audit: Option<Audit>,
 }
 
 /// A running member. Cheap to clone.
@@ -95,9 +99,9 @@ pub(super) struct Inner {
     /// Whether this member claims the turn to stop for a repair.
     pub(super) claims_repair: AtomicBool,
     /// Whether the settings let this member compress values.
-    pub(super) may_compress: AtomicBool,
+    pub(super) may_compress: bool,
     /// Gets a line for each lease that expires.
-    pub(super) audit: std::sync::OnceLock<Audit>,
+    pub(super) audit: Option<Audit>,
     pub(super) queues: Queues,
     /// Id for the next stamped write. It starts at a number that no other process has.
     pub(super) next_write: AtomicU64,
@@ -225,19 +229,9 @@ impl Consensus {
         self.inner.newest_level
     }
 
-    /// Lets this member compress the values that it proposes or uploads, once all members can read them.
-    pub(crate) fn allow_compression(&self) {
-        self.inner.may_compress.store(true, Ordering::Relaxed);
-    }
-
-    /// Sets the audit log. Call it once.
-    pub(crate) fn bind_audit(&self, audit: Audit) {
-        self.inner.audit.get_or_init(|| audit);
-    }
-
     /// Whether this member compresses values now.
     pub(crate) fn compresses(&self) -> bool {
-        self.inner.may_compress.load(Ordering::Relaxed) && self.level() >= COMPRESSION_LEVEL
+        self.inner.may_compress && self.level() >= COMPRESSION_LEVEL
     }
 
     /// Notes that a client of a follower waits until the follower has applied the entry `index`.

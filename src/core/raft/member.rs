@@ -173,7 +173,7 @@ impl Consensus {
     /// Starts consensus on a log and a state that fit together. If they hold a membership, the member votes
     /// and campaigns from now on. Otherwise it waits for [`Consensus::initialise`], or for a leader that adds
     /// it.
-    pub async fn start(parts: Parts) -> Result<Self, Error> {
+    pub(crate) async fn launch(parts: Parts) -> Result<Self, Error> {
         let (peer_state, times) = (PeerState::default(), EntryTimes::default());
         let (raft, leader_changes) = start_raft(&parts, &peer_state, &times).await?;
         let (tasks, cancel) = (TaskTracker::new(), CancellationToken::new());
@@ -215,8 +215,8 @@ impl Consensus {
             admitting: tokio::sync::Mutex::default(),
             changing: Arc::default(),
             claims_repair: false.into(),
-            may_compress: false.into(),
-            audit: std::sync::OnceLock::new(),
+            may_compress: parts.may_compress,
+            audit: parts.audit,
             queues,
             next_write: AtomicU64::new(simulated::mix(
                 simulated::mix(parts.mine.node.0) ^ parts.mine.boot_random,

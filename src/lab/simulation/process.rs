@@ -12,7 +12,6 @@ use super::shared::{Heard, Process, Report, Shared};
 use super::world::Pod;
 use super::{later, volumes};
 use crate::config::MemberConfig;
-use crate::core::env::Env;
 use crate::core::env::simulated::{Seen, stoppable};
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
@@ -54,7 +53,7 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
         shared.count("starts without an expected size");
         shared.owner.claim(ordinal);
     }
-    let env = Env { owner: Some(shared.owner.clone()), ..pod.env(&shared.now, &shared.zone) };
+    let env = pod.env(&shared.now, &shared.zone);
     tokio::time::sleep(Duration::from_millis(env.random.next_u64() % BEGIN_MILLIS)).await;
     shared.invariants.borrow_mut().started(ordinal);
     check_membership_is_known(shared, pod);
@@ -66,7 +65,8 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
         (config.max_voters, config.move_vote_after) = (spares.voters.into(), spares.move_vote_after);
         config.zone = spares.zones.get(usize::from(ordinal)).copied().flatten().map(String::from);
     }
-    let node = match Node::start_within(super::total_loss::configure(shared, pod, config), env).await {
+    let config = super::total_loss::configure(shared, pod, config);
+    let node = match Node::start_as_pod(config, env, Some(shared.owner.clone())).await {
         Ok(node) => node,
         Err(error) => {
             check_disk_is_recognised(shared, ordinal, &error.to_string());

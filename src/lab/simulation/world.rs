@@ -12,7 +12,8 @@ use super::ground::Ground;
 use super::links::Links;
 use super::network::{SimulatedNetwork, Zone};
 use crate::core::env::files::{File, Files, Lock, Open, Space};
-use crate::core::env::owner::{Owner, Seen, Traces};
+use crate::core::env::kubernetes::{Kubernetes, PodList, SetError, StatefulSet, Volumes};
+use crate::core::env::owner::Traces;
 use crate::core::env::simulated::{self, Bug, mix};
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::env::{Clock, Env};
@@ -185,22 +186,31 @@ impl SimulatedOwner {
     pub fn set_away(&self, is_away: bool) {
         self.is_away.store(is_away, Ordering::Relaxed);
     }
+
+    /// Returns the traces of earlier pods at the present size.
+    pub(crate) fn present_traces(&self) -> Traces {
+        Traces { other_volumes: *self.highest_claim.lock() >= Some(self.spec.lock().0), never_ready: false }
+    }
 }
 
-impl Owner for SimulatedOwner {
-    fn look(&self) -> BoxFuture<'_, Seen> {
+impl Kubernetes for SimulatedOwner {
+    fn stateful_set(&self) -> BoxFuture<'_, Result<StatefulSet, SetError>> {
         let (size, generation) = *self.spec.lock();
-        let seen = if self.dice.chance(10) || self.is_away.load(Ordering::Relaxed) {
-            Seen::Unknown("the API server does not answer".into())
+        let read = if self.dice.chance(10) || self.is_away.load(Ordering::Relaxed) {
+            Err(SetError::Failed("the API server does not answer".into()))
         } else {
-            Seen::Wants { start: 0, size, generation }
+            Ok(StatefulSet { size, generation, ..StatefulSet::default() })
         };
-        Box::pin(std::future::ready(seen))
+        Box::pin(std::future::ready(read))
     }
 
-    fn traces(&self) -> BoxFuture<'_, Result<Traces, String>> {
-        let other_volumes = *self.highest_claim.lock() >= Some(self.spec.lock().0);
-        Box::pin(std::future::ready(Ok(Traces { other_volumes, never_ready: false })))
+    fn pods(&self) -> BoxFuture<'_, Result<PodList, String>> {
+        Box::pin(std::future::ready(Err("the pods cannot be listed here".into())))
+    }
+
+    fn volumes(&self, _: &StatefulSet) -> BoxFuture<'_, Result<Volumes, String>> {
+        // No time has passed since the set was read.
+        Box::pin(std::future::ready(Ok(Volumes::unnamed(self.present_traces()))))
     }
 }
 

@@ -12,6 +12,7 @@ mod locks;
 mod queues;
 mod quota;
 mod space;
+mod stateful_sets;
 mod tokens;
 mod transfers;
 #[cfg(feature = "clouds")]

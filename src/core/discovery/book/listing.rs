@@ -9,21 +9,22 @@ use tokio_util::sync::CancellationToken;
 use super::AddressBook;
 use crate::core::discovery::Directory;
 use crate::core::env::Lookup;
-use crate::core::env::owner::{ListedPod, Owner};
+use crate::core::env::kubernetes::Kubernetes;
+use crate::core::env::owner::ListedPod;
 use crate::core::limits;
 
 impl AddressBook {
     /// Lists the pods whenever a peer needs a connection, until `cancel`. Without the permission for it, DNS
     /// remains the only source.
-    pub async fn follow(&self, owner: &dyn Owner, cancel: CancellationToken) {
+    pub(crate) async fn follow_pods(&self, kubernetes: &dyn Kubernetes, cancel: CancellationToken) {
         let listing = async {
             let (born, mut is_refused) = (Instant::now(), false);
             loop {
                 self.seeking.notified().await;
                 let asked = Instant::now();
-                let listed = timeout(limits::OWNER_PATIENCE, owner.pods()).await;
+                let listed = timeout(limits::OWNER_PATIENCE, kubernetes.pods()).await;
                 match listed.unwrap_or_else(|_| Err("no answer in time".into())) {
-                    Ok(pods) => self.learn(&pods, asked),
+                    Ok(pods) => self.learn(&pods.addresses, asked),
                     Err(reason) if !is_refused => {
                         is_refused = true;
                         tracing::info!(

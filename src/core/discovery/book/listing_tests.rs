@@ -7,22 +7,26 @@ use parking_lot::Mutex;
 use super::super::Presence;
 use super::super::tests::{OWN_IP, at, setup, why_not};
 use super::*;
-use crate::core::env::owner::Seen;
+use crate::core::env::kubernetes::{PodList, SetError, StatefulSet, Volumes};
 
 const SLOW: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// A slow API server that lists what the test sets.
 struct Lists(Mutex<Result<Vec<ListedPod>, String>>);
 
-impl Owner for Lists {
-    fn look(&self) -> BoxFuture<'_, Seen> {
-        Box::pin(async { Seen::Gone })
+impl Kubernetes for Lists {
+    fn stateful_set(&self) -> BoxFuture<'_, Result<StatefulSet, SetError>> {
+        unreachable!("the address book needs only the pods")
     }
 
-    fn pods(&self) -> BoxFuture<'_, Result<Vec<ListedPod>, String>> {
+    fn volumes(&self, _: &StatefulSet) -> BoxFuture<'_, Result<Volumes, String>> {
+        unreachable!("the address book needs only the pods")
+    }
+
+    fn pods(&self) -> BoxFuture<'_, Result<PodList, String>> {
         Box::pin(async {
             sleep(SLOW).await;
-            self.0.lock().clone()
+            self.0.lock().clone().map(|addresses| PodList { addresses, ..PodList::default() })
         })
     }
 }
@@ -78,7 +82,7 @@ async fn pods_are_listed_while_a_peer_is_sought() {
     let api = Arc::new(Lists(Mutex::new(Err("forbidden".into()))));
     let (following, owner, cancel) = (Arc::clone(&book), Arc::clone(&api), CancellationToken::new());
     let stop = cancel.clone();
-    let task = tokio::spawn(async move { following.follow(owner.as_ref(), stop).await });
+    let task = tokio::spawn(async move { following.follow_pods(owner.as_ref(), stop).await });
     why_not(&book, &peer).await;
     assert_eq!(zone.take_asked(), ["s-0", "s-1"], "without the permission there is DNS");
     assert_eq!(book.presence(&peer), Presence::Absent);

@@ -172,7 +172,7 @@ impl Consensus {
             (Instant::now() + limits::REQUEST_TIMEOUT, self.audited_expiries(&command));
         let request = Request::anonymous(Command::Lease(command));
         let reply = self.propose_until(request, deadline).await.and_then(|applied| Ok(applied.reply?));
-        if let Some(audit) = self.inner.audit.get() {
+        if let Some(audit) = &self.inner.audit {
             let failure = reply.as_ref().err().map(ToString::to_string);
             let result = failure.as_deref().map_or(Ok(reply.as_ref().ok().map(|reply| reply.revision)), Err);
             for (lease, subject) in expiring {
@@ -188,7 +188,7 @@ impl Consensus {
 
     /// Returns the leases that a command ends, each with its keys, if there is an audit log.
     fn audited_expiries(&self, command: &LeaseCommand) -> Vec<((i64, Granted), Subject)> {
-        let (Some(audit), LeaseCommand::Expire { leases, .. }) = (self.inner.audit.get(), command) else {
+        let (Some(audit), LeaseCommand::Expire { leases, .. }) = (&self.inner.audit, command) else {
             return Vec::new();
         };
         let describe = |state: &State, lease: (i64, Granted)| {

@@ -226,9 +226,10 @@ async fn the_member_that_accepts_a_value_decides_for_all_from_the_level_on() {
     for (newest_level, is_compressed) in [(Level(3), false), (COMPRESSION_LEVEL, true)] {
         let mut setup = Setup { newest_level, ..Setup::default() };
         setup.tuning.level_delay = std::time::Duration::ZERO;
-        let cluster = Cluster::with(3, setup).await;
-        let follower = &cluster.members[(cluster.leader().await + 1) % 3].consensus;
-        follower.allow_compression();
+        let mut cluster = Cluster::with(3, setup.clone()).await;
+        let follower = (cluster.leader().await + 1) % 3;
+        cluster.members[follower].restart_with(Setup { may_compress: true, ..setup }).await;
+        let follower = &cluster.members[follower].consensus;
         wait_for("the level", || (follower.level() == newest_level).then_some(())).await;
         let value = text(1, 1 << 20);
         follower.propose(Request::anonymous(Command::Put(put("k", value.clone())))).await.unwrap();
@@ -245,11 +246,10 @@ async fn the_member_that_accepts_a_value_decides_for_all_from_the_level_on() {
 
 #[apply(story!)]
 async fn an_entry_is_bounded_by_raw_bytes() {
-    let mut setup = Setup::default();
+    let mut setup = Setup { may_compress: true, ..Setup::default() };
     setup.tuning.level_delay = std::time::Duration::ZERO;
     let cluster = Cluster::with(1, setup).await;
     let member = &cluster.members[0].consensus;
-    member.allow_compression();
     wait_for("the level", || member.compresses().then_some(())).await;
     let zeros = Request::anonymous(Command::Put(put("k", vec![0; limits::BATCH_BYTES].into())));
     let deadline = tokio::time::Instant::now() + limits::REQUEST_TIMEOUT;

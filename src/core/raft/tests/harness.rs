@@ -77,6 +77,7 @@ pub struct Setup {
     /// A part of the paths of the calls that the member does not know, as an older version.
     pub unknown_calls: Option<&'static str>,
     pub engine: EngineKind,
+    pub may_compress: bool,
 }
 
 impl Default for Setup {
@@ -89,6 +90,7 @@ impl Default for Setup {
             newest_level: Level::NEWEST,
             unknown_calls: None,
             engine: EngineKind::Memory,
+            may_compress: false,
         }
     }
 }
@@ -167,8 +169,10 @@ impl Member {
             newest_level: setup.newest_level,
             tuning: setup.tuning.clone(),
             metrics: metrics.clone(),
+            may_compress: setup.may_compress,
+            audit: None,
         };
-        let consensus = Consensus::start(parts).await.unwrap();
+        let consensus = Consensus::launch(parts).await.unwrap();
         let server = serve(&host, &consensus, setup.unknown_calls);
         Self {
             id,

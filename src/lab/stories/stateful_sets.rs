@@ -1,0 +1,89 @@
+//! A member that cannot read its `StatefulSet` says so, and stays ready.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::Cluster;
+use crate::config::{self, SizeFrom};
+use crate::core::env::kubernetes::{Kubernetes, PodList, SetError, StatefulSet, Volumes};
+use crate::core::env::owner::Traces;
+use crate::core::identity::PodFacts;
+use crate::core::limits;
+use crate::core::node::Node;
+use crate::core::status::{MemberStatus, UnreadableCause};
+use crate::lab::world::{MOMENT, PATIENCE, advance, apply, story};
+
+/// An API server with a new set of one pod, or with the error that the test sets.
+#[derive(Default)]
+struct ApiServer(Mutex<Option<SetError>>);
+
+impl Kubernetes for ApiServer {
+    fn stateful_set(&self) -> BoxFuture<'_, Result<StatefulSet, SetError>> {
+        let set = StatefulSet { size: 1, generation: 1, ..StatefulSet::default() };
+        Box::pin(async { self.0.lock().clone().map_or(Ok(set), Err) })
+    }
+
+    fn pods(&self) -> BoxFuture<'_, Result<PodList, String>> {
+        Box::pin(async { Ok(PodList::default()) })
+    }
+
+    fn volumes(&self, _: &StatefulSet) -> BoxFuture<'_, Result<Volumes, String>> {
+        Box::pin(async { Ok(Volumes::unnamed(Traces { other_volumes: false, never_ready: false })) })
+    }
+}
+
+/// Returns the cause in a member's status, and checks that the gauge agrees.
+fn cause(node: &Node) -> Option<UnreadableCause> {
+    let unreadable = MemberStatus::of(&node.health().status).unwrap().unreadable_stateful_set;
+    let gauge = format!("\nsetstone_stateful_set_unreadable {}\n", u8::from(unreadable.is_some()));
+    assert!(node.metrics().encode().contains(&gauge), "{gauge}");
+    unreadable.map(|set| set.cause)
+}
+
+#[apply(story!)]
+async fn a_member_reports_an_unreadable_set_and_stays_ready() {
+    let (mut cluster, api) = (Cluster::new(1), Arc::new(ApiServer::default()));
+    cluster.configs[0].size_from = SizeFrom::StatefulSet;
+    let starting = Node::start_as_pod(cluster.configs[0].clone(), cluster.hosts[0].env(), Some(api.clone()));
+    let node = Box::pin(starting).await.unwrap();
+    node.ready(Instant::now() + PATIENCE).await.unwrap();
+    let silent = || Some(SetError::Failed("connection refused".into()));
+    for (error, lasts, expected) in [
+        (Some(SetError::Forbidden("no".into())), MOMENT, Some(UnreadableCause::Forbidden)),
+        (Some(SetError::NotFound), MOMENT, Some(UnreadableCause::NotFound)),
+        (None, MOMENT, None),
+        (silent(), limits::OWNER_MEMORY / 2, None),
+        (silent(), limits::OWNER_MEMORY / 2, Some(UnreadableCause::Unreachable)),
+        (None, MOMENT, None),
+    ] {
+        *api.0.lock() = error;
+        advance(limits::OWNER_INTERVAL + lasts).await;
+        assert_eq!((cause(&node), node.health().ready), (expected, true));
+    }
+    node.shutdown().await;
+}
+
+#[apply(story!)]
+async fn only_a_pod_that_should_follow_its_set_misses_a_token() {
+    let variable = |name: &str| match name {
+        "SETSTONE_POD_NAME" => Some("setstone-0".into()),
+        "SETSTONE_POD_NAMESPACE" | "SETSTONE_SERVICE_NAME" => Some("a".into()),
+        _ => None,
+    };
+    let in_set = config::Cluster::StatefulSet { pod: PodFacts::from(variable, "").unwrap(), expected: 3 };
+    for (kind, size_from, expected) in [
+        (in_set.clone(), SizeFrom::StatefulSet, Some(UnreadableCause::NoToken)),
+        (in_set, SizeFrom::Setting, None),
+        (config::Cluster::Single, SizeFrom::Fixed, None),
+    ] {
+        let mut cluster = Cluster::new(1);
+        (cluster.configs[0].cluster, cluster.configs[0].size_from) = (kind, size_from);
+        cluster.launch(0).await;
+        advance(MOMENT).await;
+        assert_eq!(cause(cluster.node(0)), expected);
+        cluster.shutdown().await;
+    }
+}
