@@ -25,7 +25,7 @@ use super::signals::Signals;
 use crate::config::{Cluster, Data, MemberConfig};
 use crate::core::env::log_filter::LogFilter;
 use crate::core::env::real_files::RealFiles;
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::identity::{DiskState, IdentityFile};
 use crate::core::limits;
 use crate::core::node::Node;
@@ -233,12 +233,12 @@ async fn serve(settings: Resolved, ready_message: &str) -> Result<Exit, Failure>
 }
 
 /// Returns whether a member that ran, and has ended with `error`, starts again in this process.
-fn restarts(node: &Node, config: &MemberConfig, error: &Error) -> bool {
-    if let (Error::Storage(_), Data::Directory(_)) = (error, &config.data) {
+fn restarts(node: &Node, config: &MemberConfig, error: &StartError) -> bool {
+    if let (StartError::Other(Error::Storage(_)), Data::Directory(_)) = (error, &config.data) {
         // Also in a pod: other damaged members wait for this one, and the kubelet may wait for minutes.
         return node.needs_repair();
     }
-    let Error::Disk(_) = error else { return false };
+    let StartError::Disk(_) = error else { return false };
     match (&config.cluster, &config.data) {
         // The kubelet restarts a pod.
         (Cluster::StatefulSet { .. }, _) | (Cluster::Initial(_), Data::Memory) => false,
@@ -256,7 +256,7 @@ async fn run_once(
     config: MemberConfig,
     signals: &mut Signals,
     ready_message: &str,
-) -> Result<Option<Error>, Failure> {
+) -> Result<Option<StartError>, Failure> {
     let node = tokio::select! {
         started = Node::start_plain(config.clone()) => started.map_err(|error| start_failure(&error))?,
         reason = signals.next() => {
@@ -278,7 +278,7 @@ async fn run_once(
             tracing::info!(reason, "stopping; a second signal hurries");
             None
         }
-        error = node.failed() => Some(error),
+        error = node.failure() => Some(error),
     };
     let mut restarts = failure.as_ref().is_some_and(|error| restarts(&node, &config, error));
     if !restarts {
@@ -360,27 +360,13 @@ fn is_open(config: &MemberConfig) -> bool {
     is_open(&config.listen_client) || config.also_listen.client.iter().any(is_open)
 }
 
-/// Beginnings of the errors about a setting, or a file that it names. A restart does not help. The library reports
-/// them as [`Error::Start`], on which programs rely.
-const UNUSABLE_SETTINGS: [&str; 8] = [
-    "this member would ",
-    "TLS of the ",
-    "root-password-file: ",
-    "auth-token: ",
-    "the audit log ",
-    "the desired size comes from ",
-    "consensus cannot run with these timings",
-    "couldn't find local name ",
-];
-
 /// Converts the error of a member that could not start or had to stop.
-fn start_failure(error: &Error) -> Failure {
+fn start_failure(error: &StartError) -> Failure {
     let exit = match error {
-        Error::Locked(_) => Exit::Locked,
-        Error::Disk(_) => Exit::Disk,
-        Error::Invalid(_) => Exit::Config,
-        Error::Start(text) if UNUSABLE_SETTINGS.iter().any(|start| text.starts_with(start)) => Exit::Config,
-        _ => Exit::Failed,
+        StartError::Setting(_) | StartError::Other(Error::Invalid(_)) => Exit::Config,
+        StartError::Locked(_) => Exit::Locked,
+        StartError::Disk(_) => Exit::Disk,
+        StartError::Other(_) => Exit::Failed,
     };
     Failure::new(exit, error.to_string())
 }
@@ -411,6 +397,43 @@ mod tests {
         }
         assert_eq!(refusal("setstone serve --cert-file x --key-file y"), Ok(()));
         assert_eq!(refusal("setstone get k --cert x"), Ok(()));
+    }
+
+    #[test]
+    fn the_wording_of_an_error_does_not_decide_the_exit_code() {
+        for text in ["", "any other words", "TLS of the client port: no such file", "the audit log is fine"] {
+            let text = || text.to_owned();
+            let setting = StartError::Setting(text());
+            assert_eq!(start_failure(&setting).exit, Exit::Config);
+            assert_eq!(setting.into_public(), Error::Start(text()));
+            for (public, exit) in [
+                (Error::Start(text()), Exit::Failed),
+                (Error::Storage(text()), Exit::Failed),
+                (Error::Invalid(text()), Exit::Config),
+                (Error::Locked(text()), Exit::Locked),
+                (Error::Disk(text()), Exit::Disk),
+            ] {
+                let error = StartError::from(public.clone());
+                let failure = start_failure(&error);
+                assert_eq!((failure.exit, failure.text), (exit, public.to_string()));
+                assert_eq!(error.into_public(), public);
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn unusable_settings_exit_with_the_code_of_the_configuration() {
+        let directory = tempfile::tempdir().unwrap();
+        let missing = || Some(directory.path().join("no/file"));
+        let sound = || MemberConfig::from(crate::Config::in_memory("a"));
+        for config in [
+            MemberConfig { audit_log: missing(), ..sound() },
+            MemberConfig { root_password_file: missing(), ..sound() },
+            MemberConfig { alone_by_mistake: Some("a mistake".into()), ..sound() },
+        ] {
+            let failure = start_failure(&Box::pin(Node::start_plain(config)).await.err().unwrap());
+            assert_eq!(failure.exit, Exit::Config, "{}", failure.text);
+        }
     }
 
     #[test]

@@ -20,7 +20,7 @@ use super::{
     Short, Snapshot, Starting, Status, StoreHash, local_pages,
 };
 use crate::core::audit::Audit;
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::limits::{PerRequest, REQUEST_BYTES, REQUEST_TIMEOUT, TXN_OPERATIONS};
 use crate::core::mvcc::KeyValue;
 use crate::core::mvcc::alarm::{AlarmCommand, Cause};
@@ -59,7 +59,7 @@ pub(crate) struct Local {
     /// Cancelled when the instance takes no more calls.
     pub(crate) refusing: CancellationToken,
     /// The error that has ended the instance.
-    pub(crate) failed: watch::Receiver<Option<Error>>,
+    pub(crate) failed: watch::Receiver<Option<StartError>>,
     pub(crate) audit: Option<Audit>,
 }
 

@@ -15,7 +15,7 @@ use super::link::{self, Link};
 use super::local::Local;
 use super::watch::{self, Source, Watch, WatchEvent, Watched};
 use super::wire;
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::limits;
 use crate::core::mvcc::{WatchOptions, WatchedKeys};
 use crate::core::proto::mvccpb;
@@ -46,7 +46,12 @@ pub(super) fn open(
     let mut failed = local.failed.clone();
     let hopeless = async move {
         // The last instance may fail without being stopped.
-        let failure = failed.wait_for(Option::is_some).await.ok().and_then(|failure| failure.clone());
+        let failure = failed
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|failure| failure.clone())
+            .map(StartError::into_public);
         match failure {
             Some(Error::Stopped) if !may_restart => Error::Stopped,
             Some(failure) if !may_restart => Error::NotServing(failure.to_string()),

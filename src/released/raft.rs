@@ -7,7 +7,7 @@ use super::proto::peer::Envelope;
 use super::store::with_revision;
 use crate::config::Tuning;
 use crate::core::env::{Clock, Env, Random};
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::identity::{Level, Lineage, NodeId};
 use crate::core::metrics::Metrics;
 use crate::core::mvcc::command::{Range, RangeResult, Refusal, Txn, TxnResult};
@@ -130,7 +130,7 @@ impl Consensus {
             may_compress: false,
             audit: None,
         };
-        Self::launch(parts).await
+        Self::launch(parts).await.map_err(StartError::into_public)
     }
 
     #[deprecated(note = "use `wait_for_leader_change`")]

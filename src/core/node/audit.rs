@@ -9,7 +9,7 @@ use crate::config::MemberConfig;
 use crate::core::audit::Audit;
 use crate::core::env::log_file::LogFile;
 use crate::core::env::{Env, run_blocking};
-use crate::core::error::Error;
+use crate::core::error::StartError;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 
@@ -25,11 +25,11 @@ impl Auditing {
         config: &MemberConfig,
         env: &Env,
         metrics: &Metrics,
-    ) -> Result<Option<Self>, Error> {
+    ) -> Result<Option<Self>, StartError> {
         let Some(path) = config.audit_log.clone() else { return Ok(None) };
         let name = path.display().to_string();
         let failed =
-            |error: io::Error| Error::Start(format!("the audit log {name} cannot be opened: {error}"));
+            |error: io::Error| StartError::Setting(format!("the audit log {name} cannot be opened: {error}"));
         let file = run_blocking(&*env.tasks, move || LogFile::open(&path, limits::AUDIT_PAUSE)).await;
         let file = Box::new(file.flatten().map_err(failed)?);
         let (audit, writer) = Audit::new(file, &config.audit_prefixes, env.clock.clone(), metrics);

@@ -10,7 +10,7 @@ use crate::core::api::Authenticator;
 use crate::core::api::tokens::Signed;
 use crate::core::env::Env;
 use crate::core::env::real_files::read_input;
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::raft::Gate;
 use crate::core::raft::access::Authentication;
 use crate::core::raft::store::Store;
@@ -21,8 +21,8 @@ const KEY_FILE_BYTES: u64 = 64 << 10;
 /// Creates the authenticator.
 ///
 /// # Errors
-/// Returns [`Error::Start`] if a key cannot be read or used.
-pub(super) async fn authenticator(config: &AuthConfig, env: &Env) -> Result<Authenticator, Error> {
+/// Returns [`StartError::Setting`] if a key cannot be read or used.
+pub(super) async fn authenticator(config: &AuthConfig, env: &Env) -> Result<Authenticator, StartError> {
     let signed = match &config.tokens {
         Tokens::Simple => None,
         Tokens::Jwt(jwt) => {
@@ -31,7 +31,7 @@ pub(super) async fn authenticator(config: &AuthConfig, env: &Env) -> Result<Auth
                 let Jwt { method, public_key, private_key, ttl } = jwt;
                 let (public, private) = (key(public_key.as_deref())?, key(private_key.as_deref())?);
                 Signed::new(&method, public.as_deref(), private.as_deref(), ttl, clock)
-                    .map_err(|error| Error::Start(format!("auth-token: {error}")))
+                    .map_err(|error| StartError::Setting(format!("auth-token: {error}")))
             });
             Some(signed.await?)
         }
@@ -40,10 +40,10 @@ pub(super) async fn authenticator(config: &AuthConfig, env: &Env) -> Result<Auth
 }
 
 /// Reads a key file. It is always on the real file system, even if the store is in memory.
-fn key(path: Option<&Path>) -> Result<Option<Vec<u8>>, Error> {
+fn key(path: Option<&Path>) -> Result<Option<Vec<u8>>, StartError> {
     let Some(path) = path else { return Ok(None) };
     let content = read_input(path, KEY_FILE_BYTES).map_err(|error| {
-        Error::Start(format!("auth-token: cannot read the key {}: {error}", path.display()))
+        StartError::Setting(format!("auth-token: cannot read the key {}: {error}", path.display()))
     })?;
     Ok(Some(content))
 }
@@ -82,11 +82,11 @@ pub(super) struct RootPassword {
 
 impl RootPassword {
     /// Reads the password, if the configuration names a file. A byte order mark and line ends after it do not count.
-    pub(super) async fn read(config: &MemberConfig, env: &Env) -> Result<Option<Self>, Error> {
+    pub(super) async fn read(config: &MemberConfig, env: &Env) -> Result<Option<Self>, StartError> {
         let Some(path) = config.root_password_file.clone() else { return Ok(None) };
         let read = super::blocking(env, move || {
             let failed = |reason: String| {
-                Error::Start(format!("root-password-file: cannot use {}: {reason}", path.display()))
+                StartError::Setting(format!("root-password-file: cannot use {}: {reason}", path.display()))
             };
             let content = read_input(&path, KEY_FILE_BYTES);
             let content = content.map_err(|error| failed(error.to_string()))?;
@@ -103,8 +103,8 @@ impl RootPassword {
     }
 
     /// Returns the hash of the password.
-    pub(super) async fn hash(&self) -> Result<Bytes, Error> {
+    pub(super) async fn hash(&self) -> Result<Bytes, StartError> {
         let hashed = self.authenticator.hash_password(self.password.clone()).await;
-        hashed.map_err(|reason| Error::Start(format!("root-password-file: {reason}")))
+        hashed.map_err(|reason| StartError::Setting(format!("root-password-file: {reason}")))
     }
 }

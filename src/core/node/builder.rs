@@ -9,7 +9,7 @@ use super::threads::{self, Home};
 use super::world;
 use crate::config::{Config, Data, MemberConfig};
 use crate::core::env::{cgroup, process, real_files, run_blocking};
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::limits;
 use crate::core::settings::variables::{self, Runner};
 use crate::core::settings::{self, Draft, Given, Resolved, Setting, Surroundings};
@@ -79,15 +79,15 @@ impl Node {
     /// Returns [`Error::Start`] for an invalid configuration or a port in use, and [`Error::Locked`] or
     /// [`Error::Disk`] for a data directory that cannot be used.
     pub async fn start(config: Config) -> Result<Self, Error> {
-        Self::start_plain(config.into()).await
+        Self::start_plain(config.into()).await.map_err(StartError::into_public)
     }
 
     /// Starts a member without the defaults of the builder.
-    pub(crate) async fn start_plain(config: MemberConfig) -> Result<Self, Error> {
+    pub(crate) async fn start_plain(config: MemberConfig) -> Result<Self, StartError> {
         Builder { config: Some(config), ..Builder::default() }
             .on_caller_runtime()
             .restarts(false)
-            .start()
+            .launch()
             .await
     }
 }
@@ -177,10 +177,14 @@ impl Builder {
     /// # Errors
     /// Those of [`Node::start`], and [`Error::Start`] for an invalid setting or variable.
     pub async fn start(self) -> Result<Node, Error> {
+        self.launch().await.map_err(StartError::into_public)
+    }
+
+    async fn launch(self) -> Result<Node, StartError> {
         if self.workers == Some(0) {
-            return Err(Error::Start("worker_threads is 0; use at least 1".into()));
+            return Err(StartError::Setting("worker_threads is 0; use at least 1".into()));
         }
-        let Resolved { config, warnings, .. } = self.resolve().map_err(Error::Start)?;
+        let Resolved { config, warnings, .. } = self.resolve().map_err(StartError::Setting)?;
         for warning in warnings {
             tracing::warn!("{}", crate::core::error::without_passwords(&warning));
         }

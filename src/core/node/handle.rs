@@ -14,7 +14,7 @@ use crate::config::MemberConfig;
 use crate::core::api::{Probe, Report};
 use crate::core::env::Env;
 use crate::core::env::kubernetes::Kubernetes;
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::metrics::Metrics;
 use crate::core::raft::access::AccessState;
 use crate::core::raft::store::Store;
@@ -50,7 +50,9 @@ impl Node {
         env: Env,
         kubernetes: Option<Arc<dyn Kubernetes>>,
     ) -> Result<Self, Error> {
-        let life = Life::begin(Plan { config, env, kubernetes, restarts: false }).await?;
+        let life = Life::begin(Plan { config, env, kubernetes, restarts: false })
+            .await
+            .map_err(StartError::into_public)?;
         Ok(Self::new(life, None))
     }
 
@@ -121,6 +123,11 @@ impl Node {
     ///
     /// A member of [`Node::builder`] restarts by itself. It has failed when five restarts in a row have not helped.
     pub async fn failed(&self) -> Error {
+        self.failure().await.into_public()
+    }
+
+    /// As [`Node::failed`], with the error that decides the exit code.
+    pub(crate) async fn failure(&self) -> StartError {
         self.life.failed().await
     }
 

@@ -11,7 +11,7 @@ use super::{Addresses, Neighbourhood};
 use crate::config::{Cluster, InitialCluster, MemberConfig};
 use crate::core::discovery::{AddressBook, Directory, Peer, PeerChannels};
 use crate::core::env::Env;
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::identity::{
     DiskIdentity, DiskState, IdentityFile, Ordinal, REQUEST_FILE, Recovery, Request,
 };
@@ -71,7 +71,7 @@ pub(super) async fn place(
     tls: Option<Connector>,
     directory: &DataDirectory,
     addresses: Addresses,
-) -> Result<Neighbourhood, Error> {
+) -> Result<Neighbourhood, StartError> {
     let file = IdentityFile::new(env.files.clone(), directory.root());
     let identity = super::owner::identify(&file, directory, config)?;
     if initial.force_new {
@@ -88,7 +88,7 @@ pub(super) async fn place(
         .collect::<Result<_, _>>()
         .map_err(|error| Error::Start(error.to_string()))?;
     let (ordinal, expected, peers) =
-        match ordinal_source(&config.name, initial, identity.as_ref()).map_err(Error::Start)? {
+        match ordinal_source(&config.name, initial, identity.as_ref()).map_err(StartError::Setting)? {
             OrdinalSource::Founder(ordinal) => (ordinal, founders.len() as u16, founders),
             OrdinalSource::Disk(ordinal) => {
                 tracing::info!(
@@ -106,7 +106,7 @@ pub(super) async fn place(
                 .await
                 .map_err(Error::Start)?;
                 if let Some(own) = own.filter(|own| *own != located.ordinal) {
-                    return Err(Error::Disk(format!(
+                    return Err(StartError::Disk(format!(
                         "{} belongs to the member with ordinal {own}, but the member at {} has ordinal {}: \
                      it was removed and added again. Nothing was changed. \
                      Give this member an empty directory",

@@ -14,7 +14,7 @@ use crate::client::{Link, SingleTasks, Starting};
 use crate::config::{Cluster, MemberConfig};
 use crate::core::env::Env;
 use crate::core::env::kubernetes::Kubernetes;
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 
@@ -45,12 +45,12 @@ pub(super) struct Life {
     /// Cancelled when the node is dropped. Its last instance closes after that.
     pub(super) dropped: CancellationToken,
     /// The failure that no restart has mended.
-    failure: watch::Sender<Option<Error>>,
+    failure: watch::Sender<Option<StartError>>,
 }
 
 impl Life {
     /// Starts the first instance. All instances run on the caller's runtime.
-    pub(super) async fn begin(plan: Plan) -> Result<Arc<Self>, Error> {
+    pub(super) async fn begin(plan: Plan) -> Result<Arc<Self>, StartError> {
         let lasting = Lasting { metrics: Metrics::new(), watches: Starting::default() };
         let first = start(&plan, &lasting).await?;
         let life = Arc::new(Self {
@@ -111,7 +111,7 @@ impl Life {
         }
     }
 
-    fn fail(&self, error: Error) {
+    fn fail(&self, error: StartError) {
         tracing::error!(%error, "restarts have not helped; the member stays down until its process restarts");
         self.end();
         self.failure.send_replace(Some(error));
@@ -179,7 +179,7 @@ impl Life {
             };
             tokio::select! {
                 _ = instances.changed() => {}
-                error = self.failed() => return Err(error),
+                error = self.failed() => return Err(error.into_public()),
                 () = tokio::time::sleep_until(deadline) => {
                     return Err(Error::NotServing(format!("the member is restarting: {error}")));
                 }
@@ -188,15 +188,15 @@ impl Life {
     }
 
     /// Waits until the member has failed for good.
-    pub(super) async fn failed(&self) -> Error {
+    pub(super) async fn failed(&self) -> StartError {
         if !self.restarts {
             return self.instance().failed().await;
         }
         let mut failure = self.failure.subscribe();
         tokio::select! {
             biased;
-            Ok(error) = failure.wait_for(Option::is_some) => error.clone().unwrap_or(Error::Stopped),
-            () = self.stopped() => Error::Stopped,
+            Ok(error) = failure.wait_for(Option::is_some) => error.clone().unwrap_or(Error::Stopped.into()),
+            () = self.stopped() => Error::Stopped.into(),
         }
     }
 
@@ -207,7 +207,7 @@ impl Life {
     }
 }
 
-async fn start(plan: &Plan, lasting: &Lasting) -> Result<Arc<Instance>, Error> {
+async fn start(plan: &Plan, lasting: &Lasting) -> Result<Arc<Instance>, StartError> {
     let starting =
         Instance::start(plan.config.clone(), plan.env.clone(), plan.kubernetes.clone(), lasting.clone());
     // Boxed, so that the callers' futures stay small.

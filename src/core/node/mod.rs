@@ -97,7 +97,7 @@ use crate::core::api::Api;
 use crate::core::audit::Audit;
 use crate::core::discovery::PeerChannels;
 use crate::core::env::{Env, run_blocking};
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::identity::Ordinal;
 use crate::core::limits;
 use crate::core::membership::{Journal, Operator, SizeSource};
@@ -119,7 +119,7 @@ struct Instance {
     refusing: CancellationToken,
     /// Cancelled when the peer and admin ports close and the starter ends.
     closing: CancellationToken,
-    failed: watch::Receiver<Option<Error>>,
+    failed: watch::Receiver<Option<StartError>>,
     ordinal: Ordinal,
     /// Source of the desired size.
     source: SizeSource,
@@ -207,16 +207,16 @@ impl Instance {
             result = tokio::time::timeout_at(deadline, ready) => {
                 result.map_err(|_| Error::NotServing(self.health.explanation()))
             }
-            error = self.failed() => Err(error),
+            error = self.failed() => Err(error.into_public()),
         }
     }
 
     /// Waits until the member has failed, and returns the error.
-    async fn failed(&self) -> Error {
+    async fn failed(&self) -> StartError {
         let mut failed = self.failed.clone();
         match failed.wait_for(Option::is_some).await {
-            Ok(error) => error.clone().unwrap_or(Error::Stopped),
-            Err(_) => Error::Stopped,
+            Ok(error) => error.clone().unwrap_or(Error::Stopped.into()),
+            Err(_) => Error::Stopped.into(),
         }
     }
 }
@@ -233,8 +233,8 @@ impl Drop for Instance {
 /// Runs a blocking part of the start.
 async fn blocking<T: Send + 'static>(
     env: &Env,
-    job: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
+    job: impl FnOnce() -> Result<T, StartError> + Send + 'static,
+) -> Result<T, StartError> {
     run_blocking(&*env.tasks, job)
         .await
         .map_err(|_| Error::Start("a blocking part of the start ended without a result".into()))?

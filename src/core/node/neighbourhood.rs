@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use crate::config::{Cluster, MemberConfig, reachable};
 use crate::core::discovery::{AddressBook, Directory, Peer, PeerChannels};
 use crate::core::env::Env;
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::identity::Ordinal;
 use crate::core::membership::{Local, Own};
 use crate::core::transport::tls::Connector;
@@ -85,11 +85,13 @@ pub(super) fn place(
 }
 
 /// Refuses settings with which a loaded disk would found a cluster of one, or take part in the cluster that it was copied from.
-pub(super) fn check(config: &MemberConfig, local: &dyn Local) -> Result<(), Error> {
+pub(super) fn check(config: &MemberConfig, local: &dyn Local) -> Result<(), StartError> {
     let disk = local.disk();
     if let Some(mistake) = &config.alone_by_mistake {
         if disk.is_fresh() {
-            return Err(Error::Start(format!("this member would found a cluster of its own: {mistake}")));
+            return Err(StartError::Setting(format!(
+                "this member would found a cluster of its own: {mistake}"
+            )));
         }
         tracing::warn!(
             "this member runs alone, and other pods may hold separate stores; save a backup of each before you correct \
@@ -104,7 +106,7 @@ pub(super) fn check(config: &MemberConfig, local: &dyn Local) -> Result<(), Erro
     // A member beyond the list is asked at its recorded address, so that the list can grow member by member.
     let mut members = disk.membership.members.iter();
     match members.rfind(|member| has_moved && usize::from(member.node_id.ordinal()) >= peers.len()) {
-        Some(unlisted) => Err(Error::Start(format!(
+        Some(unlisted) => Err(StartError::Setting(format!(
             "this member would talk to {}, which may be the original of this copy: its own address has changed, and --peers \
              lacks ordinal {}. Give every member an address there, also one that does not run",
             unlisted.peer_address,

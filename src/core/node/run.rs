@@ -26,7 +26,7 @@ use crate::core::backups::place::Places;
 use crate::core::discovery::{AddressBook, PeerChannels, Speaker};
 use crate::core::duties;
 use crate::core::env::{Clock, Listener, Random, Stream, Tasks};
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::identity::Level;
 use crate::core::limits::{self, PerAddress};
 use crate::core::membership::{Action, MembershipService, Prepared, StartState, Step};
@@ -61,7 +61,7 @@ pub(super) struct Runner {
     pub(super) root: Option<RootPassword>,
     pub(super) metrics: Metrics,
     pub(super) state: watch::Receiver<StartState>,
-    pub(super) failure: watch::Sender<Option<Error>>,
+    pub(super) failure: watch::Sender<Option<StartError>>,
 }
 
 impl Runner {
@@ -77,7 +77,7 @@ impl Runner {
         }
     }
 
-    async fn follow(&mut self) -> Result<(), Error> {
+    async fn follow(&mut self) -> Result<(), StartError> {
         let mut repaired: Option<String> = None;
         let mut is_settled = false;
         loop {
@@ -93,13 +93,13 @@ impl Runner {
                     };
                     self.disk.lose(reason)?;
                     if self.gate.consensus().is_some() {
-                        return Err(Error::Disk(format!("the disk is lost: {reason}")));
+                        return Err(StartError::Disk(format!("the disk is lost: {reason}")));
                     }
                 }
-                Step::Stop => return Err(Error::Disk(state.text.clone())),
+                Step::Stop => return Err(StartError::Disk(state.text.clone())),
                 Step::Recover(own) => {
                     self.disk.recover(own.clone()).await?;
-                    return Err(Error::Disk("recovered; the next start uses the new cluster".into()));
+                    return Err(StartError::Disk("recovered; the next start uses the new cluster".into()));
                 }
                 Step::Release if awaited.is_some() => {
                     if let Some(sender) = self.disk.repair(&*self.dial(), state.leader_known).await? {
@@ -128,7 +128,7 @@ impl Runner {
                         is_settled = true;
                     }
                     changed = changed => changed.map_err(|_| Error::Stopped)?,
-                    reason = consensus.failed() => return Err(Error::Storage(reason)),
+                    reason = consensus.failed() => return Err(Error::Storage(reason).into()),
                 },
                 None => changed.await.map_err(|_| Error::Stopped)?,
             }
@@ -143,12 +143,12 @@ impl Runner {
     }
 
     /// Starts consensus, once. Initialises the cluster if this member is the founder.
-    async fn start(&self, founding: Option<&Prepared>) -> Result<(), Error> {
+    async fn start(&self, founding: Option<&Prepared>) -> Result<(), StartError> {
         if self.gate.consensus().is_some() {
             return Ok(());
         }
         let (Some(mine), Some(opened)) = (self.disk.sender(), self.disk.opened()) else {
-            return Err(Error::Start("the disk has no identity".into()));
+            return Err(Error::Start("the disk has no identity".into()).into());
         };
         self.plant(founding).await?;
         watched::bind(&self.hub, &opened.machine, mine.node);
@@ -200,7 +200,7 @@ impl Runner {
 impl Runner {
     /// If this member founds the cluster, gives its disk the first state: the founders, their level, and the backup
     /// and the user `root` that the cluster starts with.
-    async fn plant(&self, founding: Option<&Prepared>) -> Result<(), Error> {
+    async fn plant(&self, founding: Option<&Prepared>) -> Result<(), StartError> {
         let seed = self.disk.seed().cloned();
         let Some(founding) = founding.cloned() else {
             if let Some(seed) = seed {
@@ -210,7 +210,7 @@ impl Runner {
         };
         let founders = self.disk.founders(&founding, &self.tuning)?;
         if seed.is_none() && self.root.is_none() {
-            return self.disk.begin_empty(&founding, founders).await;
+            return Ok(self.disk.begin_empty(&founding, founders).await?);
         }
         if let Some(seed) = &seed {
             self.gate.explain(&format!("the cluster is being started from {}", seed.place()));
@@ -219,7 +219,7 @@ impl Runner {
             Some(root) => Some(root.hash().await?),
             None => None,
         };
-        self.disk.clone().plant(seed.as_deref(), root, &founding, founders, self.compresses).await
+        Ok(self.disk.clone().plant(seed.as_deref(), root, &founding, founders, self.compresses).await?)
     }
 }
 

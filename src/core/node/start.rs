@@ -25,7 +25,7 @@ use crate::core::api::{self, Api, Authenticator};
 use crate::core::audit::Audit;
 use crate::core::env::kubernetes::Kubernetes;
 use crate::core::env::{Env, simulated};
-use crate::core::error::Error;
+use crate::core::error::StartError;
 use crate::core::limits;
 use crate::core::membership::{
     Journal, JournalKeeper, MembershipService, Operator, Outlook, Publisher, Reconciler, SizeKeeper,
@@ -215,7 +215,7 @@ impl Instance {
         env: Env,
         kubernetes: Option<Arc<dyn Kubernetes>>,
         lasting: Lasting,
-    ) -> Result<Self, Error> {
+    ) -> Result<Self, StartError> {
         let metrics = &lasting.metrics;
         // Take the lock first, so that a second process on the same data directory gets an error about the
         // directory, not about a port.
@@ -257,9 +257,9 @@ impl Instance {
     }
 
     /// Opens the log and the state, and checks the settings against them.
-    async fn load_disk(&self) -> Result<(), Error> {
+    async fn load_disk(&self) -> Result<(), StartError> {
         let disk = self.disk.clone();
-        blocking(&self.env, move || disk.load()).await?;
+        blocking(&self.env, move || Ok(disk.load()?)).await?;
         neighbourhood::check(&self.config, &*self.disk)
     }
 
@@ -384,7 +384,10 @@ async fn remove_retired(
     }
 }
 
-fn size_source(config: &MemberConfig, kubernetes: Option<Arc<dyn Kubernetes>>) -> Result<SizeSource, Error> {
+fn size_source(
+    config: &MemberConfig,
+    kubernetes: Option<Arc<dyn Kubernetes>>,
+) -> Result<SizeSource, StartError> {
     Ok(match (config.size_from, kubernetes) {
         (SizeFrom::Fixed, _) => SizeSource::Fixed,
         (SizeFrom::Setting, _) => SizeSource::Setting,
@@ -393,14 +396,14 @@ fn size_source(config: &MemberConfig, kubernetes: Option<Arc<dyn Kubernetes>>) -
             SizeSource::NoToken
         }
         (SizeFrom::StatefulSet, None) => {
-            return Err(Error::Start(
+            return Err(StartError::Setting(
                 "the desired size comes from the StatefulSet, but this process is not in one".into(),
             ));
         }
     })
 }
 
-async fn lock_directory(config: &MemberConfig, env: &Env) -> Result<DataDirectory, Error> {
+async fn lock_directory(config: &MemberConfig, env: &Env) -> Result<DataDirectory, StartError> {
     let root = match &config.data {
         Data::Memory => "/memory".into(),
         Data::Directory(root) => root.clone(),
@@ -408,8 +411,8 @@ async fn lock_directory(config: &MemberConfig, env: &Env) -> Result<DataDirector
     let files = env.files.clone();
     blocking(env, move || {
         DataDirectory::open(files, &root).map_err(|error| match error {
-            DirectoryError::Locked { .. } => Error::Locked(error.to_string()),
-            _ => Error::Disk(error.to_string()),
+            DirectoryError::Locked { .. } => StartError::Locked(error.to_string()),
+            _ => StartError::Disk(error.to_string()),
         })
     })
     .await
@@ -422,10 +425,10 @@ async fn open_disk(
     place: &Neighbourhood,
     metrics: &Metrics,
     gate: &Gate,
-) -> Result<Arc<LocalDisk>, Error> {
+) -> Result<Arc<LocalDisk>, StartError> {
     let (world, config, ordinal) = (env.clone(), config.clone(), place.ordinal);
     let (metrics, gate) = (metrics.clone(), gate.clone());
-    blocking(env, move || LocalDisk::open(&world, &config, directory, ordinal, metrics, gate))
+    blocking(env, move || Ok(LocalDisk::open(&world, &config, directory, ordinal, metrics, gate)?))
         .await
         .map(Arc::new)
 }

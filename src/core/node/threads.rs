@@ -9,7 +9,7 @@ use tracing::Dispatch;
 use super::life::{Life, Plan};
 use super::quiet;
 use crate::core::env::workers;
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::limits;
 
 /// Number of dropped nodes in this process that still hold their directories.
@@ -36,16 +36,16 @@ impl Drop for Closing {
 }
 
 /// Runs `start`. If a directory is locked while dropped nodes are closing, waits for them and runs it again.
-pub(super) async fn after_dropped_nodes<T, F>(start: impl Fn() -> F) -> Result<T, Error>
+pub(super) async fn after_dropped_nodes<T, F>(start: impl Fn() -> F) -> Result<T, StartError>
 where
-    F: Future<Output = Result<T, Error>>,
+    F: Future<Output = Result<T, StartError>>,
 {
     let mut closing = CLOSING.subscribe();
     let deadline = tokio::time::Instant::now() + limits::CLOSE_AFTER_DROP;
     loop {
         let are_closing = *closing.borrow_and_update() > 0;
         let started = start().await;
-        let may_pass = are_closing && matches!(started, Err(Error::Locked(_)));
+        let may_pass = are_closing && matches!(started, Err(StartError::Locked(_)));
         if !may_pass || tokio::time::timeout_at(deadline, closing.changed()).await.is_err() {
             return started;
         }
@@ -61,13 +61,13 @@ pub(super) struct Home {
 
 impl Home {
     /// Starts a member on the caller's runtime.
-    pub(super) async fn of_caller(plan: Plan) -> Result<(Arc<Life>, Self), Error> {
+    pub(super) async fn of_caller(plan: Plan) -> Result<(Arc<Life>, Self), StartError> {
         Ok((Life::begin(plan).await?, Self { runtime: Handle::current(), owner: None }))
     }
 
     /// Starts a member on a new runtime with this number of workers. If the caller drops the future, the member is
     /// closed as soon as it has started.
-    pub(super) async fn of_its_own(mut plan: Plan, count: usize) -> Result<(Arc<Life>, Self), Error> {
+    pub(super) async fn of_its_own(mut plan: Plan, count: usize) -> Result<(Arc<Life>, Self), StartError> {
         let log = quiet::of_caller();
         if let Some(log) = &log {
             plan.env.tasks = quiet::tasks(plan.env.tasks, log.clone());
@@ -109,13 +109,14 @@ fn own(
     plan: Plan,
     count: usize,
     log: Option<Dispatch>,
-    report: oneshot::Sender<Result<(Arc<Life>, Home), Error>>,
+    report: oneshot::Sender<Result<(Arc<Life>, Home), StartError>>,
 ) {
     let _log = log.as_ref().map(tracing::dispatcher::set_default);
     let runtime = match workers::runtime_with(count, move || quiet::use_on_this_thread(log.as_ref())) {
         Ok(runtime) => runtime,
         Err(error) => {
-            let _ = report.send(Err(Error::Start(format!("cannot start the member's threads: {error}"))));
+            let _ =
+                report.send(Err(Error::Start(format!("cannot start the member's threads: {error}")).into()));
             return;
         }
     };

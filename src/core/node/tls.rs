@@ -12,7 +12,7 @@ use crate::core::api::ClientTls;
 use crate::core::discovery::{AddressBook, Speaker};
 use crate::core::env::real_files::RealFiles;
 use crate::core::env::{Env, Stream};
-use crate::core::error::Error;
+use crate::core::error::StartError;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 use crate::core::transport::Refusals;
@@ -50,12 +50,16 @@ impl Secure {
     /// memory.
     ///
     /// # Errors
-    /// Returns [`Error::Start`] with the file that cannot be read or used.
-    pub(super) async fn load(config: &MemberConfig, env: &Env, metrics: &Metrics) -> Result<Self, Error> {
+    /// Returns [`StartError::Setting`] with the file that cannot be read or used.
+    pub(super) async fn load(
+        config: &MemberConfig,
+        env: &Env,
+        metrics: &Metrics,
+    ) -> Result<Self, StartError> {
         let (config, clock, metrics) = (config.clone(), env.clock.clone(), metrics.clone());
         let load = move || {
             let files = Arc::new(RealFiles);
-            let failed = |port: &str, error| Error::Start(format!("TLS of the {port} port: {error}"));
+            let failed = |port: &str, error| StartError::Setting(format!("TLS of the {port} port: {error}"));
             let mut secure = Self { client: None, peer: None, kept: Vec::new() };
             if let Some(tls) = &config.client_tls {
                 let hosts = hosts(&config, config.listen_client);

@@ -50,7 +50,7 @@ use super::writes::write::Sent;
 use crate::config::Tuning;
 use crate::core::budget::Share;
 use crate::core::env::{simulated, workers};
-use crate::core::error::Error;
+use crate::core::error::{Error, StartError};
 use crate::core::identity::{FIRST_ADDED, NodeId};
 use crate::core::limits;
 use crate::core::metrics::running::{self, Stage};
@@ -65,7 +65,7 @@ use crate::core::seams::consensus;
 
 /// The settings of openraft. Section "Consensus" of `docs/design/write.md` gives the measurements behind
 /// them.
-fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, Error> {
+fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, StartError> {
     let millis = |duration: std::time::Duration| duration.as_millis() as u64;
     // openraft gives a heartbeat three quarters of its interval, and a vote the minimum election timeout.
     let deadline = millis(limits::PEER_ANSWER_TIMEOUT.max(4 * tuning.election_max)) / 3 * 4;
@@ -95,7 +95,7 @@ fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, Error> {
         ..Config::default()
     }
     .validate()
-    .map_err(|error| Error::Start(format!("consensus cannot run with these timings: {error}")))
+    .map_err(|error| StartError::Setting(format!("consensus cannot run with these timings: {error}")))
 }
 
 /// Starts openraft on the log and the state of `parts`.
@@ -103,7 +103,7 @@ async fn start_raft(
     parts: &Parts,
     state: &PeerState,
     times: &EntryTimes,
-) -> Result<(Raft, watch::Sender<()>), Error> {
+) -> Result<(Raft, watch::Sender<()>), StartError> {
     let config = Arc::new(raft_config(&parts.mine, &parts.tuning)?);
     parts.machine.access().replays_up_to(parts.log.last().map_or(0, |last| last.index));
     let store =
@@ -124,7 +124,7 @@ async fn start_raft(
     openraft::Raft::new(parts.mine.node, config, factory, store, machine)
         .await
         .map(Raft::new)
-        .map_err(|error| Error::Start(format!("consensus did not start: {error}")))
+        .map_err(|error| Error::Start(format!("consensus did not start: {error}")).into())
 }
 
 /// Makes the queues of requests, and starts the tasks that serve them. Returns the queues of the readers and of
@@ -173,7 +173,7 @@ impl Consensus {
     /// Starts consensus on a log and a state that fit together. If they hold a membership, the member votes
     /// and campaigns from now on. Otherwise it waits for [`Consensus::initialise`], or for a leader that adds
     /// it.
-    pub(crate) async fn launch(parts: Parts) -> Result<Self, Error> {
+    pub(crate) async fn launch(parts: Parts) -> Result<Self, StartError> {
         let (peer_state, times) = (PeerState::default(), EntryTimes::default());
         let (raft, leader_changes) = start_raft(&parts, &peer_state, &times).await?;
         let (tasks, cancel) = (TaskTracker::new(), CancellationToken::new());
