@@ -90,6 +90,17 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{alertname="SetstoneNeedsOperator", instance="0"}', value: 1}]
 
+  - name: one pod never reads its StatefulSet, and another misses the API server for five minutes
+    interval: 1m
+    input_series:
+      - {series: 'setstone_stateful_set_unreadable{job="s", instance="0"}', values: 1x60}
+      - {series: 'setstone_stateful_set_unreadable{job="s", instance="1"}', values: 0x6 1x5 0x47}
+      - {series: 'setstone_stateful_set_unreadable{job="s", instance="2"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="SetstoneStatefulSetUnreadable", instance="0"}', value: 1}]
+
   - name: one member is repaired, and another is not
     interval: 1m
     input_series:

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::chart::{Objects, render};
 use super::names::kustomize;
-use super::{kind, object};
+use super::{documents, kind, object, root};
 
 fn one<'a>(objects: &'a Objects, wanted: &str) -> &'a Value {
     objects.values().find(|object| kind(object) == wanted).unwrap()
@@ -25,6 +25,25 @@ fn pods_with_our_role_get_a_token_whatever_their_account_says() {
     ] {
         let pod = template(values, "StatefulSet");
         assert_eq!(pod["spec"]["automountServiceAccountToken"].as_bool(), mounted, "{values}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn opting_out_of_the_token_removes_its_alert_and_no_other() {
+    let all = documents(&root().join("k8s/monitoring/alerts.yaml")).remove(0);
+    let mut others = all.clone();
+    others["groups"][0]["rules"]
+        .as_array_mut()
+        .unwrap()
+        .retain(|rule| rule["alert"] != "SetstoneStatefulSetUnreadable");
+    assert_ne!(all, others);
+    let dropped = json!([{ "action": "drop", "sourceLabels": ["__name__"], "regex": "setstone_stateful_set_unreadable" }]);
+    let metrics = "metrics: {prometheusRule: {enabled: true}, serviceMonitor: {enabled: true}}";
+    for (token, rules, relabelings) in [("null", all, Value::Null), ("false", others, dropped)] {
+        let objects = render("a", &format!("{metrics}\nautomountServiceAccountToken: {token}")).unwrap();
+        assert_eq!(one(&objects, "PrometheusRule")["spec"], rules);
+        assert_eq!(one(&objects, "ServiceMonitor")["spec"]["endpoints"][0]["metricRelabelings"], relabelings);
     }
 }
 

@@ -71,6 +71,15 @@ groups:
         annotations:
           summary: A member is not ready.
           description: "`setstone status` in the pod of {{ $labels.instance }} lists what is missing."
+      - alert: SetstoneStatefulSetUnreadable
+        expr: max by (namespace, job, instance) (setstone_stateful_set_unreadable) == 1
+        # An upgrade of the control plane can take the API server away for some minutes.
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The pod of {{ $labels.instance }} cannot read its StatefulSet, so a scale-down can stop all writes.
+          description: "`setstone status` in the pod says why. Check its token, its Role and the egress to the API server before you scale."
       - alert: SetstoneLeaderWaits
         expr: max by (namespace, job, reason) (setstone_leader_waits) > 0
         for: 15m
