@@ -25,7 +25,7 @@ const CLIENT_PACKAGES: [&str; 6] =
     ["authpb", "etcdserverpb", "mvccpb", "v3lockpb", "setstone.v1", "setstone.content.v1"];
 
 /// What only members and the command line use.
-const SERVER: [&str; 11] = [
+const SERVER: [&str; 12] = [
     "proto/etcd/v3election.proto",
     "proto/opentelemetry/traces.proto",
     "proto/setstone/auth.proto",
@@ -37,6 +37,7 @@ const SERVER: [&str; 11] = [
     "proto/setstone/peer.proto",
     "proto/setstone/repairs.proto",
     "proto/setstone/sharing.proto",
+    "proto/setstone/status.proto",
 ];
 
 /// Frozen copies of what only members use, below `proto/released`.
@@ -68,7 +69,9 @@ fn write_for_members(files: &[&str], folders: &[&str], out: &Path) -> Result<(),
     let mut compiled = protox::compile(files, folders)?;
     for file in &mut compiled.file {
         // The calls of the second kind are made and served by their paths.
-        if CLIENT_PACKAGES.contains(&file.package()) || file.package() == "setstone.sharing.v1" {
+        if CLIENT_PACKAGES.contains(&file.package())
+            || matches!(file.package(), "setstone.sharing.v1" | "setstone.status.v1")
+        {
             file.service.clear();
         }
     }
@@ -98,6 +101,7 @@ fn write_descriptors() -> Result<(), Box<dyn std::error::Error>> {
         "etcd/auth_rpc.proto",
         "setstone/client.proto",
         "setstone/sharing.proto",
+        "setstone/status.proto",
     ])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("client_descriptors.bin"), compiler.encode_file_descriptor_set())?;

@@ -49,6 +49,8 @@ mod locks;
 mod mistakes;
 #[path = "cli/open_files.rs"]
 mod open_files;
+#[path = "cli/problems.rs"]
+mod problems;
 #[path = "cli/restore_keys.rs"]
 mod restore_keys;
 #[path = "cli/secrets.rs"]

@@ -17,8 +17,19 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Everyone may import these.
-const LEAVES: [&str; 10] =
-    ["env", "limits", "budget", "error", "metrics", "identity", "status", "compression", "sha256", "json"];
+const LEAVES: [&str; 11] = [
+    "env",
+    "limits",
+    "budget",
+    "error",
+    "metrics",
+    "identity",
+    "status",
+    "problems",
+    "compression",
+    "sha256",
+    "json",
+];
 
 /// What each part may import beside the leaves.
 type Allowed = BTreeMap<&'static str, Vec<&'static str>>;
@@ -51,6 +62,7 @@ fn allowed() -> Allowed {
         ("limits", vec![]),
         ("error", vec![]),
         ("status", vec![]),
+        ("problems", vec![]),
         ("budget", vec![]),
         ("compression", vec![]),
         ("sha256", vec![]),

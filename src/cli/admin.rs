@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 use super::exit::{Exit, Failure};
 use crate::client::Endpoint;
-use crate::core::status::{LocatedMember, MemberStatus, Survival, Timing, UnreadableCause, UnreadableSet};
+use crate::core::status::{LocatedMember, MemberStatus, Survival, Timing};
 use crate::core::transport::http1::Requests;
 
 /// Maximum size of a response, in bytes.
@@ -56,10 +56,10 @@ impl Report {
         status.member(&status.disk.node)?.client_urls.first().cloned()
     }
 
-    /// Prints the report as text.
-    pub fn print(&self, out: &mut dyn Write) -> Result<(), Failure> {
-        match (MemberStatus::of(&self.status), &self.status) {
-            (Some(status), _) => print(&status, out)?,
+    /// Prints the report as text. `status` is its status, if it has one.
+    pub fn print(&self, status: Option<&MemberStatus>, out: &mut dyn Write) -> Result<(), Failure> {
+        match (status, &self.status) {
+            (Some(status), _) => print(status, out)?,
             (None, Value::String(text)) => writeln!(out, "{}", text.trim_end())?,
             (None, other) => writeln!(out, "{other}")?,
         }
@@ -89,8 +89,6 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         "{leader}, term {}, applied {} of {}, revision {}",
         consensus.term, consensus.applied_index, consensus.last_index, consensus.revision
     );
-    let held_back =
-        status.level_held_back.iter().map(|reason| format!("held back: {}", super::text::name(reason)));
     let pod_at = |ordinal: &str| {
         let is_there = |id: &str| id.split_once('#').is_some_and(|(own, _)| own == ordinal);
         status
@@ -99,31 +97,22 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
             .find(|member| is_there(&member.id) && !member.name.is_empty())
             .map(|member| member.name.clone())
     };
-    let sections: [(&str, Vec<String>); 18] = [
-        ("start", [&start.decided].into_iter().chain(&start.hint).cloned().collect()),
-        ("request", status.request.iter().cloned().collect()),
+    let sections: [(&str, Vec<String>); 9] = [
+        ("start", vec![start.decided.clone()]),
         ("last stop", last_stop.collect()),
         (
             "disk",
             vec![format!("{}; cluster {}, node {}, start {}", disk.is, disk.cluster, disk.node, disk.boot)],
         ),
-        ("sick", disk.sick.iter().cloned().collect()),
         ("consensus", vec![progress]),
         ("times", status.times.iter().flat_map(|timing| times(status, timing)).collect()),
-        ("failure", consensus.failure.iter().cloned().collect()),
-        ("level", held_back.collect()),
         (
             "follows",
             status.follows.iter().map(|id| format!("the cluster {id}; clients can only read")).collect(),
         ),
-        ("no answer", status.unreached.clone()),
-        ("alarm", status.alarms.clone()),
-        ("backups", status.backup_failures.clone()),
         ("members", status.scale.iter().map(|line| super::named::with_names(line, pod_at)).collect()),
         ("locations", status.survival.iter().flat_map(|is| &is.locations).map(located).collect()),
-        ("may fail", status.survival.iter().flat_map(may_fail).collect()),
-        ("scaling", status.unreadable_stateful_set.iter().map(unreadable_set).collect()),
-        ("policy", status.pod_management.iter().cloned().collect()),
+        ("may fail", status.survival.iter().map(may_fail).collect()),
     ];
     for (title, lines) in sections {
         for (place, line) in lines.iter().filter(|line| !line.is_empty()).enumerate() {
@@ -131,22 +120,6 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-/// Returns the line of a pod that cannot read its `StatefulSet`.
-fn unreadable_set(set: &UnreadableSet) -> String {
-    let next_step = match set.cause {
-        UnreadableCause::NoToken => "Mount a token, or run `setstone members resize N` before each scale",
-        UnreadableCause::Forbidden => {
-            "Before you scale down, allow its service account to get the StatefulSet"
-        }
-        UnreadableCause::NotFound => "Create the StatefulSet again, with the same number of pods",
-        UnreadableCause::Unreachable => "Before you scale down, restore its access to the API server",
-    };
-    let detail = super::text::name(&set.detail);
-    format!(
-        "this pod cannot read its StatefulSet, so it does not follow `kubectl scale`: {detail}. {next_step}"
-    )
 }
 
 /// Returns the line about where a member runs.
@@ -158,21 +131,11 @@ fn located(member: &LocatedMember) -> String {
     format!("{}: node {node}, zone {zone}; {role}{state}", super::text::name(&member.name))
 }
 
-/// Returns the lines about what the cluster survives.
-fn may_fail(survival: &Survival) -> Vec<String> {
+/// Returns the line about what the cluster survives.
+fn may_fail(survival: &Survival) -> String {
     let [nodes, zones] =
         [survival.nodes, survival.zones].map(|count| count.map_or("unknown".into(), |is| is.to_string()));
-    let risks = survival.risks.iter().map(|risk| {
-        let [kind, name, member] = [&risk.kind, &risk.name, &risk.member].map(|text| super::text::name(text));
-        if risk.member.is_empty() {
-            format!("{kind} {name} holds the quorum: bring the failed members back; no move helps before")
-        } else {
-            format!("{kind} {name} holds the quorum: move {member}, so that no {kind} has half of the voters")
-        }
-    });
-    std::iter::once(format!("members: {}, nodes: {nodes}, zones: {zones}", survival.members))
-        .chain(risks)
-        .collect()
+    format!("members: {}, nodes: {nodes}, zones: {zones}", survival.members)
 }
 
 /// Returns the lines about a member's measurements and timeouts.
@@ -267,7 +230,7 @@ mod tests {
     fn a_member_explains_itself_to_people() {
         let status = json!({
             "name": "setstone-2", "ready": true, "serving": false, "version": "0.2.0",
-            "start": { "decided": "held, waiting for a quorum", "hint": "if it is gone: setstone recover" },
+            "start": { "decided": "held, waiting for a quorum" },
             "lastStop": { "start": 4, "decided": "the pod comes back" },
             "disk": { "is": "a member", "cluster": "0000000000000abc", "node": "2#1841", "boot": 5 },
             "consensus": { "leader": null, "term": 3, "appliedIndex": 40, "lastIndex": 41, "revision": 17 },
@@ -275,14 +238,10 @@ mod tests {
                 { "id": "0#1", "roundTripMillis": 400.0, "timeoutMillis": 2801.0 },
                 { "id": "1#1", "roundTripMillis": null, "timeoutMillis": 2001.0 },
             ] },
-            "unreached": ["setstone-0.peers:2380 at 10.0.0.7:2380: invalid peer certificate: UnknownIssuer"],
-            "levelHeldBack": "setstone-0 does not answer",
-            "alarms": ["NOSPACE of 1#3: writes that grow the store are refused"],
             "scale": ["3 pods are desired, from ordinal 0 on", "nothing to change"],
             "survival": {
                 "members": 0, "nodes": 0,
                 "locations": [{ "name": "setstone-2", "location": { "node": "n1" }, "votes": true }],
-                "risks": [{ "kind": "node", "name": "n1", "member": "setstone-2" }],
             },
         });
         let mut out = Vec::new();
@@ -290,33 +249,17 @@ mod tests {
         insta::assert_snapshot!(String::from_utf8(out).unwrap(), @r"
         setstone-2: ready, not serving, version 0.2.0
         start      held, waiting for a quorum
-                   if it is gone: setstone recover
         last stop  of start 4: the pod comes back
         disk       a member; cluster 0000000000000abc, node 2#1841, start 5
         consensus  no leader, term 3, applied 40 of 41, revision 17
         times      flush 600.5 ms, timeout of an election's step 2401 ms
                    0#1: round trip 400 ms, timeout 2801 ms
                    1#1: round trip unknown, timeout 2001 ms
-        level      held back: setstone-0 does not answer
-        no answer  setstone-0.peers:2380 at 10.0.0.7:2380: invalid peer certificate: UnknownIssuer
-        alarm      NOSPACE of 1#3: writes that grow the store are refused
         members    3 pods are desired, from ordinal 0 on
                    nothing to change
         locations  setstone-2: node n1, zone unknown; votes; silent, sick or not serving
         may fail   members: 0, nodes: 0, zones: unknown
-                   node n1 holds the quorum: move setstone-2, so that no node has half of the voters
         ");
-    }
-
-    #[test]
-    fn a_pod_says_why_it_cannot_read_its_stateful_set() {
-        for (cause, next_step) in [("noToken", "members resize"), ("ofALaterVersion", "API server")] {
-            let status = json!({ "unreadableStatefulSet": { "cause": cause, "detail": "the error" } });
-            let mut out = Vec::new();
-            print(&MemberStatus::of(&status).unwrap(), &mut out).unwrap();
-            let out = String::from_utf8(out).unwrap();
-            assert!(out.contains("`kubectl scale`: the error.") && out.contains(next_step), "{out}");
-        }
     }
 
     #[test]

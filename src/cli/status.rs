@@ -1,28 +1,31 @@
 //! `setstone status`: shows the state of members.
 
-mod certificates;
-mod lag;
+mod older;
 
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
 use serde_json::{Value, json};
+use setstone_client::internal;
 
-use self::certificates::Certificates;
 use super::admin::Report;
 use super::exit::{Exit, Failure};
 use super::members::Names;
 use super::output::{self, header_json};
 use super::{Global, admin, advice, text};
 use crate::client::{Answer, Client, Connection, Remote, Status, Version};
-use crate::core::backups::folder::Uploads;
 use crate::core::error::Error;
-use crate::core::identity::ClusterId;
-use crate::core::raft::level_held_back;
+use crate::core::identity::{ClusterId, Level};
+use crate::core::metrics::certificates::Validity;
+use crate::core::mvcc::conditions::CONDITIONS_LEVEL;
+use crate::core::problems::{self, Code};
+use crate::core::proto::status::{MemberRequest, MemberResponse};
 use crate::core::settings::ADMIN_PORT;
+use crate::core::status::{Certificate, Lag, MemberStatus, Problem, Severity};
 
 /// Show the state of each member at the endpoints
 #[derive(Args, Clone, Debug)]
@@ -31,9 +34,11 @@ Examples:
   setstone status --endpoints a:2379,b:2379,c:2379
   setstone status --admin 127.0.0.1:2381        whether this member is ready, and if not, what it waits for
   kubectl exec setstone-0 -- setstone status    the same for the pod's own member
+  setstone status --check                       exits with 0 only if nothing needs a person
   setstone status --json | jq -r '.[].setstone.version'
 
-With --json, also shows the endpoint, the id and the last log index of each member.
+Problems come first, each with its code and the next step. With --json, shows the whole status of
+each member.
 
 Exits with 1 if a member does not respond, or if the endpoints belong to different clusters. With
 --admin, or in a pod, exits with 1 if the member is not ready.")]
@@ -41,6 +46,9 @@ pub(super) struct Arguments {
     /// Admin address (host:port) of one member. Shows that member's own report
     #[arg(long, value_name = "ADDRESS", env = "SETSTONE_ADMIN")]
     pub admin: Option<String>,
+    /// Exit with 1 if a problem needs a person, or if a part of the status is unknown
+    #[arg(long)]
+    pub check: bool,
 }
 
 /// Returns the admin address of this pod's member.
@@ -64,55 +72,95 @@ pub(super) struct Row {
     pub(super) status: Result<Answer<Status>, Error>,
     /// `None` if the member did not report its version, or is not Setstone.
     pub(super) version: Option<Version>,
+    /// The member's own status, or why there is none. `status` has etcd's fields, which every store reports.
+    pub(super) own: Result<MemberStatus, String>,
+    /// That status as the member has sent it, with the fields of later versions.
+    pub(super) sent: Option<Value>,
 }
 
-async fn ask(connection: &Connection) -> Row {
-    let (status, version) = futures::join!(connection.status(), connection.version());
-    Row { endpoint: connection.endpoint().to_string(), status, version: version.ok() }
+impl Row {
+    /// Returns the problems that are not in the member's own status.
+    fn other_problems(&self, name: &str) -> Vec<Problem> {
+        let errors = match &self.status {
+            Ok(_) if self.own.is_ok() && self.sent.is_some() => return Vec::new(),
+            Err(error) => return vec![Code::NoAnswer.at(name, advice::explain(error))],
+            Ok(answer) => answer.value.errors.iter().map(|error| Code::MemberError.at(name, error)),
+        };
+        errors.chain(self.own.as_ref().err().map(|why| Code::Incomplete.at(name, why))).collect()
+    }
+
+    fn name(&self, names: &Names) -> String {
+        names.of(self.status.as_ref().ok().map(|answer| answer.header.member), &self.endpoint)
+    }
+}
+
+async fn ask(connection: &Connection, limit: Duration) -> Row {
+    let own = internal::ask_member(connection, "/setstone.status.v1.Status/Member", MemberRequest {});
+    let (status, own): (_, Result<MemberResponse, _>) = futures::join!(connection.status(), own);
+    let sent = own.as_ref().ok().and_then(|answer| serde_json::from_str(&answer.status).ok());
+    let mut own = match own {
+        Ok(_) => read(sent.as_ref()),
+        Err(error) => Err(format!("it reports only etcd's status: {error}")),
+    };
+    let mut version = own.as_ref().ok().map(|own| Version {
+        version: own.version.clone(),
+        level: Level(own.level),
+        newest_level: Level(own.newest_level),
+        follows: own.follows.as_ref().and_then(|id| u64::from_str_radix(id, 16).ok()),
+    });
+    if let (Err(_), Ok(answer)) = (&own, &status) {
+        version = connection.version().await.ok();
+        if let Some(version) = version.as_ref().filter(|version| version.newest_level < CONDITIONS_LEVEL) {
+            own = Ok(older::of_member(connection, &answer.value, version, limit).await);
+        }
+    }
+    Row { endpoint: connection.endpoint().to_string(), status, version, own, sent }
+}
+
+fn read(sent: Option<&Value>) -> Result<MemberStatus, String> {
+    sent.and_then(MemberStatus::of).ok_or_else(|| "its status cannot be read".into())
 }
 
 pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
-    if let Some(address) = &arguments.admin {
-        return report(address, global, out).await;
-    }
-    if global.endpoints == super::DEFAULT_ENDPOINTS {
+    let Arguments { admin: mut address, check } = arguments;
+    if address.is_none() && global.endpoints == super::DEFAULT_ENDPOINTS {
         let own = own_admin();
-        if admin::is_listening(&own).await {
-            return report(&own, global, out).await;
-        }
+        address = admin::is_listening(&own).await.then_some(own);
     }
+    let (problems, is_up) = match address {
+        Some(address) => Box::pin(report(&address, check, global, out)).await?,
+        None => compare(check, global, out).await?,
+    };
+    let needs_person = check && problems.iter().any(|problem| problem.severity > Severity::Info);
+    Ok(if is_up && !needs_person { Exit::Ok } else { Exit::Failed })
+}
+
+/// Prints the members at the endpoints. Returns the problems, and whether all answer for one cluster.
+async fn compare(check: bool, global: &Global, out: &mut dyn Write) -> Result<(Vec<Problem>, bool), Failure> {
     let options = global.options()?;
     let remote = Remote::new(&global.endpoints, &options)?;
-    let rows = join_all(remote.connections().iter().map(ask)).await;
-    let members = remote.connections().iter().zip(&rows);
-    let used = join_all(
-        members.map(|(member, row)| Certificates::of_member(member, row.version.is_some(), global.timeout)),
-    )
-    .await;
-    let follows = |row: &Row| row.version.as_ref().is_some_and(|version| version.follows.is_some());
-    let members = remote.connections().iter().zip(&rows);
-    let lags =
-        join_all(members.map(|(member, row)| lag::of_member(member, follows(row), global.timeout))).await;
-    if global.json {
-        let mut document = document(&rows, None);
-        lags.iter().enumerate().for_each(|(index, lag)| lag::add_to(*lag, document.get_mut(index)));
-        used.iter().enumerate().for_each(|(index, used)| used.add_to(document.get_mut(index)));
-        output::print_json(out, &document)?;
-    } else {
-        let responds = rows.iter().any(|row| row.status.is_ok());
-        let names = if responds { Names::ask(&global.endpoints, &options).await } else { Names::default() };
-        print(&rows, &names, out)?;
-        // A member that is cut off has old notes.
-        if let Some(lag) = lags.into_iter().flatten().min_by_key(|lag| lag.seconds.unwrap_or(i64::MAX)) {
-            lag::print(lag, "Lag:", out)?;
-        }
-        rows.iter().zip(&used).try_for_each(|(row, used)| used.print(&format!("{}:", row.endpoint), out))?;
-        print_open_events(&remote, &rows, out).await?;
-    }
+    let rows = join_all(remote.connections().iter().map(|member| ask(member, global.timeout))).await;
+    let needs_names = !global.json && rows.iter().any(|row| row.status.is_ok());
+    let names = if needs_names { Names::ask(&global.endpoints, &options).await } else { Names::default() };
     let clusters =
         rows.iter().filter_map(|row| Some((&*row.endpoint, row.status.as_ref().ok()?.header.cluster)));
-    let is_split = report_different_clusters(clusters);
-    Ok(if !is_split && rows.iter().all(|row| row.status.is_ok()) { Exit::Ok } else { Exit::Failed })
+    let split = report_different_clusters(clusters)
+        .then(|| Code::DifferentClusters.at("", "the endpoints belong to different clusters"));
+    let problems = problems_of(&rows, &names, split.as_ref());
+    if global.json {
+        output::print_json(out, &document(&rows, split.as_ref()))?;
+    } else {
+        print_problems(&problems, check, out)?;
+        print(&rows, &names, out)?;
+    }
+    Ok((problems, split.is_none() && rows.iter().all(|row| row.status.is_ok())))
+}
+
+/// Returns the problems of all rows, with one that they have together.
+pub(super) fn problems_of(rows: &[Row], names: &Names, common: Option<&Problem>) -> Vec<Problem> {
+    let statuses: Vec<_> = rows.iter().filter_map(|row| row.own.as_ref().ok()).collect();
+    let others = rows.iter().flat_map(|row| row.other_problems(&row.name(names)));
+    problems::merged(&statuses, common.cloned().into_iter().chain(others).collect())
 }
 
 /// Returns whether the endpoints belong to different clusters, and says so on standard error.
@@ -132,64 +180,105 @@ pub(super) fn report_different_clusters<'a>(endpoints: impl Iterator<Item = (&'a
     true
 }
 
-/// Prints why automatic backups fail, and why the level does not rise. Neither is among a member's errors, which
-/// operators take for an unhealthy member.
-async fn print_open_events(remote: &Remote, rows: &[Row], out: &mut dyn Write) -> Result<(), Failure> {
-    let members = remote.connections().iter().zip(rows).filter(|(_, row)| row.version.is_some());
-    let members =
-        members.filter_map(|(connection, row)| Some((connection, &row.status.as_ref().ok()?.value)));
-    let Some((connection, status)) = members.max_by_key(|(_, status)| status.applied_index) else {
-        return Ok(());
-    };
-    // The user may lack the permission.
-    let Ok(events) = connection.events().await else { return Ok(()) };
-    let texts = events.value.iter().map(|event| &*event.text);
-    let held = status.leader.and_then(|_| level_held_back(texts.clone(), status.term));
-    let held = held.map(|reason| format!("The level is held back: {reason}"));
-    for line in Uploads::failures(&texts).into_iter().chain(held.as_deref()) {
-        writeln!(out, "\n{}", output::wrap(&text::name(line), output::report_width()))?;
+/// Prints problems. What is unknown matters only to a check: the status of etcd, for example, is never complete.
+pub(super) fn print_problems(problems: &[Problem], check: bool, out: &mut dyn Write) -> Result<(), Failure> {
+    for problem in problems.iter().filter(|problem| check || !Code::Incomplete.is(problem)) {
+        let Problem { code, severity, member, text, next_step } = problem;
+        let member = member.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+        let [what, step] =
+            [format!("{} {code}{member}: {text}", severity.name()), format!("Next step: {next_step}")]
+                .map(|line| output::wrap(&text::name(&line), output::list_width()));
+        writeln!(out, "{what}\n{step}\n")?;
     }
     Ok(())
 }
 
-/// Prints the report of one member from its admin port. The exit code is 1 if the member is not ready.
-async fn report(address: &str, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
-    let report = admin::report(address, global.timeout).await?;
-    let used = Certificates::of_admin(address, global.timeout).await;
-    let follows = report.status.get("follows").is_some_and(Value::is_string);
-    let lag = if follows { lag::of_admin(address, global.timeout).await } else { None };
-    if global.json {
-        let row = match report.client_url().map(|url| url.parse()) {
-            Some(Ok(endpoint)) => ask(&Connection::new(endpoint, &global.options()?)).await,
-            // The member is not part of a cluster yet.
-            _ => Row {
-                endpoint: address.to_owned(),
-                status: Err(Error::NotServing("it has no client address yet".into())),
-                version: None,
-            },
-        };
-        let mut document = document(&[row], Some(&report));
-        used.add_to(document.get_mut(0));
-        lag::add_to(lag, document.get_mut(0));
-        output::print_json(out, &document)?;
-    } else {
-        report.print(out)?;
-        lag.map_or(Ok(()), |lag| lag::print(lag, "lag       ", out))?;
-        used.print("expiry    ", out)?;
-    }
-    Ok(if report.is_ready { Exit::Ok } else { Exit::Failed })
+fn print_lag(lag: Option<Lag>, title: &str, out: &mut dyn Write) -> Result<(), Failure> {
+    let Some(lag) = lag else { return Ok(()) };
+    let seconds = lag.seconds.map_or("an unknown time".into(), |seconds| format!("{seconds} s"));
+    let rest = match lag.revisions {
+        _ if lag.halted => ". Halted".into(),
+        Some(revisions) => format!(" and {}", output::counted(revisions, "revision")),
+        None => {
+            "; the source does not answer, a snapshot is loading, or `setstone migrate` does not run".into()
+        }
+    };
+    Ok(writeln!(out, "{title} {seconds}{rest}")?)
 }
 
-/// Returns the JSON document of every call: a list with an object for each member. The object of a member that
-/// was asked at its admin port also has that report.
-pub(super) fn document(rows: &[Row], report: Option<&Report>) -> Value {
-    let mut members: Vec<Value> = rows.iter().map(row_json).collect();
-    if let (Some(report), Some(member)) = (report, members.first_mut().and_then(Value::as_object_mut)) {
-        member.insert("ready".into(), report.is_ready.into());
-        member.insert("checks".into(), report.checks.clone().into());
-        member.insert("status".into(), report.status.clone());
+/// Prints the certificate whose renewal is due next, unless it is among the problems.
+fn print_expiry(certificates: &[Certificate], title: &str, out: &mut dyn Write) -> Result<(), Failure> {
+    let next = certificates.iter().min_by_key(|one| Validity { start: one.start, expiry: one.expiry }.due());
+    if let Some(next) = next.filter(|next| !next.overdue) {
+        writeln!(out, "{title} {}", text::name(&problems::expiry(next)))?;
     }
-    members.into()
+    Ok(())
+}
+
+/// Prints the report of one member from its admin port. Returns its problems, and whether it is ready.
+async fn report(
+    address: &str,
+    check: bool,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<(Vec<Problem>, bool), Failure> {
+    let report = admin::report(address, global.timeout).await?;
+    let own = match read(Some(&report.status)) {
+        Ok(own) if own.newest_level == 0 => Ok(older::of_admin(own, address, global.timeout).await),
+        own => own,
+    };
+    let problems =
+        own.as_ref().map_or_else(|why| vec![Code::Incomplete.at(address, why)], |own| own.problems.clone());
+    if global.json {
+        let (endpoint, status, version) = match report.client_url().map(|url| url.parse()) {
+            Some(Ok(endpoint)) => {
+                let member = Connection::new(endpoint, &global.options()?);
+                let (status, version) = futures::join!(member.status(), member.version());
+                (member.endpoint().to_string(), status, version.ok())
+            }
+            // The member is not part of a cluster yet.
+            _ => (address.to_owned(), Err(Error::NotServing("it has no client address yet".into())), None),
+        };
+        let row = Row { endpoint, status, version, own, sent: Some(report.status.clone()) };
+        output::print_json(out, &json!([member_json(&row, &problems, Some(&report))]))?;
+    } else {
+        print_problems(&problems, check, out)?;
+        report.print(own.as_ref().ok(), out)?;
+        if let Ok(own) = own {
+            print_lag(own.lag, "lag       ", out)?;
+            print_expiry(&own.certificates, "expiry    ", out)?;
+        }
+    }
+    Ok((problems, report.is_ready))
+}
+
+/// Returns a list with an object for each member. `common` is a problem that they have together.
+pub(super) fn document(rows: &[Row], common: Option<&Problem>) -> Value {
+    let problems = |row| problems_of(std::slice::from_ref(row), &Names::default(), common);
+    rows.iter().map(|row| member_json(row, &problems(row), None)).collect()
+}
+
+/// Returns the object of a member. If it was asked at its admin port, that adds its checks.
+pub(super) fn member_json(row: &Row, problems: &[Problem], report: Option<&Report>) -> Value {
+    let own = row.own.as_ref().ok();
+    let dated = |one: &Certificate| {
+        let [start, expiry] = [one.start, one.expiry].map(problems::date);
+        json!({ "port": one.port, "use": one.usage, "start": start, "expiry": expiry })
+    };
+    let certificates = own.map(|own| &own.certificates).filter(|all| !all.is_empty());
+    let more = [
+        ("problems", Some(json!(problems))),
+        ("ready", report.map(|report| report.is_ready.into())),
+        ("checks", report.map(|report| json!(report.checks))),
+        ("status", row.sent.clone()),
+        ("lag", own.and_then(|own| own.lag).map(|lag| json!(lag))),
+        ("certificates", certificates.map(|all| all.iter().map(dated).collect())),
+    ];
+    let mut member = row_json(row);
+    if let Some(fields) = member.as_object_mut() {
+        fields.extend(more.into_iter().filter_map(|(name, value)| Some((name.into(), value?))));
+    }
+    member
 }
 
 pub(super) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<(), Failure> {
@@ -199,10 +288,8 @@ pub(super) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
     let (first, second) = order("ENDPOINT".to_owned(), "MEMBER".to_owned());
     let mut table =
         output::table(&[&first, &second, "VERSION", "LEVEL", "ROLE", "TERM", "REVISION", "DB SIZE"]);
-    let mut errors = output::table(&["MEMBER", "ERROR"]);
-    for Row { endpoint, status, version } in rows {
-        let name = names.of(status.as_ref().ok().map(|answer| answer.header.member), endpoint);
-        let (first, second) = order(endpoint.clone(), name.clone());
+    for row @ Row { endpoint, status, version, .. } in rows {
+        let (first, second) = order(endpoint.clone(), row.name(names));
         match status {
             Ok(answer) => {
                 let status = &answer.value;
@@ -216,21 +303,15 @@ pub(super) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
                     answer.header.revision.to_string(),
                     output::bytes(status.db_size),
                 ]);
-                errors.add_rows(status.errors.iter().map(|error| [name.as_str(), error.as_str()]));
             }
-            Err(error) => {
+            Err(_) => {
                 table.add_row([first.as_str(), second.as_str(), "-", "-", "-", "-", "-", "-"]);
-                errors.add_row([name, advice::explain(error)]);
             }
         }
     }
     let width = output::report_width();
     output::right_align(&mut table, &[5, 6, 7]);
     output::print_report(out, table)?;
-    if !errors.is_empty() {
-        writeln!(out)?;
-        output::print_wrapped(out, &errors, width)?;
-    }
     if let Some(source) = rows.iter().find_map(|row| row.version.as_ref()?.follows) {
         let source = output::id(source);
         let text = format!(
@@ -239,7 +320,11 @@ pub(super) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
         );
         writeln!(out, "\n{}", output::wrap(&text, width))?;
     }
-    Ok(())
+    let statuses = || rows.iter().filter_map(|row| Some((&row.endpoint, row.own.as_ref().ok()?)));
+    // A member that is cut off has old findings.
+    let lag = statuses().filter_map(|(_, own)| own.lag).min_by_key(|lag| lag.seconds.unwrap_or(i64::MAX));
+    print_lag(lag, "Lag:", out)?;
+    statuses().try_for_each(|(endpoint, own)| print_expiry(&own.certificates, &format!("{endpoint}:"), out))
 }
 
 /// Formats the level of the cluster, followed by the level that the member supports if that differs.
@@ -259,7 +344,7 @@ fn role(answer: &Answer<Status>) -> &'static str {
     }
 }
 
-fn row_json(Row { endpoint, status, version }: &Row) -> Value {
+fn row_json(Row { endpoint, status, version, .. }: &Row) -> Value {
     match status {
         Ok(answer) => {
             let status = &answer.value;

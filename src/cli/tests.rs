@@ -276,6 +276,8 @@ fn status_prints() {
     let row = |endpoint: &str, status, version: Option<(&str, u32, u32)>| status::Row {
         endpoint: endpoint.into(),
         status,
+        own: Err("unknown".into()),
+        sent: None,
         version: version.map(|(version, level, newest)| Version {
             version: version.into(),
             level: Level(level),
@@ -304,15 +306,23 @@ fn status_prints() {
         member(NodeId::new(3, 1), "setstone-3", "http://d:2379"),
     ]);
     assert_eq!(names.of(None, "lb:2379"), "lb:2379", "an address of several members names none");
-    insta::assert_snapshot!("status", printed(|out| status::print(&rows, &names, out)));
+    let problems = status::problems_of(&rows, &names, None);
+    let text = printed(|out| {
+        status::print_problems(&problems, false, out).and_then(|()| status::print(&rows, &names, out))
+    });
+    insta::assert_snapshot!("status", text);
     let document = status::document(&rows, None);
     insta::assert_snapshot!("status_json", printed(|out| output::print_json(out, &document)));
     let report = admin::Report { status: "x".into(), checks: vec!["ok".into()], is_ready: true };
-    let mut own = status::document(&rows[..1], Some(&report));
-    let fields = own[0].as_object_mut().unwrap();
+    let mut own = status::member_json(
+        &rows[0],
+        &status::problems_of(&rows[..1], &members::Names::default(), None),
+        Some(&report),
+    );
+    let fields = own.as_object_mut().unwrap();
     assert_eq!(fields.remove("ready"), Some(true.into()));
-    assert!(fields.remove("checks").is_some() && fields.remove("status").is_some());
-    assert_eq!(own[0], document[0], "the report of a member only adds to its object");
+    assert!(fields.remove("checks").is_some());
+    assert_eq!(own, document[0], "the report of a member only adds to its object");
 }
 
 #[test]

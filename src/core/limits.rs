@@ -517,6 +517,8 @@ pub const RECOVERY_REVISIONS: u32 = 1_000_000_000;
 pub(crate) const STANDBY_LONGEST_JUMP: i64 = 1 << 40;
 /// Age in seconds up to which a look at the source tells how many revisions a standby lacks. There is one each second.
 pub(crate) const STANDBY_FRESH_SECONDS: i64 = 10;
+/// Lag above which a standby has a problem, in seconds. The alert `SetstoneStandbyLags` has the same bound.
+pub(crate) const STANDBY_LATE_SECONDS: i64 = 30;
 /// Maximum size of an operator's request in the data directory, in bytes. It fits the names of the maximum
 /// number of pods.
 pub const REQUEST_FILE_BYTES: usize = 64 << 10;

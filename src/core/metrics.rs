@@ -15,6 +15,7 @@
 //! * `certificates`: the dates of the certificates in use
 //! * `changes`: uploads between full backups
 //! * `sharing`: limits of prefixes, and the audit log
+//! * `problems`: the problems in the status
 //! * `standby`: the lag behind a followed store
 //! * `survival`: the locations of the members, and what the cluster survives
 //! * `plain`: counters whose names do not end with `_total`
@@ -28,6 +29,7 @@ mod damage;
 mod isolation;
 mod peers;
 mod plain;
+mod problems;
 mod process;
 mod refused;
 pub mod running;
@@ -80,6 +82,8 @@ pub struct Metrics {
     leader_waits: Arc<[Gauge]>,
     peers: Peers,
     pub(crate) certificates: certificates::Certificates,
+    /// The problems in the status.
+    pub(crate) problems: Arc<problems::ProblemMetrics>,
     pub(crate) changes: changes::ChangeMetrics,
     /// `setstone_follows_resize`: whether `setstone members resize` sets the desired size.
     pub(crate) follows_resize: Gauge,
@@ -298,11 +302,14 @@ impl Metrics {
         let survival = Arc::<survival::SurvivalMetrics>::default();
         r.0.register_collector(Box::new(survival.clone()));
         r.0.register_collector(Box::new(process::Process));
+        let problems = Arc::<problems::ProblemMetrics>::default();
+        r.0.register_collector(Box::new(problems.clone()));
         let certificates = certificates::Certificates::default();
         r.0.register_collector(Box::new(certificates.clone()));
         Self {
             calls,
             certificates,
+            problems,
             cluster,
             survival,
             leader_waits: cluster::leader_waits(&mut r),

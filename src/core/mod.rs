@@ -33,6 +33,7 @@ pub(crate) mod membership;
 pub(crate) mod metrics;
 pub(crate) mod mvcc;
 pub(crate) mod node;
+pub(crate) mod problems;
 pub(crate) mod proto;
 pub(crate) mod raft;
 pub(crate) mod seams;

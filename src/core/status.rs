@@ -1,4 +1,4 @@
-//! The status of a member: the JSON of `/status`, which the command, the pages, the playground and the tests read.
+//! The status of a member: one value, which both ports serve as JSON, and which the command, the pages and the gauges show.
 //!
 //! Fields only grow. A member of an older version lacks some, which then have their defaults. The test harness includes
 //! this file, so it uses nothing else of the crate.
@@ -48,6 +48,79 @@ parts! {
         pub level_held_back: Option<String>,
         /// Cluster id of the store that this cluster follows in a move.
         pub follows: Option<String>,
+        /// `None` unless the cluster follows another one.
+        pub lag: Option<Lag>,
+        /// Level of the cluster, as far as this member knows.
+        pub level: u32,
+        /// Highest level that this member reads; 0 before version 0.5.0.
+        pub newest_level: u32,
+        /// `alarms`, with their kinds.
+        pub raised_alarms: Vec<RaisedAlarm>,
+        /// With `folder_note`, these are the `backup_failures`.
+        pub failing_uploads: FailingUploads,
+        /// What the folder of backups has that this member lacks, while there is no leader.
+        pub folder_note: Option<String>,
+        pub certificates: Vec<Certificate>,
+        /// Whether this is only the part that every user may see.
+        pub partial: bool,
+        /// Derived from the other fields; the most severe one comes first.
+        pub problems: Vec<Problem>,
+    }
+
+    /// Something that a person should know. `docs/errors.md` lists the codes.
+    pub struct Problem {
+        pub code: String,
+        pub severity: Severity,
+        /// Name of the member that it is about; `None` for the whole cluster.
+        pub member: Option<String>,
+        pub text: String,
+        pub next_step: String,
+    }
+
+    /// How far a store is behind the one that it follows.
+    #[derive(Copy, Eq)]
+    pub struct Lag {
+        /// Age of the newest state of the source that the store has; `None` if that is unknown.
+        pub seconds: Option<i64>,
+        /// Number of revisions that it lacks; `None` if the source has not answered lately.
+        pub revisions: Option<i64>,
+        /// Whether it refuses its source.
+        pub halted: bool,
+    }
+
+    pub struct RaisedAlarm {
+        /// etcd's name: `NOSPACE` or `CORRUPT`.
+        pub kind: String,
+        /// Node id of its member.
+        pub member: String,
+        pub text: String,
+    }
+
+    /// What fails about automatic backups.
+    pub struct FailingUploads {
+        pub backups: Option<UploadFailure>,
+        pub changes: Option<UploadFailure>,
+        pub restore: Option<UploadFailure>,
+        pub retention: Option<UploadFailure>,
+    }
+
+    pub struct UploadFailure {
+        /// Name of the member that has reported it.
+        pub member: String,
+        pub text: String,
+    }
+
+    /// A certificate in use. Its dates are seconds since 1970.
+    pub struct Certificate {
+        pub port: String,
+        #[serde(rename = "use")]
+        pub usage: String,
+        pub start: u64,
+        pub expiry: u64,
+        /// `None` once it has expired.
+        pub seconds_left: Option<u64>,
+        /// Whether it should have been renewed.
+        pub overdue: bool,
     }
 
     /// A clause of readiness.
@@ -185,9 +258,56 @@ impl MemberStatus {
         Self::deserialize(json).ok().filter(|_| json.is_object())
     }
 
+    /// Returns the part that the metrics, the probes and etcd's calls show to every user.
+    #[must_use]
+    pub fn for_any_user(self) -> Self {
+        Self {
+            name: self.name,
+            version: self.version,
+            ready: self.ready,
+            serving: self.serving,
+            clauses: self.clauses,
+            disk: self.disk,
+            consensus: self.consensus,
+            alarms: self.alarms,
+            members: self.members,
+            follows: self.follows,
+            lag: self.lag,
+            level: self.level,
+            newest_level: self.newest_level,
+            raised_alarms: self.raised_alarms,
+            certificates: self.certificates,
+            partial: true,
+            ..Self::default()
+        }
+    }
+
     /// Returns the member with this node id.
-    #[allow(dead_code)] // Without the command line.
     pub fn member(&self, id: &str) -> Option<&ListedMember> {
         self.members.iter().find(|member| member.id == id)
+    }
+}
+
+/// How urgent a problem is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Severity {
+    /// It needs no person.
+    Info,
+    Warning,
+    /// It also stands for the severities of later versions.
+    #[default]
+    #[serde(other)]
+    Critical,
+}
+
+impl Severity {
+    /// Returns its name, as in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Info => "info",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+        }
     }
 }

@@ -32,8 +32,9 @@ fn status_warns_of_a_certificate_until_it_is_replaced() {
             |more: &[&str]| output(&[&["status", "--insecure-skip-tls-verify"], &port[..], more].concat());
         let said = status(&[]);
         let line = stdout(&said).lines().find(|line| line.contains("the certificate of the client port"));
-        let warns =
-            line.is_some_and(|line| line.contains("expires in 5 days") && line.ends_with("replace it"));
+        let warns = line.is_some_and(|line| {
+            line.contains("expires in 5 days") && line.starts_with("warning certificate_expires")
+        }) && stdout(&said).contains("replace it");
         assert!(code(&said) == 0 && warns, "{}{}", stdout(&said), stderr(&said));
         let document: serde_json::Value = serde_json::from_slice(&status(&["--json"]).stdout).unwrap();
         let first = &document[0]["certificates"][0];

@@ -47,6 +47,9 @@ impl Standby {
         assert!(self.follower.log().contains("--overwrite"), "{}", self.follower.log());
         assert_eq!((&self.lag()["halted"], &self.lag()["revisions"]), (&json!(true), &Value::Null));
         assert_eq!(self.member.process.metric("setstone_standby_halted"), 1.0);
+        let problems = || self.member.process.http("/pods").json()["problems"].take();
+        until("the pods page says so", || (problems()[0]["code"] == "standby_halted").then_some(()));
+        assert_eq!(self.member.process.metric("setstone_leases"), 0.0, "a backup would have them");
     }
 }
 
@@ -218,4 +221,78 @@ fn a_forced_promotion_states_what_it_has_and_uses_no_revision_twice() {
     let back = Standby::start(Some(&primary), &["--memory"], &[]);
     back.has("a", "one");
     assert_eq!(json(&back.migrate("--promote --json"))["revision"], 2_500_000_003_i64);
+}
+
+/// Unpacks 0.4.0, the last release that keeps a standby's findings in leases.
+fn release_with_notes(folder: &Path) -> std::path::PathBuf {
+    let releases = std::env::var("SETSTONE_RELEASES")
+        .expect("SETSTONE_RELEASES must name the folder that .ci/releases prints");
+    let (archive, program) =
+        (format!("{releases}/d13297b/setstone-{}-linux.xz", std::env::consts::ARCH), folder.join("released"));
+    harness::command::succeeds(
+        Command::new("sh").args(["-c", r#"xz -dc "$0" > "$1" && chmod +x "$1""#, &archive]).arg(&program),
+    );
+    program
+}
+
+#[test]
+#[ignore = "needs the released binaries"]
+fn through_an_upgrade_a_standby_follows_and_a_halted_one_stays_halted() {
+    use harness::command::command;
+    let root = tempfile::tempdir().unwrap();
+    let path = |name: &str| root.path().join(name).display().to_string();
+    let (old, new) = (&*release_with_notes(root.path()), Path::new(env!("CARGO_BIN_EXE_setstone")));
+    let start = |program, name: &str, delay| {
+        Member::start_as(&mut command(
+            program,
+            &["serve", "--exit-with-stdin", "--data-dir", &path(name), "--level-delay", delay],
+        ))
+    };
+    let follow = |program, source: &Member, member: &Member| {
+        Process::start(&mut command(
+            program,
+            &["migrate", "--standby", "--from", &source.endpoint, "--endpoints", &member.endpoint],
+        ))
+    };
+    let lag = |member: &Member| json(&member.run(&["status", "--json"]))[0]["lag"].take();
+    let leases = |member: &Member| member.process.metric("setstone_leases");
+    start(old, "source", "1h").stop();
+    harness::files::copy(path("source").as_ref(), path("rolled-back").as_ref());
+    let (source, rolled_back) = (start(old, "source", "1h"), start(old, "rolled-back", "1h"));
+    let has_next_write = |program, member: &Member| {
+        let (_follower, value) = (follow(program, &source, member), source.must("put b next"));
+        assert_eq!(code(&source.run(&["put", "a", &value])), 0);
+        until_printed(&value, || member.run(&words("get a --value-only")));
+        until("it has caught up", || (lag(member)["revisions"] == 0).then_some(()));
+    };
+    let halted = start(old, "halted", "1h");
+    has_next_write(old, &halted);
+    block_on(follow(new, &rolled_back, &halted).says("gone back"));
+    halted.must(&format!("snapshot save {}", path("notes.db")));
+    halted.stop();
+
+    for (program, delay) in [(old, "1h"), (new, "1h"), (old, "1h"), (new, "0s")] {
+        let [following, halted] = ["following", "halted"].map(|name| start(program, name, delay));
+        let has_notes = delay != "0s";
+        until("the form of the level", || {
+            (has_notes || leases(&halted) + leases(&following) == 0.0).then_some(())
+        });
+        for follower in [old, new] {
+            has_next_write(follower, &following);
+            // This source continues the standby, so only the stored halt can refuse it.
+            block_on(follow(follower, &source, &halted).says("has lost writes"));
+            assert_eq!((lag(&halted)["halted"].take(), leases(&following) > 0.0), (json!(true), has_notes));
+        }
+        assert!(
+            stdout(&output(&["status", "--admin", &halted.admin])).starts_with("critical standby_halted")
+        );
+        if !has_notes {
+            block_on(follow(old, &rolled_back, &following).says("gone back"));
+            assert_eq!((lag(&following)["halted"].take(), leases(&following)), (json!(true), 0.0));
+        }
+        following.stop();
+        halted.stop();
+    }
+    assert_eq!(lag(&start(new, "halted", "0s"))["halted"], true, "after a restart at level 5");
+    assert_eq!(leases(&Member::start(&["--data-dir", &path("seeded"), "--seed", &path("notes.db")])), 0.0);
 }

@@ -6,14 +6,14 @@ use super::descent::{self, Break};
 use super::errors::PAUSE;
 use super::old::Old;
 use super::progress::Progress;
-use super::target::{NO_SOURCE, OUTDATED, Target};
+use super::target::{NO_SOURCE, Target};
 use crate::cli::restore::{leader, upload};
 use crate::client::content::Head;
 use crate::client::{Answer, AuthStatus, Following, Refusal};
 use crate::core::backups::{self, BackupError, Content};
 use crate::core::error::Error;
 use crate::core::limits;
-use crate::core::mvcc::lag::HALTED;
+use crate::core::mvcc::conditions::Standby;
 
 /// Added to the auth revision of an etcd without authentication, if the cluster has kept its own. etcd does not raise
 /// its revision when it enables authentication, and the cluster must take over the etcd's `root` then.
@@ -37,7 +37,7 @@ pub(super) async fn load(
 ) -> Result<Result<(), Break>, Error> {
     let before = to.state().await?;
     let mut snapshot = if before.value.source == Some(source) {
-        to.mark(source, OUTDATED).await?;
+        to.record(source, Standby { is_outdated: true, ..Standby::default() }).await?;
         match descent::fetch(old, to, mends).await? {
             Ok(snapshot) => snapshot,
             Err(found) => return Ok(Err(found)),
@@ -68,7 +68,7 @@ pub(super) async fn overwrite(
     }
     let before = to.state().await?;
     replace(to, snapshot.content().await?, source, &before, progress).await?;
-    let is_done = to.state().await?.value.source == Some(source) && to.note(HALTED).await?.is_none();
+    let is_done = to.state().await?.value.source == Some(source) && !to.findings().await?.is_halted;
     if is_done { Ok(()) } else { Err(Error::Invalid("another process has interfered; try again".into())) }
 }
 
@@ -107,7 +107,7 @@ pub(super) async fn replace(
 
 /// Returns whether the cluster has got a snapshot, or was opened, between two looks at it.
 async fn is_loaded(to: &Target, source: u64, before: &Following, now: &Following) -> Result<bool, Error> {
-    Ok(now.source != before.source || now.source == Some(source) && !to.is_outdated().await?)
+    Ok(now.source != before.source || now.source == Some(source) && !to.findings().await?.is_outdated)
 }
 
 /// Waits until another process has loaded a snapshot. The cluster takes only one at a time, the newest.

@@ -20,7 +20,7 @@ use super::load;
 use super::old::Old;
 use super::progress::Progress;
 use super::samples::Samples;
-use super::target::{NO_SOURCE, OUTDATED, Target};
+use super::target::{NO_SOURCE, Target};
 use crate::cli::restore::leader;
 use crate::client::content::{Change, Item, Lease, Repeat, item::Item as Kind};
 use crate::client::{Client, Following, Refusal, WatchEvent, Watched, Watcher};
@@ -29,7 +29,8 @@ use crate::core::env::clock::SystemClock;
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
-use crate::core::mvcc::lag::{FOREIGN, HALTED, NOTES};
+use crate::core::mvcc::conditions::Standby;
+use crate::core::mvcc::old_conditions::NOTES;
 
 /// Interval at which the lag is measured.
 const LOOK: Duration = Duration::from_secs(1);
@@ -190,12 +191,16 @@ impl Mover {
     async fn halt(&mut self, found: Break) -> Error {
         self.has_halted = true;
         let note = match found {
-            Break::Foreign { followed, .. } => Some((followed.0, FOREIGN)),
-            Break::Older(_) | Break::Jumped(_) | Break::Diverged => Some((self.source, HALTED)),
+            Break::Foreign { followed, .. } => {
+                Some((followed.0, Standby { is_foreign: true, ..Standby::default() }))
+            }
+            Break::Older(_) | Break::Jumped(_) | Break::Diverged => {
+                Some((self.source, Standby { is_halted: true, ..Standby::default() }))
+            }
             Break::Earlier => None,
         };
-        if let Some((source, id)) = note.filter(|_| !self.is_dry)
-            && let Err(error) = self.to.mark(source, id).await
+        if let Some((source, refusal)) = note.filter(|_| !self.is_dry)
+            && let Err(error) = self.to.record(source, refusal).await
         {
             return cannot("note that the cluster refuses its source")(error);
         }
@@ -233,10 +238,11 @@ impl Mover {
         match state.value.source {
             Some(source) if source == self.source => {
                 (self.revision, self.cluster) = (revision, state.header.cluster);
-                if self.to.note(HALTED).await.map_err(cannot("read a lease of the cluster"))?.is_some() {
+                let known = self.to.findings().await.map_err(cannot("read the state of the cluster"))?;
+                if known.is_halted {
                     return Err(self.halt(Break::Earlier).await);
                 }
-                if self.to.is_outdated().await.map_err(cannot("read a lease of the cluster"))? {
+                if known.is_outdated {
                     return Ok(Err(End::Load("the content of the cluster is outdated".into())));
                 }
                 Ok(Ok(state.value))
@@ -383,8 +389,7 @@ impl Mover {
                 "the watch of the etcd is silent after revision {revision}"
             )));
         }
-        let notes = self.samples.notes(revision);
-        self.repeat(notes, Vec::new(), Repeat { ended_leases: vec![FOREIGN], ..Repeat::default() }).await
+        self.to.record(self.source, self.samples.findings(revision)).await.map(|()| None)
     }
 
     /// Compares what is not among the changes of keys: users, prefix limits, leases, and the compacted revision. `all`
@@ -415,7 +420,7 @@ impl Mover {
             leader(self.to.remote().connections()).await?.leases().await?.value.into_iter().collect();
         let is_unknown = |id: &i64| all || !ours.contains(id);
         let leases = self.old.times_to_live(theirs.iter().copied().filter(is_unknown)).await?;
-        let is_of_etcd = |id: &i64| *id != OUTDATED && !NOTES.contains(id);
+        let is_of_etcd = |id: &i64| !NOTES.contains(id);
         let ended_leases: Vec<i64> = ours.difference(&theirs).copied().filter(is_of_etcd).collect();
         self.leases.retain(|id, _| theirs.contains(id));
         self.leases.extend(leases.clone());

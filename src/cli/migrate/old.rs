@@ -15,7 +15,7 @@ use crate::client::{
 };
 use crate::core::error::Error;
 use crate::core::limits;
-use crate::core::mvcc::lag::NOTES;
+use crate::core::mvcc::old_conditions::NOTES;
 use crate::core::proto::sharing::Limit;
 
 /// Number of leases that are asked for at the same time.

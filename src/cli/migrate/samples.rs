@@ -1,10 +1,9 @@
-//! Turns looks at the source into the notes about the lag. Pure.
+//! Turns looks at the source into findings about the lag. Pure.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use crate::core::limits;
-use crate::core::mvcc::lag::{BEHIND, SEEN, SYNCED};
-use crate::core::mvcc::lease::MAX_TTL;
+use crate::core::mvcc::conditions::{Contact, Standby};
 
 /// Revisions of the source, each with a time before it was read, in seconds since 1970.
 #[derive(Debug, Default)]
@@ -24,14 +23,14 @@ impl Samples {
         self.ahead.push_back(self.newest);
     }
 
-    /// Returns the notes of a cluster that is at `revision`.
-    pub(super) fn notes(&mut self, revision: i64) -> BTreeMap<i64, i64> {
+    /// Returns the findings about a cluster that is at `revision`.
+    pub(super) fn findings(&mut self, revision: i64) -> Standby {
         while let Some((time, _)) = self.ahead.pop_front_if(|(_, theirs)| *theirs <= revision) {
             self.synced = Some(time);
         }
-        let (seen, newest) = self.newest;
-        let behind = newest.saturating_sub(revision).clamp(0, MAX_TTL - 1) + 1;
-        [(SEEN, seen), (BEHIND, behind)].into_iter().chain(self.synced.map(|time| (SYNCED, time))).collect()
+        let (at, newest) = self.newest;
+        let contact = Some(Contact { at, behind: newest.saturating_sub(revision).max(0) });
+        Standby { synced: self.synced, contact, ..Standby::default() }
     }
 }
 
@@ -50,11 +49,8 @@ mod tests {
             (104, 30, 31, Some(104), 0),
         ] {
             samples.add(time, theirs);
-            let notes = samples.notes(ours);
-            assert_eq!(
-                (notes.get(&SYNCED).copied(), notes[&SEEN], notes[&BEHIND] - 1),
-                (synced, time, behind)
-            );
+            let found = samples.findings(ours);
+            assert_eq!((found.synced, found.contact), (synced, Some(Contact { at: time, behind })));
         }
     }
 }

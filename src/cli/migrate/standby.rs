@@ -17,7 +17,6 @@ use crate::core::backups::folder::names::time;
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
-use crate::core::mvcc::lag::SYNCED;
 
 /// Follows, and starts again after every error. It also outlives a promotion, or a supervisor would restart it forever.
 pub(super) async fn run(old: &Old, to: &mut Target) -> Infallible {
@@ -70,7 +69,7 @@ impl Last {
         if to.state().await?.value.source.is_none() {
             return Err(Error::Invalid("the cluster follows no other store; nothing was changed".into()));
         }
-        let seconds = to.note(SYNCED).await?.map(i64::unsigned_abs);
+        let seconds = to.findings().await?.synced.map(i64::unsigned_abs);
         let revision = to.state().await?.header.revision;
         Ok(Self { revision, time: seconds.map(|seconds| time(seconds.saturating_mul(1_000))) })
     }

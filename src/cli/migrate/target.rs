@@ -1,23 +1,24 @@
 //! The cluster that takes over the etcd.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use futures::future::try_join_all;
+use setstone_client::internal;
 
 use super::snapshot::{self, Snapshot};
 use crate::cli::limit;
 use crate::cli::restore::leader;
-use crate::client::content::{self, Lease, Repeat, item::Item};
+use crate::client::content::item::Item;
 use crate::client::{Answer, Client, Following, Refusal, Remote, StoreHash};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::auth::ROOT;
-use crate::core::mvcc::lag::NOTES;
+use crate::core::mvcc::conditions::Standby;
+use crate::core::mvcc::old_conditions::{self, NOTES};
 use crate::core::proto::sharing::Limit;
-
-/// Id of a lease that marks the content of the cluster as outdated. The next snapshot replaces it with the content.
-///
-/// The cluster refuses a snapshot that is older than its revision. So none can be loaded while another process repeats
-/// changes, and every process that sees this lease stops doing that.
-pub(super) const OUTDATED: i64 = 0x5e75_7000_0000_0001;
+use crate::core::proto::status::{Findings, StandbyRequest};
+use crate::core::raft::codec;
 
 /// What a cluster follows while it waits for the first snapshot of any source.
 pub(super) const NO_SOURCE: u64 = 0x5e75_7000_0000_0000;
@@ -74,28 +75,44 @@ impl Target {
         )))
     }
 
-    /// Returns whether the cluster, which follows, waits for another snapshot.
-    pub(super) async fn is_outdated(&self) -> Result<bool, Error> {
-        Ok(self.note(OUTDATED).await?.is_some())
+    /// Returns `None` if the member that answers is too old for the call. Its cluster is then below level 5.
+    async fn call_standby(&self, request: StandbyRequest) -> Result<Option<Findings>, Error> {
+        // Findings that are added twice change nothing, so the call may be repeated as a read is.
+        match internal::call(&self.remote, "/setstone.status.v1.Status/Standby", false, request).await {
+            Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => Ok(None),
+            answer => answer.map(Some),
+        }
     }
 
-    /// Returns the value of a note ([`crate::core::mvcc::lag`]), if the cluster has it.
-    pub(super) async fn note(&self, id: i64) -> Result<Option<i64>, Error> {
-        Ok(Some(self.remote.time_to_live(id, false).await?.value.granted).filter(|value| *value > 0))
+    /// Returns what is known of the cluster as a standby.
+    pub(super) async fn findings(&self) -> Result<Standby, Error> {
+        if let Some(known) = self.call_standby(StandbyRequest::default()).await? {
+            return Ok(known.into());
+        }
+        let leases = try_join_all(NOTES.map(|id| self.remote.time_to_live(id, false))).await?;
+        let notes: BTreeMap<_, _> = NOTES.zip(leases.iter().map(|lease| lease.value.granted)).collect();
+        Ok(old_conditions::of_notes(|id| notes.get(&id).copied().filter(|value| *value > 0)))
     }
 
-    /// Removes the notes of a cluster that is open. One that stays has no effect.
+    /// Removes the notes of an open cluster below level 5. One that stays has no effect.
     pub(super) async fn remove_notes(&self) {
         futures::future::join_all(NOTES.map(|id| self.remote.revoke(id))).await;
     }
 
-    /// Adds the note `id`, if the cluster follows the one with the id `source`.
-    pub(super) async fn mark(&self, source: u64, id: i64) -> Result<(), Error> {
-        let items = vec![content::Item { item: Some(Item::Lease(Lease { id, ttl: 1 })) }];
-        match self.remote.repeat(Repeat { source, items, ..Repeat::default() }).await {
+    /// Adds findings, if the cluster follows the one with the id `source`.
+    pub(super) async fn record(&self, source: u64, found: Standby) -> Result<(), Error> {
+        let recorded = match self.call_standby(StandbyRequest { source, found: Some(found.into()) }).await {
+            Ok(None) => self
+                .remote
+                .repeat(codec::repeat_to_content(old_conditions::repeat(source, found)))
+                .await
+                .map(drop),
+            answer => answer.map(drop),
+        };
+        match recorded {
             // The next look at the cluster finds out what has happened.
             Err(error) if error.is_remote_refusal(Refusal::NotFollowing) => Ok(()),
-            marked => marked.map(drop),
+            recorded => recorded,
         }
     }
 

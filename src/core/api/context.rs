@@ -16,7 +16,6 @@ use super::slow::SlowLog;
 use crate::config::RequestLimits;
 use crate::core::audit::Audit;
 use crate::core::budget::Pool;
-use crate::core::env::Clock;
 use crate::core::membership::Operate;
 use crate::core::metrics::Metrics;
 use crate::core::proto::etcdserverpb::ResponseHeader;
@@ -52,7 +51,6 @@ pub(super) struct Context {
     /// The recent calls, by their time since `started`.
     pub(super) load: Mutex<LoadTables>,
     pub(super) started: Instant,
-    pub(super) clock: Arc<dyn Clock>,
     pub(super) compacts_near_quota: bool,
     /// Whether the admin port is etcd's metrics port.
     pub(super) replaces_etcd: bool,

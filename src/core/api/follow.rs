@@ -9,10 +9,13 @@ use super::texts;
 use crate::core::limits;
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Request};
+use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange, Standby};
+use crate::core::mvcc::old_conditions;
 use crate::core::mvcc::restore::RestoreCommand;
 use crate::core::proto::client::follow_request::Step;
 use crate::core::proto::client::{FollowRequest, FollowResponse};
 use crate::core::proto::etcdserverpb::ResponseHeader;
+use crate::core::proto::status::{Findings, StandbyRequest};
 use crate::core::raft::codec;
 use crate::core::raft::partial::Written;
 use crate::core::transport::{Failure, grpc};
@@ -46,6 +49,39 @@ pub(super) async fn follow(api: &Context, caller: &Caller, request: FollowReques
     });
     permission::admit(api, Rule::Root, caller).await?;
     Ok(grpc::encode(&response))
+}
+
+/// Adds findings about this store as a standby, and returns all of them.
+pub(super) async fn standby(
+    api: &Context,
+    caller: &Caller,
+    request: StandbyRequest,
+) -> Result<Bytes, Failure> {
+    let by = permission::check(api, caller, |state, by| state.auth().may_administer(by)).await?;
+    if let StandbyRequest { source, found: Some(found) } = request {
+        let (found, mut has_level) = (found.into(), false);
+        api.store.look(&mut |state| has_level = state.cluster().level >= CONDITIONS_LEVEL);
+        let command = if has_level {
+            Command::Cluster(ClusterCommand::Condition(
+                ConditionChange::Standby { source, found }.into(),
+                None,
+            ))
+        } else {
+            Command::Restore(RestoreCommand::Repeat(old_conditions::repeat(source, found)))
+        };
+        api.store.write(Request::of(by, command), None).await.map_err(|error| texts::failure(&error))?;
+    }
+    let known = read_standby(api).await?.unwrap_or_default();
+    permission::admit(api, Rule::Root, caller).await?;
+    Ok(grpc::encode(&Findings::from(known)))
+}
+
+/// Returns the newest findings; `None` if the store follows no other one.
+pub(super) async fn read_standby(api: &Context) -> Result<Option<Standby>, Failure> {
+    api.store.barrier().await.map_err(|error| texts::failure(&error))?;
+    let mut known = None;
+    api.store.look(&mut |state| known = state.standby());
+    Ok(known)
 }
 
 /// Raises the revision to at least `least`, if the store follows another one. Returns the revision. Clients cannot

@@ -372,8 +372,11 @@ fn refresh(api: &Context) {
     metrics.isolation.budget_used_bytes.set(signed(budget.used_bytes() as u64));
     let report = api.probe.report();
     metrics.ready.set(report.ready.into());
-    let hint = MemberStatus::of(&report.status).and_then(|status| status.start.hint);
-    metrics.needs_operator.set(i64::from(!report.serving && hint.is_some()));
+    let status = MemberStatus::of(&report.status).unwrap_or_default();
+    metrics.needs_operator.set(i64::from(!report.serving && status.start.hint.is_some()));
+    metrics.follows.set(status.follows.is_some().into());
+    metrics.standby.set(status.lag);
+    metrics.problems.set(status.problems);
     let mut view = ClusterView {
         id: position.member,
         members: api.store.members().iter().map(|member| (member.id, !member.is_learner)).collect(),
@@ -383,9 +386,6 @@ fn refresh(api: &Context) {
         ..ClusterView::default()
     };
     api.store.look(&mut |state| {
-        metrics.follows.set(state.following().is_some().into());
-        let lag = state.lag(signed(api.clock.unix_millis() / 1_000));
-        metrics.standby.set(lag.seconds, lag.revisions, lag.is_halted);
         let used = state.limits().iter().map(|(limit, used)| limit.fraction(*used));
         metrics.sharing.limit_used.set(used.fold(0.0, f64::max));
         view.desired = state.cluster().desired.map(|range| range.size);

@@ -16,7 +16,7 @@ use super::leader::{self, LeaderCheck};
 use super::permission::{self, Caller, Permit};
 use super::renewal_pace::{Renewed, gathers_until};
 use super::response::turn_with_memory;
-use super::{convert, kv, refusals, texts};
+use super::{convert, follow, kv, refusals, texts};
 use crate::core::audit::Subject;
 use crate::core::env::workers;
 use crate::core::limits;
@@ -24,8 +24,8 @@ use crate::core::metrics::Call;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::By;
 use crate::core::mvcc::command::{Command, Lifetime, Outcome};
-use crate::core::mvcc::lag::NOTES;
 use crate::core::mvcc::lease::LeaseCommand;
+use crate::core::mvcc::old_conditions::{self, NOTES};
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::store::LeaseQuestion;
 use crate::core::transport::body::until;
@@ -73,7 +73,12 @@ pub(super) async fn time_to_live(
     let may_see = |state: &State, by: By<'_>| if keys { state.may_see_lease(by, id) } else { Ok(()) };
     let by = permission::check(api, caller, may_see).await.inspect_err(|_| note_lease(caller, id))?;
     let question = LeaseQuestion { id, renew: false };
-    let Lifetime { ttl, granted } = ask_leader(api, caller, question).await?;
+    // This is how an older `setstone migrate` learns that the standby has halted.
+    let standby = if NOTES.contains(&id) { follow::read_standby(api).await? } else { None };
+    let Lifetime { ttl, granted } = match standby.map(|known| old_conditions::notes(known).remove(&id)) {
+        Some(note) => Lifetime { ttl: note.unwrap_or(-1), granted: note.unwrap_or(0) },
+        None => ask_leader(api, caller, question).await?,
+    };
     let header = Some(api.header_now());
     let mut response =
         pb::LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: granted, keys: Vec::new() };

@@ -3,11 +3,15 @@
 use bytes::Bytes;
 
 use super::context::Context;
+use super::permission::{self, Caller};
 use super::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
 use super::{alarm, texts};
 use crate::core::identity::NodeId;
+use crate::core::problems;
 use crate::core::proto::etcdserverpb as pb;
+use crate::core::proto::status::MemberResponse;
 use crate::core::raft::store::Origin;
+use crate::core::status::MemberStatus;
 use crate::core::transport::{Failure, grpc};
 
 /// Returns the status of this member. Also answers without a leader, because operators ask for it when nothing
@@ -40,6 +44,17 @@ pub(super) fn status(api: &Context) -> Bytes {
         downgrade_info: Some(pb::DowngradeInfo::default()),
         header: Some(header),
     })
+}
+
+/// Returns the status of the admin port. It names folders, nodes and addresses, so only `root` gets all of it.
+pub(super) async fn member_status(api: &Context, caller: &Caller) -> Result<Bytes, Failure> {
+    let mut status = api.probe.report().status;
+    let by = permission::check(api, caller, |state, by| state.auth().is_somebody(by)).await?;
+    if permission::check_here(api, &by, |state, by| state.auth().may_administer(by)).is_err() {
+        let part = MemberStatus::of(&status).unwrap_or_default().for_any_user();
+        status = serde_json::to_value(problems::added_to(part)).unwrap_or_default();
+    }
+    Ok(grpc::encode(&MemberResponse { status: status.to_string() }))
 }
 
 /// Transfers leadership to a voter.

@@ -78,6 +78,10 @@ unary_methods! {
         Version = "setstone.v1.Members" "Version";
         Follow = "setstone.v1.Content" "Follow";
     }
+    Status(StatusMethod) {
+        Member = "setstone.status.v1.Status" "Member";
+        Standby = "setstone.status.v1.Status" "Standby";
+    }
     Sharing(SharingMethod) {
         Usage = "setstone.sharing.v1.Sharing" "Usage";
         Load = "setstone.sharing.v1.Sharing" "Load";

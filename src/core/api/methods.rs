@@ -13,7 +13,7 @@ use super::account::{Account, Accounted};
 use super::context::Context;
 use super::health::HealthService;
 use super::method_list::{
-    AuthMethod, Group, KeysMethod, OtherMethod, SharingMethod, Streaming, Unary, has_unary,
+    AuthMethod, Group, KeysMethod, OtherMethod, SharingMethod, StatusMethod, Streaming, Unary, has_unary,
 };
 use super::permission::Caller;
 use super::probe::Probe;
@@ -146,8 +146,10 @@ async fn call_unary(
         Box::pin(wait_for_start(api, method)).await?;
     }
     // A learner serves what etcd's learners serve, and the methods that only show something to operators.
-    let is_for_learners =
-        matches!(method, Unary::Status | Unary::Range | Unary::Events | Unary::Version | Unary::Load);
+    let is_for_learners = matches!(
+        method,
+        Unary::Status | Unary::Range | Unary::Events | Unary::Version | Unary::Load | Unary::Member
+    );
     if api.store.is_held_back() && !is_for_learners {
         return Err(texts::LEARNER_NOT_SUPPORTED.into());
     }
@@ -188,6 +190,7 @@ async fn call_unary(
             }
             Ok(answer.into())
         }
+        Group::Status(method) => Box::pin(call_status(api, caller, method, body)).await.map(Answer::from),
         Group::Sharing(method) => {
             Box::pin(call_sharing(api, caller, answers, method, body)).await.map(Answer::from)
         }
@@ -208,7 +211,7 @@ struct Arriving<'a> {
 
 /// Waits until this member has caught up after its start. Methods that describe the member fail with the reason.
 async fn wait_for_start(api: &Context, method: Unary) -> Result<(), Failure> {
-    if matches!(method, Unary::Status | Unary::Events | Unary::Version) {
+    if matches!(method, Unary::Status | Unary::Events | Unary::Version | Unary::Member) {
         return api.store.catch_up_if_led().await.map_err(|reason| texts::starting(&reason));
     }
     permission::wait_until_known(api).await
@@ -289,6 +292,22 @@ async fn call_other(
             Ok(cluster::version(api))
         }
         OtherMethod::Follow => follow::follow(api, caller, receive_revisions(api, body).await?).await,
+    }
+}
+
+/// Calls a method about the status of this member, or the conditions of its cluster.
+async fn call_status(
+    api: &Context,
+    caller: &Caller,
+    method: StatusMethod,
+    body: Arriving<'_>,
+) -> Result<Bytes, Failure> {
+    match method {
+        StatusMethod::Member => {
+            let _: (proto::status::MemberRequest, _) = receive(api, body).await?;
+            maintenance::member_status(api, caller).await
+        }
+        StatusMethod::Standby => follow::standby(api, caller, receive(api, body).await?.0).await,
     }
 }
 

@@ -197,8 +197,7 @@ impl Api {
             quota_bytes,
             auth: authenticator,
             requests: config.requests,
-            slow: SlowLog::new(config.slow_requests, Arc::clone(&clock), stopping.clone()),
-            clock,
+            slow: SlowLog::new(config.slow_requests, clock, stopping.clone()),
             tracer,
             audit,
             load: parking_lot::Mutex::default(),
@@ -378,7 +377,7 @@ fn needs_the_store<B>(request: &Request<B>) -> bool {
         !path.starts_with("/grpc.")
             && !matches!(
                 Unary::of_path(path),
-                Some(Unary::Status | Unary::Version | Unary::Events | Unary::Load)
+                Some(Unary::Status | Unary::Version | Unary::Events | Unary::Load | Unary::Member)
             )
     } else {
         path.starts_with("/v3") && !path.ends_with("/maintenance/status")

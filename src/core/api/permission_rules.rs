@@ -31,6 +31,7 @@ pub(super) fn rule(method: Unary) -> Rule {
         | Unary::Alarm
         | Unary::Status
         | Unary::Usage
+        | Unary::Member
         | Unary::Version => Rule::User,
         Unary::Range
         | Unary::Put
@@ -57,6 +58,7 @@ pub(super) fn rule(method: Unary) -> Rule {
         | Unary::Resize
         | Unary::Events
         | Unary::Follow
+        | Unary::Standby
         | Unary::Load
         | Unary::SetLimit
         | Unary::RemoveLimit
@@ -118,6 +120,7 @@ mod tests {
             Unary::Compact,
             Unary::Resize,
             Unary::Follow,
+            Unary::Standby,
             Unary::SetLimit,
             Unary::RemoveLimit,
         ] {

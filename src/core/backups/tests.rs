@@ -371,3 +371,14 @@ impl Content for Listed {
         Ok(self.1.pop_front().map(|item| Item { item: Some(item) }))
     }
 }
+
+#[test]
+fn an_export_drops_the_notes_of_a_standby_but_no_lease_that_a_change_names() {
+    let (note, used) = (0x5e75_7000_0000_0002, 0x5e75_7000_0000_0003);
+    let mut items = [7, note, used, -5].map(|id| item::Item::Lease(Lease { id, ttl: 60 })).to_vec();
+    let change = Change { revision: 2, create_revision: 2, version: 1, lease: used, ..Change::default() };
+    items.push(item::Item::Change(Change { key: "k".into(), ..change }));
+    let (_, exported) = read(&rewritten(&Head { revision: 2, ..Head::default() }, &items)).unwrap();
+    items.remove(1);
+    assert_eq!(exported, items);
+}

@@ -8,6 +8,7 @@
 //! * `corruption`: comparison of the members' stores
 //! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one
 //! * `tenure`: the leader's part in that folder, with `changes` and `inspection`; `uploads`: what all these share
+//! * `failures`: when a lasting failure of these is reported again
 //! * `clocks`: comparison of the members' clocks
 
 mod backup_turns;
@@ -16,6 +17,7 @@ mod changes;
 mod clocks;
 mod compactor;
 mod corruption;
+mod failures;
 mod inspection;
 mod quota;
 mod quota_plan;

@@ -8,15 +8,17 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
+use super::failures::are_alike;
 use super::uploads::Uploading;
 use crate::core::backups::folder::notes::Branch;
-use crate::core::backups::folder::{Expected, Tip, Uploads};
+use crate::core::backups::folder::{Expected, Tip};
 use crate::core::backups::place::PlaceError;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Request};
+use crate::core::mvcc::conditions::{Failing, Uploads};
 use crate::core::mvcc::timeline::Timeline;
 use crate::core::raft::machine::View;
 use crate::core::raft::store::Store as _;
@@ -208,7 +210,7 @@ impl Tenure<'_> {
 
     /// Returns for how long a restore has not been giving the newest upload.
     fn unusable_for(&self) -> Option<Duration> {
-        // The event may be that of an earlier leader.
+        // The report may be that of an earlier leader.
         let told = self.member.failure(Uploads::Restore).map(|(_, age)| age);
         match &self.standing.lock().restore {
             Restore::NotAsked => told,
@@ -223,9 +225,11 @@ impl Tenure<'_> {
         if self.standing.lock().uploaded.is_some() {
             return age_after(i64::MIN).map_or(Duration::ZERO, |(age, _)| age);
         }
-        let Some((text, told)) = self.member.failure(Uploads::Changes) else { return self.began.elapsed() };
+        let Some((failing, told)) = self.member.failure(Uploads::Changes) else {
+            return self.began.elapsed();
+        };
         // The monotonic clock tells, unless this process has started since.
-        match Uploads::revision_in(&text).and_then(age_after) {
+        match failing.after.and_then(age_after) {
             Some((age, true)) => age,
             seen => seen.map_or(Duration::ZERO, |(age, _)| age).max(told + limits::PIECE_LATE),
         }
@@ -242,20 +246,22 @@ impl Tenure<'_> {
         self.waiting_for().max(least).max(unbased.max(unusable).unwrap_or_default())
     }
 
-    /// Keeps the events current. It has a future of its own, because an event waits for a majority.
+    /// Keeps the conditions current. It has a future of its own, because a report waits for a majority.
     async fn report(&self) {
         let (member, mut was_stuck) = (self.member, false);
         loop {
             if member.leads(self.term) {
                 let (waiting, stuck) = (self.waiting_for(), self.why_stuck());
-                if let Some(failure) = stuck.as_ref().filter(|_| !was_stuck) {
-                    tracing::warn!(failure, "changes are not uploaded; trying again");
+                if let Some((after, failure)) = stuck.as_ref().filter(|_| !was_stuck) {
+                    tracing::warn!(failure, after, "changes are not uploaded; trying again");
                     member.consensus.metrics().backup_failures.inc();
                 }
                 let has_caught_up = !member.world.keeping.changes || waiting < limits::PIECE_LATE;
                 was_stuck = stuck.is_some() || was_stuck && !has_caught_up;
-                if stuck.is_some() || has_caught_up {
-                    member.report(Uploads::Changes, stuck.as_deref()).await;
+                if let Some((after, why)) = &stuck {
+                    member.report_failure(Uploads::Changes, *after, why).await;
+                } else if has_caught_up {
+                    member.report(Uploads::Changes, None).await;
                 }
                 self.report_restore(stuck.is_some()).await;
                 member.report(Uploads::Retention, member.world.keeping.mistake().as_deref()).await;
@@ -264,23 +270,18 @@ impl Tenure<'_> {
         }
     }
 
-    /// Returns why changes are not uploaded, if they have waited for long.
-    fn why_stuck(&self) -> Option<String> {
+    /// Returns after which revision changes are not uploaded and why, if they have waited for long.
+    fn why_stuck(&self) -> Option<(Option<i64>, String)> {
         let waiting = Some(self.waiting_for())
             .filter(|time| self.member.world.keeping.changes && *time >= limits::PIECE_LATE)?;
-        let told = self.member.failure(Uploads::Changes).and_then(|(text, _)| Uploads::revision_in(&text));
+        let told = self.member.failure(Uploads::Changes).and_then(|(failing, _)| failing.after);
         let standing = self.standing.lock();
         let silence = standing.last_piece.map_or(self.began, |(at, ..)| at).elapsed().min(waiting);
         let why = standing
             .failure
             .as_deref()
             .or((silence >= limits::PIECE_STALLED).then_some("the folder is slow, or does not answer"))?;
-        Some(
-            standing
-                .uploaded
-                .or(told)
-                .map_or_else(|| why.to_owned(), |revision| Uploads::after(revision, why)),
-        )
+        Some((standing.uploaded.or(told), why.to_owned()))
     }
 
     async fn report_restore(&self, is_stuck: bool) {
@@ -306,9 +307,10 @@ impl Standing {
     /// Notes that a restore would not give the newest upload.
     pub(super) fn fail(&mut self, why: String) {
         let since = match &self.restore {
-            Restore::Fails(since, known) if Uploads::are_alike(known, &why) => *since,
+            Restore::Fails(since, known) if are_alike(known, &why) => *since,
             restore => {
-                tracing::warn!("{}", Uploads::Restore.fails(&why));
+                let failing = Failing { reason: why.clone(), ..Failing::default() };
+                tracing::warn!("{}", failing.text(Uploads::Restore));
                 if let Restore::Fails(since, _) = restore { *since } else { Instant::now() }
             }
         };

@@ -9,17 +9,18 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::backup_turns::answers_for;
+use super::failures::{self, Step};
 use crate::config::Keeping;
 use crate::core::backups::folder::names::{Chain, Descent};
 use crate::core::backups::folder::notes::{Branch, Note};
-use crate::core::backups::folder::{Backlog, Catalog, Folder, Uploads};
+use crate::core::backups::folder::{Backlog, Catalog, Folder};
 use crate::core::backups::place::{PlaceError, Places};
 use crate::core::env::{Clock, Random, Tasks};
 use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::mvcc::State;
-use crate::core::mvcc::cluster::ClusterCommand;
-use crate::core::mvcc::command::{Command, Request};
+use crate::core::mvcc::cluster::ClusterEvent;
+use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange, Failing, Uploads};
 use crate::core::mvcc::timeline::{TIMELINE_LEVEL, Timeline};
 use crate::core::raft::Consensus;
 use crate::core::raft::store::Store as _;
@@ -80,26 +81,21 @@ pub(super) struct Progress {
 
 /// Returns whether a failure has not ended that this member has reported, or one that has left.
 pub(super) fn has_reported(consensus: &Consensus, uploads: Uploads) -> bool {
-    let cluster = consensus.machine().cluster();
-    uploads.failure(cluster.events.iter(), |(_, event)| &event.text).is_some_and(|(_, event)| {
-        answers_for(consensus.id(), &consensus.membership().unwrap_or_default(), &event.source)
+    consensus.machine().conditions().failures.get(&uploads).is_some_and(|failing| {
+        answers_for(consensus.id(), &consensus.membership().unwrap_or_default(), &failing.member)
     })
 }
 
-/// Ends the failures that this member reported before its backups were switched off. No upload would end them.
+/// Ends the failures that were reported before backups were switched off. No upload would end them.
 pub(super) fn end_reports(consensus: &Consensus) {
-    let cluster = consensus.machine().cluster();
-    let fails = |uploads: Uploads| uploads.failure(cluster.events.iter(), |(_, event)| &event.text).is_some();
-    if !Uploads::ALL.into_iter().any(fails) {
-        return;
-    }
     let member = consensus.clone();
     consensus.spawn(async move {
-        while member.barrier().await.is_err() {
-            sleep(limits::EVENT_RETRY).await;
-        }
-        if Uploads::ALL.into_iter().any(|uploads| has_reported(&member, uploads)) {
-            drop(member.tell(Uploads::OFF));
+        let is_due = || Uploads::ALL.into_iter().any(|uploads| has_reported(&member, uploads));
+        loop {
+            if is_due() && member.barrier().await.is_ok() && is_due() {
+                member.change_condition(ConditionChange::BackupsOff, true).await;
+            }
+            sleep(if is_due() { limits::EVENT_RETRY } else { limits::ORPHANED_FAILURE_INTERVAL }).await;
         }
     });
 }
@@ -269,32 +265,33 @@ impl Uploading {
         drop(self.consensus.tell(text));
     }
 
-    /// Returns text and age of the event of a failure that has not ended.
-    pub(super) fn failure(&self, uploads: Uploads) -> Option<(String, Duration)> {
-        let cluster = self.consensus.machine().cluster();
-        let (_, event) = uploads.failure(cluster.events.iter(), |(_, event)| &event.text)?;
-        Some((event.text.clone(), Duration::from_millis(self.now().abs_diff(event.at_millis))))
+    /// Returns a failure that has not ended, and its age.
+    pub(super) fn failure(&self, uploads: Uploads) -> Option<(Failing, Duration)> {
+        let failing = self.consensus.machine().conditions().failures.remove(&uploads)?;
+        let age = Duration::from_millis(self.now().abs_diff(failing.since));
+        Some((failing, age))
     }
 
-    /// Tells the cluster that uploads fail, or that they work, unless its events say so already.
+    /// Tells the cluster that uploads fail, or that they work, unless it knows that.
     pub(super) async fn report(&self, uploads: Uploads, failure: Option<&str>) {
-        let text = match (failure.map(|why| uploads.fails(why)), self.failure(uploads)) {
-            (None, None) => return,
-            (None, Some(_)) => uploads.works().to_owned(),
-            (Some(text), None) => text,
-            (Some(text), Some((known, age))) => {
-                let is_alike = Uploads::are_alike(&text, &known);
-                if age
-                    < if is_alike { limits::UPLOAD_FAILURE_REMINDER } else { limits::UPLOAD_REASON_INTERVAL }
-                {
-                    return;
-                }
-                text
-            }
-        };
-        let note = ClusterCommand::Note(self.consensus.content_event(&text));
-        if let Err(error) = self.consensus.propose(Request::anonymous(Command::Cluster(note))).await {
-            tracing::debug!(%error, text, "an event about backups was not recorded");
+        match failure {
+            Some(reason) => self.report_failure(uploads, None, reason).await,
+            None if self.failure(uploads).is_none() => {}
+            None => self.consensus.change_condition(ConditionChange::Works(uploads), true).await,
+        }
+    }
+
+    /// Tells the cluster of a failure. `after` tells the next leader which writes wait.
+    pub(super) async fn report_failure(&self, uploads: Uploads, after: Option<i64>, reason: &str) {
+        let (known, reported) = (self.failure(uploads).map(|(known, _)| known), self.now());
+        let since = known.as_ref().filter(|known| known.after == after).map_or(reported, |known| known.since);
+        let (member, reason) = (ClusterEvent::cut(&self.consensus.own_name()), ClusterEvent::cut(reason));
+        let failing = Failing { member, since, reported, after, reason };
+        let step = failures::step(known.as_ref(), &failing, self.consensus.level() >= CONDITIONS_LEVEL);
+        if step != Step::Skip {
+            self.consensus
+                .change_condition(ConditionChange::Fails(uploads, failing), step == Step::Announce)
+                .await;
         }
     }
 }

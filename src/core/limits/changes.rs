@@ -74,3 +74,5 @@ pub(crate) const CLOCK_DIFFERENCE: Duration = Duration::from_secs(1);
 pub(crate) const CLOCK_LOOK_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval at which the warning about a clock is repeated.
 pub(crate) const CLOCK_REMINDER: Duration = Duration::from_mins(5);
+/// Interval at which a member without backups looks for a failure whose reporter has left. It seldom wakes an idle member.
+pub(crate) const ORPHANED_FAILURE_INTERVAL: Duration = Duration::from_mins(1);

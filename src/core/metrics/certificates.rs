@@ -11,6 +11,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use crate::core::limits;
+use crate::core::status::Certificate;
 
 /// Name of the metric with [`Validity::start`].
 pub(crate) const START: &str = "setstone_certificate_start_time_seconds";
@@ -25,6 +26,18 @@ pub(crate) struct Validity {
 }
 
 impl Validity {
+    /// Returns a certificate with these dates, as the status has it at the time `now`.
+    pub(crate) fn status(self, port: &str, usage: &str, now: u64) -> Certificate {
+        Certificate {
+            port: port.into(),
+            usage: usage.into(),
+            start: self.start,
+            expiry: self.expiry,
+            seconds_left: self.expiry.checked_sub(now),
+            overdue: self.due() < now,
+        }
+    }
+
     /// Returns the time after which its renewal is overdue.
     pub(crate) fn due(self) -> u64 {
         let share = self.expiry.saturating_sub(self.start) / limits::CERTIFICATE_WARNING_SHARE;
@@ -40,6 +53,16 @@ pub(crate) type InUse = Arc<Mutex<Vec<(&'static str, Validity)>>>;
 pub(crate) struct Certificates(Arc<Mutex<BTreeMap<&'static str, InUse>>>);
 
 impl Certificates {
+    /// Returns all certificates, as the status has them at the time `now`.
+    pub(crate) fn status(&self, now: u64) -> Vec<Certificate> {
+        let mut all = Vec::new();
+        for (port, in_use) in &*self.0.lock() {
+            all.extend(in_use.lock().iter().map(|(usage, dates)| dates.status(port, usage, now)));
+        }
+        all.sort_by(|one, other| (&one.port, &one.usage).cmp(&(&other.port, &other.usage)));
+        all
+    }
+
     /// Reports these certificates for a port, instead of earlier ones.
     pub(crate) fn report(&self, port: &'static str, in_use: InUse) {
         self.0.lock().insert(port, in_use);

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::Registrar;
+use crate::core::status::Lag;
 
 /// Name of [`StandbyMetrics::seconds`].
 pub(crate) const SECONDS: &str = "setstone_standby_lag_seconds";
@@ -35,11 +36,13 @@ impl StandbyMetrics {
         }
     }
 
-    /// Sets all three. `None` is unknown.
+    /// Sets all three. A store that follows no other one has no lag.
     #[allow(clippy::cast_precision_loss)] // Both are far below 2^53.
-    pub(crate) fn set(&self, seconds: Option<i64>, revisions: Option<i64>, is_halted: bool) {
+    pub(crate) fn set(&self, lag: Option<Lag>) {
+        let Lag { seconds, revisions, halted } =
+            lag.unwrap_or(Lag { seconds: Some(0), revisions: Some(0), halted: false });
         self.seconds.set(seconds.map_or(f64::INFINITY, |seconds| seconds as f64));
         self.revisions.set(revisions.map_or(f64::NAN, |revisions| revisions as f64));
-        self.halted.set(is_halted.into());
+        self.halted.set(halted.into());
     }
 }

@@ -36,8 +36,10 @@ impl Cluster {
                 }
                 Outcome::Cluster
             }
-            // `State::apply_entry` executes these: an alarm can be refused, and a timeline needs the revision.
-            ClusterCommand::Alarm(_) | ClusterCommand::BeginTimeline(_) => Outcome::Cluster,
+            // `State::apply_entry` executes these: they can be refused, or need more than the cluster state.
+            ClusterCommand::Alarm(_) | ClusterCommand::BeginTimeline(_) | ClusterCommand::Condition(..) => {
+                Outcome::Cluster
+            }
             // `State::apply_entry` raises the revision, which is not part of the cluster state.
             ClusterCommand::RaiseRevision(_) => {
                 self.dismiss_unjoined(touched);

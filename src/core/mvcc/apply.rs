@@ -172,6 +172,14 @@ impl EntryRun<'_> {
                 self.state.begin_timeline(*timeline, &mut self.touched);
                 Outcome::Cluster
             }
+            Command::Cluster(ClusterCommand::Condition(change, event)) => {
+                self.change_condition(change, event.as_ref())?;
+                Outcome::Cluster
+            }
+            Command::Cluster(raise @ ClusterCommand::RaiseLevel { .. }) => {
+                self.edit_conditions(|conditions| conditions.held_level = None);
+                self.state.cluster.run(raise, self.at.index, &mut self.touched)
+            }
             Command::Cluster(command) => self.state.cluster.run(command, self.at.index, &mut self.touched),
         };
         self.state.revision = self.newest();
@@ -213,6 +221,7 @@ impl EntryRun<'_> {
     }
 
     fn restore(&mut self, command: &RestoreCommand) -> Result<Outcome, Refusal> {
+        let followed = self.state.following.is_some();
         if let RestoreCommand::Repeat(repeat) = command {
             self.repeat(repeat)?;
         } else if self.state.restore(
@@ -231,6 +240,9 @@ impl EntryRun<'_> {
             self.compacted = self.state.compacted;
             self.following = self.state.following;
             self.history = self.state.area.of(self.engine);
+            self.reset_standby();
+        } else if followed && self.state.following.is_none() {
+            self.reset_standby();
         }
         Ok(Outcome::Cluster)
     }

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::alarm::{AlarmCommand, Alarms, StoredAlarm};
+use super::conditions::ConditionChange;
 pub use super::event_log::{ClusterEvent, EventLog};
 use super::timeline::Timeline;
 use crate::core::identity::{Level, NodeId, Ordinal, OrdinalRange};
@@ -53,6 +54,8 @@ pub(crate) enum ClusterCommand {
     },
     /// Begins a timeline of uploads. Its fork is lowered to the revision of the store.
     BeginTimeline(Timeline),
+    /// Changes a condition, and logs the event.
+    Condition(Box<ConditionChange>, Option<ClusterEvent>),
 }
 
 /// Error for a desired size above the maximum size of a cluster.
@@ -183,12 +186,14 @@ pub struct Cluster {
 
 /// Items of the cluster state that changed and must be written to the engine.
 #[derive(Debug, Default)]
+#[allow(clippy::struct_excessive_bools)] // One for each single item.
 pub struct Touched {
     pub(super) marks: BTreeSet<NodeId>,
     pub(super) admissions: BTreeSet<Ordinal>,
     pub(super) desired: bool,
     pub(super) level: bool,
     pub(super) timeline: bool,
+    pub(super) conditions: bool,
     pub(super) events: BTreeSet<u64>,
     pub(super) alarms: BTreeSet<StoredAlarm>,
     pub(super) by_hand: BTreeSet<Ordinal>,

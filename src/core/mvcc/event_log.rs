@@ -1,5 +1,5 @@
-//! Log of the members' decisions, for people. It is bounded, and replicated like all cluster state. No
-//! decision depends on it.
+//! Log of the members' decisions, for people. It is bounded, and replicated like all cluster state. From
+//! level 5 on, no decision depends on it.
 
 use std::collections::BTreeMap;
 
@@ -21,13 +21,14 @@ pub struct ClusterEvent {
 impl ClusterEvent {
     /// Returns an event whose names and texts are cut to [`EVENT_BYTES`].
     pub fn new(id: u64, at_millis: u64, source: &str, text: &str) -> Self {
-        Self { id, at_millis, source: cut(source), text: cut(text) }
+        Self { id, at_millis, source: Self::cut(source), text: Self::cut(text) }
     }
-}
 
-fn cut(text: &str) -> String {
-    let end = text.floor_char_boundary(EVENT_BYTES);
-    text.get(..end).unwrap_or_default().to_owned()
+    /// Returns as much of a text as an event or a condition keeps.
+    pub(crate) fn cut(text: &str) -> String {
+        let end = text.floor_char_boundary(EVENT_BYTES);
+        text.get(..end).unwrap_or_default().to_owned()
+    }
 }
 
 /// The newest [`EVENTS`] events by number. Numbers increase by one.

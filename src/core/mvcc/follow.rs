@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::entry_run::EntryRun;
-use super::lease::{Granted, LeaseCommand};
+use super::lease::Granted;
 use super::refusal::Refusal;
 use super::restore::{Change, Repeat};
 use super::{Revision, State};
@@ -50,10 +50,14 @@ impl EntryRun<'_> {
             old.remove(&change.lease);
         }
         let leases = repeat.leases.iter().map(|(id, ttl)| (*id, *ttl));
-        let leases: BTreeMap<i64, i64> = leases.filter(|(id, _)| !old.contains(id)).collect();
+        let mut leases: BTreeMap<i64, i64> = leases.filter(|(id, _)| !old.contains(id)).collect();
         // All checks come first, so that a refused command changes nothing.
         self.state.leases.check_adoption(&leases, limits::LEASES)?;
         check(self.state, &leases, changes)?;
+        // Notes never come with changes. A lease that does is one of the source, whatever its id.
+        if repeat.changes.is_empty() {
+            self.take_notes(&mut leases);
+        }
         for (id, ttl) in leases {
             let granted = self.next_grant();
             self.state.leases.adopt(id, ttl, granted, &mut self.leases);
@@ -61,13 +65,8 @@ impl EntryRun<'_> {
         for change in changes {
             self.repeat_change(change);
         }
-        for id in &repeat.ended_leases {
-            // One that still has keys ended after the changes that are known here.
-            if self.state.leases.get(*id).is_some_and(|lease| lease.key_count() == 0) {
-                let (revoke, at) = (LeaseCommand::Revoke { id: *id }, self.at);
-                self.state.leases.apply(&revoke, at.term, Granted::default(), &mut self.leases)?;
-            }
-        }
+        // One that still has keys ended after the changes that are known here.
+        self.state.leases.end_keyless(repeat.ended_leases.iter().copied(), &mut self.leases);
         let Repeat { compacted: revision, .. } = *repeat;
         if (self.state.compacted.max(0) + 1..=self.state.revision).contains(&revision) {
             self.state.compact(revision)?;

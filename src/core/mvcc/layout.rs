@@ -18,6 +18,7 @@
 //! | `sl` lease id (8) | a lease, without its keys |
 //! | `sm` node id (8) | the mark of one member |
 //! | `sn` | the area of the present content |
+//! | `so` | the conditions, from level 5 on |
 //! | `sp` | progress of physical compaction |
 //! | `sq` prefix | the limit of a prefix |
 //! | `sr` part (2) name | a role with its permissions, split into parts |
@@ -57,6 +58,8 @@ pub(super) const DESIRED: &[u8] = b"sd";
 pub(super) const LEVEL: &[u8] = b"sv";
 /// Key of the newest timeline.
 pub(super) const TIMELINE: &[u8] = b"sb";
+/// Key of the conditions.
+pub(super) const CONDITIONS: &[u8] = b"so";
 /// Prefix of the key of an admission.
 pub(super) const ADMISSION: &[u8] = b"sa";
 /// Prefix of the key of an event.

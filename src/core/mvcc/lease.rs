@@ -303,6 +303,15 @@ impl Leases {
         }
     }
 
+    /// Ends those of these leases that exist and have no keys.
+    pub(super) fn end_keyless(&mut self, ids: impl Iterator<Item = i64>, touched: &mut TouchedLeases) {
+        for id in ids {
+            if self.get(id).is_some_and(|lease| lease.key_count() == 0) {
+                self.end(id, touched, &mut BTreeSet::new());
+            }
+        }
+    }
+
     fn end(&mut self, id: i64, touched: &mut TouchedLeases, keys: &mut BTreeSet<Name>) {
         let Some(mut lease) = self.remove(id) else { return };
         touched.entry(id).or_insert(true);

@@ -124,6 +124,7 @@ impl State {
         let Small { area, restored, cluster, restoring, .. } = &mut first;
         let (area, restored, restoring) = (*area, *restored, restoring.take());
         let (cluster, timeline) = (std::mem::take(cluster), first.content.timeline);
+        let conditions = first.content.conditions.take();
         let Loaded { mut state, unleased, .. } = if area == Area::FIRST {
             first.load_history(history, area, copy)?
         } else {
@@ -139,7 +140,7 @@ impl State {
             state.staged = Some(Box::new(Staged { restoring, content, last, unleased }));
         }
         (state.cluster, state.restored, state.has_leftovers) = (cluster, restored, true);
-        state.timeline = timeline;
+        (state.timeline, state.conditions) = (timeline, conditions);
         Ok(state)
     }
 
@@ -198,6 +199,7 @@ impl Small {
             Item::Area(area, restored) => (self.area, self.restored) = (area, restored),
             Item::Restoring(restoring) => self.restoring = Some(restoring),
             Item::Timeline(timeline) => content.timeline = Some(timeline),
+            Item::Conditions(conditions) => content.conditions = Some(conditions),
             Item::Following(source) => content.following = Some(source),
         }
         Ok(())

@@ -29,6 +29,7 @@
 //! | `auth` | users, roles, permissions and their checks |
 //! | `event_log` | log of the members' decisions, for people |
 //! | `timeline` | the name under which the leader uploads to the folder of backups |
+//! | `conditions`, `condition_item` | failing backups, a level that is held back, the lag and halt of a standby; their encoding |
 //! | `cluster` | replicated cluster state that is not a key |
 //! | `by_hand`, `admission` | changes of it: members added or removed by hand, everything else |
 //! | `restore` | commands that replace the content by that of a backup, or repeat another store |
@@ -52,7 +53,8 @@
 //! | `view`, `treatment`, `entry_run` | the state as a running command sees it, what it reads for its answer, and the writes of one log entry |
 //! | `command_reads` | what apply reads for answers, and how much work commands are |
 //! | `txn` | execution of transactions |
-//! | `follow`, `lag` | repeating the changes of another store, and how far that is ahead |
+//! | `old_conditions`, `condition_run` | the forms of the conditions below level 5; reading and changing them at any level |
+//! | `follow` | repeating the changes of another store |
 //! | `apply` | execution of all commands of a log entry |
 //! | `queue` | transactions of locks and elections |
 //! | `watching`, `interests` | key ranges and options of watchers, and the lookup of watchers by key |
@@ -70,6 +72,9 @@ pub mod cluster;
 pub mod command;
 mod command_reads;
 mod compaction;
+mod condition_item;
+mod condition_run;
+pub(crate) mod conditions;
 mod cost;
 mod digest;
 mod entry_run;
@@ -84,11 +89,11 @@ mod index_copy;
 mod indexed_events;
 mod interests;
 mod key;
-pub(crate) mod lag;
 pub mod layout;
 pub mod lease;
 mod load;
 mod net_effect;
+pub(crate) mod old_conditions;
 mod permit;
 pub(crate) mod prefix_limits;
 mod range;

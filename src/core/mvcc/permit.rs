@@ -17,6 +17,7 @@ use super::alarm::{AlarmKind, Alarms};
 use super::auth::{Access, Auth, AuthCommand, By};
 use super::cluster::ClusterCommand;
 use super::command::{Command, DeleteRange, Put, Txn, TxnOp};
+use super::conditions::ConditionChange;
 use super::lease::LeaseCommand;
 use super::refusal::Refusal;
 use super::restore::{RestoreCommand, RestoreMode};
@@ -43,6 +44,15 @@ impl State {
             Command::Txn(txn) => self.may_run_txn(by, txn),
             Command::Lease(LeaseCommand::Grant { .. }) => auth.is_somebody(by),
             Command::Lease(LeaseCommand::Revoke { id }) => self.may_keep_lease(by, *id),
+            Command::Cluster(ClusterCommand::Condition(change, _)) => match **change {
+                ConditionChange::Standby { .. } => auth.may_administer(by),
+                // Members propose these themselves.
+                ConditionChange::Adopt
+                | ConditionChange::Fails(..)
+                | ConditionChange::Works(_)
+                | ConditionChange::BackupsOff
+                | ConditionChange::HoldLevel(_) => Ok(()),
+            },
             // Members propose these themselves. `Authenticate` comes from a client that is not authenticated
             // yet.
             Command::Lease(LeaseCommand::Expire { .. } | LeaseCommand::Checkpoint { .. })

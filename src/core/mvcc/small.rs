@@ -6,6 +6,7 @@ use bytes::Bytes;
 use super::alarm::StoredAlarm;
 use super::area::Area;
 use super::cluster::{Added, Admission, ByHand, Mark, Standing};
+use super::conditions::Conditions;
 use super::event_log::ClusterEvent;
 use super::lease::{Granted, Lease};
 use super::prefix_limits::{Amount, Limit};
@@ -13,7 +14,7 @@ use super::restore::{RestoreHead, RestoreMode, Source};
 use super::sealed::{self, Damage, Kind};
 use super::state::{Progress, Restoring};
 use super::timeline::Timeline;
-use super::{Revision, auth, layout};
+use super::{Revision, auth, condition_item, layout};
 use crate::core::identity::{ClusterId, Level, NodeId, Ordinal, OrdinalRange};
 
 /// Encodes the compacted revision. Like the functions below, it returns the key and the value of the item.
@@ -137,6 +138,7 @@ pub(super) enum Item {
     Restoring(Restoring),
     Following(Source),
     Timeline(Timeline),
+    Conditions(Conditions),
 }
 
 pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Item, Damage> {
@@ -176,6 +178,14 @@ pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Item, Damage> {
     if key == layout::RESTORE {
         return Ok(Item::Restoring(read_restoring(body)?));
     }
+    if key == layout::CONDITIONS {
+        return Ok(Item::Conditions(condition_item::read(body)?));
+    }
+    read_one_of_many(key, body)
+}
+
+/// Decodes an item whose key has an id or a name after its prefix.
+fn read_one_of_many(key: &[u8], body: &[u8]) -> Result<Item, Damage> {
     if let Some(ordinal) = layout::admission_ordinal(key) {
         let [id, nonce, standing] = numbers(body)?;
         let standing = Standing::from_number(standing).ok_or(Damage::Number)?;

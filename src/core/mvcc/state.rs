@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::area::Area;
 use super::auth::Auth;
 use super::cluster::{Cluster, Touched};
+use super::conditions::Conditions;
 use super::index::Index;
 use super::lease::Leases;
 use super::prefix_limits::PrefixLimits;
@@ -58,6 +59,8 @@ pub struct State {
     pub(super) restored: u64,
     /// The newest timeline. Like the cluster state, it outlasts a restore.
     pub(super) timeline: Option<Timeline>,
+    /// The conditions, which also do; `None` while they have their old forms.
+    pub(super) conditions: Option<Conditions>,
     /// The content of a restore that has not ended.
     pub(super) staged: Option<Box<Staged>>,
     /// The content that a restore has replaced, until the caller takes it.
@@ -175,6 +178,7 @@ impl State {
             area: Area::FIRST,
             restored: 0,
             timeline: None,
+            conditions: None,
             staged: None,
             former: None,
             has_leftovers: false,

@@ -7,7 +7,7 @@ use super::cluster::Touched;
 use super::lease::TouchedLeases;
 use super::prefix_limits::TouchedLimits;
 use super::state::{NEVER, Progress, State};
-use super::{Changes, Revision, layout, record_reader, small};
+use super::{Changes, Revision, condition_item, layout, record_reader, small};
 use crate::core::identity::Level;
 
 impl State {
@@ -88,6 +88,7 @@ impl State {
         items.extend(self.cluster.desired.map(small::desired));
         items.extend(Some(self.cluster.level).filter(|level| *level > Level::FIRST).map(small::level));
         items.extend(self.timeline.map(small::timeline));
+        items.extend(self.conditions.as_ref().map(condition_item::encode));
         items.extend(self.cluster.alarms.iter().map(small::alarm));
         items.extend(
             self.cluster.admissions.iter().map(|(ordinal, newest)| small::admission(*ordinal, newest)),
@@ -132,6 +133,9 @@ impl State {
         }
         changes.puts.extend(self.cluster.desired.filter(|_| touched.desired).map(small::desired));
         changes.puts.extend(self.timeline.filter(|_| touched.timeline).map(small::timeline));
+        changes
+            .puts
+            .extend(self.conditions.as_ref().filter(|_| touched.conditions).map(condition_item::encode));
         changes.puts.extend(touched.level.then(|| small::level(self.cluster.level)));
     }
 

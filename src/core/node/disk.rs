@@ -42,13 +42,13 @@ use crate::core::storage::{DataDirectory, Log, etcd_files};
 
 /// The node's disk. Shared by the starter, the membership service and the node.
 pub(super) struct LocalDisk {
-    env: Env,
+    pub(super) env: Env,
     identity_file: IdentityFile,
     ordinal: Ordinal,
     options: Options,
     engine: EngineKind,
     replaces_etcd: bool,
-    metrics: Metrics,
+    pub(super) metrics: Metrics,
     consensus: Gate,
     seed: OnceLock<Arc<Seed>>,
     /// The highest level that all founders read, if this process founds the cluster.

@@ -15,17 +15,17 @@ use super::leaderless;
 use super::pods::Pods;
 use crate::config::{Cluster, MemberConfig};
 use crate::core::api::{Clause, Probe, Report};
-use crate::core::backups::folder::Uploads;
 use crate::core::env::kubernetes::PodManagement;
-use crate::core::identity::{Membership, NodeId, Ordinal};
+use crate::core::identity::{Level, Membership, NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::membership::ready::{self, Look};
 use crate::core::membership::{
     Action, Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival,
 };
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
+use crate::core::problems;
+use crate::core::raft::Gate;
 use crate::core::raft::store::{MemberInfo, Store};
-use crate::core::raft::{Gate, level_held_back};
 use crate::core::status::{self, Location, MemberStatus};
 use crate::core::storage::Log;
 use crate::core::transport::dismissal::Dismissal;
@@ -371,15 +371,11 @@ impl Health {
             holds: clause.holds,
             detail: clause.detail.clone(),
         };
-        let ((decided, hint), events) = (self.decision(&start), self.gate.events());
-        let texts = events.iter().map(|event| &*event.text);
+        let (decided, hint) = self.decision(&start);
         let last_stop = self.disk.last_stop();
-        let follows = self.gate.consensus().and_then(|consensus| consensus.machine().figures().follows);
-        let folder_note =
-            Some(self.inner.lock()).and_then(|inner| inner.leaderless_since.and(inner.folder_note.clone()));
         let size = self.size.borrow().clone();
         let is_ordered = size.management == PodManagement::OrderedReady;
-        MemberStatus {
+        problems::added_to(MemberStatus {
             name: self.name.clone(),
             version: env!("CARGO_PKG_VERSION").into(),
             ready: readiness.ready,
@@ -394,20 +390,11 @@ impl Health {
             unreadable_stateful_set: size.unreadable,
             disk: self.disk_status(),
             times: self.gate.consensus().map(timing),
-            alarms: self.gate.alarms().into_iter().map(|alarm| self.describe(alarm)).collect(),
             members: self.gate.members().into_iter().map(member).collect(),
             location: self.location(position.member.ordinal()),
             survival: self.survival(),
-            backup_failures: Uploads::failures(&texts)
-                .into_iter()
-                .map(Into::into)
-                .chain(folder_note)
-                .collect(),
-            level_held_back: position
-                .leader
-                .and_then(|_| level_held_back(texts, position.term))
-                .map(Into::into),
-            follows: follows.map(|cluster| format!("{cluster:x}")),
+            certificates: self.disk.metrics.certificates.status(self.now()),
+            newest_level: Level::NEWEST.0,
             consensus: status::ConsensusStatus {
                 leader: position.leader.map(|id| id.to_string()),
                 term: position.term,
@@ -422,7 +409,41 @@ impl Health {
                 compacted_revision: position.compacted,
                 failure: position.failure,
             },
+            ..self.cluster_status(position.leader.map(|_| position.term))
+        })
+    }
+
+    /// Returns the fields of the status that come from the replicated state. `led` is the term of the leader, if one is known.
+    fn cluster_status(&self, led: Option<u64>) -> MemberStatus {
+        let machine = self.gate.consensus().map(crate::core::raft::Consensus::machine);
+        let (figures, conditions) =
+            machine.map(|machine| (machine.figures(), machine.conditions())).unwrap_or_default();
+        let folder_note =
+            Some(self.inner.lock()).and_then(|inner| inner.leaderless_since.and(inner.folder_note.clone()));
+        let raised = |alarm: Alarm| status::RaisedAlarm {
+            kind: alarm.kind.name().into(),
+            member: alarm.member.to_string(),
+            text: self.describe(alarm),
+        };
+        let raised_alarms: Vec<_> = self.gate.alarms().into_iter().map(raised).collect();
+        let failures = conditions.failures.iter().map(|(uploads, failing)| failing.text(*uploads));
+        MemberStatus {
+            alarms: raised_alarms.iter().map(|alarm| alarm.text.clone()).collect(),
+            raised_alarms,
+            backup_failures: failures.chain(folder_note.clone()).collect(),
+            failing_uploads: conditions.failing_uploads(),
+            folder_note,
+            level: figures.level.0,
+            level_held_back: led.and_then(|term| conditions.level_held_back(term)).map(Into::into),
+            follows: figures.follows.map(|cluster| format!("{cluster:x}")),
+            lag: figures.follows.map(|_| conditions.standby.lag(self.now() as i64)),
+            ..MemberStatus::default()
         }
+    }
+
+    /// Returns the seconds since 1970.
+    fn now(&self) -> u64 {
+        self.disk.env.clock.unix_millis() / 1_000
     }
 
     /// Returns an alarm with its effect.

@@ -17,10 +17,11 @@ use crate::core::discovery::{AddressBook, Directory, Path, Peer, PeerChannels, P
 use crate::core::identity::{Membership, Ordinal, OrdinalRange};
 use crate::core::limits;
 use crate::core::membership::{Answers, Local as _, StartState};
+use crate::core::problems;
 use crate::core::proto::peer::reports_client::ReportsClient;
 use crate::core::proto::peer::reports_server::{Reports, ReportsServer};
 use crate::core::proto::peer::{ReportRequest, ReportResponse};
-use crate::core::status::MemberStatus;
+use crate::core::status::{MemberStatus, Problem};
 
 /// The other pods, and how to ask them.
 pub(super) struct Pods {
@@ -85,7 +86,7 @@ impl Pods {
 
     async fn ask(&self, own: Value, silent: &mut BTreeMap<Ordinal, u32>) -> Value {
         let Some(channels) = &self.channels else {
-            return json!({ "pods": [{ "ordinal": 0, "isAnswering": true, "status": own }] });
+            return document(&[json!({ "ordinal": 0, "isAnswering": true, "status": own })], Vec::new());
         };
         let directory = channels.book().directory();
         let (membership, desired) = (self.disk.disk().membership, self.disk.recorded());
@@ -98,17 +99,34 @@ impl Pods {
         let this = directory.own().ordinal;
         let mut pods =
             BTreeMap::from([(this, json!({ "ordinal": this, "isAnswering": true, "status": own }))]);
+        let mut unanswered = Vec::new();
         for (peer, answer) in others.values().zip(answers) {
             let ordinal = peer.ordinal;
             let report = match answer {
                 Ok(status) => json!({ "ordinal": ordinal, "status": status }),
                 Err(_) if !is_expected(ordinal, &membership, desired) => continue,
-                Err(reason) => json!({ "ordinal": ordinal, "address": peer.to_string(), "reason": reason }),
+                Err(reason) => {
+                    let member =
+                        membership.members.iter().rfind(|member| member.node_id.ordinal() == ordinal);
+                    let name = member.map_or_else(|| peer.to_string(), |member| member.name.clone());
+                    unanswered.push(problems::Code::NoAnswer.at(&name, &reason));
+                    json!({ "ordinal": ordinal, "address": peer.to_string(), "reason": reason })
+                }
             };
             pods.insert(ordinal, report);
         }
-        json!({ "pods": pods.into_values().collect::<Vec<_>>() })
+        document(&pods.into_values().collect::<Vec<_>>(), unanswered)
     }
+}
+
+/// Returns the reports of the pods with the problems of all.
+fn document(pods: &[Value], unanswered: Vec<Problem>) -> Value {
+    let statuses = pods.iter().filter_map(|pod| MemberStatus::of(pod.get("status")?));
+    // An older member derives none itself.
+    let derived =
+        |status: MemberStatus| if status.newest_level == 0 { problems::added_to(status) } else { status };
+    let statuses: Vec<_> = statuses.map(derived).collect();
+    json!({ "problems": problems::merged(&statuses.iter().collect::<Vec<_>>(), unanswered), "pods": pods })
 }
 
 /// Returns the other pods that the membership, the desired size or the starter names.

@@ -3,6 +3,7 @@
 
 mod auth;
 mod batch;
+mod conditions;
 mod error;
 mod level;
 mod restore;
@@ -21,6 +22,8 @@ pub use self::batch::encode_batch;
 pub(crate) use self::batch::{Inbound, Outbound, decode_batch, encode_request};
 pub use self::error::CodecError;
 pub(crate) use self::level::of as level_of;
+#[cfg(feature = "cli")]
+pub(crate) use self::restore::repeat_to_content;
 pub(crate) use self::restore::{
     head_from_content, item_from_content, item_to_content, plain_item_from_content, repeat_from_content,
 };
@@ -239,6 +242,10 @@ fn cluster_to_log(command: &ClusterCommand) -> log::ClusterCommand {
         ClusterCommand::Expect { ordinal, peer_urls } => {
             Log::Expect(log::ExpectMember { ordinal: u32::from(*ordinal), peer_urls: peer_urls.clone() })
         }
+        ClusterCommand::Condition(change, event) => Log::Condition(log::Condition {
+            change: Some(conditions::to_log(change)),
+            event: event.as_ref().map(|event| event_to_log(event, 0)),
+        }),
         ClusterCommand::BeginTimeline(timeline) => {
             let Timeline { cluster, id, parent, term, start, fork, users } = *timeline;
             Log::BeginTimeline(log::Timeline { cluster: cluster.0, id, parent, term, start, fork, users })
@@ -271,6 +278,10 @@ fn cluster_from_log(command: log::ClusterCommand) -> Result<ClusterCommand, Code
             (event, 0) => ClusterCommand::Note(event),
             (event, level) => ClusterCommand::RaiseLevel { level: Level(level), event },
         },
+        Log::Condition(log::Condition { change, event }) => ClusterCommand::Condition(
+            conditions::from_log(change)?.into(),
+            event.as_ref().map(event_from_log),
+        ),
         Log::RaiseRevision(by) => ClusterCommand::RaiseRevision(by),
         Log::Alarm(alarm) => ClusterCommand::Alarm(alarm_from_log(alarm)?),
         Log::Add(log::AddMember { peer_urls, learner, most_learners }) => {

@@ -77,7 +77,6 @@ pub use handle::Consensus;
 pub(crate) use handle::Parts;
 pub(crate) use machine::access;
 pub use membership::change::MembersSeen;
-pub(crate) use membership::levels::level_held_back;
 pub use messages::boots::{self, Sender};
 pub use peers::connections::{Dial, Lane};
 pub use peers::network;

@@ -118,7 +118,7 @@ const scenarios = {
   async pods_without_a_quorum() {
     const killed = [await control('kill-leader'), await control('kill-leader')];
     const page = await open(adminOf(hosts.find((host) => !killed.includes(host))));
-    await page.getByText('No pod knows a leader.').waitFor();
+    await page.getByText('it knows no leader').waitFor();
     await page.getByRole('cell', { name: /^No answer/ }).nth(1).waitFor();
     await page.getByText('leader known').first().waitFor();
     assert.deepStrictEqual(await brokenWords(page), []);

@@ -24,7 +24,7 @@ const OWN: [&str; 12] = [
 /// Methods that need no user.
 const FREE: [&str; 2] = ["Auth/Authenticate", "Auth/AuthStatus"];
 /// Methods that need a user, but no permission.
-const USER: [&str; 9] = [
+const USER: [&str; 10] = [
     "Cluster/MemberList",
     "Lease/LeaseGrant",
     "Lease/LeaseLeases",
@@ -34,6 +34,8 @@ const USER: [&str; 9] = [
     "Maintenance/Alarm",
     "Maintenance/Status",
     "setstone.v1.Members/Version",
+    // Only root gets all of it.
+    "setstone.status.v1.Status/Member",
     // It counts only the keys that the user may read.
     "setstone.sharing.v1.Sharing/Usage",
 ];

@@ -117,26 +117,16 @@ function showPod(pod, cluster) {
   setText(row.zone, visible(place?.zone ?? "–"));
 }
 
-/** Returns what needs attention, for the whole cluster. */
-function notices(pods, own, cluster) {
-  const found = [];
-  if (!own.consensus.leader) {
-    const elsewhere = cluster.leader && cluster.members.find((member) => member.id === cluster.leader);
-    found.push(elsewhere
-      ? `${own.name} does not hear from a leader. Others follow ${elsewhere.name}.`
-      : "No pod knows a leader. Nothing can be written until a majority of the voters runs and is connected.");
-  }
-  const waiting = pods.map((pod) => pod.status).filter((report) => report && !report.ready && report.start.hint);
-  for (const hint of new Set(waiting.map((report) => report.start.hint))) {
-    const names = waiting.filter((report) => report.start.hint === hint).map((report) => report.name);
-    found.push(`An operator must help ${names.join(", ")}: ${hint}`);
-  }
-  for (const { kind, name, member } of cluster.survival?.risks ?? []) {
-    const step = member ? `Move ${member}, so that no ${kind} has half of the voters.` : "Bring the failed members back.";
-    found.push(`The ${kind} ${name} holds the quorum. ${step}`);
-  }
-  found.push(...own.alarms.map((alarm) => "Alarm " + alarm));
-  return found;
+/** Returns the notice of a problem. */
+function notice({ code, severity, member, text, nextStep }) {
+  const title = make("strong", {}, visible(`${severity} ${code}${member ? ` (${member})` : ""}: `));
+  const look = severity === "info" ? "quiet" : "notice";
+  return make("p", { class: look }, title, visible(text), make("br"), visible(`Next step: ${nextStep}`));
+}
+
+function following({ follows, lag }) {
+  if (!lag) return "";
+  return ` It follows the cluster ${follows}. Lag: ${lag.seconds ?? "unknown"} seconds, ${lag.revisions ?? "unknown"} revisions.`;
 }
 
 function mayFail(survival) {
@@ -145,7 +135,7 @@ function mayFail(survival) {
   return `May still fail: members ${members}, nodes ${nodes ?? "unknown"}, zones ${zones ?? "unknown"}.`;
 }
 
-function showPods({ pods }) {
+function showPods({ pods, problems = [] }) {
   const own = pods.find((pod) => pod.isAnswering).status;
   const cluster = compare(pods);
   for (const pod of pods) showPod(pod, cluster);
@@ -158,8 +148,8 @@ function showPods({ pods }) {
   const leader = cluster.members.find((member) => member.id === cluster.leader)?.name ?? "none";
   setText(byId("summary"), `${ready} of ${count(pods.length, "pod")} ready, leader: ${visible(leader)}`);
   setText(byId("survival"), mayFail(cluster.survival));
-  setText(byId("source"), `As ${visible(own.name)} sees it. Cluster ${own.disk.cluster}, revision ${own.consensus.revision}.`);
-  setChildren(byId("notices"), notices(pods, own, cluster).map((text) => make("p", { class: "notice" }, visible(text))));
+  setText(byId("source"), `As ${visible(own.name)} sees it. Cluster ${own.disk.cluster}, revision ${own.consensus.revision}.${following(own)}`);
+  setChildren(byId("notices"), problems.map(notice));
 }
 
 /** The newest event that is shown. */

@@ -10,7 +10,8 @@ use crate::core::backups::bolt::{DatabaseFile, Layout, Pass};
 use crate::core::backups::limit_items::limit_of_item;
 use crate::core::env::files::File;
 use crate::core::mvcc::StoredValue;
-use crate::core::proto::content::{Change, Head, Item, item};
+use crate::core::mvcc::old_conditions::NOTES;
+use crate::core::proto::content::{Change, Head, Item, Lease, item};
 use crate::core::proto::mvccpb::KeyValue;
 
 type Result<T> = std::result::Result<T, BackupError>;
@@ -41,12 +42,23 @@ pub struct Origin {
 pub struct Writer {
     encoder: Encoder,
     file: DatabaseFile,
+    /// Leases that are not written yet. If one may be a standby's note, all wait until the changes have shown that.
+    leases: Vec<Lease>,
+    /// Those of them that have the id of a note, and that no change has named. They are left out.
+    notes: Vec<i64>,
+    defers_leases: bool,
 }
 
 impl Writer {
     /// Starts a file, which must be empty.
     pub fn new(file: Box<dyn File>, head: &Head, origin: Origin) -> Result<Self> {
-        Ok(Self { encoder: Encoder::new(Pass::Encode, head, origin)?, file: DatabaseFile::new(file) })
+        Ok(Self {
+            encoder: Encoder::new(Pass::Encode, head, origin)?,
+            file: DatabaseFile::new(file),
+            leases: Vec::new(),
+            notes: Vec::new(),
+            defers_leases: false,
+        })
     }
 
     /// Returns the number of bytes written so far.
@@ -59,12 +71,40 @@ impl Writer {
     /// # Errors
     /// Returns an error if the item is out of order, or if the file cannot be written.
     pub fn add(&mut self, item: Item) -> Result<()> {
+        let is_next = |id: i64| {
+            self.encoder.bucket == keys::META
+                && self.leases.last().is_none_or(|last| (last.id as u64) < id as u64)
+        };
+        match &item.item {
+            Some(item::Item::Lease(lease)) if is_next(lease.id) => {
+                self.notes.extend(NOTES.contains(&lease.id).then_some(lease.id));
+                self.defers_leases |= !self.notes.is_empty();
+                self.leases.push(*lease);
+                return Ok(());
+            }
+            // The encoder refuses one that is out of order.
+            Some(item::Item::Lease(_)) => self.write_leases()?,
+            _ if !self.defers_leases => self.write_leases()?,
+            Some(item::Item::Change(change)) => self.notes.retain(|id| *id != change.lease),
+            _ => {}
+        }
+        self.write(item)
+    }
+
+    fn write(&mut self, item: Item) -> Result<()> {
         self.encoder.add(item)?;
         self.file.take_from(&mut self.encoder.layout)
     }
 
+    fn write_leases(&mut self) -> Result<()> {
+        let mut leases = std::mem::take(&mut self.leases);
+        leases.retain(|lease| !self.notes.contains(&lease.id));
+        leases.into_iter().try_for_each(|lease| self.write(Item { item: Some(item::Item::Lease(lease)) }))
+    }
+
     /// Completes the file. Returns it with its length in bytes.
-    pub fn finish(self) -> Result<(Box<dyn File>, u64)> {
+    pub fn finish(mut self) -> Result<(Box<dyn File>, u64)> {
+        self.write_leases()?;
         self.file.finish(self.encoder.finish()?)
     }
 }

@@ -14,7 +14,6 @@
 //! | `ledger`, `backlog`, `tip` | what goes into the next pieces, and their names |
 //! | `replay`, `saved` | a full backup and pieces as one content; a state on this machine |
 //! | `requests`, `fetch` | the requests to a folder; the download of a state |
-//! | `trouble` | failed uploads as events |
 
 // Only the command line lists and exports.
 #![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
@@ -40,7 +39,6 @@ mod saved;
 mod tests;
 mod times;
 mod tip;
-mod trouble;
 
 pub(crate) use at::{At, Only, Wanted};
 pub(crate) use audit::{Expected, Verdict, audit};
@@ -56,4 +54,3 @@ pub(crate) use saved::Saved;
 pub(crate) use saved::existing;
 pub(crate) use times::Reach;
 pub(crate) use tip::Tip;
-pub(crate) use trouble::Uploads;

@@ -227,6 +227,7 @@ impl State {
         let Some(staged) = self.staged.take() else { return Err(Refusal::RestoreUnknown) };
         let mut content = staged.content;
         content.cluster = std::mem::take(&mut self.cluster);
+        content.conditions = self.conditions.take();
         (content.restored, content.has_leftovers, content.timeline) = (id, true, self.timeline);
         let former = std::mem::replace(self, content);
         self.former = Some(Box::new(former));

@@ -13,7 +13,7 @@ use crate::core::mvcc::lease::{LeaseCommand, MAX_TTL};
 use crate::core::mvcc::restore::{Change, Repeat, RestoreCommand, RestoreMode};
 use crate::core::mvcc::{KvHash, Revision, record_reader};
 
-const SOURCE: u64 = 77;
+pub(super) const SOURCE: u64 = 77;
 
 /// Returns the changes of a store after a revision.
 fn changes_after(store: &Store, revision: i64) -> Vec<Change> {
@@ -25,7 +25,7 @@ fn changes_after(store: &Store, revision: i64) -> Vec<Change> {
     changes.filter(|change| change.revision.main > revision).collect()
 }
 
-fn leases(store: &Store) -> BTreeMap<i64, i64> {
+pub(super) fn leases(store: &Store) -> BTreeMap<i64, i64> {
     store.state.leases().iter().map(|(id, lease)| (id, lease.ttl)).collect()
 }
 
@@ -48,17 +48,17 @@ fn hashes(store: &Store) -> [KvHash; 2] {
         .map(|hash| KvHash { compact_revision: hash.compact_revision.max(0), ..hash })
 }
 
-fn repeat(store: &mut Store, repeat: Repeat) -> Result<Reply, Refusal> {
+pub(super) fn repeat(store: &mut Store, repeat: Repeat) -> Result<Reply, Refusal> {
     store.one(Command::Restore(RestoreCommand::Repeat(repeat)))
 }
 
-fn open(store: &mut Store, revision: i64) -> Result<Reply, Refusal> {
+pub(super) fn open(store: &mut Store, revision: i64) -> Result<Reply, Refusal> {
     let event = ClusterEvent::new(1, 2, "pod", "opened");
     store.one(Command::Restore(RestoreCommand::Open { revision, event }))
 }
 
 /// Returns a store that follows `source` from its present content on.
-fn follower(source: &Store) -> Store {
+pub(super) fn follower(source: &Store) -> Store {
     let mut store = Store::default();
     restore_all(&mut store, source, RestoreMode::Follow(SOURCE)).unwrap();
     store

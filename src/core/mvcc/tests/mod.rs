@@ -3,6 +3,7 @@
 
 mod alarms;
 mod codec;
+mod conditions;
 mod damage;
 mod digests;
 mod events;

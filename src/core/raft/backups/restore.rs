@@ -65,9 +65,13 @@ impl Consensus {
     /// Returns an event of this member.
     pub(crate) fn content_event(&self, text: &str) -> ClusterEvent {
         let (id, at) = (self.inner.random.next_u64(), self.inner.clock.unix_millis());
+        ClusterEvent::new(id, at, &self.own_name(), text)
+    }
+
+    /// Returns the name of this member; empty while the membership lacks it.
+    pub(crate) fn own_name(&self) -> String {
         let membership = self.membership().unwrap_or_default();
-        let pod = membership.member(self.id()).map_or_else(String::new, |member| member.name.clone());
-        ClusterEvent::new(id, at, &pod, text)
+        membership.member(self.id()).map_or_else(String::new, |member| member.name.clone())
     }
 
     /// Refuses a restore before every member can read its entries.

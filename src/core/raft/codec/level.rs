@@ -8,6 +8,7 @@ use crate::core::mvcc::auth::AuthCommand;
 use crate::core::mvcc::check;
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::Command;
+use crate::core::mvcc::conditions::CONDITIONS_LEVEL;
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::prefix_limits::LIMITS_LEVEL;
 use crate::core::mvcc::restore::{RestoreCommand, RestoreItem};
@@ -55,6 +56,7 @@ fn of_cluster(command: &ClusterCommand) -> Level {
             Cause::Quarantine => QUARANTINE_LEVEL,
         },
         ClusterCommand::BeginTimeline(_) => TIMELINE_LEVEL,
+        ClusterCommand::Condition(..) => CONDITIONS_LEVEL,
         ClusterCommand::Marks(_)
         | ClusterCommand::Admit { .. }
         | ClusterCommand::Resize(_)

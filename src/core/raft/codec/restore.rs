@@ -64,7 +64,7 @@ pub(super) fn restore_from_log(command: log::RestoreCommand) -> Result<RestoreCo
     })
 }
 
-fn repeat_to_content(repeat: Repeat) -> content::Repeat {
+pub(crate) fn repeat_to_content(repeat: Repeat) -> content::Repeat {
     let Repeat { source, leases, changes, ended_leases, compacted } = repeat;
     let leases = leases.into_iter().map(|(id, ttl)| RestoreItem::Lease { id, ttl });
     let items = leases.chain(changes.into_iter().map(RestoreItem::Change)).map(item_to_content).collect();

@@ -24,6 +24,7 @@ use crate::core::limits;
 use crate::core::mvcc::Frames;
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::command::{Command, Refusal, Rejection, Request};
+use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange};
 use crate::core::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, digest};
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::adapters::log_store::{LogStore, durable};
@@ -77,13 +78,14 @@ impl Founders {
         let Self { members, level, event } = self;
         let membership = Membership::new(vec![members.keys().copied().collect()], members)
             .map_err(|error| SeedError::Content(format!("the founders are no membership: {error}")))?;
-        let raise = Command::Cluster(ClusterCommand::RaiseLevel { level, event });
-        Ok([EntryPayload::Membership(membership), batch_of(raise)])
+        let mut commands = vec![ClusterCommand::RaiseLevel { level, event }];
+        if level >= CONDITIONS_LEVEL {
+            commands.push(ClusterCommand::Condition(ConditionChange::Adopt.into(), None));
+        }
+        let encode = |command| codec::encode_request(Request::anonymous(Command::Cluster(command)));
+        let requests: Vec<_> = commands.into_iter().map(encode).collect();
+        Ok([EntryPayload::Membership(membership), EntryPayload::Normal(codec::encode_batch(&requests))])
     }
-}
-
-fn batch_of(command: Command) -> EntryPayload {
-    EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(Request::anonymous(command))]))
 }
 
 /// Returns an entry from before the first election, which has term 1.

@@ -16,6 +16,7 @@ use crate::core::metrics::Metrics;
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 use crate::core::mvcc::cluster::Cluster;
 use crate::core::mvcc::command::{Command, Refusal};
+use crate::core::mvcc::conditions::Conditions;
 use crate::core::mvcc::timeline::Timeline;
 use crate::core::mvcc::{State, Survey};
 use crate::core::raft::machine::quota_alarm;
@@ -40,6 +41,8 @@ pub(crate) struct Figures {
     pub(crate) stored_bytes: u64,
     pub(crate) level: Level,
     pub(crate) timeline: Option<Timeline>,
+    /// Whether the conditions have their record.
+    pub(crate) records_conditions: bool,
     /// Cluster id of the store that this one follows.
     pub(crate) follows: Option<u64>,
     /// Whether the content came from a backup.
@@ -73,6 +76,7 @@ pub(super) struct Summary {
     /// The last term whose first entry this process has applied, and the revision at that entry.
     pub(super) term_start: Mutex<Option<(u64, i64)>>,
     cluster: Mutex<Arc<Cluster>>,
+    conditions: Mutex<Conditions>,
     quarantined: watch::Sender<BTreeSet<NodeId>>,
     /// Whether that set has members. Every read and write asks, and takes no lock for it.
     has_quarantined: AtomicBool,
@@ -111,6 +115,7 @@ impl Summary {
     /// Updates the values after the cluster state has changed.
     pub(super) fn update_all(&self, state: &State) {
         *self.cluster.lock() = Arc::new(state.cluster().clone());
+        *self.conditions.lock() = state.conditions();
         let now = state.cluster().alarms.quarantined();
         if now != *self.quarantined.borrow() {
             if let Some(AssertUnwindSafe(QuarantineSink(sink))) = self.quarantine_sink.get() {
@@ -134,6 +139,7 @@ impl Summary {
             stored_bytes: state.stored_bytes(),
             level: state.cluster().level,
             timeline: state.timeline(),
+            records_conditions: state.records_conditions(),
             follows: state.following().map(|source| source.cluster),
             is_restored: state.restored() != 0,
             physically_compacted: state.physically_compacted(),
@@ -160,6 +166,11 @@ impl Machine {
     /// Returns the revision at which the present term began, if this process has applied its first entry.
     pub(crate) fn revision_at_start_of(&self, term: u64) -> Option<i64> {
         self.summary.term_start.lock().filter(|(begun, _)| *begun == term).map(|(_, revision)| revision)
+    }
+
+    /// Returns a copy of the conditions.
+    pub(crate) fn conditions(&self) -> Conditions {
+        self.summary.conditions.lock().clone()
     }
 
     /// Returns a copy of the cluster state.

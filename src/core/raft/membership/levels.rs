@@ -1,6 +1,6 @@
 //! Raising the level of the cluster after an upgrade. `peer_levels` knows what each peer reads.
 //!
-//! The leader says in an event why the level does not rise yet, so that `setstone status` can show it at any member.
+//! The leader records why the level does not rise yet, so that `setstone status` can show it at any member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,6 +13,8 @@ use crate::core::identity::{Level, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Request};
+use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange, HeldLevel};
+use crate::core::mvcc::old_conditions::{self, RAISED};
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::messages::peer_levels::TooOld;
 
@@ -20,20 +22,8 @@ use crate::core::raft::messages::peer_levels::TooOld;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Least time between two events about the level. A member that comes and goes must not fill the event log.
 const EVENT_PAUSE: Duration = Duration::from_secs(5);
-/// Beginning of the event with which the level rises.
-const RAISED: &str = "all members read ";
-
-/// Returns the beginning of the events with which the leader of `term` says why the level does not rise.
-fn held_in(term: u64) -> String {
-    format!("the leader of term {term} holds the level back: ")
-}
-
-/// Returns why the leader of `term` does not raise the level, from the texts of the events, oldest first. The events of
-/// earlier leaders do not count, because a leader of an older version would not correct them.
-pub(crate) fn level_held_back<'a>(texts: impl Iterator<Item = &'a str>, term: u64) -> Option<&'a str> {
-    let held = held_in(term);
-    texts.filter(|text| text.starts_with(&held) || text.starts_with(RAISED)).last()?.strip_prefix(&held)
-}
+/// Maximum size of a reason. It leaves room for the other words of its event, so that it is read back as it was written.
+const REASON_BYTES: usize = limits::EVENT_BYTES - 64;
 
 /// What the leader knows about one member, voter or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,6 +111,7 @@ pub(in crate::core::raft) async fn run(consensus: Consensus, length: Duration) {
     let (mut delay, mut next_event) = (None, Instant::now());
     loop {
         ticks.tick().await;
+        consensus.adopt_conditions().await;
         let (before, now) = (delay.take(), Instant::now());
         let Some(readers) = consensus.readers() else { continue };
         // A new leader has not heard from all members yet.
@@ -169,24 +160,42 @@ impl Consensus {
         self.readers()?.next_level().ok()
     }
 
-    /// Adds an event that says why the level does not rise, unless the last one says the same. Returns whether it tried.
+    /// Records why the level does not rise, unless that is known. Returns whether it tried.
     async fn tell_held_level(&self, term: u64, reason: &str) -> bool {
-        let event = self.content_event(&format!("{}{reason}", held_in(term)));
-        let is_known = {
-            let cluster = self.machine().cluster();
-            // The text of an event may be cut.
-            let told = level_held_back(cluster.events.iter().map(|(_, event)| &*event.text), term);
-            told == level_held_back([&*event.text].into_iter(), term)
-        };
-        if is_known {
+        let reason = reason.get(..reason.floor_char_boundary(REASON_BYTES)).unwrap_or_default();
+        if self.machine().conditions().level_held_back(term) == Some(reason) {
             return false;
         }
         tracing::info!(reason, "the level of the cluster is held back");
-        let note = Request::anonymous(Command::Cluster(ClusterCommand::Note(event)));
-        if let Err(error) = self.propose_until(note, Instant::now() + limits::REQUEST_TIMEOUT).await {
-            tracing::debug!(%error, "the event about the level was not stored; trying again");
-        }
+        self.change_condition(ConditionChange::HoldLevel(HeldLevel { term, reason: reason.into() }), true)
+            .await;
         true
+    }
+
+    /// Starts the record of the conditions, if this member leads a cluster that has reached its level without one.
+    async fn adopt_conditions(&self) {
+        if self.level() >= CONDITIONS_LEVEL
+            && !self.machine().figures().records_conditions
+            && self.is_leader()
+        {
+            self.change_condition(ConditionChange::Adopt, false).await;
+        }
+    }
+
+    /// Proposes a member's change of a condition once, in the form of the cluster's level. `is_news` adds an event. The
+    /// caller tries again while the conditions differ from what it knows.
+    pub(crate) async fn change_condition(&self, change: ConditionChange, is_news: bool) {
+        let command = if self.level() >= CONDITIONS_LEVEL {
+            let event = change.text().filter(|_| is_news).map(|text| self.content_event(&text));
+            ClusterCommand::Condition(change.into(), event)
+        } else {
+            let Some(text) = old_conditions::event_text(&change) else { return };
+            ClusterCommand::Note(self.content_event(&text))
+        };
+        let request = Request::anonymous(Command::Cluster(command));
+        if let Err(error) = self.propose_until(request, Instant::now() + limits::REQUEST_TIMEOUT).await {
+            tracing::debug!(%error, "a condition of the cluster was not recorded");
+        }
     }
 
     /// Raises the level as far as all members can read it, without a delay. Does nothing unless this member
@@ -209,6 +218,7 @@ impl Consensus {
         let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
         self.propose_until(Request::anonymous(command), deadline).await?;
         tracing::info!(%level, "the level of the cluster was raised");
+        self.adopt_conditions().await;
         Ok(())
     }
 
@@ -298,16 +308,5 @@ mod tests {
         let decide = |readers| Delay::after(None, readers, now).decide(Duration::ZERO, now);
         assert_eq!(decide(readers(|_| {})), Ok(Level(3)));
         assert_eq!(decide(readers(|b| b.answers = false)), Err("b does not answer".into()));
-    }
-
-    #[test]
-    fn only_the_last_word_of_the_present_leader_counts() {
-        let (first, second) = (held_in(1) + "first", held_in(1) + "second");
-        let texts = [&*first, &second, "started", "all members read level 3"];
-        let reason = |count, term| level_held_back(texts.into_iter().take(count), term);
-        assert_eq!(
-            [reason(0, 1), reason(3, 1), reason(3, 11), reason(4, 1)],
-            [None, Some("second"), None, None]
-        );
     }
 }

@@ -14,6 +14,7 @@ use crate::core::mvcc::auth::{Access, AuthCommand, Permission};
 use crate::core::mvcc::cluster::{Adding, ClusterCommand, ClusterEvent, Mark};
 use crate::core::mvcc::command::OperationResult;
 use crate::core::mvcc::command::*;
+use crate::core::mvcc::conditions::{ConditionChange, Contact, Failing, HeldLevel, Standby, Uploads};
 use crate::core::mvcc::restore::{Change, Repeat, RestoreCommand, RestoreHead, RestoreItem, RestoreMode};
 use crate::core::mvcc::{KeyValue, Revision};
 use crate::core::proto::{log, peer};
@@ -164,6 +165,23 @@ fn a_change() -> impl Strategy<Value = Change> {
     })
 }
 
+fn a_condition() -> impl Strategy<Value = ConditionChange> {
+    let parts = (any::<([u64; 2], Option<i64>, Option<[i64; 2]>, [bool; 3])>(), ".{0,20}", 0..4_usize);
+    parts.prop_flat_map(|(([since, reported], after, contact, flags), reason, kind)| {
+        let ([is_foreign, is_halted, is_outdated], uploads) = (flags, Uploads::ALL[kind]);
+        let contact = contact.map(|[at, behind]| Contact { at, behind });
+        let found = Standby { synced: after, contact, is_foreign, is_halted, is_outdated };
+        proptest::sample::select(vec![
+            ConditionChange::Adopt,
+            ConditionChange::HoldLevel(HeldLevel { term: since, reason: reason.clone() }),
+            ConditionChange::Fails(uploads, Failing { member: "s-0".into(), since, reported, after, reason }),
+            ConditionChange::Works(uploads),
+            ConditionChange::BackupsOff,
+            ConditionChange::Standby { source: since, found },
+        ])
+    })
+}
+
 fn a_cluster_event() -> impl Strategy<Value = ClusterEvent> {
     (any::<[u64; 2]>(), ".{0,20}", ".{0,20}").prop_map(|([id, at_millis], source, text)| ClusterEvent {
         id,
@@ -241,6 +259,8 @@ fn a_request() -> impl Strategy<Value = Request> {
                 Command::Cluster(ClusterCommand::BeginTimeline(timeline))
             }
         ),
+        (a_condition(), proptest::option::of(a_cluster_event()))
+            .prop_map(|(change, event)| Command::Cluster(ClusterCommand::Condition(change.into(), event))),
         any::<u16>().prop_map(|ordinal| Command::Cluster(ClusterCommand::Dismiss(ordinal))),
         (any::<u16>(), vec(".{0,20}", 0..3)).prop_map(|(ordinal, peer_urls)| {
             Command::Cluster(ClusterCommand::Expect { ordinal, peer_urls })

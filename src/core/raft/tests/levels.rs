@@ -15,9 +15,8 @@ use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::OperationResult;
 use crate::core::mvcc::command::{Command, Outcome, Range, Request, Txn, TxnOp};
 use crate::core::proto::log;
+use crate::core::raft::Consensus;
 use crate::core::raft::proposals::proposer::ReplyTo;
-use crate::core::raft::store::Store;
-use crate::core::raft::{Consensus, level_held_back};
 
 /// The value of an entry that only members of the second level may receive.
 const PLANTED: &[u8] = b"of the second level";
@@ -100,8 +99,8 @@ async fn an_old_member_never_gets_an_entry_of_a_higher_level() {
 async fn wait_for_reason(cluster: &Cluster, reason: &str) {
     let says = |member: &Member| {
         assert_eq!(member.consensus.level(), Level::FIRST, "before: {reason}");
-        let (events, term) = (member.consensus.events(), member.consensus.leader_and_term().1);
-        level_held_back(events.iter().map(|event| &*event.text), term) == Some(reason)
+        member.consensus.machine().conditions().level_held_back(member.consensus.leader_and_term().1)
+            == Some(reason)
     };
     let is_old_leader =
         |member: &&Member| member.consensus.is_leader() && member.consensus.reads() == Level::FIRST;
@@ -200,4 +199,24 @@ async fn transactions_are_nested_as_deeply_as_every_member_can_read() {
         cluster.converge().await;
         cluster.stop().await;
     }
+}
+
+#[apply(story!)]
+async fn from_level_five_on_the_record_says_why_the_level_is_held_back() {
+    let mut cluster = Cluster::with(3, setup(Level::NEWEST)).await;
+    for member in &cluster.members {
+        wait_for("the record", || member.consensus.machine().figures().records_conditions.then_some(()))
+            .await;
+    }
+    let old = cluster.leader().await;
+    for member in cluster.others(old) {
+        cluster.members[member].restart_with(setup(Level(Level::NEWEST.0 + 1))).await;
+    }
+    cluster.converge().await;
+    let old = &cluster.members[old].consensus;
+    assert!(!old.is_leader() || old.hand_over(Instant::now() + PATIENCE, |_| true).await);
+    let reason = format!("{} reads only {}", old.own_name(), Level::NEWEST);
+    let is_said = || old.machine().conditions().level_held_back(old.leader_and_term().1) == Some(&reason);
+    wait_for(&reason, || is_said().then_some(())).await;
+    cluster.stop().await;
 }

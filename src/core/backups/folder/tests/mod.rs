@@ -9,7 +9,6 @@ use super::catalog::{Catalog, Undecided};
 use super::choice::{choose, reachable};
 use super::lineage::Lineage;
 use super::names::{Chain, Descent, Part, PieceName, time};
-use super::trouble::Uploads;
 use crate::core::backups::place::name::Name;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
@@ -249,19 +248,4 @@ fn a_cluster_hides_another_only_if_it_descends_from_it() {
     assert!(chosen(&with(&[a, b, backup(A, 1_500, 60)], &line), None).is_err(), "the parent went on");
     let circle = [descent(B, 1_000, A), descent(A, 1_000, B)];
     assert_eq!(chosen(&with(&[a, b], &circle), None), Ok((50, 50)));
-}
-
-#[test]
-fn a_failure_lasts_until_its_own_kind_works_again() {
-    let failure =
-        |texts: &[&str]| Uploads::Backups.failure(texts.iter(), |text| text).map(ToString::to_string);
-    let fails = Uploads::Backups.fails("no bucket");
-    assert_eq!(failure(&[&fails, Uploads::Changes.works(), "a member joined"]), Some(fails.clone()));
-    let [late, later] =
-        [7, 80].map(|revision| Uploads::Changes.fails(&Uploads::after(revision, "s3://b: no answer")));
-    assert_eq!(Uploads::revision_in(&later), Some(80));
-    assert!(
-        Uploads::are_alike(&late, &later) && !Uploads::are_alike(&late, &Uploads::Changes.fails("denied"))
-    );
-    assert_eq!(failure(&[&fails, Uploads::Backups.works(), &Uploads::Changes.fails("x")]), None);
 }

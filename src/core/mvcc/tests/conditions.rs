@@ -1,0 +1,158 @@
+//! Conditions: their record, their old forms, and the step between them. Texts and ids here are those of 0.4.0.
+
+use super::follows::{SOURCE, follower, leases, open, repeat};
+use super::restores::restore_all;
+use super::*;
+use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
+use crate::core::mvcc::conditions::{
+    CONDITIONS_LEVEL, ConditionChange, Conditions, Contact, Failing, HeldLevel, Standby, Uploads,
+};
+use crate::core::mvcc::lease::LeaseCommand;
+use crate::core::mvcc::old_conditions::{self, NOTES};
+use crate::core::mvcc::restore::{Repeat, RestoreMode};
+
+const HALTED: i64 = 0x5e75_7000_0000_0006;
+
+fn tell(store: &mut Store, id: u64, text: &str) {
+    store.apply([Command::Cluster(ClusterCommand::Note(ClusterEvent::new(1_000 + id, id, "s-1", text)))]);
+}
+
+fn change(store: &mut Store, change: ConditionChange) -> Result<(), Refusal> {
+    store.one(Command::Cluster(ClusterCommand::Condition(change.into(), None))).map(drop)
+}
+
+fn raise(store: &mut Store) {
+    let event = ClusterEvent::new(9_999, 0, "s-0", "all members read level 5");
+    store.apply([Command::Cluster(ClusterCommand::RaiseLevel { level: CONDITIONS_LEVEL, event })]);
+}
+
+/// Returns the conditions, after a check that a restart and a snapshot keep them.
+fn stored(store: &mut Store) -> Conditions {
+    let (before, digest) = (store.state.conditions(), store.state.digest());
+    store.reload();
+    assert_eq!((&store.state.conditions(), store.state.digest()), (&before, digest));
+    let item = store.state.small_state().into_iter().find(|(key, _)| key == "so");
+    assert_eq!(item.map(|(_, value)| value), store.engine.get(b"so").unwrap());
+    before
+}
+
+fn sample() -> Standby {
+    Standby { synced: Some(100), contact: Some(Contact { at: 101, behind: 0 }), ..Standby::default() }
+}
+
+#[test]
+fn the_record_takes_over_what_a_release_stored_and_then_no_event_counts() {
+    let mut store = follower(&Store::default());
+    let notes = [(HALTED - 4, 100), (HALTED - 3, 101), (HALTED - 2, 1), (HALTED, 1), (7, 60)];
+    repeat(&mut store, Repeat { source: SOURCE, leases: notes.into(), ..Repeat::default() }).unwrap();
+    tell(&mut store, 1, "automatic backups fail: no bucket");
+    tell(&mut store, 2, "uploads of changes fail: after revision 80: s3://b: no answer");
+    tell(&mut store, 3, "automatic backups work again");
+    tell(&mut store, 4, "the leader of term 1 holds the level back: first");
+    tell(&mut store, 5, "the leader of term 1 holds the level back: second");
+    let old = stored(&mut store);
+    assert_eq!([1, 11].map(|term| old.level_held_back(term)), [Some("second"), None]);
+
+    raise(&mut store);
+    assert_eq!(leases(&store), notes.into(), "an older version may apply this entry too");
+    change(&mut store, ConditionChange::Adopt).unwrap();
+    assert_eq!(leases(&store), [(7, 60)].into());
+    let failing = Failing {
+        member: "s-1".into(),
+        since: 2,
+        reported: 2,
+        after: Some(80),
+        reason: "s3://b: no answer".into(),
+    };
+    let standby = Standby { is_halted: true, ..sample() };
+    let expected = Conditions { failures: [(Uploads::Changes, failing)].into(), held_level: None, standby };
+    assert_eq!(stored(&mut store), expected);
+
+    (10..400).for_each(|id| tell(&mut store, id, "uploads of changes work again"));
+    tell(&mut store, 400, "automatic backups fail: only an event");
+    change(&mut store, ConditionChange::Adopt).unwrap();
+    assert_eq!(stored(&mut store), expected);
+}
+
+#[test]
+fn both_forms_agree_after_every_change() {
+    let [mut old, mut new, mut with_old_follower] = [(); 3].map(|()| follower(&Store::default()));
+    change(&mut with_old_follower, ConditionChange::Adopt).unwrap();
+    let none = Standby::default();
+    for (found, is_halted) in [
+        (Standby { is_foreign: true, ..none }, true),
+        (sample(), false),
+        (Standby { is_outdated: true, ..none }, false),
+        (Standby { is_halted: true, ..none }, true),
+        (Standby { synced: None, ..sample() }, true),
+    ] {
+        change(&mut new, ConditionChange::Standby { source: SOURCE, found }).unwrap();
+        for store in [&mut old, &mut with_old_follower] {
+            repeat(store, old_conditions::repeat(SOURCE, found)).unwrap();
+            assert_eq!(stored(store), stored(&mut new));
+        }
+        assert_eq!(
+            (stored(&mut new).standby.lag(0).halted, leases(&with_old_follower).len()),
+            (is_halted, 0)
+        );
+    }
+    let failing =
+        |at| Failing { member: "s-1".into(), since: at, reported: at, after: None, reason: "ü: x".into() };
+    let fails = Uploads::ALL.map(|uploads| ConditionChange::Fails(uploads, failing(uploads as u64)));
+    let held = ConditionChange::HoldLevel(HeldLevel { term: 3, reason: "b is away".into() });
+    let rest = [ConditionChange::Works(Uploads::Restore), held, ConditionChange::BackupsOff];
+    for ((id, next), count) in (0..).zip(fails.into_iter().chain(rest)).zip([1, 2, 3, 4, 3, 3, 0]) {
+        tell(&mut old, id, &old_conditions::event_text(&next).unwrap());
+        change(&mut new, next).unwrap();
+        assert_eq!(stored(&mut old), stored(&mut new));
+        assert_eq!(stored(&mut new).failures.len(), count);
+    }
+    raise(&mut new);
+    assert_eq!(stored(&mut new).held_level, None);
+}
+
+#[test]
+fn a_promotion_ends_the_findings_but_no_failure() {
+    let halt = |source| ConditionChange::Standby { source, found: Standby { is_halted: true, ..sample() } };
+    let mut store = follower(&Store::default());
+    change(&mut store, ConditionChange::Fails(Uploads::Backups, Failing::default())).unwrap();
+    let before = stored(&mut store);
+    assert_eq!(change(&mut store, halt(SOURCE + 1)), Err(Refusal::NotFollowing));
+    change(&mut store, halt(SOURCE)).unwrap();
+    assert_eq!(open(&mut store, 99), Err(Refusal::NotContinued));
+    assert!(stored(&mut store).standby.is_halted);
+    open(&mut store, 0).unwrap();
+    assert_eq!(stored(&mut store), before);
+    assert_eq!(change(&mut store, halt(SOURCE)), Err(Refusal::NotFollowing));
+}
+
+#[test]
+fn a_restore_drops_the_notes_of_a_backup_but_no_lease_that_has_keys() {
+    let mut saved = Store::default();
+    saved.apply(NOTES.chain([7]).map(|id| Command::Lease(LeaseCommand::Grant { id, ttl: 60 })));
+    saved.apply([Command::Put(Put { key: text("k"), lease: HALTED, ..Put::default() })]);
+    for mode in [RestoreMode::Rewrite, RestoreMode::Exact, RestoreMode::Follow(SOURCE)] {
+        let mut store = Store::default();
+        change(&mut store, ConditionChange::Fails(Uploads::Backups, Failing::default())).unwrap();
+        let before = stored(&mut store);
+        restore_all(&mut store, &saved, mode).unwrap();
+        assert_eq!(
+            (stored(&mut store), leases(&store)),
+            (before, [(7, 60), (HALTED, 60)].into()),
+            "{mode:?}"
+        );
+    }
+}
+
+#[test]
+fn a_silent_source_is_no_lag_of_zero() {
+    let lag = |standby: Standby, now| {
+        let lag = standby.lag(now);
+        (lag.seconds, lag.revisions, lag.halted)
+    };
+    assert_eq!(lag(sample(), 102), (Some(2), Some(0), false));
+    assert_eq!(lag(sample(), 99), (Some(0), Some(0), false), "clocks differ");
+    assert_eq!(lag(sample(), 3_700), (Some(3_600), None, false));
+    assert_eq!(lag(Standby::default(), 102), (None, None, false));
+    assert_eq!(lag(Standby { is_foreign: true, ..sample() }, 102), (Some(2), None, true));
+}

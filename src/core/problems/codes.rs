@@ -1,0 +1,97 @@
+//! The kinds of problems. Their names are stable, and `docs/errors.md` has a row for each.
+
+use crate::core::status::{Problem, Severity};
+
+/// Who finds a problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The member that it is about.
+    Member,
+    /// Every member, as far as it is up to date.
+    Cluster,
+    /// The command or the page that asks members.
+    Caller,
+}
+
+/// Generates [`Code`] from rows with the name, the severity, the scope and the usual next step.
+macro_rules! codes {
+    ($($code:ident $name:literal $severity:ident $scope:ident $step:literal;)*) => {
+        /// A kind of problem.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Code { $($code,)* }
+
+        impl Code {
+            pub(crate) const ALL: &[Self] = &[$(Self::$code,)*];
+
+            fn row(self) -> (&'static str, Severity, Scope, &'static str) {
+                match self {
+                    $(Self::$code => ($name, Severity::$severity, Scope::$scope, $step),)*
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    NoLeader "no_leader" Critical Member
+        "if this lasts, start the missing members, and check their connections on the peer port";
+    NeedsOperator "needs_operator" Critical Member "see docs/disasters.md";
+    StorageFailed "storage_failed" Critical Member "read the member's log, and check its volume";
+    NoSpace "no_space" Critical Cluster
+        "make room, and run `setstone alarm disarm` (docs/errors.md, \"A full store\")";
+    Corrupt "corrupt" Critical Cluster
+        "see docs/disasters.md, \"A member that differs\". If a promotion has blocked this cluster, keep the alarm";
+    BackupUnusable "backup_unusable" Critical Cluster
+        "save a backup with `setstone snapshot save`, and check the folder";
+    StandbyHalted "standby_halted" Critical Cluster
+        "`setstone migrate --promote --force` opens it; `setstone migrate --from SOURCE --overwrite` discards the data and follows again";
+    DifferentClusters "different_clusters" Critical Caller "check --endpoints";
+    MemberError "member_error" Critical Caller "read the member's log";
+    NoAnswer "no_answer" Warning Caller "check that the member runs, and that you can reach it";
+    Incomplete "incomplete" Warning Member
+        "ask a member of Setstone 0.5.0 or later, as a user with the role root";
+    NotServing "not_serving" Warning Member "if this lasts, read the member's log";
+    MemberDown "member_down" Warning Cluster "run `setstone status` at that member, or start it";
+    DiskSick "disk_sick" Warning Member "check the volume and its node";
+    QuorumInOneLocation "quorum_in_one_location" Warning Cluster
+        "bring the failed members back; no move helps before";
+    StatefulSetUnreadable "stateful_set_unreadable" Warning Member
+        "before you scale down, restore its access to the API server";
+    BackupsFail "backups_fail" Warning Cluster "check the folder of --backup-to, and the member's access to it";
+    UploadsFail "uploads_fail" Warning Cluster "check the folder of --backup-to, and the leader's access to it";
+    RetentionIgnored "retention_ignored" Warning Cluster "correct --backup-keep-for";
+    StandbyLags "standby_lags" Warning Cluster "check that `setstone migrate` runs, and read its log";
+    CertificateExpires "certificate_expires" Warning Member "replace it";
+    PeerUnreached "peer_unreached" Info Member "if that peer runs, check DNS, the peer port and the certificates";
+    RequestUnfulfilled "request_unfulfilled" Info Member "repeat the command if it is still needed";
+    FolderIsAhead "folder_is_ahead" Info Member "consider this before a recovery (docs/disasters.md)";
+    LevelHeldBack "level_held_back" Info Cluster "finish the upgrade of all members, and wait for --level-delay";
+    OrderedReady "ordered_ready" Info Cluster
+        "delete the StatefulSet with --cascade=orphan, and create it with podManagementPolicy: Parallel (k8s/README.md, \"Switch to Parallel\")";
+}
+
+impl Code {
+    pub(crate) fn name(self) -> &'static str {
+        self.row().0
+    }
+
+    pub(crate) fn severity(self) -> Severity {
+        self.row().1
+    }
+
+    pub(crate) fn scope(self) -> Scope {
+        self.row().2
+    }
+
+    /// Returns whether a problem is of this kind.
+    pub(crate) fn is(self, problem: &Problem) -> bool {
+        problem.code == self.name()
+    }
+
+    /// Returns a problem of this kind. `member` is empty for one of the whole cluster.
+    pub(crate) fn at(self, member: &str, text: impl Into<String>) -> Problem {
+        let (code, severity, _, step) = self.row();
+        let member = (!member.is_empty()).then(|| member.into());
+        Problem { code: code.into(), severity, member, text: text.into(), next_step: step.into() }
+    }
+}

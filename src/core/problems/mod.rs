@@ -1,0 +1,203 @@
+//! The list of problems, derived from the status. Pure. `codes` has their kinds.
+
+mod codes;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+
+use chrono::{DateTime, SecondsFormat};
+
+pub(crate) use self::codes::{Code, Scope};
+use crate::core::limits;
+use crate::core::status::{
+    Certificate, FailingUploads, Lag, MemberStatus, Problem, Survival, UnreadableCause,
+};
+
+/// Returns a status with the problems that follow from its other fields.
+pub(crate) fn added_to(status: MemberStatus) -> MemberStatus {
+    let mut problems = [of_service(&status), of_member(&status), of_cluster(&status)].concat();
+    problems.extend(status.survival.iter().flat_map(|survival| of_survival(survival, &status.name)));
+    problems.extend(status.lag.and_then(of_lag));
+    problems.extend(of_stateful_set(&status));
+    problems.extend(of_unknown(&status));
+    problems.sort_by_key(|problem| Reverse(problem.severity));
+    MemberStatus { problems, ..status }
+}
+
+/// Returns the problems of several members, each once, with those that the caller has found.
+pub(crate) fn merged(statuses: &[&MemberStatus], mut all: Vec<Problem>) -> Vec<Problem> {
+    // A member that is cut off has an old view of the cluster.
+    let best = statuses.iter().max_by_key(|one| (one.serving, one.newest_level, one.consensus.applied_index));
+    let is_of_cluster =
+        |problem| Code::ALL.iter().any(|code| code.is(problem) && code.scope() == Scope::Cluster);
+    for status in statuses {
+        for problem in
+            status.problems.iter().filter(|problem| Some(status) == best || !is_of_cluster(problem))
+        {
+            if !all.contains(problem) {
+                all.push(problem.clone());
+            }
+        }
+    }
+    // The member's own answer, or the reason for its silence, is newer and says more.
+    let silent = all.iter().filter(|one| Code::NoAnswer.is(one)).map(|one| one.member.clone());
+    let asked: Vec<_> = silent.chain(statuses.iter().map(|status| Some(status.name.clone()))).collect();
+    all.retain(|problem| !(Code::MemberDown.is(problem) && asked.contains(&problem.member)));
+    all.sort_by_key(|problem| Reverse(problem.severity));
+    all
+}
+
+/// Returns why the member does not serve.
+fn of_service(status: &MemberStatus) -> Vec<Problem> {
+    let (name, mut found) = (&status.name, Vec::new());
+    if status.serving {
+        return found;
+    }
+    let failing: Vec<_> = status.clauses.iter().filter(|clause| !clause.holds).collect();
+    if failing.iter().any(|clause| clause.name == "leader known") {
+        found.push(Code::NoLeader.at(name, "it knows no leader, so it serves no writes"));
+    } else if !failing.is_empty() {
+        let reasons: Vec<_> = failing.iter().map(|clause| &*clause.detail).collect();
+        found.push(Code::NotServing.at(name, format!("it serves no clients: {}", reasons.join("; "))));
+    }
+    if let Some(next_step) = status.start.hint.clone() {
+        found.push(Problem { next_step, ..Code::NeedsOperator.at(name, &status.start.decided) });
+    }
+    found
+}
+
+fn of_member(status: &MemberStatus) -> Vec<Problem> {
+    // Until consensus runs, this field says that the member is starting.
+    let failure = status.consensus.failure.clone().filter(|_| status.consensus.last_index > 0);
+    let single = [
+        (Code::StorageFailed, failure),
+        (Code::DiskSick, status.disk.sick.clone()),
+        (
+            Code::RequestUnfulfilled,
+            status.request.as_ref().map(|what| format!("an operator's request, {what}")),
+        ),
+        (Code::FolderIsAhead, status.folder_note.clone()),
+    ];
+    let overdue = status.certificates.iter().filter(|certificate| certificate.overdue);
+    single
+        .into_iter()
+        .filter_map(|(code, text)| Some((code, text?)))
+        .chain(overdue.map(|certificate| (Code::CertificateExpires, expiry(certificate))))
+        .chain(status.unreached.iter().map(|error| (Code::PeerUnreached, format!("no answer from {error}"))))
+        .map(|(code, text)| code.at(&status.name, text))
+        .collect()
+}
+
+fn of_cluster(status: &MemberStatus) -> Vec<Problem> {
+    let mut found = Vec::new();
+    for alarm in &status.raised_alarms {
+        let code = if alarm.kind == "NOSPACE" { Code::NoSpace } else { Code::Corrupt };
+        found.push(code.at(status.member(&alarm.member).map_or("", |member| &member.name), &alarm.text));
+    }
+    let FailingUploads { backups, changes, restore, retention } = &status.failing_uploads;
+    for (code, failure) in [
+        (Code::BackupsFail, backups),
+        (Code::UploadsFail, changes),
+        (Code::BackupUnusable, restore),
+        (Code::RetentionIgnored, retention),
+    ] {
+        found.extend(failure.iter().map(|failure| code.at(&failure.member, &failure.text)));
+    }
+    if let Some(reason) = &status.level_held_back {
+        found.push(Code::LevelHeldBack.at("", format!("the level is held back: {reason}")));
+    }
+    if status.pod_management.is_some() {
+        let text = "with OrderedReady, Kubernetes recreates no pod after one that is down, as on a dead node";
+        found.push(Code::OrderedReady.at("", text));
+    }
+    found
+}
+
+fn of_survival(survival: &Survival, own: &str) -> Vec<Problem> {
+    let down = survival.locations.iter().filter(|member| !member.well && member.name != own);
+    let down = down.map(|member| Code::MemberDown.at(&member.name, "it is silent, sick or not serving"));
+    let risks = survival.risks.iter().map(|risk| {
+        let (kind, member) = (&risk.kind, &risk.member);
+        let mut problem =
+            Code::QuorumInOneLocation.at(member, format!("{kind} {} holds the quorum", risk.name));
+        if !member.is_empty() {
+            problem.next_step = format!("move {member}, so that no {kind} has half of the voters");
+        }
+        problem
+    });
+    down.chain(risks).collect()
+}
+
+fn of_stateful_set(status: &MemberStatus) -> Option<Problem> {
+    let set = status.unreadable_stateful_set.as_ref()?;
+    let text = format!(
+        "this pod cannot read its StatefulSet, so it does not follow `kubectl scale`: {}",
+        set.detail
+    );
+    let problem = Code::StatefulSetUnreadable.at(&status.name, text);
+    let step = match set.cause {
+        UnreadableCause::NoToken => "mount a token, or run `setstone members resize N` before each scale",
+        UnreadableCause::Forbidden => {
+            "before you scale down, allow its service account to get the StatefulSet"
+        }
+        UnreadableCause::NotFound => "create the StatefulSet again, with the same number of pods",
+        UnreadableCause::Unreachable => return Some(problem),
+    };
+    Some(Problem { next_step: step.into(), ..problem })
+}
+
+fn of_lag(lag: Lag) -> Option<Problem> {
+    if lag.halted {
+        let text =
+            "the standby has halted and keeps its data, because its source is older or another cluster";
+        return Some(Code::StandbyHalted.at("", text));
+    }
+    match lag.seconds {
+        Some(..=limits::STANDBY_LATE_SECONDS) => None,
+        Some(seconds) => {
+            Some(Code::StandbyLags.at("", format!("the cluster is {seconds} s behind its source")))
+        }
+        None => Some(Code::StandbyLags.at("", "the lag of the cluster behind its source is unknown")),
+    }
+}
+
+/// Returns why the status may hide problems.
+fn of_unknown(status: &MemberStatus) -> Option<Problem> {
+    let because = |text| Code::Incomplete.at(&status.name, text);
+    if status.newest_level == 0 {
+        Some(because("its version does not report all problems"))
+    } else if status.partial {
+        Some(because("this user may see only a part of its status"))
+    } else if status.serving && status.survival.is_none() {
+        Some(Problem { next_step: "ask again".into(), ..because("it has not asked the other members yet") })
+    } else {
+        None
+    }
+}
+
+/// Says when a certificate expires.
+pub(crate) fn expiry(certificate: &Certificate) -> String {
+    let what = match certificate.usage.as_str() {
+        "server" => "the certificate",
+        "client" => "the client certificate",
+        "server_chain" | "client_chain" => "a CA in the chain",
+        _ => "a trusted certificate",
+    };
+    let when = certificate
+        .seconds_left
+        .map_or("expired at".into(), |left| format!("expires in {}, at", roughly(left)));
+    format!("{what} of the {} port {when} {}", certificate.port, date(certificate.expiry))
+}
+
+/// Formats seconds since 1970 as RFC 3339 does.
+pub(crate) fn date(seconds: u64) -> String {
+    let date = i64::try_from(seconds).ok().and_then(|seconds| DateTime::from_timestamp(seconds, 0));
+    date.unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
+}
+
+fn roughly(seconds: u64) -> String {
+    let larger = [(86_400, "day"), (3_600, "hour")].into_iter().find(|(unit, _)| seconds >= 2 * unit);
+    let (unit, name) = larger.unwrap_or((60, "minute"));
+    format!("{} {name}{}", seconds / unit, if seconds / unit == 1 { "" } else { "s" })
+}
