@@ -68,6 +68,18 @@ tests:
               summary: The loss of the zone b would stop all writes.
               description: Bring the failed members back; no move helps before. See docs/zones.md.
 
+  - name: a node holds the quorum while a voter restarts again and again, until the pod is moved
+    interval: 1m
+    input_series:
+      - series: 'setstone_quorum_in_one_location{job="s", kind="node", location="n1", member="s-2"}'
+        values: 1x8 stale 1x8 stale 1x8 stale
+      - {series: 'setstone_quorum_in_one_location{job="s", kind="node", location="n1"}', values: _x9 1 stale _x8 1 stale}
+    promql_expr_test:
+      - expr: count by (member) (ALERTS{alertname="SetstoneQuorumInOneLocation", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{member="s-2"}', value: 1}]
+      - {expr: 'ALERTS{alertname="SetstoneQuorumInOneLocation"}', eval_time: 30m, exp_samples: []}
+
   - name: no member knows a leader
     interval: 1m
     input_series:

@@ -92,7 +92,10 @@ groups:
             are silent or lag behind, join pods that are no members yet, leave members whose pods still run. commit and
             size stand for a change that is not committed, and for a StatefulSet that cannot be read.
       - alert: SetstoneQuorumInOneLocation
-        expr: max by (namespace, job, kind, location, member) (setstone_quorum_in_one_location) == 1
+        # `member` is empty while a voter restarts. The range bridges that gap, which would start the wait again.
+        expr: >-
+          max by (namespace, job, kind, location, member) (max_over_time(setstone_quorum_in_one_location[5m])) == 1
+          and on (namespace, job, kind, location) setstone_quorum_in_one_location
         # A drain passes through such states, and the leader moves a vote by itself if a spare runs elsewhere.
         for: 15m
         labels:
