@@ -91,6 +91,8 @@ async fn a_copy_that_a_reader_holds_at_the_first_level_makes_no_write_fail() {
     let tuning = &mut cluster.configs[0].tuning;
     tuning.level_delay = Duration::from_hours(1);
     (tuning.log_segment_bytes, tuning.log_entries_kept) = (64 << 10, 2);
+    // The store outgrows this, so the log is cut early, and a later cut frees no room.
+    tuning.log_bytes_before_snapshot = 4 << 20;
     found_at_first_level(&cluster).await;
     cluster.start_all().await;
     let store = cluster.node(0).client();
