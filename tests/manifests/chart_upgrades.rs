@@ -140,6 +140,23 @@ fn a_pod_that_restarts_during_a_rollback_keeps_its_tls() {
 
 #[test]
 #[ignore = "needs helm"]
+fn a_pod_that_may_lose_its_fallback_requires_its_tls() {
+    const TLS: &str = "auth: {client: {secureTransport: true}}";
+    let old = with_digest("", TLS);
+    for (extra, value) in
+        [("", "$(SETSTONE_CERT_FILE)"), ("extraEnvVars: [{name: SETSTONE_CERT_FILE, value: /own}]", "/own")]
+    {
+        let new = upgrade(&old, &format!("{TLS}\nlogLevel: warn\n{extra}")).unwrap();
+        // A rollback after `--cleanup-on-fail` leaves only the old objects.
+        assert!(variables(&new, &old)["SETSTONE_CERT_FILE"].is_null());
+        let mut literals = pod(&new)["containers"][0]["env"].as_array().unwrap().clone();
+        literals.retain(|variable| variable["value"].is_string());
+        assert_eq!(literals, [json!({ "name": "SETSTONE_CERT_FILE", "value": value })]);
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn another_name_is_refused() {
     let cluster = install("");
     assert!(notes(&cluster).contains("found no earlier"), "a set in a third namespace cannot be seen");

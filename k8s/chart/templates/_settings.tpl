@@ -121,6 +121,22 @@ true
 {{- end -}}
 {{- end -}}
 
+{{/*
+Variables that keep a pod from starting without its TLS or authentication if the fallback is gone too, as after
+`--cleanup-on-fail`. The kubelet resolves each from `envFrom`. Otherwise it leaves the text, which the member refuses.
+*/}}
+{{- define "setstone.requiredVariables" -}}
+{{- if and (include "setstone.sharesSettings" .) (include "setstone.needsFallback" .) }}
+{{- $settings := include "setstone.settings" . | fromYaml }}
+{{- range list "SETSTONE_CERT_FILE" "SETSTONE_CLIENT_CERT_AUTH" "SETSTONE_PEER_CERT_FILE" "SETSTONE_ROOT_PASSWORD_FILE" }}
+{{- if and (hasKey $settings .) (not (contains (quote .) (toJson $.Values.extraEnvVars))) }}
+- name: {{ . }}
+  value: $({{ . }})
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
 {{/* Digest in the name of this revision's own ConfigMap. Empty if it has none. */}}
 {{- define "setstone.digest" -}}
 {{- if or (not (include "setstone.sharesSettings" .)) (include "setstone.needsFallback" .) -}}

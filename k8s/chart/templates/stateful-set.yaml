@@ -131,6 +131,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIPs
+            {{- with include "setstone.requiredVariables" . }}
+            {{- trim . | nindent 12 }}
+            {{- end }}
             {{- with .Values.extraEnvVars }}
             {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
             {{- end }}
