@@ -103,6 +103,7 @@ fn the_default_memory_request_yields_to_a_lower_limit() {
     for (resources, request) in [
         ("{}", Some("256Mi")),
         ("{limits: {memory: 1Gi}}", Some("256Mi")),
+        ("{limits: {memory: '8e9'}}", Some("256Mi")),
         ("{limits: {memory: 256M}}", Some("256M")),
         ("{limits: {memory: 128Mi}, requests: {memory: 64Mi}}", Some("64Mi")),
         ("{limits: {memory: 128Mi}, requests: null}", None),

@@ -185,7 +185,7 @@ spec:
 {{- define "setstone.bytes" -}}
 {{- $text := include "setstone.scalar" . -}}
 {{- $unit := regexFind "[kKMGTPE]i?" $text | title -}}
-{{- $bytes := float64 (regexFind "[0-9.]+" $text) -}}
+{{- $bytes := float64 (regexFind "[0-9.]+(e[+]?[0-9]+)?" $text) -}}
 {{- range until (int (get (dict "K" 1 "M" 2 "G" 3 "T" 4 "P" 5 "E" 6) (trimSuffix "i" $unit))) -}}
 {{- $bytes = mulf $bytes (ternary 1024 1000 (hasSuffix "i" $unit)) -}}
 {{- end -}}
