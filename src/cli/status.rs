@@ -183,14 +183,16 @@ pub(super) fn report_different_clusters<'a>(endpoints: impl Iterator<Item = (&'a
 /// Prints problems. What is unknown matters only to a check: the status of etcd, for example, is never complete.
 pub(super) fn print_problems(problems: &[Problem], check: bool, out: &mut dyn Write) -> Result<(), Failure> {
     for problem in problems.iter().filter(|problem| check || !Code::Incomplete.is(problem)) {
-        let Problem { code, severity, member, text, next_step } = problem;
-        let member = member.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
-        let [what, step] =
-            [format!("{} {code}{member}: {text}", severity.name()), format!("Next step: {next_step}")]
-                .map(|line| output::wrap(&text::name(&line), output::list_width()));
-        writeln!(out, "{what}\n{step}\n")?;
+        writeln!(out, "{}\n", problem_text(problem, output::list_width()))?;
     }
     Ok(())
+}
+
+/// Returns the lines of a problem. Its next step stays one line, because people copy commands from it.
+fn problem_text(Problem { code, severity, member, text, next_step }: &Problem, width: usize) -> String {
+    let member = member.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+    let what = text::name(&format!("{} {code}{member}: {text}", severity.name()));
+    format!("{}\nNext step: {}", output::wrap(&what, width), text::name(next_step))
 }
 
 fn print_lag(lag: Option<Lag>, title: &str, out: &mut dyn Write) -> Result<(), Failure> {
@@ -369,5 +371,16 @@ fn row_json(Row { endpoint, status, version, .. }: &Row) -> Value {
             })
         }
         Err(error) => json!({ "endpoint": endpoint, "error": advice::explain(error) }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Code, problem_text};
+
+    #[test]
+    fn a_narrow_terminal_splits_no_command_of_a_next_step() {
+        let text = problem_text(&Code::StandbyHalted.at("", "it has halted"), 30);
+        assert!(text.contains("`setstone migrate --from SOURCE --overwrite`"), "{text}");
     }
 }
