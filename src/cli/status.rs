@@ -49,6 +49,17 @@ pub(super) struct Arguments {
     /// Exit with 1 if a problem needs a person, or if a part of the status is unknown
     #[arg(long)]
     pub check: bool,
+    /// Problems that do not fail the check, such as one that a site with two zones always has
+    #[arg(long, value_name = "CODE,…", value_delimiter = ',', requires = "check", value_parser = known_code)]
+    accept: Vec<Code>,
+}
+
+fn known_code(name: &str) -> Result<Code, &'static str> {
+    Code::ALL
+        .iter()
+        .copied()
+        .find(|code| code.name() == name)
+        .ok_or("docs/errors.md lists the codes of problems")
 }
 
 /// Returns the admin address of this pod's member.
@@ -122,7 +133,7 @@ fn read(sent: Option<&Value>) -> Result<MemberStatus, String> {
 }
 
 pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
-    let Arguments { admin: mut address, check } = arguments;
+    let Arguments { admin: mut address, check, accept } = arguments;
     if address.is_none() && global.endpoints == super::DEFAULT_ENDPOINTS {
         let own = own_admin();
         address = admin::is_listening(&own).await.then_some(own);
@@ -131,7 +142,8 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         Some(address) => Box::pin(report(&address, check, global, out)).await?,
         None => compare(check, global, out).await?,
     };
-    let needs_person = check && problems.iter().any(|problem| problem.severity > Severity::Info);
+    let mut open = problems.iter().filter(|problem| !accept.iter().any(|code| code.is(problem)));
+    let needs_person = check && open.any(|problem| problem.severity > Severity::Info);
     Ok(if is_up && !needs_person { Exit::Ok } else { Exit::Failed })
 }
 

@@ -34,6 +34,9 @@ fn a_problem_shows_on_both_ports_in_the_gauge_and_for_the_page_until_it_ends() {
             "{plain:?}"
         );
     }
+    for (codes, exit) in [("backup_unusable,backups_fail", 0), ("backups_fail", 1)] {
+        assert_eq!(check(&["--admin", &member.admin, "--accept", codes]).0, exit);
+    }
     // Measurements may change between the two calls.
     let status = until("both ports have the same status", || {
         let status = member.process.http("/status").json();
