@@ -47,3 +47,21 @@ async fn the_released_service_between_members_answers() {
     let append = client.append(tokio_stream::once(AppendRequest::default())).await.unwrap_err();
     assert_eq!([vote.code(), append.code()], [tonic::Code::Unavailable; 2]);
 }
+
+/// The core has its own trait for Kubernetes, and the shell passes a program's `Owner` on to it.
+#[tokio::test]
+async fn a_released_owner_is_the_source_of_the_size() {
+    use setstone::env::owner::{Owner, Seen};
+    use setstone::membership::SizeSource;
+
+    struct Fixed(Seen);
+    impl Owner for Fixed {
+        fn look(&self) -> futures::future::BoxFuture<'_, Seen> {
+            Box::pin(async { self.0.clone() })
+        }
+    }
+    let wants = Seen::Wants { start: 2, size: 3, generation: 4 };
+    for seen in [wants, Seen::Gone, Seen::BeingDeleted, Seen::Unknown("no answer".into())] {
+        assert_eq!(SizeSource::Owner(std::sync::Arc::new(Fixed(seen.clone()))).look(None).await, seen);
+    }
+}
