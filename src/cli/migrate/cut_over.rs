@@ -118,7 +118,7 @@ impl CutOver {
             return Ok((block, end));
         }
         mover.retry(MIGRATE_PATIENCE, async |mover| self.check_leases_aloud(mover).await).await?;
-        let end = mover.retry(MIGRATE_PATIENCE, async |mover| self.rehearse(mover).await).await?;
+        let end = mover.retry(MIGRATE_PATIENCE, async |mover| Box::pin(self.rehearse(mover)).await).await?;
         Ok((block, end))
     }
 

@@ -96,7 +96,7 @@ pub(super) async fn replace(
     let loaded = upload(&connection, head, Some(source), content, unreadable).await;
     if loaded.as_ref().is_err_and(|error| error.is_remote_refusal(Refusal::RestoreUnknown)) {
         progress.tell("another process loads a snapshot; waiting for it");
-        return wait_for_other(to, source, before).await;
+        return Box::pin(wait_for_other(to, source, before)).await;
     }
     let revision = loaded?.header.revision;
     if source != NO_SOURCE {

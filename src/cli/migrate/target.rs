@@ -78,7 +78,9 @@ impl Target {
     /// Returns `None` if the member that answers is too old for the call. Its cluster is then below level 5.
     async fn call_standby(&self, request: StandbyRequest) -> Result<Option<Findings>, Error> {
         // Findings that are added twice change nothing, so the call may be repeated as a read is.
-        match internal::call(&self.remote, "/setstone.status.v1.Status/Standby", false, request).await {
+        match Box::pin(internal::call(&self.remote, "/setstone.status.v1.Status/Standby", false, request))
+            .await
+        {
             Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => Ok(None),
             answer => answer.map(Some),
         }

@@ -56,7 +56,8 @@ pub(super) fn read(mut body: &[u8]) -> Result<Conditions, Damage> {
             HELD_LEVEL => all.held_level = Some(HeldLevel { term: number(rest)?, reason: text(rest)? }),
             SYNCED => all.standby.synced = Some(number(rest)? as i64),
             CONTACT => {
-                all.standby.contact = Some(Contact { at: number(rest)? as i64, behind: number(rest)? as i64 })
+                all.standby.contact =
+                    Some(Contact { at: number(rest)? as i64, behind: number(rest)? as i64 });
             }
             FOREIGN => all.standby.is_foreign = true,
             HALTED => all.standby.is_halted = true,

@@ -224,5 +224,5 @@ async fn a_job_that_a_restore_sets_aside_again_returns_again() {
 
 #[tokio::test]
 async fn the_example_charges_each_order_once() {
-    assert_eq!(soon("the example", crate::example_queue::run()).await, Ok(2_500));
+    assert_eq!(soon("the example", Box::pin(crate::example_queue::run())).await, Ok(2_500));
 }
