@@ -121,7 +121,9 @@ spec:
           resources:
             requests:
               cpu: 100m
-              memory: 256Mi
+              # Request 256Mi or more in your overlay (docs/production.md). Here that would break each overlay with a lower
+              # limit, because Kubernetes refuses a request above the limit.
+              memory: 64Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

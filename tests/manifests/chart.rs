@@ -69,7 +69,8 @@ fn without_release(value: &mut Value) {
 #[test]
 #[ignore = "needs helm"]
 fn the_chart_holds_what_the_base_holds() {
-    let rendered = render("setstone", "initialReplicaCount: 3");
+    // Only the chart can lower its memory request to a user's limit, so the base keeps the released one.
+    let rendered = render("setstone", "initialReplicaCount: 3\nresources: {requests: {memory: 64Mi}}");
     let mut rendered = rendered.unwrap();
     rendered.values_mut().for_each(without_release);
     let [kustomization] = &documents(&root().join("k8s/base/kustomization.yaml"))[..] else { panic!() };
