@@ -25,7 +25,7 @@ const CLIENT_PACKAGES: [&str; 6] =
     ["authpb", "etcdserverpb", "mvccpb", "v3lockpb", "setstone.v1", "setstone.content.v1"];
 
 /// What only members and the command line use.
-const SERVER: [&str; 12] = [
+const SERVER: [&str; 13] = [
     "proto/etcd/v3election.proto",
     "proto/opentelemetry/traces.proto",
     "proto/setstone/auth.proto",
@@ -37,6 +37,7 @@ const SERVER: [&str; 12] = [
     "proto/setstone/peer.proto",
     "proto/setstone/repairs.proto",
     "proto/setstone/sharing.proto",
+    "proto/setstone/standby.proto",
     "proto/setstone/status.proto",
 ];
 
@@ -70,13 +71,17 @@ fn write_for_members(files: &[&str], folders: &[&str], out: &Path) -> Result<(),
     for file in &mut compiled.file {
         // The calls of the second kind are made and served by their paths.
         if CLIENT_PACKAGES.contains(&file.package())
-            || matches!(file.package(), "setstone.sharing.v1" | "setstone.status.v1")
+            || matches!(file.package(), "setstone.sharing.v1" | "setstone.standby.v1" | "setstone.status.v1")
         {
             file.service.clear();
         }
     }
     std::fs::create_dir_all(out)?;
-    Ok(with_messages_of_client().out_dir(out).compile_fds(compiled)?)
+    // These two would enlarge every request.
+    let command = ".setstone.log.v1.RestoreCommand.command";
+    let generator =
+        with_messages_of_client().boxed(format!("{command}.portion")).boxed(format!("{command}.role"));
+    Ok(generator.out_dir(out).compile_fds(compiled)?)
 }
 
 fn generator() -> Builder {
@@ -101,6 +106,7 @@ fn write_descriptors() -> Result<(), Box<dyn std::error::Error>> {
         "etcd/auth_rpc.proto",
         "setstone/client.proto",
         "setstone/sharing.proto",
+        "setstone/standby.proto",
         "setstone/status.proto",
     ])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);

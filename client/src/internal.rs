@@ -7,6 +7,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::stream::BoxStream;
 use prost::Message;
 
 pub use crate::client::key_queues::{KeyQueues, Layer};
@@ -97,6 +98,19 @@ where
     A: Message + Default + 'static,
 {
     cluster.call_by_path(path, writes, request).await
+}
+
+/// Opens a stream that only reads, at any member. Returns its first message, which may take long, and the others.
+pub async fn stream<Q, A>(
+    cluster: &Remote,
+    path: &'static str,
+    request: Q,
+) -> Result<(A, BoxStream<'static, Result<A, Error>>), Error>
+where
+    Q: Message + Clone + 'static,
+    A: Message + Default + 'static,
+{
+    cluster.stream_by_path(path, request).await
 }
 
 /// Returns the name and the password of a user, for tests of the command line.

@@ -108,7 +108,12 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         ("times", status.times.iter().flat_map(|timing| times(status, timing)).collect()),
         (
             "follows",
-            status.follows.iter().map(|id| format!("the cluster {id}; clients can only read")).collect(),
+            status
+                .follows
+                .iter()
+                .filter(|_| status.primary.is_none())
+                .map(|id| format!("the cluster {id}; clients can only read"))
+                .collect(),
         ),
         ("members", status.scale.iter().map(|line| super::named::with_names(line, pod_at)).collect()),
         ("locations", status.survival.iter().flat_map(|is| &is.locations).map(located).collect()),

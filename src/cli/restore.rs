@@ -105,7 +105,10 @@ pub(super) async fn run(
         return Err(Failure::new(Exit::Failed, "nothing was changed"));
     }
     let head = *content.head();
-    let answer = upload(&connection, head, None, content, |error| Error::Invalid(error.to_string())).await?;
+    let answer = upload(&connection, head, None, content, Arc::new(Threads), |error| {
+        Error::Invalid(error.to_string())
+    })
+    .await?;
     if let Err(error) = note_descent(place, &saved, answer.header.cluster).await {
         eprintln!("Warning: the folder does not learn where this cluster's content comes from: {error}");
     }
@@ -150,10 +153,11 @@ pub(super) async fn upload(
     head: Head,
     follow: Option<u64>,
     content: Box<dyn Content>,
+    tasks: Arc<dyn crate::core::env::Tasks>,
     unreadable: impl Fn(&BackupError) -> Error,
 ) -> Result<Answer<()>, Error> {
     let bar = output::progress_bar(head.bytes);
-    let items = backups::stream(content, Arc::new(Threads)).map(|portion| {
+    let items = backups::stream(content, tasks).map(|portion| {
         let portion = portion.map_err(|error| unreadable(&error))?;
         // A surveyed content has the size that the quota counts, and a followed one that of its file.
         let size = |item: &Item| {

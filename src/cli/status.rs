@@ -326,7 +326,9 @@ pub(super) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
     let width = output::report_width();
     output::right_align(&mut table, &[5, 6, 7]);
     output::print_report(out, table)?;
-    if let Some(source) = rows.iter().find_map(|row| row.version.as_ref()?.follows) {
+    // The problems say where the primary of a demoted cluster is.
+    let is_demoted = rows.iter().any(|row| row.own.as_ref().is_ok_and(|own| own.primary.is_some()));
+    if !is_demoted && let Some(source) = rows.iter().find_map(|row| row.version.as_ref()?.follows) {
         let source = output::id(source);
         let text = format!(
             "The cluster follows the cluster {source}, and clients can only read from it. `setstone migrate` ends \

@@ -127,6 +127,9 @@ impl LocalWatch {
                 local.refusing.clone()
             };
             self.session = None;
+            if !stopping.is_cancelled() && is_demoted(&*link::after_restart(self.link.clone()).await) {
+                return Err(crate::client::Refusal::Following.into());
+            }
             // An instance that has failed ends its sessions a moment before it stops.
             let may_restart = self.link.borrow().may_restart;
             if !may_restart {
@@ -135,6 +138,13 @@ impl LocalWatch {
             timeout(limits::REQUEST_TIMEOUT, stopping.cancelled()).await.map_err(|_| link::restarting())?;
         }
     }
+}
+
+/// Reads the state itself, whose lock is held while a demotion ends the sessions.
+fn is_demoted(local: &Local) -> bool {
+    let mut is_demoted = false;
+    local.store.look(&mut |state| is_demoted = state.demotion().is_some());
+    is_demoted
 }
 
 /// Returns the next update of a session, or `None` if the session has ended.

@@ -35,4 +35,6 @@ pub(crate) struct Seeding {
     pub(crate) may_be_empty: bool,
     /// Whether the revision jumps ahead. With `None`, it does after an automatic backup.
     pub(crate) jumps: Option<bool>,
+    /// Whether the cluster starts as a standby, with or without a seed.
+    pub(crate) is_standby: bool,
 }

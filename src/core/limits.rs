@@ -9,7 +9,7 @@
 //! * `large`: requests above etcd's default size
 //! * `backups`, `restore`, `restore_keys`: backups, and restores of them
 //! * `storage`: compression, and the cost of snapshots
-//! * `migrate`: the move of a live etcd
+//! * `migrate`, `standby`: the move of a live etcd; a standby and its feed
 //! * `quota`: compaction near the quota
 //! * `repair`: the scrub, and the repair of a damaged state
 //! * `descriptors`: file descriptors
@@ -43,6 +43,7 @@ mod restore;
 mod restore_keys;
 mod sharing;
 mod slow;
+mod standby;
 mod storage;
 mod time;
 mod traces;
@@ -74,6 +75,7 @@ pub(crate) use restore_keys::*;
 pub use setstone_client::limits::*;
 pub(crate) use sharing::*;
 pub use slow::*;
+pub(crate) use standby::*;
 pub(crate) use storage::*;
 pub(crate) use time::*;
 pub use traces::*;
@@ -513,12 +515,6 @@ pub const MAX_VOTERS: usize = 5;
 /// Number by which a recovery or a restore raises the revision. It is more than any client can have seen of the
 /// lost writes, as etcd's guide for a restored store recommends.
 pub const RECOVERY_REVISIONS: u32 = 1_000_000_000;
-/// Longest jump that a member makes for a forced promotion. It takes 256 log entries.
-pub(crate) const STANDBY_LONGEST_JUMP: i64 = 1 << 40;
-/// Age in seconds up to which a look at the source tells how many revisions a standby lacks. There is one each second.
-pub(crate) const STANDBY_FRESH_SECONDS: i64 = 10;
-/// Lag above which a standby has a problem, in seconds. The alert `SetstoneStandbyLags` has the same bound.
-pub(crate) const STANDBY_LATE_SECONDS: i64 = 30;
 /// Maximum size of an operator's request in the data directory, in bytes. It fits the names of the maximum
 /// number of pods.
 pub const REQUEST_FILE_BYTES: usize = 64 << 10;

@@ -97,6 +97,13 @@ pub mod setstone {
             tonic::include_proto!("setstone.sharing.v1");
         }
     }
+    /// Roles of clusters, and the changes that a standby takes.
+    pub(crate) mod standby {
+        /// Package `setstone.standby.v1`.
+        pub mod v1 {
+            tonic::include_proto!("setstone.standby.v1");
+        }
+    }
     /// The status of a member, and findings about a standby.
     pub(crate) mod status {
         /// Package `setstone.status.v1`.
@@ -122,5 +129,6 @@ pub use setstone::log::v1 as log;
 pub use setstone::peer::v1 as peer;
 pub(crate) use setstone::repairs::v1 as repairs;
 pub(crate) use setstone::sharing::v1 as sharing;
+pub(crate) use setstone::standby::v1 as standby;
 pub(crate) use setstone::status::v1 as status;
 pub use setstone::v1 as client;

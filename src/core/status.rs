@@ -48,6 +48,12 @@ parts! {
         pub level_held_back: Option<String>,
         /// Cluster id of the store that this cluster follows in a move.
         pub follows: Option<String>,
+        /// `primary`, `standby`, `halted` or `demoted`; `None` before consensus runs, and before version 0.5.0.
+        pub role: Option<String>,
+        /// Where the primary is, if the cluster is demoted.
+        pub primary: Option<String>,
+        /// Why a follower of this cluster copies nothing.
+        pub obstacle: Option<FollowerObstacle>,
         /// `None` unless the cluster follows another one.
         pub lag: Option<Lag>,
         /// Level of the cluster, as far as this member knows.
@@ -86,6 +92,12 @@ parts! {
         pub revisions: Option<i64>,
         /// Whether it refuses its source.
         pub halted: bool,
+    }
+
+    pub struct FollowerObstacle {
+        /// Whether both clusters accept writes after a promotion.
+        pub two_primaries: bool,
+        pub text: String,
     }
 
     pub struct RaisedAlarm {
@@ -272,6 +284,8 @@ impl MemberStatus {
             alarms: self.alarms,
             members: self.members,
             follows: self.follows,
+            role: self.role,
+            primary: self.primary,
             lag: self.lag,
             level: self.level,
             newest_level: self.newest_level,

@@ -95,6 +95,7 @@ impl TryFrom<live::RestoreCommand> for RestoreCommand {
                 Self::End { id, pieces, digest, event }
             }
             live::RestoreCommand::Abandon { id, pieces } => Self::Abandon { id, pieces },
+            live::RestoreCommand::Portion(_) | live::RestoreCommand::Role { .. } => return Err(Newer),
             live::RestoreCommand::Repeat(repeat) => Self::Repeat(repeat),
             live::RestoreCommand::Open { revision, event } => Self::Open { revision, event },
         })

@@ -15,7 +15,9 @@ use crate::core::mvcc::alarm::Alarm;
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::command::{self as live, Lifetime, Range, RangeResult, Txn, TxnResult};
 use crate::core::mvcc::restore::RestoreMode;
+use crate::core::mvcc::role::RoleChange;
 use crate::core::proto::content::Head;
+use crate::core::proto::standby::{FeedRequest, RoleState};
 use crate::core::raft::access::AccessState;
 use crate::core::raft::backup::Backup;
 use crate::core::raft::partial::{Lists, Partial, Written, whole};
@@ -232,6 +234,22 @@ pub(super) fn adapt(store: SharedStore) -> store::SharedStore {
 
 impl Core for Foreign {
     forward!(Store, Self::store, live::Reply, as_live);
+
+    fn role(&self) -> Call<'_, Option<RoleState>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    fn is_demoted(&self) -> bool {
+        false
+    }
+
+    fn change_role(&self, _: Principal, _: u64, _: RoleChange) -> Call<'_, ()> {
+        Box::pin(async { Err(Error::Invalid("the store has no role".into())) })
+    }
+
+    fn feed(&self, _: Principal, _: FeedRequest) -> Call<'_, store::Feed> {
+        Box::pin(async { Err(Error::Invalid("the store has no feed".into())) })
+    }
 
     fn grant<'a>(
         &'a self,

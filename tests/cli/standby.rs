@@ -72,9 +72,7 @@ fn a_standby_takes_users_and_limits_and_is_promoted_without_a_loss() {
     assert!(standby.member.must("status --user root:pw").contains(" s and 0 revisions"));
     assert!(standby.member.process.metric("setstone_standby_lag_seconds").is_finite());
 
-    // The follower compares the limits whenever it has connected.
     source.must("limit set tenant/ --keys 7 --user root:pw");
-    standby.link.lead_to(Some(&source.endpoint));
     until_printed("tenant/", || standby.member.run(&words("limit list --user root:pw")));
 
     source.must("user add ann:secret --user root:pw");
@@ -85,12 +83,12 @@ fn a_standby_takes_users_and_limits_and_is_promoted_without_a_loss() {
         json(&standby.migrate("--promote --force --json --user root:own --from-user root:pw")),
         json!({ "revision": 3 })
     );
-    assert_fails(&source.run(&words("put a late --user root:pw")), 1, "corrupt cluster");
+    assert_fails(&source.run(&words("put a late --user root:pw")), 1, "This cluster was demoted");
     assert_eq!(standby.member.must("get a --value-only --user root:pw"), "last");
     standby.member.must("user get ann --user root:pw");
     assert_eq!(standby.member.must("put a new --user root:pw"), "written at revision 4\n");
     assert_eq!((standby.lag(), standby.member.process.metric("setstone_leases")), (Value::Null, 0.0));
-    block_on(standby.follower.says("holds data already"));
+    block_on(standby.follower.says("it stays open"));
     standby.follower.signal(Signal::TERM);
     assert_eq!(block_on(standby.follower.exit_code()), 0);
 }
@@ -212,7 +210,7 @@ fn a_forced_promotion_states_what_it_has_and_uses_no_revision_twice() {
     let time = chrono::DateTime::parse_from_rfc3339(promoted["last_time"].as_str().unwrap()).unwrap();
     assert!(time.timestamp() >= later, "{promoted}");
     block_on(watcher.says("were compacted"));
-    assert_fails(&standby.member.run(&words("migrate --promote --force")), 1, "follows no other store");
+    assert_eq!(json(&standby.member.run(&words("migrate --promote --force --json"))), promoted);
 
     standby.member.stop();
     let primary = Member::start(&settings);

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
 use prost::Message;
 use tonic::Status;
 
 use super::{Connection, attempt, timed};
-use crate::client::failure::Kind;
+use crate::client::failure::{self, Kind};
 use crate::client::{Remote, wire};
 use crate::error::Error;
 use crate::limits;
@@ -46,6 +48,38 @@ impl Connection {
 }
 
 impl Remote {
+    pub(crate) async fn stream_by_path<Q, A>(
+        &self,
+        path: &'static str,
+        request: Q,
+    ) -> Result<(A, BoxStream<'static, Result<A, Error>>), Error>
+    where
+        Q: Message + Clone + 'static,
+        A: Message + Default + 'static,
+    {
+        let open = async |on: Connection, limit| {
+            let Connection { channel, endpoint, .. } = on;
+            let mut grpc =
+                tonic::client::Grpc::new(channel).max_decoding_message_size(limits::CALLER_ANSWER_BYTES);
+            let call = async {
+                grpc.ready()
+                    .await
+                    .map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
+                let (path, codec) =
+                    (http::uri::PathAndQuery::from_static(path), tonic_prost::ProstCodec::default());
+                grpc.server_streaming(tonic::Request::new(request.clone()), path, codec).await
+            };
+            let mut messages: tonic::Streaming<A> = attempt(Kind::Read, limit, &endpoint, call).await?;
+            let first = async { messages.message().await.map(tonic::Response::new) };
+            let first = attempt(Kind::Read, limits::CALLER_LONG_TIMEOUT, &endpoint, first).await?;
+            let first = first.ok_or_else(|| failure::malformed("the stream is empty", Kind::Read))?;
+            let others = messages
+                .map_err(move |status| failure::from_status(&status, Kind::Read, endpoint.authority()));
+            Ok(wire::answer(None, (first, others.boxed())))
+        };
+        Ok(self.run(Kind::Read, open).await?.value)
+    }
+
     pub(crate) async fn call_by_path<Q, A>(
         &self,
         path: &'static str,

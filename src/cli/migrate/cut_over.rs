@@ -51,7 +51,7 @@ enum Attempt {
 }
 
 /// Waits for a signal, and returns the failure that it causes.
-type Interrupt = LocalBoxFuture<'static, Failure>;
+pub(super) type Interrupt = LocalBoxFuture<'static, Failure>;
 
 impl CutOver {
     /// Runs the preflight alone. Returns what it has found out about the stores.

@@ -24,6 +24,18 @@ pub(super) enum Break {
     Diverged,
     #[error("the source has lost writes that this cluster has copied from it")]
     Earlier,
+    #[error("this cluster has the data of a former primary, which may have writes that the source lacks")]
+    OwnWrites,
+}
+
+impl Break {
+    /// Returns the error of a follower that has halted.
+    pub(super) fn error(self) -> Error {
+        Error::Invalid(format!(
+            "{self}. The cluster keeps its data. To open it for writes, run `setstone migrate --promote --force`. To \
+             discard its data and follow again, run `setstone migrate --from SOURCE --overwrite`"
+        ))
+    }
 }
 
 /// An existing key.
@@ -82,7 +94,7 @@ async fn pairs(snapshot: &mut Snapshot, revision: i64) -> Result<Pairs, Error> {
         }
         Ok(Pairs { revision, keys })
     };
-    tokio::task::spawn_blocking(read).await.map_err(|_| Error::Stopped)?
+    snapshot.local.blocking(read).await
 }
 
 /// Returns a snapshot of the source, if it continues the history of the cluster. With `mends`, it may also have other

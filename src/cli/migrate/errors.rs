@@ -28,6 +28,11 @@ pub(super) fn cannot(what: &'static str) -> impl Fn(Error) -> Error {
     }
 }
 
+/// Returns whether the cluster has refused changes that only a snapshot can bring.
+pub(super) fn needs_snapshot(error: &Error) -> bool {
+    error.is_remote_refusal(Refusal::NotContinued) || error.to_string().contains("message larger than max")
+}
+
 /// Returns whether the same call may succeed later. A move goes on for days, and outlives restarts on both sides.
 ///
 /// Every call of a move can be repeated, so only a refusal is final. The client's [`Error::is_retryable`] is too

@@ -6,14 +6,15 @@ use super::descent::{self, Break};
 use super::errors::PAUSE;
 use super::old::Old;
 use super::progress::Progress;
-use super::target::{NO_SOURCE, Target};
-use crate::cli::restore::{leader, upload};
+use super::target::Target;
+use crate::cli::restore::{self, leader};
 use crate::client::content::Head;
 use crate::client::{Answer, AuthStatus, Following, Refusal};
 use crate::core::backups::{self, BackupError, Content};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::conditions::Standby;
+use crate::core::mvcc::role::NO_SOURCE;
 
 /// Added to the auth revision of an etcd without authentication, if the cluster has kept its own. etcd does not raise
 /// its revision when it enables authentication, and the cluster must take over the etcd's `root` then.
@@ -72,12 +73,39 @@ pub(super) async fn overwrite(
     if is_done { Ok(()) } else { Err(Error::Invalid("another process has interfered; try again".into())) }
 }
 
-/// Uploads a content, after which the cluster follows `source`. `before` is the state of the cluster.
+/// Uploads a content, after which the cluster follows `source`, or waits for another process that does.
+/// `before` is the state of the cluster.
 pub(super) async fn replace(
     to: &mut Target,
-    mut content: Box<dyn Content>,
+    content: Box<dyn Content>,
     source: u64,
     before: &Answer<Following>,
+    progress: &Progress,
+) -> Result<(), Error> {
+    match upload(to, content, source, progress).await {
+        Err(error) if error.is_remote_refusal(Refusal::RestoreUnknown) => {
+            progress.tell("another process loads a snapshot; waiting for it");
+            Box::pin(wait_for_other(to, source, before)).await
+        }
+        loaded => loaded,
+    }
+}
+
+/// Makes an empty cluster a standby. It then refuses writes and reports an unknown lag, also if no source ever answers.
+pub(super) async fn enlist(to: &mut Target, progress: &Progress) -> Result<(), Error> {
+    to.check_takes_a_snapshot().await?;
+    let state = to.state().await?;
+    if state.value.source.is_some() {
+        return Ok(());
+    }
+    replace(to, Box::new(backups::Empty::default()), NO_SOURCE, &state, progress).await
+}
+
+/// Uploads a content. The cluster refuses it with [`Refusal::RestoreUnknown`] if another process uploads a newer one.
+pub(super) async fn upload(
+    to: &Target,
+    mut content: Box<dyn Content>,
+    source: u64,
     progress: &Progress,
 ) -> Result<(), Error> {
     let mut head = *content.head();
@@ -93,11 +121,8 @@ pub(super) async fn replace(
     }
     let connection = leader(to.remote().connections()).await?;
     let unreadable = |error: &BackupError| Error::Invalid(format!("the snapshot of the etcd: {error}"));
-    let loaded = upload(&connection, head, Some(source), content, unreadable).await;
-    if loaded.as_ref().is_err_and(|error| error.is_remote_refusal(Refusal::RestoreUnknown)) {
-        progress.tell("another process loads a snapshot; waiting for it");
-        return Box::pin(wait_for_other(to, source, before)).await;
-    }
+    let loaded =
+        restore::upload(&connection, head, Some(source), content, to.local.tasks.clone(), unreadable).await;
     let revision = loaded?.header.revision;
     if source != NO_SOURCE {
         progress.tell(&format!("loaded revision {revision}; following the etcd from there"));

@@ -3,50 +3,78 @@
 //!
 //! | File | Purpose |
 //! |---|---|
-//! | `batch` | events of the etcd as changes to repeat. Pure |
-//! | `errors` | which errors end a move. Pure |
-//! | `old`, `target` | the calls to the etcd, and to the cluster |
+//! | `errors`, `samples` | which errors end a move; the lag. Pure |
+//! | `local`, `progress` | temporary files and threads; what the command shows meanwhile |
+//! | `old`, `target` | the calls to the source, and to the cluster |
 //! | `snapshot`, `load` | reading a snapshot, and loading it into the cluster |
-//! | `hashes`, `descent` | whether both stores are equal, and whether the etcd continues the history of the cluster |
-//! | `samples` | the lag. Pure |
-//! | `mover` | following the etcd |
-//! | `standby` | following without an end, and the forced promotion |
+//! | `descent` | whether a snapshot continues the history of the cluster |
+//! | `standby`, `actions` | `--standby`, and the other flags. They choose between the two ways below |
+//!
+//! If both clusters are at level 5:
+//!
+//! | File | Purpose |
+//! |---|---|
+//! | `roles`, `verdict` | their calls; what their roles permit, which is pure |
+//! | `intake`, `backlog`, `follower` | reading the feed of the source, keeping it, and delivering it |
+//! | `switchover` | the clean promotion |
+//!
+//! With etcd, or below level 5:
+//!
+//! | File | Purpose |
+//! |---|---|
+//! | `batch`, `mover` | events of a watch as changes to repeat; following the etcd |
+//! | `hashes` | whether both stores are equal |
 //! | `block` | the alarm that makes the etcd refuse writes, for one cut-over at a time |
 //! | `renewals` | the clients that still renew leases at the etcd |
-//! | `preflight` | trying what a cut-over needs |
-//! | `cut_over` | the order of its steps, and what a failure leaves behind |
-//! | `progress` | what the command shows meanwhile |
+//! | `preflight`, `cut_over` | trying what a cut-over needs; its steps, and what a failure leaves behind |
 
+mod actions;
+mod backlog;
 mod batch;
 mod block;
 mod cut_over;
 mod descent;
 mod errors;
+#[cfg(test)]
+#[cfg(feature = "clouds")]
+mod folder_tests;
+mod follower;
+#[cfg(test)]
+mod follower_tests;
 mod hashes;
+mod intake;
 mod load;
+mod local;
 mod mover;
 mod old;
 mod preflight;
 mod progress;
+#[cfg(test)]
+mod region_tests;
 mod renewals;
+mod roles;
 mod samples;
 mod snapshot;
 mod standby;
+mod switchover;
+#[cfg(test)]
+mod switchover_tests;
 mod target;
+mod verdict;
 
 use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::cut_over::{CutOver, Moved};
+use self::actions::{Actions, Done};
+use self::cut_over::{CutOver, Interrupt};
 use self::errors::failure;
-use self::mover::Mover;
+use self::local::Local;
 use self::old::Old;
-use self::standby::Last;
+use self::progress::Progress;
 use self::target::Target;
 use super::exit::{Exit, Failure};
 use super::signals::Signals;
@@ -81,17 +109,20 @@ pub(super) struct Arguments {
     /// Follow until a signal comes, and try again after every error
     #[arg(long, conflicts_with_all = ["cut_over", "check", "abort", "promote", "overwrite"])]
     standby: bool,
-    /// Make this standby the primary: block the source, take its last changes, and let clients write to this cluster
+    /// Make this standby the primary: demote the source, take its last changes, and let clients write to this cluster
     #[arg(long, conflicts_with_all = ["cut_over", "abort", "overwrite"])]
     promote: bool,
-    /// With --promote: if the source does not answer or has lost data, or without --from, open this cluster as it is. Its
+    /// With --promote: unless the source is a sound primary, or without --from, open this cluster as it is. Its
     /// revision jumps. Fence the source first
     #[arg(long, requires = "promote", conflicts_with_all = ["check", "cut_over", "abort", "overwrite", "standby"])]
     force: bool,
+    /// Close this primary, because the cluster at --from is one too. It keeps its data until --overwrite
+    #[arg(long, requires = "from", conflicts_with_all = ["standby", "promote", "overwrite", "cut_over", "check", "abort"])]
+    demote: bool,
     /// Discard the data of a cluster that follows, load the source as it is now, and exit
     #[arg(long, conflicts_with_all = ["cut_over", "check", "abort"])]
     overwrite: bool,
-    /// Compare both stores, and let clients write to this cluster
+    /// Compare both stores, and let clients write to this cluster. A Setstone source is closed first, as with --promote
     #[arg(long)]
     cut_over: bool,
     /// With --cut-over: make the etcd refuse all writes from then on, by its alarm CORRUPT, which also fails its health
@@ -141,21 +172,48 @@ pub(super) async fn run(
     global: &Global,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
-    let (old, mut to) = sides(arguments, global)?;
-    if arguments.promote && !arguments.check {
-        return Box::pin(promote(arguments, old, to, global, out)).await;
+    let (old, to) = sides(arguments, global)?;
+    // The first process of a container ignores signals that it does not handle.
+    let mut signals = arguments.standby.then(|| Signals::new(false)).transpose()?;
+    let done = tokio::select! {
+        Some(_) = async { Some(signals.as_mut()?.next().await) } => return Ok(Exit::Ok),
+        done = execute(arguments, old.as_ref(), to, Box::new(interrupt)) => done?,
+    };
+    if global.json {
+        output::print_json(out, &done.json)?;
+    } else {
+        writeln!(out, "{}", done.text)?;
     }
-    let Some(old) = old else { return abort(&to, global, out).await };
-    if arguments.standby {
-        // The first process of a container ignores signals that it does not handle.
-        let mut signals = Signals::new(false)?;
-        tokio::select! {
-            _ = signals.next() => return Ok(Exit::Ok),
-            never = Box::pin(standby::run(&old, &mut to)) => match never {},
+    Ok(Exit::Ok)
+}
+
+/// Does what the arguments ask for.
+async fn execute(
+    arguments: &Arguments,
+    old: Option<&Old>,
+    to: Target,
+    interrupt: Box<dyn Fn() -> std::io::Result<Interrupt>>,
+) -> Result<Done, Failure> {
+    let cut_over = CutOver {
+        stops_writes: arguments.stop_writes || arguments.promote,
+        ignores_leases: arguments.ignore_leases,
+        limit: arguments.cut_over_timeout.min(limits::MIGRATE_LONGEST_CUT_OVER),
+    };
+    let mut actions = Actions { to, cut_over, progress: Progress::new(), interrupt };
+    let done = match old {
+        Some(old) if arguments.check => Box::pin(actions.check(old)).await,
+        _ if arguments.promote => return Box::pin(actions.promote(old, arguments.force)).await,
+        // An operator who moves an etcd has declared it the original, so a wrong copy of it is replaced.
+        Some(old) if arguments.cut_over => return Box::pin(actions.cut_over(old, true)).await,
+        Some(old) if arguments.standby => {
+            match Box::pin(standby::run(old, &mut actions.to, &actions.progress)).await {}
         }
-    }
-    let mover = Mover::new(old, to).await.map_err(failure)?;
-    finish(arguments, mover, global, out).await
+        Some(old) if arguments.demote => Box::pin(actions.demote(old)).await,
+        Some(old) if arguments.overwrite => Box::pin(actions.overwrite(old)).await,
+        Some(old) => Box::pin(actions.follow(old)).await,
+        None => actions.abort().await,
+    };
+    done.map_err(failure)
 }
 
 /// Returns the etcd, if there is one, and the cluster.
@@ -173,128 +231,30 @@ fn sides(arguments: &Arguments, global: &Global) -> Result<(Option<Old>, Target)
         tls: tls.connector()?,
         ..Options::default()
     };
-    let old = arguments.from.as_ref().map(|from| Remote::new(from, &options)).transpose()?.map(Old::new);
-    let options = global.options()?;
-    let client = |credentials| Remote::new(&global.endpoints, &Options { credentials, ..options.clone() });
+    let old = arguments.from.as_ref().map(|from| Remote::new(from, &options)).transpose()?;
+    let own = global.options()?;
+    // The users of the source replace those of the cluster, so each way to log in at the source is tried here too.
     // A token of the one is none of the other.
-    let mut users = options.credentials.clone().into_iter().chain(user.map(|user| user.without_token()));
-    let to = Target::new(client(users.next())?, users.next().map(|user| client(Some(user))).transpose()?);
-    Ok((old, to))
-}
-
-/// Cuts over if the source answers and continues the history of the cluster. Otherwise opens the cluster if forced.
-async fn promote(
-    arguments: &Arguments,
-    old: Option<Old>,
-    mut to: Target,
-    global: &Global,
-    out: &mut dyn Write,
-) -> Result<Exit, Failure> {
-    Last::of(&mut to).await.map_err(failure)?;
-    let (mut obstacle, mut theirs) = (None, 0);
-    if let Some(old) = old {
-        match Mover::new(old, to.clone()).await {
-            Ok(mut mover) => {
-                let Err(error) = mover.retry(limits::MIGRATE_PATIENCE, Mover::catch_up).await else {
-                    return finish(arguments, mover, global, out).await;
-                };
-                mover.progress.clear();
-                match mover.old.newest().await {
-                    // A sound source is not given up for an error of the cluster.
-                    Ok(_) if !mover.has_halted => return Err(failure(error)),
-                    newest => (obstacle, theirs) = (Some(error), newest.map_or(0, |(_, newest)| newest)),
-                }
-            }
-            Err(error) => obstacle = Some(error),
-        }
-    }
-    let last = Last::of(&mut to).await.map_err(failure)?;
-    if let Some(why) = obstacle.map(|error| failure(error).text) {
-        if !arguments.force {
-            let has = last.text();
-            let text = format!(
-                "{why}. The cluster has {has}. To give up later writes, fence the source and add --force"
-            );
-            return Err(Failure::new(Exit::Failed, text));
-        }
-        eprintln!("The source is left as it is: {why}");
-    }
-    let revision = standby::force(&to, last.revision.max(theirs)).await.map_err(failure)?;
-    to.remove_notes().await;
-    if global.json {
-        let document =
-            json!({ "revision": revision, "last_revision": last.revision, "last_time": last.time });
-        output::print_json(out, &document)?;
-    } else {
-        let has = last.text();
-        writeln!(
-            out,
-            "The cluster has {has}. Clients can now write to it; its revision has jumped to {revision}"
-        )?;
-    }
-    Ok(Exit::Ok)
-}
-
-/// Runs what the arguments ask for, and prints the result.
-async fn finish(
-    arguments: &Arguments,
-    mut mover: Mover,
-    global: &Global,
-    out: &mut dyn Write,
-) -> Result<Exit, Failure> {
-    let result = Box::pin(moved(arguments, &mut mover)).await;
-    mover.progress.clear();
-    let (revision, text) = result?;
-    print(out, global, revision, &text)
-}
-
-/// Follows, checks, overwrites or cuts over. Returns the revision of the cluster, and the last line of the output.
-async fn moved(arguments: &Arguments, mover: &mut Mover) -> Result<(i64, String), Failure> {
-    let cut_over = CutOver {
-        stops_writes: arguments.stop_writes || arguments.promote,
-        ignores_leases: arguments.ignore_leases,
-        limit: arguments.cut_over_timeout.min(limits::MIGRATE_LONGEST_CUT_OVER),
-    };
-    if arguments.check {
-        let found = cut_over.check(mover).await.map_err(failure)?;
-        let revision = mover.to.state().await?.header.revision;
-        return Ok((revision, format!("A cut-over has all that it needs; {found}. Nothing was changed")));
-    }
-    if arguments.overwrite {
-        load::overwrite(&mover.old, &mut mover.to, mover.source, &mover.progress).await.map_err(failure)?;
-        let revision = mover.to.state().await?.header.revision;
-        return Ok((
-            revision,
-            format!("The cluster has the data of its source at revision {revision}, and can follow it"),
+    let as_user = user.map(|user| Options { credentials: Some(user.without_token()), ..own.clone() });
+    let as_certificate = |tls| Options { credentials: None, tls, ..own.clone() };
+    let mut logins: Vec<Options> =
+        own.credentials.is_some().then(|| own.clone()).into_iter().chain(as_user).collect();
+    logins.push(as_certificate(own.tls.clone()));
+    if tls.cert.is_some() && (own.tls.is_some() || global.endpoints.contains("https://")) {
+        logins.push(as_certificate(
+            TlsOptions { cert: tls.cert, key: tls.key, ..global.tls.clone() }.connector()?,
         ));
     }
-    let moved = if arguments.cut_over || arguments.promote {
-        // An operator who moves an etcd has declared it the original, so a wrong copy of it is replaced.
-        mover.mends = arguments.cut_over && matches!(mover.old.setstone().await, Ok(None));
-        let moved = cut_over.run(mover, Box::pin(interrupt()?)).await?;
-        mover.to.remove_notes().await;
-        moved
-    } else {
-        // There is nothing to put in order, so a signal ends the process.
-        Moved::ByAnother(mover.retry(Duration::MAX, Mover::follow_to_the_end).await.map_err(failure)?)
-    };
-    Ok(match moved {
-        Moved::ByThisCommand(revision) => (
-            revision,
-            format!("Both stores are equal at revision {revision}; clients can now write to this cluster"),
-        ),
-        Moved::ByAnother(revision) => (
-            revision,
-            format!("The cluster was opened for writes at revision {revision}; it follows no longer"),
-        ),
-    })
+    let mut clients: Vec<Remote> =
+        logins.iter().map(|login| Remote::new(&global.endpoints, login)).collect::<Result<_, _>>()?;
+    Ok((old.map(|old| Old::new(old, Local::real())), Target::new(clients.remove(0), clients, Local::real())))
 }
 
 /// Handles the signals that end a command from now on. The future waits for one, and returns the failure that it causes.
-fn interrupt() -> std::io::Result<impl Future<Output = Failure>> {
+fn interrupt() -> std::io::Result<Interrupt> {
     let mut signals = Signals::new(false)?;
     let (mut hangup, mut quit) = (signal(SignalKind::hangup())?, signal(SignalKind::quit())?);
-    Ok(async move {
+    Ok(Box::pin(async move {
         let signal = tokio::select! {
             signal = signals.next() => signal,
             _ = hangup.recv() => "SIGHUP",
@@ -302,26 +262,7 @@ fn interrupt() -> std::io::Result<impl Future<Output = Failure>> {
         };
         let text = format!("{signal} came before the cut-over; clients can only read from this cluster");
         Failure::new(Exit::Failed, text)
-    })
-}
-
-async fn abort(to: &Target, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
-    if to.remote().following().await?.value.source.is_none() {
-        return Err(Failure::new(Exit::Failed, "the cluster follows no other store; nothing was changed"));
-    }
-    let revision = to.remote().open_for_writes(0).await?.header.revision;
-    to.remove_notes().await;
-    let text = format!("Clients can now write to this cluster, which stays at revision {revision}");
-    print(out, global, revision, &text)
-}
-
-fn print(out: &mut dyn Write, global: &Global, revision: i64, text: &str) -> Result<Exit, Failure> {
-    if global.json {
-        output::print_json(out, &json!({ "revision": revision }))?;
-    } else {
-        writeln!(out, "{text}")?;
-    }
-    Ok(Exit::Ok)
+    }))
 }
 
 #[cfg(test)]
@@ -345,6 +286,7 @@ mod tests {
             "--from a:1 --promote --check",
             "--promote --force",
             "--from a:1 --overwrite",
+            "--from a:1 --demote",
         ] {
             assert!(is_valid(good), "{good}");
         }
@@ -355,6 +297,8 @@ mod tests {
             "--abort --check",
             "--promote",
             "--force",
+            "--demote",
+            "--from a:1 --demote --promote",
             "--abort --force",
             "--from a:1 --force",
             "--from a:1 --cut-over --force",

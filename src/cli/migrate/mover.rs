@@ -1,4 +1,4 @@
-//! Keeps the cluster at the revision of the etcd: loads a snapshot, and repeats every change.
+//! Keeps the cluster at the revision of a source without a feed, called the etcd: loads a snapshot, and repeats every change.
 //!
 //! The cluster knows what it follows and at which revision, so this process keeps nothing that another one would need.
 //! Whatever it cannot repeat, it gets by loading another snapshot: a compacted history, changed users, a transaction
@@ -14,26 +14,23 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::batch::{batches, item};
 use super::descent::{self, Break, judge_revisions};
-use super::errors::{PAUSE, cannot, may_pass};
+use super::errors::{PAUSE, cannot, may_pass, needs_snapshot};
 use super::hashes::{self, Hashes};
 use super::load;
 use super::old::Old;
 use super::progress::Progress;
 use super::samples::Samples;
-use super::target::{NO_SOURCE, Target};
+use super::target::Target;
 use crate::cli::restore::leader;
 use crate::client::content::{Change, Item, Lease, Repeat, item::Item as Kind};
 use crate::client::{Client, Following, Refusal, WatchEvent, Watched, Watcher};
-use crate::core::env::Clock as _;
-use crate::core::env::clock::SystemClock;
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::mvcc::conditions::Standby;
 use crate::core::mvcc::old_conditions::NOTES;
+use crate::core::mvcc::role::NO_SOURCE;
 
-/// Interval at which the lag is measured.
-const LOOK: Duration = Duration::from_secs(1);
 /// Interval at which leases, users, prefix limits and the compacted revision are compared.
 const COMPARE: Duration = Duration::from_secs(30);
 /// Number of events that are repeated together at most, unless a single message has more.
@@ -61,8 +58,6 @@ pub(super) struct Mover {
     pub obstacle: String,
     /// Whether a snapshot may replace other keys at the same revision.
     pub mends: bool,
-    /// Whether the etcd was found not to continue the history of the cluster.
-    pub has_halted: bool,
     /// Whether the cluster is left without a note when the etcd is refused.
     is_dry: bool,
     /// A watch whose store was checked, and the last revision that it delivered. The check reads both stores.
@@ -92,7 +87,6 @@ impl Mover {
             source,
             obstacle,
             mends: false,
-            has_halted: false,
             is_dry: false,
             checked: None,
             samples: Samples::default(),
@@ -173,7 +167,7 @@ impl Mover {
 
     /// Returns the newest revision of the etcd. Halts if that contradicts the last look at the cluster.
     async fn observe(&mut self) -> Result<i64, Error> {
-        let time = i64::try_from(SystemClock.unix_millis() / 1_000).unwrap_or(0);
+        let time = super::local::now();
         let (source, newest) = self.old.newest().await.map_err(cannot("read from the etcd"))?;
         if source != self.source {
             let found = Break::Foreign { followed: ClusterId(self.source), found: ClusterId(source) };
@@ -189,7 +183,6 @@ impl Mover {
     /// Notes in the cluster that it refuses the etcd, and returns the error for that. The note outlives the evidence,
     /// which later writes and a compaction of the etcd can remove.
     async fn halt(&mut self, found: Break) -> Error {
-        self.has_halted = true;
         let note = match found {
             Break::Foreign { followed, .. } => {
                 Some((followed.0, Standby { is_foreign: true, ..Standby::default() }))
@@ -197,17 +190,14 @@ impl Mover {
             Break::Older(_) | Break::Jumped(_) | Break::Diverged => {
                 Some((self.source, Standby { is_halted: true, ..Standby::default() }))
             }
-            Break::Earlier => None,
+            Break::Earlier | Break::OwnWrites => None,
         };
         if let Some((source, refusal)) = note.filter(|_| !self.is_dry)
             && let Err(error) = self.to.record(source, refusal).await
         {
             return cannot("note that the cluster refuses its source")(error);
         }
-        Error::Invalid(format!(
-            "{found}. The cluster keeps its data. To open it for writes, run `setstone migrate --promote --force`. To \
-             discard its data and follow again, run `setstone migrate --from SOURCE --overwrite`"
-        ))
+        found.error()
     }
 
     /// Begins a watch after the revision of the cluster, and then checks that the etcd continues its history.
@@ -290,7 +280,7 @@ impl Mover {
                 biased;
                 () = sleep_until(look) => {
                     let end = self.look(revision, &mut silent_since).await?;
-                    look = Instant::now() + LOOK;
+                    look = Instant::now() + limits::STANDBY_LOOK;
                     end
                 }
                 () = sleep_until(compare) => {
@@ -361,8 +351,7 @@ impl Mover {
             let again = |_| Err(Error::NotServing("the cluster has loaded another snapshot".into()));
             return self.state().await?.map_or_else(|end| Ok(Some(end)), again);
         }
-        let is_large = error.to_string().contains("message larger than max");
-        if is_large || error.is_remote_refusal(Refusal::NotContinued) {
+        if needs_snapshot(&error) {
             return Ok(Some(End::Load(error.to_string())));
         }
         Err(error)

@@ -6,6 +6,9 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use tonic::Code;
 
+use super::errors::cannot;
+use super::local::Local;
+use super::roles;
 use super::snapshot::{self, Snapshot};
 use crate::cli::limit;
 use crate::cli::restore::leader;
@@ -17,6 +20,7 @@ use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::old_conditions::NOTES;
 use crate::core::proto::sharing::Limit;
+use crate::core::proto::standby::RoleState;
 
 /// Number of leases that are asked for at the same time.
 const QUESTIONS: usize = 64;
@@ -25,11 +29,46 @@ const SOME_KEY: &[u8] = b"\0";
 
 /// The etcd, or the Setstone cluster in its place.
 #[derive(Clone, Debug)]
-pub(super) struct Old(Remote);
+pub(super) struct Old(Remote, Local);
+
+/// What a source is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Etcd,
+    /// A Setstone cluster below level 5.
+    WithoutRole,
+    WithRole,
+}
 
 impl Old {
-    pub(super) fn new(remote: Remote) -> Self {
-        Self(remote)
+    pub(super) fn new(remote: Remote, local: Local) -> Self {
+        Self(remote, local)
+    }
+
+    pub(super) fn remote(&self) -> &Remote {
+        &self.0
+    }
+
+    /// Returns the role of a source that has one.
+    pub(super) async fn role(&self) -> Result<RoleState, Error> {
+        roles::read(&self.0).await.map_err(cannot("read the state of the source"))
+    }
+
+    /// Returns what the source is, and as much of a role as it tells.
+    pub(super) async fn probe(&self) -> Result<(Kind, RoleState), Error> {
+        let probe = async {
+            if let Some(state) = roles::read_if_any(&self.0).await? {
+                return Ok((Kind::WithRole, state));
+            }
+            let (kind, header, follows) = match self.setstone().await? {
+                Some(state) => (Kind::WithoutRole, state.header, state.value.source.unwrap_or(0)),
+                None => (Kind::Etcd, self.read(0).await?, 0),
+            };
+            let (cluster, revision, corrupt) =
+                (header.cluster.0, header.revision, !self.corrupt().await?.is_empty());
+            Ok((kind, RoleState { cluster, revision, follows, corrupt, ..RoleState::default() }))
+        };
+        probe.await.map_err(cannot("read from the etcd at --from"))
     }
 
     /// Returns the cluster id, and the revision after all acknowledged writes.
@@ -158,8 +197,8 @@ impl Old {
 
     /// Returns a snapshot with all writes that were acknowledged before the call.
     pub(super) async fn snapshot(&self) -> Result<Snapshot, Error> {
-        let (_, newest) = self.newest().await?;
-        let snapshot = snapshot::fetch(&self.0, "the snapshot of the etcd").await?;
+        let newest = self.probe().await?.1.revision;
+        let snapshot = snapshot::fetch(&self.0, &self.1, "the snapshot of the etcd").await?;
         check_age(snapshot.head.revision, newest)?;
         Ok(snapshot)
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::block::Block;
 use super::errors::cannot;
 use super::mover::Mover;
-use crate::client::{Client, Refusal};
+use crate::client::Refusal;
 use crate::core::error::Error;
 
 /// Makes each call of a cut-over once, except those that read a whole store. Returns the cut-over's alarm.
@@ -21,16 +21,12 @@ pub(super) async fn try_calls(mover: &mut Mover, stops_writes: bool) -> Result<B
     old.lives(lease, true).await.map_err(cannot("read a lease of the etcd"))?;
     old.watch(newest + 1).next().await.transpose().map_err(cannot("watch the etcd"))?;
     let follows = mover.to.state().await?.value.source.is_some();
-    let to = mover.to.remote();
-    if !to.alarms().await?.value.is_empty() {
-        let text = "the cluster has an alarm, and would refuse writes; `setstone alarm list` shows it";
-        return Err(Error::Invalid(text.into()));
-    }
+    mover.to.check_alarms().await?;
     if !follows {
         return Ok(block);
     }
     // No cluster is at this revision.
-    match to.open_for_writes(i64::MAX).await {
+    match mover.to.remote().open_for_writes(i64::MAX).await {
         Err(error) if !error.is_remote_refusal(Refusal::NotContinued) => {
             Err(cannot("open the cluster")(error))
         }

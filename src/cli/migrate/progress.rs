@@ -42,9 +42,11 @@ impl Progress {
             self.reported.set(Some(Instant::now()));
         }
     }
+}
 
-    /// Removes the changing line.
-    pub(super) fn clear(&self) {
+/// Removes the changing line.
+impl Drop for Progress {
+    fn drop(&mut self) {
         if let Some(line) = &self.line {
             line.finish_and_clear();
         }

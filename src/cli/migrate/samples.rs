@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use crate::core::limits;
 use crate::core::mvcc::conditions::{Contact, Standby};
 
-/// Revisions of the source, each with a time before it was read, in seconds since 1970.
+/// Positions of the source, which are revisions or log indexes. Each has a time before it was read, in seconds since 1970.
 #[derive(Debug, Default)]
 pub(super) struct Samples {
     /// Those that the cluster has not reached, oldest first.

@@ -1,97 +1,138 @@
-//! A standby: follows its source without an end, and is promoted by hand (`docs/design/standby.md`).
+//! `--standby`: follows without an end, through every change of the roles (`docs/design/standby.md`).
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::errors::{PAUSE, failure};
-use super::load;
+use super::errors::{PAUSE, failure, may_pass};
+use super::local::now;
 use super::mover::Mover;
-use super::old::Old;
+use super::old::{Kind, Old};
 use super::progress::Progress;
-use super::target::{NO_SOURCE, Target};
-use crate::client::Refusal;
-use crate::core::backups::Empty;
-use crate::core::backups::folder::names::time;
+use super::target::Target;
+use super::{follower, load, roles, verdict};
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
+use crate::core::mvcc::role::{NO_SOURCE, Obstacle, RoleChange, describe};
+use crate::core::proto::standby::RoleState;
 
-/// Follows, and starts again after every error. It also outlives a promotion, or a supervisor would restart it forever.
-pub(super) async fn run(old: &Old, to: &mut Target) -> Infallible {
-    let (mut said, mut pause, mut opened) = (String::new(), PAUSE, None);
+/// Returns what kind of source the cluster can take `old` for, and says what an old level lacks.
+pub(super) async fn agree(old: &Old, to: &mut Target, progress: &Progress) -> Result<Kind, Error> {
+    let (kind, theirs) = old.probe().await?;
+    verdict::check_distinct(to.state().await?.header.cluster.0, theirs.cluster)?;
+    let side = match kind {
+        Kind::WithoutRole => "the source",
+        Kind::WithRole if to.call(roles::read_if_any).await?.is_none() => "this cluster",
+        Kind::Etcd | Kind::WithRole => return Ok(kind),
+    };
+    progress.tell(&format!(
+        "{side} is below level 5. Until both have it, the lag does not cover users, limits and leases. A promotion \
+         cannot demote the source: it waits for leases, and raises an alarm that `alarm disarm` ends and that other \
+         standbys ignore (docs/upgrading.md)"
+    ));
+    Ok(Kind::WithoutRole)
+}
+
+/// Why nothing is copied at present.
+enum Rest {
+    /// The cluster is the primary, as this text says.
+    Primary(String),
+    /// Both accept writes.
+    TwoPrimaries(String),
+    /// Both have reached level 5.
+    Upgraded,
+}
+
+/// Follows, and starts again after every error. It also outlives a promotion, and follows again after a demotion.
+pub(super) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infallible {
+    let (mut said, mut pause, mut opened, mut has_reported) = (String::new(), PAUSE, None, false);
     loop {
         let started = Instant::now();
-        let text = match Box::pin(follow(old, to, &mut opened)).await {
-            Ok(revision) => format!("the cluster was opened for writes at revision {revision}"),
-            Err(error) => failure(error).text,
+        let before = to.role().await.ok();
+        let (text, two_primaries) = match Box::pin(follow(old, to, &mut opened, progress)).await {
+            Ok(Rest::Upgraded) => continue,
+            Ok(Rest::Primary(text)) => (text, None),
+            Ok(Rest::TwoPrimaries(text)) => (text, Some(true)),
+            // The lag tells of these.
+            Err(error) if may_pass(&error) => (failure(error).text, None),
+            Err(error) => (failure(error).text, Some(false)),
         };
+        let obstacle =
+            two_primaries.map(|two_primaries| Obstacle { at: now(), two_primaries, text: text.clone() });
+        let is_obstacle = obstacle.is_some();
+        if let Some(before) = before.as_ref().filter(|_| is_obstacle || has_reported) {
+            // It has no effect if the role has changed meanwhile. After an error, the next round repeats it.
+            has_reported = to.change(before, RoleChange::Report(obstacle)).await.is_err() || is_obstacle;
+        }
         if text != said || started.elapsed() > limits::STANDBY_PAUSE {
-            Progress::new().tell(&text);
+            progress.tell(&text);
         }
         pause = if text == said { (pause * 2).min(limits::STANDBY_PAUSE) } else { PAUSE };
         said = text;
-        sleep(pause).await;
+        let _ = timeout(pause, next_turn(to, before)).await;
     }
 }
 
-/// `opened` is the cluster that this process has seen promoted.
-async fn follow(old: &Old, to: &mut Target, opened: &mut Option<ClusterId>) -> Result<i64, Error> {
+/// Waits until the cluster has left the turn of `known`.
+async fn next_turn(to: &mut Target, known: Option<RoleState>) {
+    let Some(known) = known else { return std::future::pending().await };
+    while !to.role().await.is_ok_and(|now| now.turn != known.turn) {
+        sleep(limits::STANDBY_LOOK).await;
+    }
+}
+
+/// `opened` is the cluster that this process has seen promoted. Below level 5, nothing else remembers that.
+async fn follow(
+    old: &Old,
+    to: &mut Target,
+    opened: &mut Option<ClusterId>,
+    progress: &Progress,
+) -> Result<Rest, Error> {
     let state = to.state().await?;
+    let cluster = state.header.cluster;
     if state.value.source.is_none() {
-        to.check_takes_a_snapshot().await?;
-        if *opened == Some(state.header.cluster) {
-            return Err(Error::Invalid("the cluster is empty, but was promoted; it stays open".into()));
+        let was_promoted =
+            *opened == Some(cluster) || to.call(roles::read_if_any).await?.is_some_and(|ours| ours.turn > 0);
+        if let Some(rest) = of_primary(old, cluster.0, was_promoted).await? {
+            return Ok(rest);
         }
-        // From now on the cluster refuses writes and reports an unknown lag, also if the source never answers.
-        load::replace(to, Box::new(Empty::default()), NO_SOURCE, &state, &Progress::new()).await?;
+        load::enlist(to, progress).await?;
     }
-    let mut mover = Mover::new(old.clone(), to.clone()).await?;
-    let ended = mover.retry(Duration::MAX, Mover::follow_to_the_end).await;
-    mover.progress.clear();
-    if ended.is_ok() {
-        *opened = Some(state.header.cluster);
-    }
-    ended
-}
-
-/// The newest state of its source that a standby has.
-pub(super) struct Last {
-    pub revision: i64,
-    /// Time up to which it has every write; `None` if that is unknown.
-    pub time: Option<String>,
-}
-
-impl Last {
-    /// Reads it from a cluster, which must follow.
-    pub(super) async fn of(to: &mut Target) -> Result<Self, Error> {
-        if to.state().await?.value.source.is_none() {
-            return Err(Error::Invalid("the cluster follows no other store; nothing was changed".into()));
+    let kind = agree(old, to, progress).await?;
+    let revision = if kind == Kind::WithRole {
+        follower::run(old, to.clone(), Duration::MAX, progress).await?.revision
+    } else {
+        let mut mover = Mover::new(old.clone(), to.clone()).await?;
+        tokio::select! {
+            ended = mover.retry(Duration::MAX, Mover::follow_to_the_end) => ended?,
+            () = upgrade(old, to), if kind == Kind::WithoutRole => return Ok(Rest::Upgraded),
         }
-        let seconds = to.findings().await?.synced.map(i64::unsigned_abs);
-        let revision = to.state().await?.header.revision;
-        Ok(Self { revision, time: seconds.map(|seconds| time(seconds.saturating_mul(1_000))) })
-    }
-
-    pub(super) fn text(&self) -> String {
-        let time = self.time.as_deref().unwrap_or("an unknown time");
-        format!("the writes of its source up to revision {}, and all until {time}", self.revision)
-    }
+    };
+    *opened = Some(cluster);
+    Ok(Rest::Primary(format!("the cluster was opened for writes at revision {revision}")))
 }
 
-/// Opens the cluster far above the revision `used`, the highest one that is known of either side. Returns its revision.
-pub(super) async fn force(to: &Target, used: i64) -> Result<i64, Error> {
-    let least = used.saturating_add(limits::STANDBY_JUMP);
-    match to.remote().open_for_writes(-least).await {
-        Ok(answer) if answer.header.revision >= least => Ok(answer.header.revision),
-        Ok(answer) => Err(Error::Invalid(format!(
-            "another command has opened the cluster without a jump; it is at revision {}",
-            answer.header.revision
-        ))),
-        Err(error) if error.is_remote_refusal(Refusal::NotContinued) => Err(Error::Invalid(
-            "the cluster did not open. Upgrade its members if they are older than this command, and try again".into(),
-        )),
-        Err(error) => Err(error),
+/// Looks at the source of a cluster that accepts writes. Returns `None` if the cluster is meant to become its standby.
+async fn of_primary(old: &Old, cluster: u64, was_promoted: bool) -> Result<Option<Rest>, Error> {
+    let stays = || {
+        Rest::Primary("the cluster is the primary; it stays open, and follows again after a demotion".into())
+    };
+    let Ok((_, theirs)) = old.probe().await else { return Ok(was_promoted.then(stays)) };
+    verdict::check_distinct(cluster, theirs.cluster)?;
+    if theirs.is_writable() && (was_promoted || theirs.predecessor() == cluster) {
+        let other = describe(theirs.cluster, &roles::address(old.remote()));
+        return Ok(Some(Rest::TwoPrimaries(format!(
+            "after a promotion, both this cluster and {other} accept writes"
+        ))));
+    }
+    Ok((was_promoted || [cluster, NO_SOURCE].contains(&theirs.follows)).then(stays))
+}
+
+/// Waits until both clusters have roles.
+async fn upgrade(old: &Old, to: &mut Target) {
+    while to.role().await.is_err() || old.role().await.is_err() {
+        sleep(limits::STANDBY_PAUSE).await;
     }
 }

@@ -6,50 +6,95 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use setstone_client::internal;
 
+use super::errors::cannot;
+use super::local::Local;
+use super::roles;
 use super::snapshot::{self, Snapshot};
 use crate::cli::limit;
 use crate::cli::restore::leader;
 use crate::client::content::item::Item;
 use crate::client::{Answer, Client, Following, Refusal, Remote, StoreHash};
-use crate::core::error::Error;
+use crate::core::error::{Error, ErrorKind};
 use crate::core::limits;
 use crate::core::mvcc::auth::ROOT;
 use crate::core::mvcc::conditions::Standby;
 use crate::core::mvcc::old_conditions::{self, NOTES};
+use crate::core::mvcc::role::RoleChange;
 use crate::core::proto::sharing::Limit;
+use crate::core::proto::standby::RoleState;
 use crate::core::proto::status::{Findings, StandbyRequest};
 use crate::core::raft::codec;
-
-/// What a cluster follows while it waits for the first snapshot of any source.
-pub(super) const NO_SOURCE: u64 = 0x5e75_7000_0000_0000;
 
 /// The cluster.
 #[derive(Clone)]
 pub(super) struct Target {
     /// Client of the user that the cluster knows at present.
     remote: Remote,
-    /// Client of another user. The users of the etcd replace those of the cluster when a snapshot is loaded.
-    spare: Option<Remote>,
+    /// Clients of other users. Those of the source replace those of the cluster.
+    spares: Vec<Remote>,
+    pub local: Local,
+}
+
+/// Returns whether the cluster does not take the caller for an administrator.
+fn is_denied(error: &Error) -> bool {
+    use Refusal::{AuthFailed, PermissionDenied, UserEmpty, UserNotFound};
+    matches!(error.kind(), ErrorKind::Refused(AuthFailed | PermissionDenied | UserEmpty | UserNotFound))
 }
 
 impl Target {
-    pub(super) fn new(remote: Remote, spare: Option<Remote>) -> Self {
-        Self { remote, spare }
+    pub(super) fn new(remote: Remote, spares: Vec<Remote>, local: Local) -> Self {
+        Self { remote, spares, local }
     }
 
     pub(super) fn remote(&self) -> &Remote {
         &self.remote
     }
 
-    /// Returns what the cluster follows, and its revision. Changes the user if the cluster knows only the other one.
+    /// Makes a call. Changes the user if the cluster knows only another one.
+    pub(super) async fn call<T>(
+        &mut self,
+        call: impl AsyncFn(&Remote) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let mut result = call(&self.remote).await;
+        if !result.as_ref().is_err_and(is_denied) {
+            return result;
+        }
+        for spare in &mut self.spares {
+            match spare.following().await {
+                Ok(_) => {
+                    std::mem::swap(&mut self.remote, spare);
+                    return call(&self.remote).await;
+                }
+                Err(error) if is_denied(&error) => {}
+                Err(error) => result = Err(error),
+            }
+        }
+        result
+    }
+
+    /// Returns what the cluster follows, and its revision.
     pub(super) async fn state(&mut self) -> Result<Answer<Following>, Error> {
-        let result = self.remote.following().await;
-        let is_refused = matches!(&result, Err(Error::Remote { text, .. })
-            if text.contains("authentication failed") || text.ends_with("permission denied"));
-        let Some(spare) = self.spare.as_mut().filter(|_| is_refused) else { return result };
-        let state = spare.following().await?;
-        std::mem::swap(&mut self.remote, spare);
-        Ok(state)
+        self.call(async |remote| remote.following().await).await
+    }
+
+    /// Returns the role of a cluster that has one.
+    pub(super) async fn role(&mut self) -> Result<RoleState, Error> {
+        self.call(roles::read).await.map_err(cannot("read the state of the cluster"))
+    }
+
+    /// Changes the role, if the cluster is still in the turn of `known`. Returns the new state.
+    pub(super) async fn change(&mut self, known: &RoleState, change: RoleChange) -> Result<RoleState, Error> {
+        self.call(async |remote| roles::change(remote, known, change.clone()).await).await
+    }
+
+    /// Refuses a cluster that would take no writes after its opening.
+    pub(super) async fn check_alarms(&self) -> Result<(), Error> {
+        if self.remote.alarms().await?.value.is_empty() {
+            return Ok(());
+        }
+        Err(Error::Invalid(
+            "the cluster has an alarm, and would refuse writes; `setstone alarm list` shows it".into(),
+        ))
     }
 
     /// Refuses a cluster that neither follows nor is empty, before anything is loaded.
@@ -135,7 +180,7 @@ impl Target {
     }
 
     pub(super) async fn snapshot(&self) -> Result<Snapshot, Error> {
-        snapshot::fetch(&self.remote, "the snapshot of the cluster").await
+        snapshot::fetch(&self.remote, &self.local, "the snapshot of the cluster").await
     }
 
     /// Returns whether the cluster has these prefix limits, whatever their use.

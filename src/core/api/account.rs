@@ -62,7 +62,9 @@ impl Account {
                 | Resign
                 | Authenticate
         );
-        let is_logged = is_logged || rule(method) == Rule::Root;
+        // A follower makes these two calls each second.
+        let is_logged =
+            is_logged || rule(method) == Rule::Root && !matches!(method, Unary::Role | Unary::Apply);
         Self::new(api, answers, method.names().1, is_logged, !matches!(method, Lock | Campaign))
     }
 
@@ -74,6 +76,7 @@ impl Account {
             Streaming::Observe => ("Observe", false, false),
             Streaming::Snapshot => ("Snapshot", true, true),
             Streaming::Restore => ("Restore", true, true),
+            Streaming::Feed => ("Feed", true, false),
         };
         Self::new(api, answers, name, is_logged, is_timed)
     }

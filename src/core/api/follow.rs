@@ -7,11 +7,13 @@ use super::context::Context;
 use super::permission::{self, Caller, Rule};
 use super::texts;
 use crate::core::limits;
+use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Request};
 use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange, Standby};
 use crate::core::mvcc::old_conditions;
 use crate::core::mvcc::restore::RestoreCommand;
+use crate::core::mvcc::role::RoleChange;
 use crate::core::proto::client::follow_request::Step;
 use crate::core::proto::client::{FollowRequest, FollowResponse};
 use crate::core::proto::etcdserverpb::ResponseHeader;
@@ -34,7 +36,8 @@ pub(super) async fn follow(api: &Context, caller: &Caller, request: FollowReques
             return Ok(answer(api.header(reply.revision, term)));
         }
         Some(Step::OpenAt(revision)) => {
-            let revision = if revision < 0 { jump(api, revision.saturating_neg()).await? } else { revision };
+            let revision =
+                if revision < 0 { jump(api, &by, revision.saturating_neg()).await? } else { revision };
             let (reply, term) = api.store.open_for_writes(by, revision).await.map_err(error)?;
             return Ok(answer(api.header(reply.revision, term)));
         }
@@ -84,9 +87,9 @@ pub(super) async fn read_standby(api: &Context) -> Result<Option<Standby>, Failu
     Ok(known)
 }
 
-/// Raises the revision to at least `least`, if the store follows another one. Returns the revision. Clients cannot
-/// write yet, so a call that breaks off here can be repeated.
-async fn jump(api: &Context, least: i64) -> Result<i64, Failure> {
+/// Raises the revision to at least `least`, if the store follows another one. Returns the revision. From level 5
+/// on, this also opens the store. Below, clients cannot write yet, so a call that breaks off here can be repeated.
+async fn jump(api: &Context, by: &Principal, least: i64) -> Result<i64, Failure> {
     let error = |error| texts::failure(&error);
     loop {
         api.store.barrier().await.map_err(error)?;
@@ -100,6 +103,10 @@ async fn jump(api: &Context, least: i64) -> Result<i64, Failure> {
             let text =
                 format!("etcdserver: revision {least} is too far above revision {revision} of the store");
             return Err(Failure::new(Code::InvalidArgument, text));
+        }
+        if let Some(role) = api.store.role().await.map_err(error)? {
+            api.store.change_role(by.clone(), role.turn, RoleChange::Force(least)).await.map_err(error)?;
+            continue;
         }
         let raise = ClusterCommand::RaiseRevision(u32::try_from(missing).unwrap_or(u32::MAX));
         api.store.write(Request::anonymous(Command::Cluster(raise)), None).await.map_err(error)?;

@@ -132,8 +132,8 @@ async fn read(api: &Context, port: PortKind, linearizable: bool) -> Result<(), E
     };
     match whole(|| api.store.range(range.clone())).await {
         // The read succeeded, which is all that this check is about. `data_corruption` reports members whose
-        // states differ.
-        Ok(_) | Err(Error::Refused(Refusal::Corrupt)) => Ok(()),
+        // states differ. A demoted cluster stays ready, so that its follower reaches it.
+        Ok(_) | Err(Error::Refused(Refusal::Corrupt | Refusal::Following)) => Ok(()),
         Err(Error::NotServing(_)) if is_corrupt(api) => Ok(()),
         Err(error) => Err(error),
     }

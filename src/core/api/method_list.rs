@@ -81,6 +81,8 @@ unary_methods! {
     Status(StatusMethod) {
         Member = "setstone.status.v1.Status" "Member";
         Standby = "setstone.status.v1.Status" "Standby";
+        Role = "setstone.standby.v1.Standby" "Role";
+        Apply = "setstone.standby.v1.Standby" "Apply";
     }
     Sharing(SharingMethod) {
         Usage = "setstone.sharing.v1.Sharing" "Usage";
@@ -119,6 +121,7 @@ pub(super) enum Streaming {
     Observe,
     Snapshot,
     Restore,
+    Feed,
 }
 
 impl Streaming {
@@ -131,6 +134,7 @@ impl Streaming {
             "/v3electionpb.Election/Observe" => Self::Observe,
             "/etcdserverpb.Maintenance/Snapshot" => Self::Snapshot,
             "/setstone.v1.Content/Restore" => Self::Restore,
+            "/setstone.standby.v1.Standby/Feed" => Self::Feed,
             _ => return None,
         })
     }
@@ -150,6 +154,7 @@ pub(super) struct MethodCounters {
     pub(super) observe: MethodMetrics,
     pub(super) snapshot: MethodMetrics,
     pub(super) restore: MethodMetrics,
+    pub(super) feed: MethodMetrics,
 }
 
 impl MethodCounters {
@@ -162,6 +167,7 @@ impl MethodCounters {
             observe: metrics.method("v3electionpb.Election", "Observe", "server_stream"),
             snapshot: metrics.method("etcdserverpb.Maintenance", "Snapshot", "server_stream"),
             restore: metrics.method("setstone.v1.Content", "Restore", "client_stream"),
+            feed: metrics.method("setstone.standby.v1.Standby", "Feed", "server_stream"),
         }
     }
 

@@ -22,7 +22,7 @@ use super::slow::Watched;
 use super::traced::Traced;
 use super::{
     alarm, auth, cluster, deadline, election, follow, kv, leader, lease, lock, maintenance, permission,
-    range_stream, refusals, restore, server_streaming, sharing, snapshot, texts, watch,
+    range_stream, refusals, restore, role_rules, server_streaming, sharing, snapshot, standby, texts, watch,
 };
 use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
@@ -154,6 +154,7 @@ async fn call_unary(
         return Err(texts::LEARNER_NOT_SUPPORTED.into());
     }
     permission::admit(api, permission::rule(method), caller).await?;
+    role_rules::admit(api, caller, role_rules::work(method)).await?;
     let (share, writes) = (answers.share(), matches!(method, Unary::Put | Unary::DeleteRange | Unary::Txn));
     // The message stays in the connection meanwhile, so flow control holds the client back.
     if writes && !share.wait_for_memory(Window::Writes).await {
@@ -308,6 +309,8 @@ async fn call_status(
             maintenance::member_status(api, caller).await
         }
         StatusMethod::Standby => follow::standby(api, caller, receive(api, body).await?.0).await,
+        StatusMethod::Role => standby::role(api, caller, receive(api, body).await?.0).await,
+        StatusMethod::Apply => standby::apply(api, caller, receive_revisions(api, body).await?).await,
     }
 }
 
@@ -393,7 +396,7 @@ async fn receive<M: Message + Default>(api: &Context, body: Arriving<'_>) -> Res
 
 /// Receives revisions of a followed store. `--max-request-bytes` does not apply: a revision cannot be split, and a short
 /// request may have deleted very many keys in one.
-async fn receive_revisions(api: &Context, body: Arriving<'_>) -> Result<client::FollowRequest, Failure> {
+async fn receive_revisions<M: Message + Default>(api: &Context, body: Arriving<'_>) -> Result<M, Failure> {
     Ok(receive_within(api, body, &Inbound::new(limits::REQUEST_BYTES_MAX)).await?.0)
 }
 
@@ -454,7 +457,11 @@ async fn stream(
         return grpc::failure(&texts::LEARNER_NOT_SUPPORTED.into());
     }
     let caller = Caller::of(&request, Account::of_stream(api, answers, method));
-    if let Err(failure) = permission::admit(api, permission::rule_of_stream(method), &caller).await {
+    let admit = async {
+        permission::admit(api, permission::rule_of_stream(method), &caller).await?;
+        role_rules::admit(api, &caller, role_rules::work_of_stream(method)).await
+    };
+    if let Err(failure) = admit.await {
         refusals::count(api, &failure, false);
         caller.account.settle(api, Err(&failure), None);
         return grpc::failure(&failure);
@@ -473,6 +480,11 @@ async fn stream(
                 election::observe(api.clone(), caller, answers.clone(), &request.name)
             };
             server_streaming::call(api, answers, account, &api.counters.observe, request, observe).await
+        }
+        Streaming::Feed => {
+            let account = caller.account.clone();
+            let feed = |request| standby::feed(api.clone(), caller, request);
+            server_streaming::call(api, answers, account, &api.counters.feed, request, feed).await
         }
         Streaming::Snapshot => snapshot::snapshot(api, caller, request).await,
         Streaming::Restore => restore::restore(api, caller, answers, request).await,

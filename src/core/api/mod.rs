@@ -21,10 +21,10 @@
 //! | `context` | what all calls share |
 //! | `refusals`, `leader` | refusals by reason, for the metrics; calls that require a leader |
 //! | `account` | who makes a call and what it is about, for those tables and the audit log |
-//! | `permission` | who calls, and whether the caller may |
+//! | `permission`, `role_rules` | who calls, and whether the caller may; what a demoted cluster refuses |
 //! | `server_streaming`, `watch_encoding`, `queue_checks` | streams of responses; responses with events; checks before a call joins a queue |
 //! | `kv`, `range_stream`, `watch`, `lease`, `lock`, `election` | the services about keys |
-//! | `auth`, `cluster`, `alarm`, `maintenance`, `snapshot`, `restore`, `follow`, `sharing`, `health` | the services about the cluster |
+//! | `auth`, `cluster`, `alarm`, `maintenance`, `snapshot`, `restore`, `follow`, `standby`, `sharing`, `health` | the services about the cluster |
 //! | `http`, `log_level` | health, version and metrics over plain HTTP; the log level |
 //! | `page` | the web pages at `/` |
 //! | `methods` | dispatches each gRPC call to its service |
@@ -69,10 +69,12 @@ mod refusals;
 mod renewal_pace;
 mod response;
 mod restore;
+mod role_rules;
 mod server_streaming;
 mod sharing;
 mod slow;
 mod snapshot;
+mod standby;
 pub mod texts;
 pub mod tokens;
 mod traced;

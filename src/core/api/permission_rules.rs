@@ -59,6 +59,8 @@ pub(super) fn rule(method: Unary) -> Rule {
         | Unary::Events
         | Unary::Follow
         | Unary::Standby
+        | Unary::Role
+        | Unary::Apply
         | Unary::Load
         | Unary::SetLimit
         | Unary::RemoveLimit
@@ -85,7 +87,7 @@ pub(super) fn rule_of_stream(method: Streaming) -> Rule {
         Streaming::Watch | Streaming::KeepAlive | Streaming::RangeStream | Streaming::Observe => {
             Rule::ByMethod
         }
-        Streaming::Snapshot | Streaming::Restore => Rule::Root,
+        Streaming::Snapshot | Streaming::Restore | Streaming::Feed => Rule::Root,
     }
 }
 
@@ -121,6 +123,8 @@ mod tests {
             Unary::Resize,
             Unary::Follow,
             Unary::Standby,
+            Unary::Role,
+            Unary::Apply,
             Unary::SetLimit,
             Unary::RemoveLimit,
         ] {

@@ -15,7 +15,7 @@ use super::context::Context;
 use super::leader::{self, LeaderCheck};
 use super::permission::{self, Caller};
 use super::watch_encoding::Sending;
-use super::{refusals, texts};
+use super::{refusals, role_rules, texts};
 use crate::core::audit::Operation;
 use crate::core::metrics::Call;
 use crate::core::mvcc::State;
@@ -149,7 +149,10 @@ impl WatchCall {
                 }
                 Next::Request(Err(failure)) => failure,
                 Next::Leaderless => texts::NO_LEADER.into(),
-                Next::Update(Err(_)) | Next::Stopping => texts::STOPPED.into(),
+                Next::Update(Err(_)) => {
+                    role_rules::demoted(&self.api).unwrap_or_else(|| texts::STOPPED.into())
+                }
+                Next::Stopping => texts::STOPPED.into(),
             };
             return Some(self.end(&failure));
         }

@@ -69,9 +69,12 @@ impl Member for Uploading {
                 sleep(limits::UPLOAD_POLL).await;
             }
             consensus.check_quarantine()?;
-            let index = consensus.position().applied_index;
+            let (index, discarded) = (consensus.position().applied_index, self.discarded());
             let backup = Store::backup(consensus).await?;
             consensus.machine().wait_idle().await;
+            if self.discarded() != discarded || discarded == Some(self.branch()) {
+                return Err(Error::NotServing("the content has just been replaced".into()));
+            }
             // A later timeline has the backup in its history too.
             let follows =
                 consensus.machine().with_state(|state| state.following().map_or(0, |source| source.cluster));
@@ -304,6 +307,8 @@ impl<M: Member> Keeper<M> {
         let count = self.settings.keep.saturating_add(usize::from(made.is_out_of_turn));
         let retention = Retention { count, age: self.world.keeping.keep_for, every: self.settings.every };
         let mut catalog = folder.catalog().await?;
+        // A standby takes over a folder once that has its first backup.
+        self.member.introduce(&mut catalog).await?;
         let Some(backups) =
             folder.decide(&mut catalog, |catalog| old_backups(catalog, own, &made.name, retention)).await?
         else {

@@ -8,6 +8,7 @@
 //! * `corruption`: comparison of the members' stores
 //! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one
 //! * `tenure`: the leader's part in that folder, with `changes` and `inspection`; `uploads`: what all these share
+//! * `role_notes`: what the folder must know about the role of the cluster
 //! * `failures`: when a lasting failure of these is reported again
 //! * `clocks`: comparison of the members' clocks
 
@@ -21,6 +22,7 @@ mod failures;
 mod inspection;
 mod quota;
 mod quota_plan;
+mod role_notes;
 mod scrub;
 mod space;
 mod tenure;
@@ -57,6 +59,8 @@ pub(crate) fn start(
     }
     if compact_near_quota {
         quota::start(consensus, maintenance.quota());
+    } else {
+        consensus.spawn(quota::defragment_standby(consensus.clone(), maintenance.quota()));
     }
     consensus.spawn(corruption::digests_periodically(consensus.clone()));
     if maintenance.corrupt_check_at_start {

@@ -12,6 +12,7 @@ use crate::core::limits;
 use crate::core::mvcc::Survey;
 use crate::core::mvcc::alarm::{AlarmCommand, Cause};
 use crate::core::mvcc::command::{Command, Compact, Refusal, Request};
+use crate::core::mvcc::role::Role;
 use crate::core::raft::Consensus;
 use crate::core::raft::store::Store as _;
 
@@ -31,6 +32,20 @@ pub(super) fn start(consensus: &Consensus, quota: i64) {
     };
     consensus.spawn(keeper.run());
     consensus.spawn(defragment(consensus.clone(), quota));
+}
+
+/// Defragments while the cluster follows another one, for a member without the setting. An operator defragments a primary
+/// at its alarm, but a standby raises none, and would be full at its promotion.
+pub(super) async fn defragment_standby(consensus: Consensus, quota: i64) {
+    let (mut role, quota) =
+        (consensus.machine().watch_role(), Quota(u64::try_from(quota).unwrap_or(u64::MAX)));
+    while role.wait_for(|(role, _)| *role != Role::Primary).await.is_ok() {
+        tokio::select! {
+            biased;
+            _ = role.changed() => {}
+            () = defragment(consensus.clone(), quota) => {}
+        }
+    }
 }
 
 struct Keeper {
@@ -72,7 +87,7 @@ impl Keeper {
     async fn check(&mut self) -> Result<Option<Duration>, Error> {
         let machine = self.consensus.machine();
         let (figures, wanted) = (machine.figures(), self.consensus.room().headroom.take_wanted());
-        if !machine.may_make_room() {
+        if !machine.is_settled() {
             return Ok(None);
         }
         if figures.is_compacting() {
@@ -89,6 +104,8 @@ impl Keeper {
         match self.quota.step(now, self.next_survey, self.surveyed != Some(state)) {
             Step::Wait => Ok(None),
             Step::Disarm => self.disarm().await.map(|()| Some(limits::QUOTA_CHECK_INTERVAL)),
+            // Only the source decides about compactions.
+            Step::Survey if machine.follows() => Ok(None),
             Step::Survey => {
                 let started = Instant::now();
                 let Some(survey) = machine.survey().await? else { return Ok(Some(Duration::ZERO)) };
@@ -155,8 +172,7 @@ impl Keeper {
         // The state of a new or deposed leader may be old.
         self.consensus.barrier().await?;
         let now = self.situation(0);
-        if !self.consensus.machine().may_make_room() || self.quota.step(now, u64::MAX, false) != Step::Disarm
-        {
+        if !self.consensus.machine().is_settled() || self.quota.step(now, u64::MAX, false) != Step::Disarm {
             return Ok(());
         }
         for alarm in self.consensus.quota_alarms() {
@@ -182,7 +198,7 @@ async fn defragment(consensus: Consensus, quota: Quota) {
     let mut overhead = 0;
     loop {
         sleep(limits::QUOTA_CHECK_INTERVAL).await;
-        if !machine.may_make_room() || machine.figures().is_compacting() {
+        if !machine.is_settled() || machine.figures().is_compacting() {
             continue;
         }
         let Some((files, unused)) = sizes() else { continue };

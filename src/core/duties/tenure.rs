@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use super::failures::are_alike;
 use super::uploads::Uploading;
-use crate::core::backups::folder::notes::Branch;
+use crate::core::backups::folder::names::Chain;
+use crate::core::backups::folder::notes::{Branch, Note};
 use crate::core::backups::folder::{Expected, Tip};
 use crate::core::backups::place::PlaceError;
 use crate::core::error::Error;
@@ -129,7 +130,18 @@ impl Tenure<'_> {
         tokio::select! {
             () = Box::pin(work) => {}
             () = self.measure() => {}
-            () = Box::pin(self.report()) => {}
+            ((), ()) = Box::pin(futures::future::join(self.report(), self.note_roles())) => {}
+        }
+    }
+
+    /// Notes each change of the role in the folder at once, so that no seed opens a demoted cluster.
+    async fn note_roles(&self) {
+        let mut role = self.member.consensus.machine().watch_role();
+        while role.changed().await.is_ok() {
+            if let Some(note) = self.member.role_note().await {
+                // After a failure, the next inspection writes the note, or reports that it cannot.
+                let _ = self.member.folder.note(&Note::Role(note)).await;
+            }
         }
     }
 
@@ -180,6 +192,13 @@ impl Tenure<'_> {
             return Err(Error::NotServing("another leader has begun a timeline meanwhile".into()).into());
         }
         member.introduce(&mut catalog).await?;
+        if member.discarded() == Some(parent) {
+            // Nothing in the folder belongs to this content.
+            if !member.world.keeping.changes {
+                member.progress.unbased.set(Chain { cluster, millis: 0, revision: 0 }, self.began);
+            }
+            return Ok((Branch::of(&next), Found::None));
+        }
         Ok((Branch::of(&next), found))
     }
 

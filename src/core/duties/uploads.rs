@@ -145,7 +145,9 @@ impl Uploading {
         match *self.progress.own.lock() {
             None => false,
             Some((Branch { timeline: 0, .. }, term)) => self.leads(term) && !self.has_timelines(),
-            Some((own, _)) => own == self.branch() && !self.consensus.is_quarantined(),
+            Some((own, _)) => {
+                own == self.branch() && self.discarded() != Some(own) && !self.consensus.is_quarantined()
+            }
         }
     }
 
@@ -250,6 +252,7 @@ impl Uploading {
                 ));
             }
         }
+        self.introduce_role(catalog).await?;
         if let Some(timeline) =
             self.timeline().filter(|own| !catalog.timelines.contains_key(&Branch::of(own)))
         {

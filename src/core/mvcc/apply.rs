@@ -9,18 +9,19 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::auth::{AuthCommand, AuthEvent, TouchedAuth};
-use super::cluster::{ClusterCommand, Touched};
+use super::cluster::{ClusterCommand, ClusterEvent, Touched};
 use super::command::{Command, LogPosition, Request};
 use super::entry_run::EntryRun;
 use super::frames::Frames;
 use super::history::History;
 use super::lease::{Granted, LeaseCommand, TouchedLeases};
 use super::net_effect::NetEffect;
-use super::prefix_limits::{Limit, LimitCommand, TouchedLimits};
+use super::prefix_limits::TouchedLimits;
 use super::record;
 use super::refusal::Refusal;
 use super::reply::{Outcome, Rejection, Reply};
 use super::restore::RestoreCommand;
+use super::role::Role;
 use super::staged::Restored;
 use super::tally::Tally;
 use super::treatment::{Answering, Deferred, Treatment};
@@ -107,8 +108,10 @@ impl State {
         if self.compacted != compacted {
             applied.changes.puts.push(small::compacted(self.compacted));
         }
-        if following.is_some() && self.following.is_none() {
-            applied.changes.deletes.push(layout::FOLLOWING.into());
+        match self.following {
+            now if now == following => {}
+            Some(source) => applied.changes.puts.push(small::following(source)),
+            None => applied.changes.deletes.push(layout::FOLLOWING.into()),
         }
         self.write_leases(&leases, &mut applied.changes);
         self.write_limits(&limits, &mut applied.changes);
@@ -160,8 +163,11 @@ impl EntryRun<'_> {
             Command::Restore(command) => self.restore(command)?,
             Command::Limit(command) => self.limit(command).map_err(Rejection::Invalid)?,
             Command::Cluster(ClusterCommand::RaiseRevision(by)) => {
-                self.state.revision = self.state.revision.saturating_add(i64::from(*by));
-                self.state.compacted = self.state.revision;
+                // The revisions of a recovered standby remain those of its source.
+                if self.state.following.is_none() || !self.state.records_conditions() {
+                    self.state.revision = self.state.revision.saturating_add(i64::from(*by));
+                    self.state.compacted = self.state.revision;
+                }
                 let raise = ClusterCommand::RaiseRevision(*by);
                 self.state.cluster.run(&raise, self.at.index, &mut self.touched)
             }
@@ -203,34 +209,41 @@ impl EntryRun<'_> {
         Ok(done.outcome)
     }
 
-    fn limit(&mut self, command: &LimitCommand) -> Result<Outcome, String> {
-        let (LimitCommand::Set(Limit { prefix, .. }) | LimitCommand::Remove(prefix)) = command;
-        // A slice would keep all of the log entry in memory.
-        let (prefix, index) = (Bytes::copy_from_slice(prefix), &mut self.state.index);
-        let was_there = index.limits().get(&prefix).is_some();
+    fn restore(&mut self, command: &RestoreCommand) -> Result<Outcome, Refusal> {
         match command {
-            LimitCommand::Set(limit) => {
-                index.limits().check_new(limit)?;
-                index.set_limit(Limit { prefix: prefix.clone(), most: limit.most });
+            RestoreCommand::Repeat(repeat) => self.repeat(repeat)?,
+            RestoreCommand::Portion(portion) => self.take_portion(portion)?,
+            RestoreCommand::Role { turn, change, event } => {
+                if self.change_role(*turn, change)
+                    && let Some(event) = event
+                {
+                    self.note(event);
+                }
             }
-            LimitCommand::Remove(_) if index.remove_limit(&prefix) => {}
-            LimitCommand::Remove(_) => return Err("the prefix has no limit".into()),
+            RestoreCommand::Open { revision, event } => match self.state.role() {
+                Role::Primary => {}
+                Role::Standby | Role::Halted if [0, self.state.revision].contains(revision) => {
+                    self.promote(self.state.revision, *revision != 0);
+                    self.note(event);
+                }
+                Role::Standby | Role::Halted | Role::Demoted => return Err(Refusal::NotContinued),
+            },
+            RestoreCommand::Begin { .. }
+            | RestoreCommand::Piece { .. }
+            | RestoreCommand::End { .. }
+            | RestoreCommand::Abandon { .. } => self.stage(command)?,
         }
-        self.limits.entry(prefix).or_insert(was_there);
         Ok(Outcome::Cluster)
     }
 
-    fn restore(&mut self, command: &RestoreCommand) -> Result<Outcome, Refusal> {
-        let followed = self.state.following.is_some();
-        if let RestoreCommand::Repeat(repeat) = command {
-            self.repeat(repeat)?;
-        } else if self.state.restore(
-            command,
-            self.frames,
-            self.at.index,
-            &mut self.restored,
-            &mut self.touched,
-        )? {
+    fn note(&mut self, event: &ClusterEvent) {
+        self.state.cluster.run(&ClusterCommand::Note(event.clone()), self.at.index, &mut self.touched);
+    }
+
+    /// Applies a step that builds another content.
+    fn stage(&mut self, command: &RestoreCommand) -> Result<(), Refusal> {
+        let (followed, revision) = (self.state.following, self.state.revision);
+        if self.state.restore(command, self.frames, self.at.index, &mut self.restored, &mut self.touched)? {
             // Drop what earlier commands of this entry did to the former content. No reader will see it.
             self.pending.clear();
             self.leases.clear();
@@ -240,10 +253,8 @@ impl EntryRun<'_> {
             self.compacted = self.state.compacted;
             self.following = self.state.following;
             self.history = self.state.area.of(self.engine);
-            self.reset_standby();
-        } else if followed && self.state.following.is_none() {
-            self.reset_standby();
+            self.note_replaced(followed, revision);
         }
-        Ok(Outcome::Cluster)
+        Ok(())
     }
 }

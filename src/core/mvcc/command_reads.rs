@@ -140,6 +140,12 @@ impl State {
             }
             // Its end builds the leases of a whole content.
             Command::Restore(super::restore::RestoreCommand::End { .. }) => most,
+            // A new limit counts the keys of its prefix.
+            Command::Restore(super::restore::RestoreCommand::Portion(portion))
+                if portion.limits.is_some() =>
+            {
+                most
+            }
             Command::Limit(LimitCommand::Set(limit)) => {
                 self.visits(Span::new(&limit.prefix, &prefix_end(&limit.prefix)), most)
             }

@@ -4,7 +4,9 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 
 use super::conditions::{Conditions, Contact, Failing, HeldLevel, Uploads};
 use super::layout;
+use super::role::{Demotion, Obstacle, Promotion, Succession};
 use super::sealed::{self, Damage};
+use crate::core::identity::ClusterId;
 
 const FAILURE: u8 = 1;
 const HELD_LEVEL: u8 = 2;
@@ -13,8 +15,16 @@ const CONTACT: u8 = 4;
 const FOREIGN: u8 = 5;
 const HALTED: u8 = 6;
 const OUTDATED: u8 = 7;
+const TURN: u8 = 8;
+const DEMOTION: u8 = 9;
+const PROMOTION: u8 = 10;
+const HANDOVER: u8 = 11;
+const DISCARDED: u8 = 12;
+const OBSTACLE: u8 = 13;
 
-pub(super) fn encode(Conditions { failures, held_level, standby }: &Conditions) -> (Bytes, Bytes) {
+pub(super) fn encode(
+    Conditions { failures, held_level, standby, succession }: &Conditions,
+) -> (Bytes, Bytes) {
     let mut out = Vec::new();
     let mut part = |name: u8, numbers: &[u64], texts: &[&str]| {
         out.push(name);
@@ -37,6 +47,7 @@ pub(super) fn encode(Conditions { failures, held_level, standby }: &Conditions) 
     if let Some(Contact { at, behind }) = standby.contact {
         part(CONTACT, &[at as u64, behind as u64], &[]);
     }
+    encode_succession(succession, part);
     let flags = [(FOREIGN, standby.is_foreign), (HALTED, standby.is_halted), (OUTDATED, standby.is_outdated)];
     out.extend(flags.into_iter().filter_map(|(name, holds)| holds.then_some(name)));
     sealed::item(layout::CONDITIONS, &[], &out)
@@ -49,7 +60,7 @@ pub(super) fn read(mut body: &[u8]) -> Result<Conditions, Damage> {
             FAILURE => {
                 let uploads = Uploads::from_number(number(rest)?).ok_or(Damage::Number)?;
                 let (since, reported) = (number(rest)?, number(rest)?);
-                let after = (number(rest)? != 0).then_some(number(rest)? as i64);
+                let after = optional(rest)?.map(|revision| revision as i64);
                 let (member, reason) = (text(rest)?, text(rest)?);
                 all.failures.insert(uploads, Failing { member, since, reported, after, reason });
             }
@@ -62,10 +73,70 @@ pub(super) fn read(mut body: &[u8]) -> Result<Conditions, Damage> {
             FOREIGN => all.standby.is_foreign = true,
             HALTED => all.standby.is_halted = true,
             OUTDATED => all.standby.is_outdated = true,
-            _ => return Err(Damage::Number),
+            _ => read_succession(name, rest, &mut all.succession)?,
         }
     }
     Ok(all)
+}
+
+fn encode_succession(succession: &Succession, mut part: impl FnMut(u8, &[u64], &[&str])) {
+    let Succession { turn, demotion, promotion, cursor, handover, predecessor, discarded, obstacle } =
+        succession;
+    if [*turn, *cursor, *predecessor] != [0; 3] {
+        part(TURN, &[*turn, *cursor, *predecessor], &[]);
+    }
+    if let Some(Demotion { primary, address, seal }) = demotion {
+        part(DEMOTION, &[*primary, seal.is_some().into(), seal.unwrap_or(0)], &[address]);
+    }
+    if let Some(Promotion { turn, from, last_revision, revision, synced, is_clean }) = *promotion {
+        let [last, revision, time] =
+            [last_revision, revision, synced.unwrap_or(0)].map(|number| number as u64);
+        part(PROMOTION, &[turn, from, last, revision, synced.is_some().into(), time, is_clean.into()], &[]);
+    }
+    if let Some(turn) = handover {
+        part(HANDOVER, &[*turn], &[]);
+    }
+    if let Some((cluster, timeline)) = discarded {
+        part(DISCARDED, &[cluster.0, *timeline], &[]);
+    }
+    if let Some(Obstacle { at, two_primaries, text }) = obstacle {
+        part(OBSTACLE, &[*at as u64, (*two_primaries).into()], &[text]);
+    }
+}
+
+fn read_succession(name: u8, rest: &mut &[u8], all: &mut Succession) -> Result<(), Damage> {
+    match name {
+        TURN => (all.turn, all.cursor, all.predecessor) = (number(rest)?, number(rest)?, number(rest)?),
+        DEMOTION => {
+            all.demotion =
+                Some(Demotion { primary: number(rest)?, seal: optional(rest)?, address: text(rest)? });
+        }
+        PROMOTION => {
+            all.promotion = Some(Promotion {
+                turn: number(rest)?,
+                from: number(rest)?,
+                last_revision: number(rest)? as i64,
+                revision: number(rest)? as i64,
+                synced: optional(rest)?.map(|time| time as i64),
+                is_clean: number(rest)? != 0,
+            });
+        }
+        HANDOVER => all.handover = Some(number(rest)?),
+        DISCARDED => all.discarded = Some((ClusterId(number(rest)?), number(rest)?)),
+        OBSTACLE => {
+            all.obstacle = Some(Obstacle {
+                at: number(rest)? as i64,
+                two_primaries: number(rest)? != 0,
+                text: text(rest)?,
+            });
+        }
+        _ => return Err(Damage::Number),
+    }
+    Ok(())
+}
+
+fn optional(rest: &mut &[u8]) -> Result<Option<u64>, Damage> {
+    Ok((number(rest)? != 0).then_some(number(rest)?))
 }
 
 fn number(rest: &mut &[u8]) -> Result<u64, Damage> {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::role::Succession;
 use crate::core::identity::Level;
 use crate::core::limits;
 use crate::core::status::{FailingUploads, Lag, UploadFailure};
@@ -18,6 +19,7 @@ pub(crate) struct Conditions {
     pub(crate) held_level: Option<HeldLevel>,
     /// Describes the present content. It is reset when that is replaced, or opened for writes.
     pub(crate) standby: Standby,
+    pub(crate) succession: Succession,
 }
 
 /// What can fail about automatic backups. The numbers are stored.

@@ -18,6 +18,7 @@ impl Command {
             Self::Txn(txn) => txn_cost(txn),
             Self::Lease(LeaseCommand::Grant { .. }) => LEASE_BYTES,
             Self::Restore(RestoreCommand::Repeat(repeat)) => repeat_cost(repeat),
+            Self::Restore(RestoreCommand::Portion(portion)) => repeat_cost(&portion.repeat),
             Self::DeleteRange(_)
             | Self::Compact(_)
             | Self::Lease(_)

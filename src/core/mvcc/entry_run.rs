@@ -10,10 +10,10 @@ use super::frames::Frames;
 use super::history::History;
 use super::index::Span;
 use super::lease::TouchedLeases;
-use super::prefix_limits::TouchedLimits;
+use super::prefix_limits::{Limit, LimitCommand, TouchedLimits};
 use super::record::Entry;
 use super::refusal::Refusal;
-use super::reply::Deleted;
+use super::reply::{Deleted, Outcome};
 use super::restore::Source;
 use super::staged::Restored;
 use super::treatment::Answering;
@@ -117,6 +117,24 @@ impl EntryRun<'_> {
         let revision = self.next_revision();
         self.state.index.delete(&key, revision);
         self.pending.push(Entry { revision, tombstone: true, key, ..Entry::default() });
+    }
+
+    /// Sets or removes the limit of a prefix.
+    pub(super) fn limit(&mut self, command: &LimitCommand) -> Result<Outcome, String> {
+        let (LimitCommand::Set(Limit { prefix, .. }) | LimitCommand::Remove(prefix)) = command;
+        // A slice would keep all of the log entry in memory.
+        let (prefix, index) = (Bytes::copy_from_slice(prefix), &mut self.state.index);
+        let was_there = index.limits().get(&prefix).is_some();
+        match command {
+            LimitCommand::Set(limit) => {
+                index.limits().check_new(limit)?;
+                index.set_limit(Limit { prefix: prefix.clone(), most: limit.most });
+            }
+            LimitCommand::Remove(_) if index.remove_limit(&prefix) => {}
+            LimitCommand::Remove(_) => return Err("the prefix has no limit".into()),
+        }
+        self.limits.entry(prefix).or_insert(was_there);
+        Ok(Outcome::Cluster)
     }
 
     fn next_revision(&mut self) -> Revision {

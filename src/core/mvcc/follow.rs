@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::entry_run::EntryRun;
 use super::lease::Granted;
+use super::prefix_limits::{Amount, Limit, LimitCommand, PrefixLimits};
 use super::refusal::Refusal;
-use super::restore::{Change, Repeat};
+use super::restore::{Change, Portion, Repeat};
+use super::role::Role;
 use super::{Revision, State};
 use crate::core::limits;
 
@@ -36,12 +38,104 @@ fn check(state: &State, granted: &BTreeMap<i64, i64>, changes: &[Change]) -> Res
     Ok(())
 }
 
+/// Checks that one store can have all these limits.
+fn check_limits(limits: &[Limit]) -> Result<(), Refusal> {
+    let mut all = PrefixLimits::default();
+    for limit in limits {
+        if all.get(&limit.prefix).is_some() || all.check_new(limit).is_err() {
+            return Err(Refusal::RestoreDamaged);
+        }
+        all.insert(limit.clone(), Amount::default());
+    }
+    Ok(())
+}
+
 impl EntryRun<'_> {
     /// Repeats changes of the followed store. Those up to the revision of this store are there already.
     pub(super) fn repeat(&mut self, repeat: &Repeat) -> Result<(), Refusal> {
         if self.state.following.is_none_or(|source| source.cluster != repeat.source) {
             return Err(Refusal::NotFollowing);
         }
+        let before = self.state.revision;
+        self.add_changes(repeat, limits::LEASES)?;
+        // Only a successor that has opened has further changes.
+        if self.state.revision > before && self.state.role() == Role::Demoted {
+            self.begin_turn(Some(repeat.source), None);
+        }
+        Ok(())
+    }
+
+    /// Takes a portion that continues the last one.
+    pub(super) fn take_portion(&mut self, portion: &Portion) -> Result<(), Refusal> {
+        let (Some(followed), Some(now)) = (self.state.following, &self.state.conditions) else {
+            return Err(Refusal::NotFollowing);
+        };
+        if now.succession.cursor == portion.next {
+            return Ok(());
+        }
+        let source = portion.repeat.source;
+        let is_of_source = source != 0 && [source, portion.predecessor].contains(&followed.cluster);
+        if now.succession.cursor != portion.cursor || now.standby.is_halted || !is_of_source {
+            return Err(Refusal::NotFollowing);
+        }
+        portion.accounts.iter().try_for_each(super::auth::Accounts::check)?;
+        portion.limits.as_deref().map_or(Ok(()), check_limits)?;
+        // The source limits its leases. Here, ended ones stay until the end of a backlog.
+        self.state.leases.check_adoption(&portion.granted, usize::MAX)?;
+        self.add_changes(&portion.repeat, usize::MAX)?;
+        self.take_rest(portion);
+        if followed.cluster != source || self.state.role() == Role::Demoted {
+            self.begin_turn(Some(source), None);
+        }
+        self.edit_conditions(|conditions| {
+            conditions.standby.add(portion.found);
+            conditions.standby.is_outdated = false;
+            let now = &mut conditions.succession;
+            (now.cursor, now.handover, now.predecessor) =
+                (portion.next, portion.handover, portion.predecessor);
+            now.obstacle = None;
+        });
+        Ok(())
+    }
+
+    /// Takes the changes of a checked portion that have no revision.
+    fn take_rest(&mut self, portion: &Portion) {
+        self.adopt_leases(&portion.granted);
+        if portion.has_all_leases {
+            let all = self.state.leases.iter().map(|(id, _)| id);
+            let ended: Vec<i64> = all.filter(|id| !portion.granted.contains_key(id)).collect();
+            self.state.leases.end_keyless(ended.into_iter(), &mut self.leases);
+        }
+        if let Some(accounts) = &portion.accounts {
+            self.auth_events.extend(self.state.auth.replace(accounts, &mut self.auth));
+            // Otherwise a follower of 0.4.0 would load a snapshot.
+            self.state.following.iter_mut().for_each(|source| source.auth_revision = accounts.revision);
+        }
+        if let Some(theirs) = &portion.limits {
+            let (ours, kept) =
+                (self.state.limits(), theirs.iter().map(|limit| &limit.prefix).collect::<BTreeSet<_>>());
+            let removed = ours.iter().map(|(limit, _)| &limit.prefix).filter(|prefix| !kept.contains(prefix));
+            let set = theirs.iter().filter(|limit| ours.get(&limit.prefix) != Some(limit));
+            let commands: Vec<_> = removed
+                .cloned()
+                .map(LimitCommand::Remove)
+                .chain(set.cloned().map(LimitCommand::Set))
+                .collect();
+            for command in commands {
+                // `check_limits` has excluded every error.
+                let _ = self.limit(&command);
+            }
+        }
+    }
+
+    fn adopt_leases(&mut self, leases: &BTreeMap<i64, i64>) {
+        for (id, ttl) in leases {
+            let granted = self.next_grant();
+            self.state.leases.adopt(*id, *ttl, granted, &mut self.leases);
+        }
+    }
+
+    fn add_changes(&mut self, repeat: &Repeat, most_leases: usize) -> Result<(), Refusal> {
         let known = repeat.changes.partition_point(|change| change.revision.main <= self.state.revision);
         let (known, changes) = repeat.changes.split_at(known);
         // A lease that only known changes name may have ended since.
@@ -52,16 +146,13 @@ impl EntryRun<'_> {
         let leases = repeat.leases.iter().map(|(id, ttl)| (*id, *ttl));
         let mut leases: BTreeMap<i64, i64> = leases.filter(|(id, _)| !old.contains(id)).collect();
         // All checks come first, so that a refused command changes nothing.
-        self.state.leases.check_adoption(&leases, limits::LEASES)?;
+        self.state.leases.check_adoption(&leases, most_leases)?;
         check(self.state, &leases, changes)?;
         // Notes never come with changes. A lease that does is one of the source, whatever its id.
         if repeat.changes.is_empty() {
             self.take_notes(&mut leases);
         }
-        for (id, ttl) in leases {
-            let granted = self.next_grant();
-            self.state.leases.adopt(id, ttl, granted, &mut self.leases);
-        }
+        self.adopt_leases(&leases);
         for change in changes {
             self.repeat_change(change);
         }

@@ -303,6 +303,14 @@ impl Leases {
         }
     }
 
+    /// Gives every lease its full time when its timer next starts.
+    pub(super) fn clear_checkpoints(&mut self, touched: &mut TouchedLeases) {
+        for (id, lease) in self.known.iter_mut().filter(|(_, lease)| lease.remaining != 0) {
+            lease.remaining = 0;
+            touched.entry(*id).or_insert(true);
+        }
+    }
+
     /// Ends those of these leases that exist and have no keys.
     pub(super) fn end_keyless(&mut self, ids: impl Iterator<Item = i64>, touched: &mut TouchedLeases) {
         for id in ids {

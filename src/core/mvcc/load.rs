@@ -199,7 +199,7 @@ impl Small {
             Item::Area(area, restored) => (self.area, self.restored) = (area, restored),
             Item::Restoring(restoring) => self.restoring = Some(restoring),
             Item::Timeline(timeline) => content.timeline = Some(timeline),
-            Item::Conditions(conditions) => content.conditions = Some(conditions),
+            Item::Conditions(conditions) => content.conditions = Some(*conditions),
             Item::Following(source) => content.following = Some(source),
         }
         Ok(())

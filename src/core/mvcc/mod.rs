@@ -54,7 +54,8 @@
 //! | `command_reads` | what apply reads for answers, and how much work commands are |
 //! | `txn` | execution of transactions |
 //! | `old_conditions`, `condition_run` | the forms of the conditions below level 5; reading and changing them at any level |
-//! | `follow` | repeating the changes of another store |
+//! | `role`, `role_run` | whether the cluster is a primary or a standby; the steps that change that |
+//! | `follow`, `fingerprint` | repeating the changes of another store; comparing the keys of both |
 //! | `apply` | execution of all commands of a log entry |
 //! | `queue` | transactions of locks and elections |
 //! | `watching`, `interests` | key ranges and options of watchers, and the lookup of watchers by key |
@@ -80,6 +81,7 @@ mod digest;
 mod entry_run;
 mod event_log;
 mod events;
+pub(crate) mod fingerprint;
 mod follow;
 mod frames;
 mod hash;
@@ -108,6 +110,8 @@ mod refusal {
 mod reply;
 pub mod restore;
 mod revision;
+pub(crate) mod role;
+mod role_run;
 mod salvage;
 mod saved;
 mod scan;

@@ -21,11 +21,12 @@ use super::conditions::ConditionChange;
 use super::lease::LeaseCommand;
 use super::refusal::Refusal;
 use super::restore::{RestoreCommand, RestoreMode};
+use super::role::Work;
 
 impl State {
     /// Returns the refusal of a command, if an alarm forbids it, or the following of another store.
     pub(crate) fn forbids(&self, command: &Command) -> Option<Refusal> {
-        let follows = self.following.is_some() && is_write(command);
+        let follows = !self.role().permits(work(command));
         self.cluster.alarms.forbid(command).or(follows.then_some(Refusal::Following))
     }
 
@@ -144,18 +145,44 @@ impl State {
     }
 }
 
-/// Returns whether a command changes what must be equal in both stores.
-fn is_write(command: &Command) -> bool {
+/// Returns what a command does. A duty changes the state only by commands, so this also decides in which roles it acts.
+fn work(command: &Command) -> Work {
     match command {
-        Command::Restore(RestoreCommand::Begin { mode, .. }) => !matches!(mode, RestoreMode::Follow(_)),
-        Command::Auth(AuthCommand::Authenticate { .. }) | Command::Restore(_) | Command::Cluster(_) => false,
-        Command::Put(_)
+        Command::Auth(AuthCommand::Authenticate { .. })
+        | Command::Restore(
+            RestoreCommand::Begin { mode: RestoreMode::Follow(_), .. }
+            | RestoreCommand::Piece { .. }
+            | RestoreCommand::End { .. }
+            | RestoreCommand::Abandon { .. }
+            | RestoreCommand::Repeat(_)
+            | RestoreCommand::Portion(_)
+            | RestoreCommand::Role { .. }
+            | RestoreCommand::Open { .. },
+        )
+        | Command::Cluster(
+            ClusterCommand::Marks(_)
+            | ClusterCommand::Admit { .. }
+            | ClusterCommand::Resize(_)
+            | ClusterCommand::Note(_)
+            | ClusterCommand::RaiseLevel { .. }
+            | ClusterCommand::RaiseRevision(_)
+            | ClusterCommand::Alarm(_)
+            | ClusterCommand::Add(_)
+            | ClusterCommand::Dismiss(_)
+            | ClusterCommand::Expect { .. }
+            | ClusterCommand::BeginTimeline(_)
+            | ClusterCommand::Condition(..),
+        ) => Work::Operate,
+        Command::Restore(RestoreCommand::Begin {
+            mode: RestoreMode::Rewrite | RestoreMode::Exact, ..
+        })
+        | Command::Put(_)
         | Command::DeleteRange(_)
         | Command::Txn(_)
         | Command::Compact(_)
         | Command::Lease(_)
         | Command::Limit(_)
-        | Command::Auth(_) => true,
+        | Command::Auth(_) => Work::Write,
     }
 }
 
@@ -181,7 +208,11 @@ impl Alarms {
             {
                 return Some(Refusal::NoSpace);
             }
-            Command::Restore(RestoreCommand::Repeat(_)) => true,
+            // A portion brings the compaction that makes room, so only a full volume stops it.
+            Command::Restore(RestoreCommand::Portion(_)) if self.full_volumes().is_empty() => {
+                return self.stop_all().then_some(Refusal::Corrupt);
+            }
+            Command::Restore(RestoreCommand::Repeat(_) | RestoreCommand::Portion(_)) => true,
             Command::Lease(LeaseCommand::Checkpoint { .. })
             | Command::Cluster(_)
             | Command::Auth(_)

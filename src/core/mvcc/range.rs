@@ -87,6 +87,7 @@ impl State {
     /// # Errors
     /// As for [`State::plan_range`].
     pub fn plan_part(&self, range: &Range, bytes: usize) -> Result<RangePlan, Refusal> {
+        self.check_readable()?;
         let (revision, limit) = (self.revision_of(range, self.revision)?, rules::limit(range));
         let mut plan = self.empty_plan(self.revision, bytes);
         let found = self.index.range(Span::new(&range.key, &range.range_end), revision);

@@ -10,11 +10,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::auth::{Permission, User};
+use super::auth::{Accounts, Permission, User};
 use super::cluster::ClusterEvent;
+use super::conditions::Standby;
 use super::prefix_limits::Limit;
 /// One change of a key.
 pub use super::record::Entry as Change;
+use super::role::RoleChange;
 use super::sums;
 
 /// Revisions of the restored content.
@@ -116,6 +118,10 @@ pub(crate) enum RestoreCommand {
     },
     /// Repeats changes of the followed store.
     Repeat(Repeat),
+    /// Takes all kinds of changes from the feed of the followed store.
+    Portion(Box<Portion>),
+    /// Changes the role, if the cluster is in this turn. The event is logged if that has an effect.
+    Role { turn: u64, change: Box<RoleChange>, event: Option<ClusterEvent> },
     /// Ends the following of another store: clients may write.
     Open {
         /// Revision that the store must have; 0 for any.
@@ -147,6 +153,28 @@ pub struct Repeat {
     pub ended_leases: Vec<i64>,
     /// Revision at which the store is compacted; 0 if it is not known.
     pub compacted: i64,
+}
+
+/// A part of the feed of a followed store (`docs/design/standby.md`).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Portion {
+    /// The cursor that the store must have, and the one that it gets.
+    pub(crate) cursor: u64,
+    pub(crate) next: u64,
+    /// The cluster whose place the source has taken. A store that follows it changes to the source.
+    pub(crate) predecessor: u64,
+    /// Its leases are those that the changes name.
+    pub(crate) repeat: Repeat,
+    /// New leases, with their times to live in seconds.
+    pub(crate) granted: BTreeMap<i64, i64>,
+    /// Whether the source has no other leases.
+    pub(crate) has_all_leases: bool,
+    /// `None` if they are as before.
+    pub(crate) accounts: Option<Accounts>,
+    pub(crate) limits: Option<Vec<Limit>>,
+    /// See [`super::role::Succession::handover`].
+    pub(crate) handover: Option<u64>,
+    pub(crate) found: Standby,
 }
 
 /// Returns the digest of a content after one more item. That of no items is 0.

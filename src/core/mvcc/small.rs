@@ -138,7 +138,7 @@ pub(super) enum Item {
     Restoring(Restoring),
     Following(Source),
     Timeline(Timeline),
-    Conditions(Conditions),
+    Conditions(Box<Conditions>),
 }
 
 pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Item, Damage> {
@@ -179,7 +179,7 @@ pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Item, Damage> {
         return Ok(Item::Restoring(read_restoring(body)?));
     }
     if key == layout::CONDITIONS {
-        return Ok(Item::Conditions(condition_item::read(body)?));
+        return Ok(Item::Conditions(condition_item::read(body)?.into()));
     }
     read_one_of_many(key, body)
 }

@@ -15,6 +15,7 @@ use super::prefix_limits::PrefixLimits;
 use super::refusal::Refusal;
 use super::restore::{RestoreHead, RestoreMode, Source};
 use super::revision::Revision;
+use super::role::Work;
 use super::sums::CompactionHashes;
 use super::tally::Tally;
 use super::timeline::Timeline;
@@ -228,7 +229,12 @@ impl State {
     pub(super) fn begin_timeline(&mut self, next: Timeline, touched: &mut Touched) {
         let present = self.timeline.filter(|present| present.cluster == next.cluster);
         if present.map_or(0, |present| present.id) == next.parent {
-            self.timeline = Some(Timeline { fork: next.fork.min(self.revision), ..next });
+            let discarded = self.conditions.as_ref().and_then(|conditions| conditions.succession.discarded);
+            self.timeline = Some(if discarded == Some((next.cluster, next.parent)) {
+                Timeline { start: 0, fork: 0, ..next }
+            } else {
+                Timeline { fork: next.fork.min(self.revision), ..next }
+            });
             touched.timeline = true;
         }
     }
@@ -259,12 +265,12 @@ impl State {
         self.saved_bytes = bytes;
     }
 
-    /// Refuses reads of keys while a CORRUPT alarm stops all members.
+    /// Refuses reads of keys while a CORRUPT alarm stops all members, or the cluster is demoted.
     pub(super) fn check_readable(&self) -> Result<(), Refusal> {
         if self.cluster.alarms.stop_all() {
             return Err(Refusal::Corrupt);
         }
-        Ok(())
+        if self.role().permits(Work::Read) { Ok(()) } else { Err(Refusal::Following) }
     }
 
     /// Returns the cluster state.

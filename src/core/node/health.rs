@@ -23,6 +23,7 @@ use crate::core::membership::{
     Action, Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival,
 };
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
+use crate::core::mvcc::role::{self, Succession};
 use crate::core::problems;
 use crate::core::raft::Gate;
 use crate::core::raft::store::{MemberInfo, Store};
@@ -418,8 +419,13 @@ impl Health {
         let machine = self.gate.consensus().map(crate::core::raft::Consensus::machine);
         let (figures, conditions) =
             machine.map(|machine| (machine.figures(), machine.conditions())).unwrap_or_default();
-        let folder_note =
-            Some(self.inner.lock()).and_then(|inner| inner.leaderless_since.and(inner.folder_note.clone()));
+        let folder_note = {
+            let inner = self.inner.lock();
+            inner.leaderless_since.and(inner.folder_note.clone())
+        };
+        let Succession { demotion, obstacle, .. } = conditions.succession.clone();
+        let obstacle =
+            obstacle.filter(|it| it.at.abs_diff(self.now() as i64) <= limits::STANDBY_REPORT_SECONDS);
         let raised = |alarm: Alarm| status::RaisedAlarm {
             kind: alarm.kind.name().into(),
             member: alarm.member.to_string(),
@@ -436,6 +442,10 @@ impl Health {
             level: figures.level.0,
             level_held_back: led.and_then(|term| conditions.level_held_back(term)).map(Into::into),
             follows: figures.follows.map(|cluster| format!("{cluster:x}")),
+            role: machine.map(|machine| machine.watch_role().borrow().0.name().into()),
+            primary: demotion.map(|it| role::describe(it.primary, &it.address)),
+            obstacle: obstacle
+                .map(|it| status::FollowerObstacle { two_primaries: it.two_primaries, text: it.text }),
             lag: figures.follows.map(|_| conditions.standby.lag(self.now() as i64)),
             ..MemberStatus::default()
         }

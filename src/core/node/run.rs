@@ -51,6 +51,8 @@ pub(super) struct Runner {
     pub(super) tasks: Arc<dyn Tasks>,
     pub(super) tuning: Tuning,
     pub(super) keeping: Keeping,
+    /// Whether a cluster that this member founds is a standby.
+    pub(super) starts_as_standby: bool,
     pub(super) places: Places,
     pub(super) uploads: Arc<OnceLock<duties::Uploading>>,
     pub(super) compact_near_quota: bool,
@@ -209,7 +211,7 @@ impl Runner {
             return Ok(());
         };
         let founders = self.disk.founders(&founding, &self.tuning)?;
-        if seed.is_none() && self.root.is_none() {
+        if seed.is_none() && self.root.is_none() && !self.starts_as_standby {
             return Ok(self.disk.begin_empty(&founding, founders).await?);
         }
         if let Some(seed) = &seed {
@@ -219,7 +221,11 @@ impl Runner {
             Some(root) => Some(root.hash().await?),
             None => None,
         };
-        Ok(self.disk.clone().plant(seed.as_deref(), root, &founding, founders, self.compresses).await?)
+        Ok(self
+            .disk
+            .clone()
+            .plant(seed.as_deref(), root, &founding, founders, self.compresses, self.starts_as_standby)
+            .await?)
     }
 }
 

@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{MemberConfig, Seeding};
+use crate::core::backups::folder::notes::SavedRole;
 use crate::core::backups::folder::{self, FetchError, Saved};
 use crate::core::backups::place::{Place, Places, Spool};
 use crate::core::backups::{self, Content};
@@ -16,6 +17,7 @@ use crate::core::env::{Env, run_blocking, simulated};
 use crate::core::identity::ClusterId;
 use crate::core::limits;
 use crate::core::mvcc::restore::RestoreMode;
+use crate::core::mvcc::role::{NO_SOURCE, RoleChange};
 
 /// Returns a member's access to the places of its seed and its backups.
 pub(super) fn places(config: &MemberConfig, env: &Env) -> Places {
@@ -58,13 +60,16 @@ pub(super) struct Opened {
     pub(super) mode: RestoreMode,
     /// The cluster that the new one replaces.
     pub(super) parent: Option<ClusterId>,
+    /// What gives the cluster its role, beside the mode.
+    pub(super) role: Option<RoleChange>,
     /// Text of the event.
     pub(super) text: String,
 }
 
 impl Opened {
-    pub(super) fn empty(text: String) -> Self {
-        Self { content: Box::new(backups::Empty::default()), mode: RestoreMode::Exact, parent: None, text }
+    pub(super) fn empty(text: String, is_standby: bool) -> Self {
+        let mode = if is_standby { RestoreMode::Follow(NO_SOURCE) } else { RestoreMode::Exact };
+        Self { content: Box::new(backups::Empty::default()), mode, parent: None, role: None, text }
     }
 }
 
@@ -138,13 +143,13 @@ impl Seed {
     }
 
     async fn fetch(&self) -> Result<(), String> {
-        let Seeding { wanted, may_be_empty, jumps } = self.settings;
+        let settings @ Seeding { wanted, may_be_empty, is_standby, .. } = self.settings;
         let now = self.env.clock.unix_millis();
         let saved = match folder::fetch(&self.places, &self.place, wanted, now, &self.spool).await {
             // A time or a cluster says that there were backups.
             Err(FetchError::Empty(_)) if may_be_empty && wanted == folder::Wanted::default() => {
                 let text = format!("the cluster started empty, because {} has no backup", self.place);
-                *self.progress.lock() = Progress::Ready(Box::new(Opened::empty(text)));
+                *self.progress.lock() = Progress::Ready(Box::new(Opened::empty(text, is_standby)));
                 return Ok(());
             }
             Err(error @ FetchError::Empty(_)) => {
@@ -156,7 +161,7 @@ impl Seed {
         let ((verify, unverified), place, quota) =
             (saved.split_verification(), self.place.clone(), self.quota);
         let verified = run_blocking(&*self.env.tasks, verify);
-        let checked = run_blocking(&*self.env.tasks, move || check(&unverified, &place, jumps, quota));
+        let checked = run_blocking(&*self.env.tasks, move || check(&unverified, &place, settings, quota));
         let both = futures::future::try_join(verified, checked).await;
         let (verified, checked) = both.map_err(|error| error.to_string())?;
         let opened = verified.map_err(|error| error.to_string()).and(checked);
@@ -170,8 +175,8 @@ impl Seed {
 }
 
 /// Reads a backup once, and returns its content if that is sound and fits the quota. Blocks.
-fn check(saved: &Saved, place: &Place, jumps: Option<bool>, quota: i64) -> Result<Opened, String> {
-    let mut opened = open(saved, place, jumps)?;
+fn check(saved: &Saved, place: &Place, settings: Seeding, quota: i64) -> Result<Opened, String> {
+    let mut opened = open(saved, place, settings)?;
     if opened.mode == RestoreMode::Rewrite || saved.file().is_none() {
         // The survey of the existing keys has read and measured it.
         let bytes = opened.content.head().bytes;
@@ -181,18 +186,30 @@ fn check(saved: &Saved, place: &Place, jumps: Option<bool>, quota: i64) -> Resul
     }
     backups::check_fit(&mut *opened.content, quota)?;
     drop(opened);
-    open(saved, place, jumps)
+    open(saved, place, settings)
+}
+
+/// Returns the cluster that a new one follows, and what else gives it its role.
+fn role(saved: SavedRole, settings: Seeding) -> (Option<u64>, Option<RoleChange>) {
+    let SavedRole { follows: primary, is_demoted, is_halted: halts } = saved;
+    if primary == 0 || settings.jumps == Some(true) {
+        // The data of a primary may be the only copy, so no follower replaces it unasked.
+        settings.is_standby.then_some((NO_SOURCE, RoleChange::Halt)).unzip()
+    } else if is_demoted {
+        (Some(primary), Some(RoleChange::Demote { primary, address: String::new(), halts }))
+    } else {
+        (Some(primary), halts.then_some(RoleChange::Halt))
+    }
 }
 
 /// Opens the content of a backup. Blocks.
-fn open(saved: &Saved, place: &Place, jumps: Option<bool>) -> Result<Opened, String> {
-    let follows =
-        saved.origin.map(|origin| origin.follows).filter(|source| *source != 0 && jumps != Some(true));
+fn open(saved: &Saved, place: &Place, settings: Seeding) -> Result<Opened, String> {
+    let (follows, role) = role(saved.origin.map(|origin| origin.role).unwrap_or_default(), settings);
     let (revision, content, mode) = if let Some(source) = follows {
         // Otherwise both stores would take writes.
         let content = saved.for_following().map_err(|error| error.to_string())?;
         (content.head().revision, content, RestoreMode::Follow(source))
-    } else if jumps.unwrap_or(saved.origin.is_some()) {
+    } else if settings.jumps.unwrap_or(saved.origin.is_some()) {
         let (survey, content) = saved.for_rewrite().map_err(|error| error.to_string())?;
         (survey.head.revision, content, RestoreMode::Rewrite)
     } else {
@@ -200,11 +217,14 @@ fn open(saved: &Saved, place: &Place, jumps: Option<bool>) -> Result<Opened, Str
         (content.head().revision, content, RestoreMode::Exact)
     };
     let time = saved.origin.map(|origin| format!(", as of {}", folder::names::time(origin.millis)));
-    let following = follows.map(|source| format!("; it goes on following the cluster {}", ClusterId(source)));
+    let following = follows.map(|source| match source {
+        NO_SOURCE => "; it is a standby".into(),
+        _ => format!("; it goes on following the cluster {}", ClusterId(source)),
+    });
     let text = format!(
         "the cluster started from {place} at revision {revision}{}{}",
         time.unwrap_or_default(),
         following.unwrap_or_default()
     );
-    Ok(Opened { content, mode, parent: saved.cluster().map_err(|error| error.to_string())?, text })
+    Ok(Opened { content, mode, role, parent: saved.cluster().map_err(|error| error.to_string())?, text })
 }

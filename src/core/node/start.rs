@@ -169,6 +169,7 @@ impl Base {
             tuning: config.tuning.clone(),
             tasks: env.tasks.clone(),
             keeping: config.keeping,
+            starts_as_standby: config.seeding.is_standby,
             places: seed::places(&config, &env),
             uploads: Arc::default(),
             compact_near_quota: config.compact_near_quota,

@@ -28,14 +28,14 @@ pub(super) fn bind(hub: &Hub, machine: &Arc<Machine>, mine: NodeId) {
     machine.bind_budget(hub.budget());
     hub.bind(Arc::new(Watched(machine.clone())));
     let weak = hub.downgrade();
-    machine.bind_quarantine(move |members| {
+    machine.bind_closure(move |members, is_demoted| {
         if members.contains(&mine) {
             tracing::error!(
                 "this member's store differs from that of the majority; it serves no client and sends no snapshot. Replace its volume"
             );
         }
         if let Some(hub) = weak.get() {
-            hub.set_paused(members.contains(&mine));
+            hub.set_paused(is_demoted || members.contains(&mine));
         }
     });
     let hub = hub.downgrade();

@@ -40,11 +40,13 @@ codes! {
     NoSpace "no_space" Critical Cluster
         "make room, and run `setstone alarm disarm` (docs/errors.md, \"A full store\")";
     Corrupt "corrupt" Critical Cluster
-        "see docs/disasters.md, \"A member that differs\". If a promotion has blocked this cluster, keep the alarm";
+        "see docs/disasters.md, \"A member that differs\". If a promotion below level 5 has blocked this cluster, keep the alarm";
     BackupUnusable "backup_unusable" Critical Cluster
         "save a backup with `setstone snapshot save`, and check the folder";
     StandbyHalted "standby_halted" Critical Cluster
         "`setstone migrate --promote --force` opens it; `setstone migrate --from SOURCE --overwrite` discards the data and follows again";
+    TwoPrimaries "two_primaries" Critical Cluster
+        "run `setstone migrate --from PRIMARY --demote` at the cluster that clients must not use";
     DifferentClusters "different_clusters" Critical Caller "check --endpoints";
     MemberError "member_error" Critical Caller "read the member's log";
     NoAnswer "no_answer" Warning Caller "check that the member runs, and that you can reach it";
@@ -60,6 +62,9 @@ codes! {
     BackupsFail "backups_fail" Warning Cluster "check the folder of --backup-to, and the member's access to it";
     UploadsFail "uploads_fail" Warning Cluster "check the folder of --backup-to, and the leader's access to it";
     RetentionIgnored "retention_ignored" Warning Cluster "correct --backup-keep-for";
+    Demoted "demoted" Warning Cluster
+        "run `setstone migrate --from PRIMARY --standby` at this cluster. If the promotion was interrupted, repeat it";
+    CannotFollow "cannot_follow" Warning Cluster "correct this, or stop `setstone migrate --standby`";
     StandbyLags "standby_lags" Warning Cluster "check that `setstone migrate` runs, and read its log";
     CertificateExpires "certificate_expires" Warning Member "replace it";
     PeerUnreached "peer_unreached" Info Member "if that peer runs, check DNS, the peer port and the certificates";

@@ -18,7 +18,7 @@ use crate::core::status::{
 pub(crate) fn added_to(status: MemberStatus) -> MemberStatus {
     let mut problems = [of_service(&status), of_member(&status), of_cluster(&status)].concat();
     problems.extend(status.survival.iter().flat_map(|survival| of_survival(survival, &status.name)));
-    problems.extend(status.lag.and_then(of_lag));
+    problems.extend(of_role(&status));
     problems.extend(of_stateful_set(&status));
     problems.extend(of_unknown(&status));
     problems.sort_by_key(|problem| Reverse(problem.severity));
@@ -145,6 +145,25 @@ fn of_stateful_set(status: &MemberStatus) -> Option<Problem> {
         UnreadableCause::Unreachable => return Some(problem),
     };
     Some(Problem { next_step: step.into(), ..problem })
+}
+
+fn of_role(status: &MemberStatus) -> Vec<Problem> {
+    let is_halted = status.lag.is_some_and(|lag| lag.halted);
+    let demoted = status.primary.as_ref().map(|primary| {
+        let mut problem =
+            Code::Demoted.at("", format!("the cluster serves no keys; the primary is {primary}"));
+        if is_halted {
+            problem.next_step =
+                "it may have writes that the primary lacks. Save them with `setstone snapshot save`; \
+                                 `setstone migrate --from PRIMARY --overwrite` then discards them"
+                    .into();
+        }
+        problem
+    });
+    let obstacle = status.obstacle.as_ref().filter(|_| !is_halted).map(|obstacle| {
+        if obstacle.two_primaries { Code::TwoPrimaries } else { Code::CannotFollow }.at("", &obstacle.text)
+    });
+    obstacle.into_iter().chain(demoted.or_else(|| of_lag(status.lag?))).collect()
 }
 
 fn of_lag(lag: Lag) -> Option<Problem> {

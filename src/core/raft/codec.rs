@@ -5,9 +5,11 @@ mod auth;
 mod batch;
 mod conditions;
 mod error;
+mod items;
 mod level;
 mod restore;
 mod stamp;
+mod standby;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,14 +23,16 @@ pub(crate) use self::batch::decode_request;
 pub use self::batch::encode_batch;
 pub(crate) use self::batch::{Inbound, Outbound, decode_batch, encode_request};
 pub use self::error::CodecError;
+pub(crate) use self::items::{item_from_content, item_to_content, plain_item_from_content};
 pub(crate) use self::level::of as level_of;
 #[cfg(feature = "cli")]
 pub(crate) use self::restore::repeat_to_content;
-pub(crate) use self::restore::{
-    head_from_content, item_from_content, item_to_content, plain_item_from_content, repeat_from_content,
-};
+pub(crate) use self::restore::{head_from_content, repeat_from_content};
 use self::restore::{restore_from_log, restore_to_log};
 pub(crate) use self::stamp::Stamp;
+pub(crate) use self::standby::{portion_from_wire, role_from_wire};
+#[cfg(feature = "cli")]
+pub(crate) use self::standby::{portion_to_wire, role_to_wire};
 use super::types::{self, EntryPayload, Membership, PeerNode, RequestBatch, StoredMembership};
 use crate::core::identity::{ClusterId, Level, NodeId, OrdinalRange};
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};

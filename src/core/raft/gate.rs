@@ -31,7 +31,9 @@ use crate::core::mvcc::alarm::Alarm;
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::command::{Command, Lifetime, Range, RangeResult, Reply, Request, Txn, TxnResult};
 use crate::core::mvcc::restore::RestoreMode;
+use crate::core::mvcc::role::RoleChange;
 use crate::core::proto::content::Head;
+use crate::core::proto::standby::{FeedRequest, RoleState};
 
 /// The store of a node, which opens when consensus starts. Cheap to clone.
 #[derive(Clone, Default)]
@@ -240,6 +242,22 @@ impl Store for Gate {
             Ok(consensus) => consensus.open_for_writes(by, revision),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
+    }
+
+    fn role(&self) -> BoxFuture<'_, Result<Option<RoleState>, Error>> {
+        Box::pin(async move { self.serving()?.role().await })
+    }
+
+    fn is_demoted(&self) -> bool {
+        self.consensus().is_some_and(Store::is_demoted)
+    }
+
+    fn change_role(&self, by: Principal, turn: u64, change: RoleChange) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move { self.serving()?.change_role(by, turn, change).await })
+    }
+
+    fn feed(&self, by: Principal, request: FeedRequest) -> BoxFuture<'_, Result<super::store::Feed, Error>> {
+        Box::pin(async move { self.readable().await?.feed(by, request).await })
     }
 
     fn opened(&self) -> BoxFuture<'_, ()> {

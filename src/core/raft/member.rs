@@ -59,8 +59,10 @@ use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::ClusterEvent;
 use crate::core::mvcc::command::{Command, Lifetime, Range, RangeResult, Reply, Request, Txn, TxnResult};
 use crate::core::mvcc::restore::RestoreMode;
+use crate::core::mvcc::role::RoleChange;
 use crate::core::mvcc::{HashForm, State};
 use crate::core::proto::content::Head;
+use crate::core::proto::standby::{FeedRequest, RoleState};
 use crate::core::seams::consensus;
 
 /// The settings of openraft. Section "Consensus" of `docs/design/write.md` gives the measurements behind
@@ -446,6 +448,22 @@ impl Store for Consensus {
 
     fn open_for_writes(&self, by: Principal, revision: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
         Box::pin(self.end_following(by, revision))
+    }
+
+    fn role(&self) -> BoxFuture<'_, Result<Option<RoleState>, Error>> {
+        Box::pin(self.read_role())
+    }
+
+    fn is_demoted(&self) -> bool {
+        self.machine().is_demoted()
+    }
+
+    fn change_role(&self, by: Principal, turn: u64, change: RoleChange) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.propose_role(by, turn, change))
+    }
+
+    fn feed(&self, by: Principal, request: FeedRequest) -> BoxFuture<'_, Result<super::store::Feed, Error>> {
+        Box::pin(self.open_feed(by, request))
     }
 
     fn opened(&self) -> BoxFuture<'_, ()> {

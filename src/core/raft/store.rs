@@ -22,7 +22,9 @@ use crate::core::mvcc::alarm::Alarm;
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::command::{Lifetime, Range, RangeResult, Reply, Request, Txn, TxnResult};
 use crate::core::mvcc::restore::RestoreMode;
+use crate::core::mvcc::role::RoleChange;
 use crate::core::proto::content::{Head, Item};
+use crate::core::proto::standby::{FeedRequest, FeedResponse, RoleState};
 
 /// The progress of a member. The header of every answer is made from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -102,6 +104,9 @@ pub struct LeaseQuestion {
 
 /// Items of a content, in the order that `content.proto` states. After an error, a restore is abandoned.
 pub type Items<'a> = BoxStream<'a, Result<Item, Error>>;
+
+/// The changes of a store. An error is the last item.
+pub(crate) type Feed = BoxStream<'static, Result<FeedResponse, Error>>;
 
 /// The replicated store. Every call returns within [`crate::core::limits::REQUEST_TIMEOUT`], unless its
 /// documentation says otherwise. The time for which it waits for its turn behind other calls, and the time to read a
@@ -202,6 +207,14 @@ pub(crate) trait Store: Send + Sync + 'static {
     /// # Errors
     /// As [`Store::write`].
     fn open_for_writes(&self, by: Principal, revision: i64) -> BoxFuture<'_, Result<(Reply, u64), Error>>;
+    /// Returns the role of the cluster, with everything that was acknowledged before the call; `None` below level 5.
+    fn role(&self) -> BoxFuture<'_, Result<Option<RoleState>, Error>>;
+    /// Whether the cluster is demoted in the local state, cheap enough for every request.
+    fn is_demoted(&self) -> bool;
+    /// Proposes a change for one turn of a cluster that has a role. Only [`Store::role`] tells whether it had an effect.
+    fn change_role(&self, by: Principal, turn: u64, change: RoleChange) -> BoxFuture<'_, Result<(), Error>>;
+    /// Opens a feed, which ends when the user `by` changes. Has no time limit, because it may first read all keys.
+    fn feed(&self, by: Principal, request: FeedRequest) -> BoxFuture<'_, Result<Feed, Error>>;
     /// Waits until the member has started and no longer refuses requests for that reason.
     fn opened(&self) -> BoxFuture<'_, ()>;
     /// Whether this member has applied what was acknowledged before its process started. All later changes of

@@ -228,7 +228,7 @@ async fn a_store_that_follows_an_etcd_keeps_its_history_until_the_cut_over() {
         assert!(revision < 100, "the store has taken three times its quota");
     };
     assert!(refusal.to_string().contains("space"), "{refusal}");
-    assert_eq!(alarms(&store).await, [alarm_of(cluster.node(0)).await]);
+    assert_eq!(alarms(&store).await, [], "the next compaction of the source makes room");
     assert!(!is_compacted(&store, 2).await);
 
     assert_eq!(cluster.node(0).health().status["follows"], "7");

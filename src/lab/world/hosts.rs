@@ -121,6 +121,12 @@ impl World {
         self.outside.net.change((self.hosts[from].ip, self.hosts[to].address(port)), change)
     }
 
+    /// Reads or changes the link from the clients to a port.
+    #[cfg(feature = "cli")]
+    pub(crate) fn client_link<T>(&self, to: SocketAddr, change: impl FnOnce(&mut Link) -> T) -> T {
+        self.outside.net.change((self.outside.ip, to), change)
+    }
+
     /// Changes the links from all other members to these ports of `member`.
     pub(crate) fn links_to(&self, member: usize, ports: &[u16], change: impl Fn(&mut Link)) {
         for from in self.others(member) {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::names::{Descent, Part, PieceName};
-use super::notes::{Branch, Heir, Label, Note, Point};
+use super::notes::{Branch, Heir, Label, Note, Point, RoleNote};
 use crate::core::backups::place::Found;
 use crate::core::backups::place::name::Name;
 use crate::core::identity::ClusterId;
@@ -44,6 +44,8 @@ pub(crate) struct Catalog {
     pub(super) labels: BTreeMap<Name, Label>,
     pub(super) heirs: Vec<Heir>,
     pub(super) abandoned: Vec<Point>,
+    pub(super) roles: Vec<RoleNote>,
+    pub(crate) discarded: Vec<Branch>,
     /// All files except descents and notes.
     pub(crate) files: Vec<Found>,
 }
@@ -64,7 +66,23 @@ impl Catalog {
             Note::Label(name, label) => self.labels.extend([(name, label)]),
             Note::Heir(heir) => self.heirs.push(heir),
             Note::Abandoned(point) => self.abandoned.push(point),
+            Note::Role(role) => self.roles.push(role),
+            Note::Discarded(branch) => self.discarded.push(branch),
         }
+    }
+
+    /// Returns the newest note about the role of a cluster.
+    pub(crate) fn role_of(&self, cluster: ClusterId) -> Option<RoleNote> {
+        self.roles.iter().filter(|note| note.branch.cluster == cluster).max().copied()
+    }
+
+    /// Returns the clusters that had only data of `source` when they last wrote to the folder.
+    pub(crate) fn standbys_of(&self, source: u64) -> Vec<ClusterId> {
+        let newest = self.roles.iter().filter(|note| self.role_of(note.branch.cluster) == Some(**note));
+        newest
+            .filter(|note| note.role.follows == source && !note.role.is_halted)
+            .map(|note| note.branch.cluster)
+            .collect()
     }
 
     /// Returns the parts after which a leader has stopped or paused. They show how far each history goes.
@@ -112,7 +130,8 @@ impl Catalog {
 
     /// Returns the highest revision that the folder knows a cluster to have had, also from a backup that was only begun.
     pub(super) fn highest_reached(&self) -> i64 {
-        self.labels.keys().map(|name| name.revision).fold(self.highest(None), i64::max)
+        let noted = self.roles.iter().map(|note| note.revision);
+        self.labels.keys().map(|name| name.revision).chain(noted).fold(self.highest(None), i64::max)
     }
 
     /// Returns whether a cluster has left anything in the folder.

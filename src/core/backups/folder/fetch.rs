@@ -11,6 +11,7 @@ use super::decoder::Decoder;
 use super::line::last_reachable;
 use super::lineage::Lineage;
 use super::names::{PieceName, time};
+use super::notes::SavedRole;
 use super::replay::{Later, Sum};
 use super::requests::{Folder, hedged, refused};
 use super::saved::{Origin, Saved};
@@ -68,17 +69,15 @@ impl Folder {
         if let Some(other) = other.filter(|file| wanted.at.is_none() && file.modified_millis > latest) {
             warnings.push(format!("{:?} is newer, but no automatic backup; name it to use it", other.name));
         }
-        let highest = catalog.highest_reached();
+        let (highest, noted) = (catalog.highest_reached(), catalog.role_of(choice.tip.branch.cluster));
         drop(catalog);
         let file = self.places.fetch(&self.at(&choice.stretch.backup), spool).await?;
         let later =
             if choice.stretch.pieces.is_empty() { None } else { Some(self.later(&choice, spool).await?) };
-        let follows = if later.as_ref().is_some_and(|later| later.sum.is_open) {
-            0
-        } else {
-            choice.stretch.label.follows
-        };
-        let origin = Some(Origin { cluster: choice.tip.branch.cluster, millis, highest, follows });
+        // Below level 5, only the uploads tell the role.
+        let follows = later.as_ref().map_or(choice.stretch.label.follows, |later| later.sum.follows);
+        let role = noted.map_or(SavedRole { follows, ..SavedRole::default() }, |note| note.role);
+        let origin = Some(Origin { cluster: choice.tip.branch.cluster, millis, highest, role });
         Ok(Saved { later, origin, warnings, ..Saved::of_file(file) })
     }
 
@@ -172,12 +171,13 @@ async fn fetch_file(
     let (folder, name) = text.rsplit_once('/').unwrap_or((".", &text));
     // A packed copy is the same backup.
     let Some(name) = Name::parse(name.strip_suffix(".gz").unwrap_or(name)) else { return Ok(saved) };
-    let (mut highest, mut follows) = (name.revision, 0);
+    let (mut highest, mut role) = (name.revision, SavedRole::default());
     if let Some(folder) = format!("{folder}/").parse().ok().filter(Place::may_be_folder) {
         match (Folder { places: places.clone(), place: folder }).catalog().await {
             Ok(catalog) => {
                 highest = highest.max(catalog.highest_reached());
-                follows = catalog.labels.get(&name).map_or(0, |label| label.follows);
+                role.follows = catalog.labels.get(&name).map_or(0, |label| label.follows);
+                role = catalog.role_of(name.cluster).map_or(role, |note| note.role);
             }
             // Credentials may allow only this object.
             Err(error) if error.remedy == Remedy::Change => {
@@ -186,6 +186,6 @@ async fn fetch_file(
             Err(error) => return Err(error),
         }
     }
-    saved.origin = Some(Origin { cluster: name.cluster, millis: name.millis(), highest, follows });
+    saved.origin = Some(Origin { cluster: name.cluster, millis: name.millis(), highest, role });
     Ok(saved)
 }

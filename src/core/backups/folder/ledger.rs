@@ -10,7 +10,7 @@ use crate::core::proto::content::Lease;
 
 /// Leases and users at the last look.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(crate) struct Ledger {
     /// Times to live by id.
     leases: BTreeMap<i64, i64>,
     newest: Granted,
@@ -21,7 +21,7 @@ pub(super) struct Ledger {
 
 impl Ledger {
     /// Returns what has changed since the last call, and the leases that have ended. The first call returns everything.
-    pub(super) fn look(&mut self, state: &State) -> (Rest, Vec<Lease>) {
+    pub(crate) fn look(&mut self, state: &State) -> (Rest, Vec<Lease>) {
         let (leases, auth) = (state.leases(), state.auth());
         let is_whole = self.users.is_none();
         let granted: Vec<Lease> = if is_whole {
@@ -66,7 +66,7 @@ impl Ledger {
         self.users = None;
     }
 
-    pub(super) fn ttl(&self, id: i64) -> Option<i64> {
+    pub(crate) fn ttl(&self, id: i64) -> Option<i64> {
         self.leases.get(&id).copied()
     }
 }

@@ -239,6 +239,7 @@ impl<'a> Lineage<'a> {
     fn is_void(&self, tip: Point) -> bool {
         let cluster = tip.branch.cluster;
         [self.own_change(tip), tip].iter().any(|point| self.catalog.abandoned.contains(point))
+            || self.catalog.discarded.iter().any(|last| last.cluster == cluster && tip.branch <= *last)
             || self.last_change(tip).is_none_or(|change| change.branch.cluster != cluster)
                 && !self.catalog.backups.iter().any(|name| name.cluster == cluster)
     }

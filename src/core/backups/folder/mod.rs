@@ -46,6 +46,7 @@ pub(crate) use backlog::{Backlog, Batch};
 pub(crate) use catalog::Catalog;
 pub(crate) use choice::reachable;
 pub(crate) use fetch::{FetchError, fetch};
+pub(crate) use ledger::Ledger;
 pub(crate) use line::Line;
 pub(crate) use lineage::Lineage;
 pub(crate) use requests::Folder;

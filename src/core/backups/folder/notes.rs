@@ -45,6 +45,24 @@ pub(crate) struct Heir {
     pub(crate) of: Point,
 }
 
+/// The role that a cluster has had since a revision. Of several, the highest is the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RoleNote {
+    pub(crate) branch: Branch,
+    pub(crate) turn: u64,
+    pub(crate) role: SavedRole,
+    pub(crate) revision: i64,
+}
+
+/// The role with which a cluster starts from a folder.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SavedRole {
+    /// Id of the cluster that it follows; 0 for a primary.
+    pub(crate) follows: u64,
+    pub(crate) is_demoted: bool,
+    pub(crate) is_halted: bool,
+}
+
 /// A file in the subfolder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Note {
@@ -53,6 +71,9 @@ pub(crate) enum Note {
     Heir(Heir),
     /// An operator has given up the history whose last change this is.
     Abandoned(Point),
+    Role(RoleNote),
+    /// The cluster has discarded the content of this timeline and all earlier ones, for that of its source.
+    Discarded(Branch),
 }
 
 impl Branch {
@@ -85,6 +106,15 @@ impl fmt::Display for Note {
             Self::Heir(Heir { cluster, start, of }) => {
                 write!(f, "{FOLDER}/{cluster}-r{start}-of-{}-r{}.heir", of.branch, of.revision)
             }
+            Self::Role(RoleNote { branch, turn, role, revision }) => {
+                let [demoted, halted] = [role.is_demoted, role.is_halted].map(u8::from);
+                write!(
+                    f,
+                    "{FOLDER}/{branch}-r{revision}-n{turn}-{}-d{demoted}-h{halted}.role",
+                    ClusterId(role.follows)
+                )
+            }
+            Self::Discarded(branch) => write!(f, "{FOLDER}/{branch}.discarded"),
             Self::Abandoned(Point { branch, revision }) => {
                 write!(f, "{FOLDER}/{branch}-r{revision}.abandoned")
             }
@@ -128,6 +158,18 @@ impl Note {
                 of: point(parent, timeline, revision)?,
             }),
             ("abandoned", &[id, timeline, revision]) => Self::Abandoned(point(id, timeline, revision)?),
+            ("role", &[id, timeline, revision, turn, follows, demoted, halted]) => {
+                let Point { branch, revision } = point(id, timeline, revision)?;
+                let role = SavedRole {
+                    follows: cluster(follows)?.0,
+                    is_demoted: demoted == "d1",
+                    is_halted: halted == "h1",
+                };
+                Self::Role(RoleNote { branch, turn: after("n", turn)?, role, revision })
+            }
+            ("discarded", &[id, timeline]) => {
+                Self::Discarded(Branch { cluster: cluster(id)?, timeline: after("t", timeline)? })
+            }
             _ => return None,
         };
         (note.to_string() == format!("{FOLDER}/{text}")).then_some(note)

@@ -39,8 +39,8 @@ pub(super) struct Sum {
     users: Option<EncodedUsers>,
     /// The limits that replace those of the full backup.
     limits: Option<Vec<Limit>>,
-    /// Whether the store followed no other one at the last piece.
-    pub(super) is_open: bool,
+    /// Id of the cluster that the store followed at the last piece; 0 for none.
+    pub(super) follows: u64,
 }
 
 impl Sum {
@@ -56,7 +56,7 @@ impl Sum {
             named,
             users: None,
             limits: None,
-            is_open: false,
+            follows: 0,
         }
     }
 
@@ -64,7 +64,7 @@ impl Sum {
     /// it.
     pub(super) fn add(&mut self, name: &PieceName, read: Decoder) -> Result<(), String> {
         let Piece { before, after, follows, .. } = read.verify(name)?;
-        self.is_open = follows == 0;
+        self.follows = follows;
         if differ(std::mem::replace(&mut self.after, after), before) {
             return Err("is foreign: it continues another history than the piece before it".into());
         }

@@ -113,8 +113,11 @@ pub(crate) fn old_notes(catalog: &Catalog, own: Branch) -> Result<Vec<Note>, Und
         line.timelines.keys().rev().skip(limits::TIMELINES_KEPT).map(|id| Branch { timeline: *id, ..own });
     let timelines =
         timelines.filter(|branch| Some(*branch) < used).filter_map(|branch| catalog.timelines.get(&branch));
+    let role = catalog.role_of(own.cluster);
+    let roles = catalog.roles.iter().filter(|note| note.branch.cluster == own.cluster && Some(**note) < role);
     Ok(labels
         .map(|(name, label)| Note::Label(*name, *label))
+        .chain(roles.copied().map(Note::Role))
         .chain(timelines.copied().map(Note::Timeline))
         .collect())
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use super::notes::SavedRole;
 use super::replay::{Later, read_exactly};
 use crate::core::backups::place::{Fetched, Spool};
 use crate::core::backups::{self, BackupError, Content, Format, Survey, etcd};
@@ -21,8 +22,7 @@ pub(crate) struct Origin {
     pub(crate) millis: u64,
     /// Highest revision in the folder. Clients may have seen it.
     pub(crate) highest: i64,
-    /// Id of the cluster that the store followed; 0 if it followed none.
-    pub(crate) follows: u64,
+    pub(crate) role: SavedRole,
 }
 
 /// A state that can be read as often as needed.

@@ -128,7 +128,7 @@ impl TouchedAuth {
     }
 
     /// Records the present size of a user before it changes. `user` is `None` if it does not exist.
-    fn user(&mut self, name: &str, user: Option<&User>) {
+    pub(super) fn user(&mut self, name: &str, user: Option<&User>) {
         self.users.entry(name.to_owned()).or_insert_with(|| {
             self.before += stored::tally_of_user(name, user);
             user.map_or(0, stored::items_of_user)
@@ -136,7 +136,7 @@ impl TouchedAuth {
     }
 
     /// Records the present size of a role before it changes, like [`TouchedAuth::user`].
-    fn role(&mut self, name: &str, role: Option<&[Permission]>) {
+    pub(super) fn role(&mut self, name: &str, role: Option<&[Permission]>) {
         self.roles.entry(name.to_owned()).or_insert_with(|| {
             self.before += stored::tally_of_role(name, role);
             role.map_or(0, stored::items_of_role)

@@ -14,6 +14,7 @@
 //! Modules:
 //! * `values`: users, roles, permissions, and the sender of a request
 //! * `command`: commands that change them
+//! * `replace`: taking those of a followed store
 //! * `ranges`: sets of keys, as merged ranges
 //! * `check`: permission checks of one user and one range
 //! * `stored`: encoding in the engine
@@ -21,6 +22,7 @@
 mod check;
 mod command;
 mod ranges;
+mod replace;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -34,6 +36,7 @@ pub(crate) use self::command::AuthCommand;
 pub use self::command::AuthEvent;
 pub(super) use self::command::TouchedAuth;
 use self::ranges::KeySet;
+pub(crate) use self::replace::Accounts;
 pub(super) use self::stored::{Item, Pieces, read as read_item};
 pub use self::values::{Access, By, Permission, Principal, ROOT, User};
 use super::refusal::Refusal;

@@ -120,24 +120,13 @@ impl State {
                     self.abandon();
                 }
             }
-            // `State::apply_entry` executes this, because it writes to the history.
-            RestoreCommand::Repeat(_) => {}
-            RestoreCommand::Open { revision, event } => {
-                if self.open(*revision)? {
-                    self.cluster.run(&ClusterCommand::Note(event.clone()), index, touched);
-                }
-            }
+            // `State::apply_entry` executes these, because they concern the present content.
+            RestoreCommand::Repeat(_)
+            | RestoreCommand::Portion(_)
+            | RestoreCommand::Role { .. }
+            | RestoreCommand::Open { .. } => {}
         }
         Ok(false)
-    }
-
-    /// Ends the following of another store, if this one has the given revision; 0 stands for any. Returns whether
-    /// the store followed another one.
-    fn open(&mut self, revision: i64) -> Result<bool, Refusal> {
-        if self.following.is_some() && revision != 0 && revision != self.revision {
-            return Err(Refusal::NotContinued);
-        }
-        Ok(self.following.take().is_some())
     }
 
     fn abandon(&mut self) {

@@ -3,13 +3,16 @@
 use super::follows::{SOURCE, follower, leases, open, repeat};
 use super::restores::restore_all;
 use super::*;
+use crate::core::mvcc::auth::Accounts;
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::conditions::{
     CONDITIONS_LEVEL, ConditionChange, Conditions, Contact, Failing, HeldLevel, Standby, Uploads,
 };
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::old_conditions::{self, NOTES};
-use crate::core::mvcc::restore::{Repeat, RestoreMode};
+use crate::core::mvcc::prefix_limits::{Amount, Limit};
+use crate::core::mvcc::restore::{Portion, Repeat, RestoreCommand, RestoreMode};
+use crate::core::mvcc::role::{Obstacle, Role, RoleChange};
 
 const HALTED: i64 = 0x5e75_7000_0000_0006;
 
@@ -65,7 +68,8 @@ fn the_record_takes_over_what_a_release_stored_and_then_no_event_counts() {
         reason: "s3://b: no answer".into(),
     };
     let standby = Standby { is_halted: true, ..sample() };
-    let expected = Conditions { failures: [(Uploads::Changes, failing)].into(), held_level: None, standby };
+    let expected =
+        Conditions { failures: [(Uploads::Changes, failing)].into(), standby, ..Conditions::default() };
     assert_eq!(stored(&mut store), expected);
 
     (10..400).for_each(|id| tell(&mut store, id, "uploads of changes work again"));
@@ -155,4 +159,82 @@ fn a_silent_source_is_no_lag_of_zero() {
     assert_eq!(lag(sample(), 3_700), (Some(3_600), None, false));
     assert_eq!(lag(Standby::default(), 102), (None, None, false));
     assert_eq!(lag(Standby { is_foreign: true, ..sample() }, 102), (Some(2), None, true));
+}
+
+/// Returns an empty standby at level 5.
+fn with_role() -> Store {
+    let mut store = follower(&Store::default());
+    raise(&mut store);
+    change(&mut store, ConditionChange::Adopt).unwrap();
+    store
+}
+
+fn take(store: &mut Store, mut portion: Portion) -> Result<(), Refusal> {
+    portion.repeat.source = SOURCE;
+    store.one(Command::Restore(RestoreCommand::Portion(portion.into()))).map(drop)
+}
+
+#[test]
+fn a_recovery_keeps_the_revision_of_a_standby() {
+    let mut store = with_role();
+    store.apply([Command::Cluster(ClusterCommand::RaiseRevision(1_000))]);
+    assert_eq!(store.state.revision(), 1);
+}
+
+#[test]
+fn every_role_outlives_a_restart() {
+    let mut store = with_role();
+    take(
+        &mut store,
+        Portion { next: 9, predecessor: 3, handover: Some(0), found: sample(), ..Portion::default() },
+    )
+    .unwrap();
+    for (change, role) in [
+        (
+            RoleChange::Report(Some(Obstacle { at: 1, two_primaries: true, text: "both".into() })),
+            Role::Standby,
+        ),
+        (RoleChange::Open(0), Role::Primary),
+        (RoleChange::Demote { primary: 4, address: "west:2379".into(), halts: false }, Role::Demoted),
+        (RoleChange::Seal(0), Role::Demoted),
+        (RoleChange::Halt, Role::Demoted),
+        (RoleChange::Reinstate(Some(0)), Role::Demoted),
+        (RoleChange::Discard, Role::Demoted),
+        (RoleChange::Force(i64::MAX), Role::Demoted),
+        (RoleChange::Force(500), Role::Primary),
+    ] {
+        let command = RestoreCommand::Role { turn: store.state.turn(), change: change.into(), event: None };
+        store.apply([Command::Restore(command)]);
+        let following = store.state.following();
+        stored(&mut store);
+        assert_eq!((store.state.role(), store.state.following()), (role, following));
+    }
+    assert_eq!(store.state.revision(), 500);
+}
+
+#[test]
+fn a_portion_that_is_late_or_unsound_changes_nothing() {
+    let mut store = with_role();
+    let grant = |cursor, id| Portion {
+        cursor,
+        next: cursor + 1,
+        granted: [(id, 60)].into(),
+        has_all_leases: true,
+        ..Portion::default()
+    };
+    for portion in [grant(0, 1), grant(1, 2), grant(1, 2)] {
+        take(&mut store, portion).unwrap();
+    }
+    let nested =
+        ["a", "ab"].map(|prefix| Limit { prefix: prefix.into(), most: Amount { keys: 1, bytes: 0 } });
+    let rootless = Accounts { enabled: true, ..Accounts::default() };
+    for (portion, refusal) in [
+        (grant(0, 1), Refusal::NotFollowing),
+        (grant(2, 0), Refusal::LeaseNotFound),
+        (Portion { limits: Some(nested.into()), ..grant(2, 3) }, Refusal::RestoreDamaged),
+        (Portion { accounts: Some(rootless), ..grant(2, 3) }, Refusal::RestoreDamaged),
+    ] {
+        assert_eq!(take(&mut store, portion), Err(refusal));
+        assert_eq!((stored(&mut store).succession.cursor, leases(&store)), (2, [(2, 60)].into()));
+    }
 }

@@ -66,15 +66,18 @@ impl LocalDisk {
         founding: &Prepared,
         founders: Founders,
         may_compress: bool,
+        is_standby: bool,
     ) -> Result<(), Error> {
         let failed = |reason: String| match seed {
             Some(seed) => Error::Start(format!("cannot start the cluster from {}: {reason}", seed.place())),
+            None if is_standby => Error::Start(format!("cannot start the cluster as a standby: {reason}")),
             None => Error::Start(format!("cannot create the user root: {reason}")),
         };
         let opened = self.opened().ok_or_else(|| failed("the disk has no log".into()))?;
-        let seed::Opened { mut content, mode, parent, text } = match seed {
+        let seed::Opened { mut content, mode, parent, role, text } = match seed {
             Some(seed) => seed.open().map_err(failed)?,
-            None => seed::Opened::empty("the cluster started with authentication enabled".into()),
+            None if is_standby => seed::Opened::empty("the cluster started as a standby".into(), true),
+            None => seed::Opened::empty("the cluster started with authentication enabled".into(), false),
         };
         if let Some(password) = root {
             content = backups::with_root(content, password);
@@ -82,7 +85,8 @@ impl LocalDisk {
         let head = *content.head();
         let event = self.founding_event(founding, &text);
         let items = std::iter::from_fn(move || content.next().map_err(|error| error.to_string()).transpose());
-        let backup = raft::seed::Seed { head, mode, parent, items: Box::new(items), event, may_compress };
+        let backup =
+            raft::seed::Seed { head, mode, parent, role, items: Box::new(items), event, may_compress };
         raft::seed::load(&self.env, self.directory.root(), self.engine, &opened, founders, backup)
             .await
             .map_err(|error| failed(error.to_string()))?;

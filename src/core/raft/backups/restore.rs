@@ -18,6 +18,7 @@ use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::ClusterEvent;
 use crate::core::mvcc::command::{Command, Refusal, Reply, Request};
 use crate::core::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, digest};
+use crate::core::mvcc::role::RoleChange;
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::codec;
 use crate::core::raft::handle::Consensus;
@@ -60,6 +61,19 @@ impl Consensus {
         let event =
             self.content_event("clients may write again: the store does not follow another one any more");
         self.propose_restore(&by, &RestoreCommand::Open { revision, event }).await
+    }
+
+    /// Changes the role, as `Store::change_role` describes.
+    pub(in crate::core::raft) async fn propose_role(
+        &self,
+        by: Principal,
+        turn: u64,
+        change: RoleChange,
+    ) -> Result<(), Error> {
+        let event = change.text().map(|text| self.content_event(&text));
+        self.propose_restore(&by, &RestoreCommand::Role { turn, change: change.into(), event })
+            .await
+            .map(drop)
     }
 
     /// Returns an event of this member.

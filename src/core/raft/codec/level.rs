@@ -33,6 +33,7 @@ pub(crate) fn of(command: &Command) -> Level {
         Command::Auth(command) => of_auth(command),
         Command::Limit(_) => LIMITS_LEVEL,
         Command::Restore(RestoreCommand::Piece { items, .. }) if items.iter().any(is_limit) => LIMITS_LEVEL,
+        Command::Restore(RestoreCommand::Portion(_) | RestoreCommand::Role { .. }) => CONDITIONS_LEVEL,
         Command::Restore(
             RestoreCommand::Begin { .. }
             | RestoreCommand::Piece { .. }

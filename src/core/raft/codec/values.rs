@@ -76,6 +76,10 @@ fn values(command: &mut Option<log::request::Command>) -> Vec<&mut Bytes> {
                 }
             }
         }
+        Some(Command::Restore(log::RestoreCommand { command: Some(Restore::Portion(portion)) })) => {
+            let changes = portion.piece.iter_mut().flat_map(|piece| &mut piece.changes);
+            values.extend(changes.map(|change| &mut change.value));
+        }
         _ => {}
     }
     values

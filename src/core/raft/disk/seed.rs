@@ -26,6 +26,7 @@ use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::command::{Command, Refusal, Rejection, Request};
 use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange};
 use crate::core::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, digest};
+use crate::core::mvcc::role::RoleChange;
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::adapters::log_store::{LogStore, durable};
 use crate::core::raft::backups::restore::piece_items;
@@ -115,6 +116,8 @@ pub struct Seed {
     pub mode: RestoreMode,
     /// The cluster that the new one replaces. The state keeps it as the number of its restore.
     pub parent: Option<ClusterId>,
+    /// What gives the cluster its role, beside the mode. Founders below level 5 ignore it.
+    pub(crate) role: Option<RoleChange>,
     /// The items, in the order that `content.proto` states.
     pub items: Items,
     /// Event to log.
@@ -196,7 +199,13 @@ async fn build(
         (pieces, sum) = (pieces + 1, digest);
     }
     let end = RestoreCommand::End { id: ID, pieces, digest: sum, event: seed.event };
-    Ok(start(&**tasks, move || build.next(end, Frames::default())).await?.machine)
+    build = start(&**tasks, move || build.next(end, Frames::default())).await?;
+    let turn = build.machine.with_state(|state| Some(state.succession()?.turn));
+    if let Some((turn, change)) = turn.zip(seed.role) {
+        let role = RestoreCommand::Role { turn, change: change.into(), event: None };
+        build = start(&**tasks, move || build.next(role, Frames::default())).await?;
+    }
+    Ok(build.machine)
 }
 
 /// The items of one entry.

@@ -33,11 +33,13 @@ pub(in crate::core::raft) struct Tenure {
     area: Area,
     /// Whether another store decides about them.
     follows: bool,
+    /// Shows that another store has decided about them since the last look.
+    turn: u64,
 }
 
 impl Tenure {
     pub(in crate::core::raft) fn of(state: &State) -> Self {
-        Self { area: state.area(), follows: state.following().is_some() }
+        Self { area: state.area(), follows: state.following().is_some(), turn: state.turn() }
     }
 }
 

@@ -12,8 +12,7 @@ use super::own_writes::Fate;
 use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::limits;
-use crate::core::mvcc::cluster::ClusterCommand;
-use crate::core::mvcc::command::{Command, LogPosition, Rejection, Request};
+use crate::core::mvcc::command::{LogPosition, Rejection, Request};
 use crate::core::mvcc::{Deferred, Frames, Treatment};
 use crate::core::raft::codec::{self, Stamp};
 use crate::core::raft::machine::operations;
@@ -193,7 +192,7 @@ impl Machine {
         let Prepared { id, requests, frames, treatments, .. } = prepared;
         self.saved_in_log.fetch_add(frames.saved_bytes() as u64, Ordering::Relaxed);
         let mut state = self.write_state();
-        let (compacted, area) = (state.compacted(), state.area());
+        let (before, compacted, area) = (state.revision(), state.compacted(), state.area());
         let at = LogPosition { term: id.leader_id.term, index: id.index };
         let (granted, leases) = (state.leases().newest(), state.leases().len());
         let mut applied = state.apply_entry(&self.history, at, requests, treatments, frames);
@@ -236,9 +235,11 @@ impl Machine {
                 metrics.sharing.limit_refusals.inc();
             });
         }
-        let raises =
-            |request: &Request| matches!(request.command, Command::Cluster(ClusterCommand::RaiseRevision(_)));
-        self.publish(if is_replaced || requests.iter().any(raises) {
+        // A recovery and a forced promotion raise the revision without an event.
+        let has_jumped = revision > before
+            && applied.events.chunk_by(|a, b| a.kv.mod_revision == b.kv.mod_revision).count() as i64
+                != revision - before;
+        self.publish(if is_replaced || has_jumped {
             Published::Jumped(revision)
         } else {
             Published::Events(&applied.events, revision)

@@ -17,6 +17,7 @@ use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 use crate::core::mvcc::cluster::Cluster;
 use crate::core::mvcc::command::{Command, Refusal};
 use crate::core::mvcc::conditions::Conditions;
+use crate::core::mvcc::role::Role;
 use crate::core::mvcc::timeline::Timeline;
 use crate::core::mvcc::{State, Survey};
 use crate::core::raft::machine::quota_alarm;
@@ -25,6 +26,7 @@ use crate::core::storage;
 const NO_SPACE: u8 = 1;
 const CORRUPT: u8 = 2;
 const FOLLOWS: u8 = 4;
+const DEMOTED: u8 = 8;
 
 /// Figures of the state.
 #[derive(Clone, Copy, Debug, Default)]
@@ -59,13 +61,13 @@ impl Figures {
     }
 }
 
-/// Learns which members are in quarantine, before any reader of the state does.
+/// Learns which members are in quarantine and whether the cluster is demoted, before any reader of the state does.
 #[allow(clippy::type_complexity)]
-struct QuarantineSink(Box<dyn Fn(&BTreeSet<NodeId>) + Send + Sync>);
+struct ClosureSink(Box<dyn Fn(&BTreeSet<NodeId>, bool) + Send + Sync>);
 
-impl std::fmt::Debug for QuarantineSink {
+impl std::fmt::Debug for ClosureSink {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("QuarantineSink")
+        f.write_str("ClosureSink")
     }
 }
 
@@ -77,10 +79,12 @@ pub(super) struct Summary {
     pub(super) term_start: Mutex<Option<(u64, i64)>>,
     cluster: Mutex<Arc<Cluster>>,
     conditions: Mutex<Conditions>,
+    /// The role, and its turn.
+    role: watch::Sender<(Role, u64)>,
     quarantined: watch::Sender<BTreeSet<NodeId>>,
     /// Whether that set has members. Every read and write asks, and takes no lock for it.
     has_quarantined: AtomicBool,
-    quarantine_sink: OnceLock<AssertUnwindSafe<QuarantineSink>>,
+    closure_sink: OnceLock<AssertUnwindSafe<ClosureSink>>,
     /// What may refuse a command: the kinds of raised alarms, and the following of another store, as bits. Every
     /// write checks them, and must not wait for apply.
     refusals: AtomicU8,
@@ -117,14 +121,17 @@ impl Summary {
         *self.cluster.lock() = Arc::new(state.cluster().clone());
         *self.conditions.lock() = state.conditions();
         let now = state.cluster().alarms.quarantined();
-        if now != *self.quarantined.borrow() {
-            if let Some(AssertUnwindSafe(QuarantineSink(sink))) = self.quarantine_sink.get() {
-                sink(&now);
+        let role = (state.role(), state.turn());
+        let is_demoted = role.0 == Role::Demoted;
+        if now != *self.quarantined.borrow() || is_demoted != (self.role.borrow().0 == Role::Demoted) {
+            if let Some(AssertUnwindSafe(ClosureSink(sink))) = self.closure_sink.get() {
+                sink(&now, is_demoted);
             }
             self.has_quarantined.store(!now.is_empty(), Ordering::Release);
             self.quarantined.send_replace(now);
         }
         self.update(state);
+        self.role.send_if_modified(|known| std::mem::replace(known, role) != role);
     }
 
     /// Updates the values. The caller holds the lock of the state.
@@ -152,7 +159,8 @@ impl Summary {
         let bit = |holds, bit| if holds { bit } else { 0 };
         let bits = bit(alarms.is_raised(AlarmKind::NoSpace), NO_SPACE)
             | bit(alarms.stop_all(), CORRUPT)
-            | bit(state.following().is_some(), FOLLOWS);
+            | bit(state.following().is_some(), FOLLOWS)
+            | bit(state.demotion().is_some(), DEMOTED);
         self.refusals.store(bits, Ordering::Release);
     }
 }
@@ -197,10 +205,11 @@ impl Machine {
             && self.summary.quarantined.borrow().contains(&member)
     }
 
-    /// Calls `sink` with the members in quarantine: now, and while a change is applied. Call it once, before consensus runs.
-    pub(crate) fn bind_quarantine(&self, sink: impl Fn(&BTreeSet<NodeId>) + Send + Sync + 'static) {
-        sink(&self.summary.quarantined.borrow());
-        self.summary.quarantine_sink.get_or_init(|| AssertUnwindSafe(QuarantineSink(Box::new(sink))));
+    /// Calls `sink` with the members in quarantine and whether the cluster is demoted: now, and while a change is applied.
+    /// Call it once, before consensus runs.
+    pub(crate) fn bind_closure(&self, sink: impl Fn(&BTreeSet<NodeId>, bool) + Send + Sync + 'static) {
+        sink(&self.summary.quarantined.borrow(), self.is_demoted());
+        self.summary.closure_sink.get_or_init(|| AssertUnwindSafe(ClosureSink(Box::new(sink))));
     }
 
     /// Follows the members that are in quarantine.
@@ -218,10 +227,25 @@ impl Machine {
         self.summary.refusals.load(Ordering::Acquire) & FOLLOWS != 0
     }
 
+    /// Whether the cluster is demoted, cheap enough for every request.
+    pub(crate) fn is_demoted(&self) -> bool {
+        self.summary.refusals.load(Ordering::Acquire) & DEMOTED != 0
+    }
+
+    /// Follows the role of the cluster, and its turn.
+    pub(crate) fn watch_role(&self) -> watch::Receiver<(Role, u64)> {
+        self.summary.role.subscribe()
+    }
+
+    /// Whether no restore is open, and the stores of the members do not differ.
+    pub(crate) fn is_settled(&self) -> bool {
+        !(self.is_corrupt() || self.figures().is_restoring)
+    }
+
     /// Whether this member may compact by itself to stay below the quota: not while the store follows another one,
     /// during a restore, or while the stores of the members differ.
     pub(crate) fn may_make_room(&self) -> bool {
-        !(self.follows() || self.is_corrupt() || self.figures().is_restoring)
+        !self.follows() && self.is_settled()
     }
 
     /// Finds out what compaction would free. Writes continue between the steps. Returns `None` if the history was

@@ -14,6 +14,7 @@ use super::Machine;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::command::Refusal;
+use crate::core::mvcc::fingerprint::Fingerprint;
 use crate::core::mvcc::{EventsRead, KeyValue, Scan, State, read_events};
 
 /// The revision of a view, and a number of its own.
@@ -109,6 +110,19 @@ impl Machine {
         let pair = state.pair_at(&self.history, key, view.key.0);
         self.check_view(view, &state)?;
         pair.map_err(|_| self.mark_damaged())
+    }
+
+    /// Runs one step of the fingerprint of a view. Returns the result after the last one. Blocks.
+    pub(crate) fn fingerprint_step(
+        &self,
+        view: &View,
+        print: &mut Fingerprint,
+    ) -> Result<Option<u64>, Error> {
+        let state = self.read_state();
+        self.check_view(view, &state)?;
+        let step = state.fingerprint_step(&self.history, view.key.0, print);
+        self.check_view(view, &state)?;
+        step.map_err(|_| self.mark_damaged())
     }
 
     /// Runs one step of a scan in a view.

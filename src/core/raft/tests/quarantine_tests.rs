@@ -129,7 +129,7 @@ async fn a_quarantine_is_reported_at_the_start_and_while_its_end_is_applied() {
     cluster.members[odd]
         .consensus
         .machine()
-        .bind_quarantine(move |members| sender.send(members.len()).unwrap());
+        .bind_closure(move |members, _| sender.send(members.len()).unwrap());
     assert_eq!(reports.try_recv(), Ok(1));
     let consensus = &cluster.members[leader].consensus;
     let disarm = AlarmCommand { alarm: consensus.alarms()[0], cause: Cause::Held, raised: false };

@@ -70,6 +70,7 @@ async fn load_items(
         head,
         mode: crate::core::mvcc::restore::RestoreMode::Exact,
         parent: None,
+        role: None,
         may_compress: true,
         items,
         event: ClusterEvent::new(1, 2, "s-0", "started"),

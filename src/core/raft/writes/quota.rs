@@ -10,6 +10,7 @@ use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Outcome, Refusal, Request};
 use crate::core::mvcc::prefix_limits::LIMITS_LEVEL;
+use crate::core::mvcc::restore::RestoreCommand;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::machine::quota_alarm;
 use crate::core::raft::space::headroom::Reservation;
@@ -42,7 +43,11 @@ impl Consensus {
         if room.is_low() {
             return Err(Refusal::NoSpace.into());
         }
-        if room.headroom.is_enabled() && !self.inner.machine.follows() {
+        let is_portion = matches!(command, Command::Restore(RestoreCommand::Portion(_)));
+        if is_portion || room.headroom.is_enabled() && self.inner.machine.follows() {
+            return self.check_room_of_standby().map(|()| None);
+        }
+        if room.headroom.is_enabled() {
             let reserved = match room.headroom.reserve(cost, self.inner.machine.figures().history_bytes) {
                 None => Box::pin(self.wait_for_room(command, cost)).await?,
                 reserved => reserved,
@@ -61,6 +66,17 @@ impl Consensus {
             return Err(Refusal::NoSpace.into());
         }
         Ok(reserved)
+    }
+
+    /// Refuses changes of a followed store while this one is larger than a source with the same quota can be. Raises no
+    /// alarm, because only a compaction of the source makes room.
+    fn check_room_of_standby(&self) -> Result<(), Error> {
+        let figures = self.inner.machine.figures();
+        match self.inner.room.check_quota(figures.history_bytes) {
+            Ok(()) => Ok(()),
+            Err(_) if figures.is_compacting() => Err(Error::TooManyRequests),
+            Err(_) => Err(Refusal::NoSpace.into()),
+        }
     }
 
     /// Returns the size of the store, as the quota counts it without `--compact-near-quota`.

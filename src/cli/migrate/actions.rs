@@ -1,0 +1,340 @@
+//! What the flags of the command do, with each kind of source.
+
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::cut_over::{CutOver, Interrupt, Moved};
+use super::errors::{PAUSE, failure};
+use super::mover::Mover;
+use super::old::{Kind, Old};
+use super::progress::Progress;
+use super::switchover::Switchover;
+use super::target::Target;
+use super::{follower, load, roles, standby, verdict};
+use crate::cli::exit::{Exit, Failure};
+use crate::client::Refusal;
+use crate::core::backups::folder::names::time;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::role::{NO_SOURCE, RoleChange, describe};
+use crate::core::proto::standby::RoleState;
+
+/// The result of the command, for programs and for people.
+#[derive(Debug, PartialEq)]
+pub(super) struct Done {
+    pub json: Value,
+    pub text: String,
+}
+
+impl Done {
+    fn at(revision: i64, text: String) -> Self {
+        Self { json: json!({ "revision": revision }), text }
+    }
+
+    fn equal(revision: i64) -> Self {
+        Self::at(
+            revision,
+            format!("Both stores are equal at revision {revision}; clients can now write to this cluster"),
+        )
+    }
+
+    fn by_another(revision: i64) -> Self {
+        Self::at(
+            revision,
+            format!("The cluster was opened for writes at revision {revision}; it follows no longer"),
+        )
+    }
+
+    /// Returns the result of the promotion that has made the cluster a primary, if one has.
+    fn of_promotion(ours: &RoleState) -> Option<Self> {
+        let it = ours.promotion.filter(|_| ours.is_primary())?;
+        if it.revision > it.last_revision {
+            return Some(Last::new(it.last_revision, it.synced).forced(it.revision));
+        }
+        it.clean.then(|| Self::equal(it.revision))
+    }
+}
+
+/// The cluster, and what all actions share.
+pub(super) struct Actions {
+    pub to: Target,
+    pub cut_over: CutOver,
+    pub progress: Progress,
+    /// Handles the signals that end a command from then on.
+    pub interrupt: Box<dyn Fn() -> std::io::Result<Interrupt>>,
+}
+
+impl Actions {
+    /// Returns what follows a source without a feed; `None` if both clusters have roles.
+    async fn mover(&mut self, old: &Old) -> Result<Option<Mover>, Error> {
+        match standby::agree(old, &mut self.to, &self.progress).await? {
+            Kind::WithRole => Ok(None),
+            Kind::Etcd | Kind::WithoutRole => Mover::new(old.clone(), self.to.clone()).await.map(Some),
+        }
+    }
+
+    /// Follows until another process opens the cluster. There is nothing to put in order, so a signal ends the process.
+    pub(super) async fn follow(&mut self, old: &Old) -> Result<Done, Error> {
+        if let Some(mut mover) = self.mover(old).await? {
+            return mover.retry(Duration::MAX, Mover::follow_to_the_end).await.map(Done::by_another);
+        }
+        load::enlist(&mut self.to, &self.progress).await?;
+        let opened = follower::run(old, self.to.clone(), Duration::MAX, &self.progress).await?;
+        Ok(Done::by_another(opened.promotion.ok_or_else(was_replaced)?.revision))
+    }
+
+    pub(super) async fn check(&mut self, old: &Old) -> Result<Done, Error> {
+        let found = match self.mover(old).await? {
+            Some(mut mover) => self.cut_over.check(&mut mover).await?,
+            None => Switchover::new(old, self.to.clone(), &self.progress).check().await?,
+        };
+        let revision = self.to.state().await?.header.revision;
+        Ok(Done::at(revision, format!("A cut-over has all that it needs; {found}. Nothing was changed")))
+    }
+
+    pub(super) async fn overwrite(&mut self, old: &Old) -> Result<Done, Error> {
+        match self.mover(old).await? {
+            Some(mover) => load::overwrite(old, &mut self.to, mover.source, &self.progress).await?,
+            None => self.load_again(old).await?,
+        }
+        let revision = self.to.state().await?.header.revision;
+        Ok(Done::at(
+            revision,
+            format!("The cluster has the data of its source at revision {revision}, and can follow it"),
+        ))
+    }
+
+    /// Gives up the data of the cluster, and follows until it has caught up.
+    async fn load_again(&mut self, old: &Old) -> Result<(), Error> {
+        load::enlist(&mut self.to, &self.progress).await?;
+        let (ours, theirs) = (self.to.role().await?, old.role().await?);
+        verdict::check_source(&RoleState { follows: NO_SOURCE, ..ours.clone() }, &theirs)?;
+        self.to.change(&ours, RoleChange::Discard).await?;
+        let following =
+            Box::pin(follower::run(old, self.to.clone(), limits::MIGRATE_PATIENCE, &self.progress));
+        let is_near = |now: RoleState| {
+            let contact = now.found.and_then(|found| found.contact).filter(|_| now.follows == theirs.cluster);
+            contact.is_some_and(|contact| contact.behind <= limits::MIGRATE_LAG)
+        };
+        let caught_up = async {
+            while !self.to.role().await.is_ok_and(is_near) {
+                sleep(PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = caught_up => Ok(()),
+            opened = following => opened.and(Err(Error::Invalid("another command has opened the cluster".into()))),
+        }
+    }
+
+    /// Opens the cluster without a loss. With `mends`, a wrong copy of an etcd is replaced.
+    pub(super) async fn cut_over(&mut self, old: &Old, mends: bool) -> Result<Done, Failure> {
+        let Some(mut mover) = self.mover(old).await.map_err(failure)? else {
+            let (theirs, ours) = (old.role().await.map_err(failure)?, self.to.role().await.map_err(failure)?);
+            if let Some(done) = Done::of_promotion(&ours).filter(|_| ours.predecessor() == theirs.cluster) {
+                return Ok(done);
+            }
+            load::enlist(&mut self.to, &self.progress).await.map_err(failure)?;
+            let switchover = Switchover::new(old, self.to.clone(), &self.progress);
+            let opened = Box::pin(switchover.run(self.cut_over.limit, (self.interrupt)()?)).await?;
+            let revision = opened.promotion.ok_or_else(|| failure(was_replaced()))?.revision;
+            return Ok(Done::of_promotion(&opened).unwrap_or_else(|| Done::by_another(revision)));
+        };
+        let is_etcd = old.setstone().await?.is_none();
+        mover.mends = mends && is_etcd;
+        // The refusal of a write advises this command, and a primary must not stay open beside its standby.
+        let cut_over = CutOver { stops_writes: self.cut_over.stops_writes || !is_etcd, ..self.cut_over };
+        let moved = Box::pin(cut_over.run(&mut mover, (self.interrupt)()?)).await?;
+        mover.to.remove_notes().await;
+        Ok(match moved {
+            Moved::ByThisCommand(revision) => Done::equal(revision),
+            Moved::ByAnother(revision) => Done::by_another(revision),
+        })
+    }
+
+    /// Cuts over if the source is sound. Otherwise opens the cluster if `is_forced`.
+    pub(super) async fn promote(&mut self, old: Option<&Old>, is_forced: bool) -> Result<Done, Failure> {
+        let role = self.to.call(roles::read_if_any).await?;
+        if let Some(done) = role.as_ref().and_then(Done::of_promotion) {
+            return Ok(done);
+        }
+        let (interrupt, mut used) = ((self.interrupt)()?, 0);
+        if role.is_none_or(|role| role.is_primary()) {
+            Last::of(&mut self.to).await.map_err(failure)?;
+        }
+        if let Some(old) = old {
+            let (failed, theirs) = match old.probe().await {
+                Ok(_) => match Box::pin(self.cut_over(old, false)).await {
+                    Ok(done) => return Ok(done),
+                    Err(failed) => (failed, old.probe().await.ok().map(|(_, theirs)| theirs)),
+                },
+                Err(error) => (failure(error), None),
+            };
+            if interrupt.now_or_never().is_some() {
+                return Err(failed);
+            }
+            self.check_force(failed, theirs.as_ref(), is_forced).await?;
+            used = theirs.map_or(0, |theirs| theirs.revision);
+        }
+        let last = Last::of(&mut self.to).await.map_err(failure)?;
+        // A source that claims an absurd revision must not keep the cluster closed.
+        let used = used.clamp(last.revision, last.revision + limits::STANDBY_LONGEST_JUMP / 2);
+        let revision = force(&self.to, used).await.map_err(failure)?;
+        self.to.remove_notes().await;
+        let stored = self.to.role().await.ok().as_ref().and_then(Done::of_promotion);
+        Ok(stored.unwrap_or_else(|| last.forced(revision)))
+    }
+
+    /// Decides whether the cluster opens after a cut-over has failed. `theirs` is the state of a source that answers.
+    async fn check_force(
+        &mut self,
+        failed: Failure,
+        theirs: Option<&RoleState>,
+        is_forced: bool,
+    ) -> Result<(), Failure> {
+        let (Ok(state), Ok(found)) = (self.to.state().await, self.to.findings().await) else {
+            return Err(failed);
+        };
+        let is_own = |theirs: &RoleState| {
+            [theirs.cluster, theirs.predecessor(), NO_SOURCE].map(Some).contains(&state.value.source)
+        };
+        let is_sound =
+            theirs.is_some_and(|it| it.is_writable() && is_own(it)) && !found.is_halted && !found.is_foreign;
+        let has_primary = theirs.is_some_and(|it| !it.is_primary());
+        let why = &failed.text;
+        let text = match (is_forced, is_sound) {
+            (true, false) => {
+                self.progress.tell(&format!("The source is left as it is: {why}"));
+                return Ok(());
+            }
+            // The fault is not that of the source, and force would lose writes for nothing.
+            (true, true) => {
+                format!("{why}. The source still accepts writes; to give it up, fence it or omit --from")
+            }
+            (false, _) if is_sound || has_primary || failed.exit == Exit::OutcomeUnknown => {
+                return Err(failed);
+            }
+            (false, _) => {
+                let has = Last::new(state.header.revision, found.synced).text();
+                format!(
+                    "{why}. The cluster has {has}. To give up later writes, fence the source and add --force"
+                )
+            }
+        };
+        Err(Failure::new(Exit::Failed, text))
+    }
+
+    /// Closes a primary in favour of another one. It keeps its data.
+    pub(super) async fn demote(&mut self, old: &Old) -> Result<Done, Error> {
+        let refuse = |why: &str| Err(Error::Invalid(format!("{why}; nothing was changed")));
+        let Some(mut ours) = self.to.call(roles::read_if_any).await? else {
+            return refuse("a cluster below level 5 cannot be demoted. Stop it instead");
+        };
+        let ((_, theirs), address) = (old.probe().await?, roles::address(old.remote()));
+        verdict::check_distinct(ours.cluster, theirs.cluster)?;
+        if !theirs.is_writable() {
+            return refuse(
+                "the cluster at --from accepts no writes. To make it the primary, run --promote there",
+            );
+        }
+        let primary = describe(theirs.cluster, &address);
+        if ours.is_primary() {
+            ours = self
+                .to
+                .change(&ours, RoleChange::Demote { primary: theirs.cluster, address, halts: true })
+                .await?;
+        }
+        if !(ours.is_demoted_for(theirs.cluster) && ours.is_halted()) {
+            return refuse("the cluster at --endpoints is no primary");
+        }
+        let text = format!(
+            "The cluster is demoted at revision {}; the primary is {primary}. `setstone snapshot save` saves its data. \
+             `setstone migrate --overwrite` discards that, and makes it a standby",
+            ours.revision
+        );
+        Ok(Done::at(ours.revision, text))
+    }
+
+    pub(super) async fn abort(&mut self) -> Result<Done, Error> {
+        self.to.state().await?.value.source.ok_or_else(follows_none)?;
+        let revision = match self.to.remote().open_for_writes(0).await {
+            Err(error) if error.is_remote_refusal(Refusal::NotContinued) => {
+                return Err(Error::Invalid(
+                    "the cluster is demoted, so only --promote opens it; nothing was changed".into(),
+                ));
+            }
+            opened => opened?.header.revision,
+        };
+        self.to.remove_notes().await;
+        Ok(Done::at(
+            revision,
+            format!("Clients can now write to this cluster, which stays at revision {revision}"),
+        ))
+    }
+}
+
+fn follows_none() -> Error {
+    Error::Invalid("the cluster follows no other store; nothing was changed".into())
+}
+
+fn was_replaced() -> Error {
+    Error::Invalid("the cluster at --endpoints accepts writes, but no promotion has opened it; keep the clients where they are".into())
+}
+
+/// The newest state of its source that a standby has.
+struct Last {
+    revision: i64,
+    /// Time up to which it has every write; `None` if that is unknown.
+    time: Option<String>,
+}
+
+impl Last {
+    /// Reads it from a cluster, which must follow.
+    async fn of(to: &mut Target) -> Result<Self, Error> {
+        if to.state().await?.value.source.is_none() {
+            return Err(follows_none());
+        }
+        let seconds = to.findings().await?.synced;
+        let revision = to.state().await?.header.revision;
+        Ok(Self::new(revision, seconds))
+    }
+
+    fn new(revision: i64, seconds: Option<i64>) -> Self {
+        Self { revision, time: seconds.map(|seconds| time(seconds.unsigned_abs().saturating_mul(1_000))) }
+    }
+
+    /// Returns the result of a forced promotion that has jumped to `revision`.
+    fn forced(&self, revision: i64) -> Done {
+        Done {
+            json: json!({ "revision": revision, "last_revision": self.revision, "last_time": self.time }),
+            text: format!(
+                "The cluster has {}. Clients can now write to it; its revision has jumped to {revision}",
+                self.text()
+            ),
+        }
+    }
+
+    fn text(&self) -> String {
+        let time = self.time.as_deref().unwrap_or("an unknown time");
+        format!("the writes of its source up to revision {}, and all until {time}", self.revision)
+    }
+}
+
+/// Opens the cluster far above the revision `used`, the highest one that is known of either side. Returns its revision.
+async fn force(to: &Target, used: i64) -> Result<i64, Error> {
+    let least = used.saturating_add(limits::STANDBY_JUMP);
+    match to.remote().open_for_writes(-least).await {
+        Ok(answer) if answer.header.revision >= least => Ok(answer.header.revision),
+        Ok(answer) => Err(Error::Invalid(format!(
+            "another command has opened the cluster without a jump; it is at revision {}",
+            answer.header.revision
+        ))),
+        Err(error) if error.is_remote_refusal(Refusal::NotContinued) => Err(Error::Invalid(
+            "the cluster did not open. Upgrade its members if they are older than this command, and try again".into(),
+        )),
+        Err(error) => Err(error),
+    }
+}

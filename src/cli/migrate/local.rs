@@ -1,0 +1,39 @@
+//! What the command uses of the machine on which it runs.
+
+use std::sync::Arc;
+
+use crate::core::backups::place::{Places, Spool};
+use crate::core::env::clock::SystemClock;
+use crate::core::env::tasks::Threads;
+use crate::core::env::{Clock as _, Tasks, run_blocking};
+use crate::core::error::Error;
+
+/// Temporary files and threads.
+#[derive(Clone, Debug)]
+pub(super) struct Local {
+    pub spool: Spool,
+    pub tasks: Arc<dyn Tasks>,
+}
+
+impl Local {
+    pub(super) fn real() -> Self {
+        Self { spool: Spool::temporary(), tasks: Arc::new(Threads) }
+    }
+
+    pub(super) fn places(&self) -> Places {
+        Places::new(self.spool.files.clone(), self.tasks.clone())
+    }
+
+    /// Runs a job that must not delay signals and deadlines.
+    pub(super) async fn blocking<T: Send + 'static>(
+        &self,
+        job: impl FnOnce() -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        run_blocking(&*self.tasks, job).await.map_err(|_| Error::Stopped)?
+    }
+}
+
+/// Returns the seconds since 1970.
+pub(super) fn now() -> i64 {
+    i64::try_from(SystemClock.unix_millis() / 1_000).unwrap_or(0)
+}

@@ -1,0 +1,68 @@
+//! Whether a cluster may follow a source, or take its place, by the roles of both. Pure.
+
+use super::descent::{Break, judge_revisions};
+use crate::core::error::Error;
+use crate::core::identity::ClusterId;
+use crate::core::mvcc::role::{NO_SOURCE, describe};
+use crate::core::proto::standby::RoleState;
+
+/// Refuses a source that is the cluster itself.
+pub(super) fn check_distinct(ours: u64, theirs: u64) -> Result<(), Error> {
+    if ours == theirs {
+        return Err(Error::Invalid(format!(
+            "--from and --endpoints both name the cluster {}",
+            ClusterId(ours)
+        )));
+    }
+    Ok(())
+}
+
+/// Refuses a source that has no current data for the cluster at present.
+pub(super) fn check_source(ours: &RoleState, theirs: &RoleState) -> Result<(), Error> {
+    check_distinct(ours.cluster, theirs.cluster)?;
+    let is_handing_over =
+        theirs.is_demoted_for(ours.cluster) && ours.demotion.is_none() && ours.follows == theirs.cluster;
+    Err(Error::Invalid(match &theirs.demotion {
+        _ if theirs.corrupt => "the source has the alarm CORRUPT, so its members may differ".into(),
+        _ if theirs.follows == NO_SOURCE => "the source is a standby that has not loaded its own source".into(),
+        _ if is_handing_over => return Ok(()),
+        _ if theirs.follows == ours.cluster => {
+            "the source follows this cluster, so neither is the primary. If a promotion was interrupted, repeat it".into()
+        }
+        Some(it) => format!("the source was demoted. Give --from its successor, {}", describe(it.primary, &it.address)),
+        None => return Ok(()),
+    }))
+}
+
+/// Returns why the source does not continue the history of a cluster that follows, as far as their states tell. `ours`
+/// must have been read first.
+pub(super) fn check_descent(ours: &RoleState, theirs: &RoleState) -> Result<(), Break> {
+    if ours.is_halted() {
+        let was_primary = ours.demotion.is_some() || ours.follows == NO_SOURCE;
+        return Err(if was_primary { Break::OwnWrites } else { Break::Earlier });
+    }
+    match ours.follows {
+        NO_SOURCE => Ok(()),
+        followed if followed == theirs.cluster || theirs.is_primary() && followed == theirs.predecessor() => {
+            judge_revisions(ours.revision, theirs.revision)
+        }
+        followed => Err(Break::Foreign { followed: ClusterId(followed), found: ClusterId(theirs.cluster) }),
+    }
+}
+
+/// Refuses a source whose place the cluster cannot take without a loss.
+pub(super) fn check_promotion(ours: &RoleState, theirs: &RoleState) -> Result<(), Error> {
+    check_source(ours, theirs)?;
+    if theirs.is_primary() || theirs.is_demoted_for(ours.cluster) {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "the source is no primary: it follows {}. Give --from the primary",
+        describe(theirs.follows, "")
+    )))
+}
+
+/// Returns whether a cluster has left the turn `seal` without opening, and has not opened since.
+pub(super) fn has_stayed_closed(ours: &RoleState, seal: u64) -> bool {
+    !ours.is_primary() && ours.turn > seal && ours.promotion.is_none_or(|promotion| promotion.turn < seal)
+}

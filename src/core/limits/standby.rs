@@ -1,0 +1,20 @@
+//! Limits of a standby, and of the feed that its source sends (docs/design/standby.md).
+
+use std::time::Duration;
+
+/// Longest jump that a member makes for a forced promotion. Below level 5 it takes 256 log entries.
+pub(crate) const STANDBY_LONGEST_JUMP: i64 = 1 << 40;
+/// Age in seconds up to which a look at the source tells how many revisions a standby lacks. There is one each second.
+pub(crate) const STANDBY_FRESH_SECONDS: i64 = 10;
+/// Lag above which a standby has a problem, in seconds. The alert `SetstoneStandbyLags` has the same bound.
+pub(crate) const STANDBY_LATE_SECONDS: i64 = 30;
+/// Age in seconds up to which a follower's report of an obstacle counts. The follower repeats it every 15 s.
+pub(crate) const STANDBY_REPORT_SECONDS: u64 = 60;
+/// Shortest time between two looks of a feed at the state.
+pub(crate) const FEED_PAUSE: Duration = Duration::from_millis(5);
+/// Further time for each lease. A look may compare all leases under the lock of the state, in a fiftieth of this time.
+pub(crate) const FEED_PAUSE_PER_LEASE: Duration = Duration::from_nanos(500);
+/// Time without a log entry after which a feed checks that its member is not cut off.
+pub(crate) const FEED_IDLE: Duration = Duration::from_secs(1);
+/// Number of keys that a fingerprint reads at most while it holds the lock of the state.
+pub(crate) const FINGERPRINT_STEP_KEYS: usize = 256;

@@ -1,0 +1,159 @@
+//! The role of a cluster, and the steps that pass it on (`docs/design/standby.md`). This module contains the values;
+//! `role_run` executes the steps.
+
+use crate::core::identity::ClusterId;
+
+/// What a cluster follows while it waits for the first snapshot of any source.
+pub(crate) const NO_SOURCE: u64 = 0x5e75_7000_0000_0000;
+
+/// The role of a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Role {
+    #[default]
+    Primary,
+    /// It follows a source.
+    Standby,
+    /// It keeps its data, because its source has lost some.
+    Halted,
+    /// It was a primary, and does not follow its successor yet.
+    Demoted,
+}
+
+/// What a command, a call or a duty does, as far as the role matters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Work {
+    /// Shows keys or leases to a client.
+    Read,
+    /// Changes the content, or keeps a lease alive.
+    Write,
+    /// Operates the cluster, or takes changes of its source.
+    Operate,
+}
+
+impl Role {
+    pub(crate) fn permits(self, work: Work) -> bool {
+        match (self, work) {
+            (Self::Primary, Work::Read | Work::Write | Work::Operate)
+            | (Self::Standby | Self::Halted, Work::Read | Work::Operate)
+            | (Self::Demoted, Work::Operate) => true,
+            (Self::Standby | Self::Halted, Work::Write) | (Self::Demoted, Work::Read | Work::Write) => false,
+        }
+    }
+
+    /// Returns the name in the status.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Primary => "primary",
+            Self::Standby => "standby",
+            Self::Halted => "halted",
+            Self::Demoted => "demoted",
+        }
+    }
+}
+
+/// How the cluster got its role. The content says which cluster it follows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Succession {
+    /// Rises when the role, the source or the followed content is replaced. Each [`RoleChange`] names it, so one that
+    /// arrives late has no effect.
+    pub(crate) turn: u64,
+    pub(crate) demotion: Option<Demotion>,
+    /// The last promotion, also if the role has changed since.
+    pub(crate) promotion: Option<Promotion>,
+    /// Names the last portion. The next one must continue it, so only one follower delivers at a time.
+    pub(crate) cursor: u64,
+    /// Turn of the demoted source, if the store has all its changes.
+    pub(crate) handover: Option<u64>,
+    /// Id of the cluster whose place the source has taken; 0 for none.
+    pub(crate) predecessor: u64,
+    /// Cluster and id of the last timeline whose content was discarded for that of a source.
+    pub(crate) discarded: Option<(ClusterId, u64)>,
+    pub(crate) obstacle: Option<Obstacle>,
+}
+
+/// The successor of a demoted cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Demotion {
+    pub(crate) primary: u64,
+    /// For people; empty if it is unknown.
+    pub(crate) address: String,
+    /// The last turn in which the successor may open; `None` while it may not.
+    pub(crate) seal: Option<u64>,
+}
+
+/// How a cluster was opened for writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Promotion {
+    /// The turn that it ended.
+    pub(crate) turn: u64,
+    /// Id of the former source.
+    pub(crate) from: u64,
+    /// Revisions before and after it. They differ if it was forced.
+    pub(crate) last_revision: i64,
+    pub(crate) revision: i64,
+    /// Time up to which the store had every write of its source, in seconds since 1970.
+    pub(crate) synced: Option<i64>,
+    /// Whether the store had everything.
+    pub(crate) is_clean: bool,
+}
+
+/// Why a follower copies nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Obstacle {
+    /// Seconds since 1970.
+    pub(crate) at: i64,
+    /// Whether both clusters accept writes after a promotion.
+    pub(crate) two_primaries: bool,
+    /// For people.
+    pub(crate) text: String,
+}
+
+/// A step that concerns the role. One whose condition does not hold changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum RoleChange {
+    /// Closes the cluster. If it `halts`, it keeps its data until an operator discards that.
+    Demote {
+        primary: u64,
+        address: String,
+        halts: bool,
+    },
+    /// Allows the successor to open in this turn of its own.
+    Seal(u64),
+    /// Opens a standby that has this handover.
+    Open(u64),
+    /// Opens the cluster, at this revision or above.
+    Force(i64),
+    /// Only ends the turn.
+    Cancel,
+    /// Undoes a demotion that has this seal.
+    Reinstate(Option<u64>),
+    Halt,
+    /// Allows any source to replace the content.
+    Discard,
+    Report(Option<Obstacle>),
+}
+
+/// Names a cluster for people.
+pub(crate) fn describe(cluster: u64, address: &str) -> String {
+    let at = if address.is_empty() { "" } else { " at " };
+    format!("the cluster {}{at}{address}", ClusterId(cluster))
+}
+
+impl RoleChange {
+    /// Returns the text of the event that tells people of this change.
+    pub(crate) fn text(&self) -> Option<String> {
+        Some(match self {
+            Self::Demote { primary, address, .. } => {
+                format!("the cluster was demoted in favour of {}", describe(*primary, address))
+            }
+            Self::Open(_) => "the cluster was promoted, with all changes of its source".into(),
+            Self::Force(_) => "the cluster was promoted by force, and its revision has jumped".into(),
+            Self::Reinstate(_) => {
+                "the cluster is the primary again, because its successor did not open".into()
+            }
+            Self::Halt => "the cluster has halted, and keeps its data".into(),
+            Self::Discard => "an operator has given up the data of the cluster for that of its source".into(),
+            Self::Seal(_) | Self::Cancel | Self::Report(_) => return None,
+        })
+    }
+}
