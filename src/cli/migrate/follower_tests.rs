@@ -108,14 +108,15 @@ async fn a_deleted_user_stays_deleted_and_a_new_password_works_on_both_sides() {
 async fn a_first_load_finishes_although_the_source_keeps_no_history() {
     let (east, west) = pair(1, |_| ()).await;
     east.put("large", harness::noise(1 << 20)).await;
-    west.link(|link| link.requests.bytes_per_second = Some(50_000));
+    west.link(|link| link.requests.bytes_per_second = Some(200_000));
     let story = async {
         let mut bytes = 0;
         while west.look(State::revision) == 1 {
             let revision = east.put("busy", harness::noise(600_000)).await;
             east.store().compact(Compact { revision, physical: true }).await.unwrap();
             bytes += 600_000;
-            advance(SECOND / 2).await;
+            assert!(bytes < 4 * limits::STANDBY_QUEUE_MEMORY, "the load does not end");
+            advance(SECOND / 4).await;
         }
         assert!(bytes > limits::STANDBY_QUEUE_MEMORY, "the backlog has needed no file");
         let content = west.look(State::restored);

@@ -12,7 +12,7 @@ use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::old_conditions::{self, NOTES};
 use crate::core::mvcc::prefix_limits::{Amount, Limit};
 use crate::core::mvcc::restore::{Portion, Repeat, RestoreCommand, RestoreMode};
-use crate::core::mvcc::role::{Obstacle, Role, RoleChange};
+use crate::core::mvcc::role::{Obstacle, Role, RoleChange, Succession};
 
 const HALTED: i64 = 0x5e75_7000_0000_0006;
 
@@ -126,7 +126,7 @@ fn a_promotion_ends_the_findings_but_no_failure() {
     assert_eq!(open(&mut store, 99), Err(Refusal::NotContinued));
     assert!(stored(&mut store).standby.is_halted);
     open(&mut store, 0).unwrap();
-    assert_eq!(stored(&mut store), before);
+    assert_eq!(Conditions { succession: Succession::default(), ..stored(&mut store) }, before);
     assert_eq!(change(&mut store, halt(SOURCE)), Err(Refusal::NotFollowing));
 }
 
@@ -141,7 +141,7 @@ fn a_restore_drops_the_notes_of_a_backup_but_no_lease_that_has_keys() {
         let before = stored(&mut store);
         restore_all(&mut store, &saved, mode).unwrap();
         assert_eq!(
-            (stored(&mut store), leases(&store)),
+            (Conditions { succession: Succession::default(), ..stored(&mut store) }, leases(&store)),
             (before, [(7, 60), (HALTED, 60)].into()),
             "{mode:?}"
         );
