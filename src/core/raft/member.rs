@@ -571,7 +571,12 @@ impl Store for Consensus {
         let (engine, figures) = (self.inner.machine.engine(), self.inner.machine.figures());
         DiskUse {
             state: self.inner.machine.file_bytes().max(figures.history_bytes),
-            state_in_use: engine.occupied(figures.history_bytes),
+            // Clients compare it with the quota, which counts only the records with `--compact-near-quota`.
+            state_in_use: if self.inner.room.headroom.is_enabled() {
+                figures.history_bytes
+            } else {
+                engine.occupied(figures.history_bytes)
+            },
             keys: figures.keys as u64,
             log: self.inner.log.bytes(),
             snapshots: self.inner.snapshots.bytes(),
