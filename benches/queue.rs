@@ -1,4 +1,4 @@
-//! The work queue in real time: a claim with 100 and with 100,000 waiting jobs, and 4 against 32 workers.
+//! The work queue in real time: a claim beside 100,000 waiting or delayed jobs, and 4 against 32 workers.
 //!
 //! ```text
 //! cargo bench --profile release --bench queue                      # three members in this process, on disk
@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use setstone::client::toolkit::Queue;
+use setstone::client::toolkit::queue_ext::QueueExt;
 use setstone::client::{Keyspace, Kv, Options, Remote};
 use setstone::{Error, Node};
 use tokio::time::Instant;
@@ -46,9 +47,14 @@ async fn main() -> Result<(), Failure> {
         println!("| {workers} | {shared:.0} | {apart:.0} |");
     }
 
-    let queues = [fill(&store, "short", 100).await?, fill(&store, "long", 100_000).await?];
-    let mut times = [Vec::new(), Vec::new()];
-    // The queues take turns, so that both meet the same noise.
+    let (sizes, mut queues) = ([(100, 0), (100_000, 0), (100, 100_000)], Vec::new());
+    for (waiting, delayed) in sizes {
+        let name = format!("{waiting}+{delayed}");
+        fill(&store, &name, delayed, Duration::from_hours(1)).await?;
+        queues.push(fill(&store, &name, waiting, Duration::ZERO).await?);
+    }
+    let mut times = sizes.map(|_| Vec::new());
+    // The queues take turns, so that all meet the same noise.
     for _ in 0..CLAIMS {
         for (queue, times) in queues.iter().zip(&mut times) {
             let begin = Instant::now();
@@ -57,9 +63,12 @@ async fn main() -> Result<(), Failure> {
             job.complete(|tx| async move { queue.push_in(&tx, &0).await }).await?;
         }
     }
-    println!("\n| Waiting jobs | Mean time of a claim, ms |\n|---|---|");
-    for (jobs, times) in ["100", "100,000"].into_iter().zip(times) {
-        println!("| {jobs} | {:.3} |", times.iter().sum::<Duration>().as_secs_f64() * 1e3 / CLAIMS as f64);
+    println!("\n| Waiting jobs | Jobs that are not due | Mean time of a claim, ms |\n|---|---|---|");
+    for ((waiting, delayed), times) in sizes.into_iter().zip(times) {
+        println!(
+            "| {waiting} | {delayed} | {:.3} |",
+            times.iter().sum::<Duration>().as_secs_f64() * 1e3 / CLAIMS as f64
+        );
     }
 
     store.delete_prefix("").await?;
@@ -67,13 +76,13 @@ async fn main() -> Result<(), Failure> {
     Ok(())
 }
 
-async fn fill(store: &Keyspace, name: &str, jobs: u32) -> Result<Queue<u32>, Error> {
+async fn fill(store: &Keyspace, name: &str, jobs: u32, delay: Duration) -> Result<Queue<u32>, Error> {
     let queue = Queue::new(store.clone(), name, TTL);
     for first in (0..jobs).step_by(100) {
         let queue = &queue;
         let pushed = store.transact(|tx| async move {
             for job in first..first + 100 {
-                queue.push_in(&tx, &job).await?;
+                queue.push_in_after(&tx, &job, delay).await?;
             }
             Ok(())
         });
@@ -85,7 +94,7 @@ async fn fill(store: &Keyspace, name: &str, jobs: u32) -> Result<Queue<u32>, Err
 /// Returns the jobs a second. Each job writes one key.
 async fn rate(store: &Keyspace, workers: usize, is_shared: bool) -> Result<f64, Failure> {
     let name = format!("{workers}-{is_shared}");
-    let shared = fill(store, &name, JOBS).await?;
+    let shared = fill(store, &name, JOBS, Duration::ZERO).await?;
     let work = |queue: Queue<u32>| async move {
         while let Some(job) = queue.try_claim().await? {
             let key = format!("done/{}", job.value());

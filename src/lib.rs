@@ -83,4 +83,6 @@ mod snippets {
     mod readme {}
     #[doc = include_str!("../docs/embedding.md")]
     mod embedding {}
+    #[doc = include_str!("../docs/queue.md")]
+    mod queue {}
 }

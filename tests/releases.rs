@@ -25,6 +25,8 @@ mod d0b9095_items;
 mod d13297b;
 #[path = "releases/d13297b_items.rs"]
 mod d13297b_items;
+#[path = "releases/d13297b_names.rs"]
+mod d13297b_names;
 #[path = "releases/ffebf6a.rs"]
 mod ffebf6a;
 #[path = "releases/ffebf6a_items.rs"]

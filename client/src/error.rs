@@ -22,21 +22,28 @@ use crate::mvcc::command::Refusal;
 ///
 /// ```
 /// # use setstone_client as setstone;
+/// use std::time::Duration;
 /// use setstone::Error;
-/// use setstone::client::Keyspace;
-/// use setstone::client::txn::{missing, put, when};
+/// use setstone::client::toolkit::tx_ext::TxExt;
+/// use setstone::client::{Keyspace, Kv};
 ///
-/// /// Records a payment once, however often the transaction is sent.
+/// /// Records a payment once, however often it is sent within an hour.
 /// async fn pay(store: &Keyspace, request_id: &str) -> Result<(), Error> {
-///     let seen = format!("requests/{request_id}");
-///     let once = when(missing(&seen)).then(put(&seen, "")).then(put("invoices/7", "paid"));
+///     let seen = &format!("requests/{request_id}");
 ///     loop {
-///         match once.clone().run(store).await {
-///             // If the condition is false, an earlier attempt has taken effect.
-///             Ok(_) => return Ok(()),
+///         let once = store.transact(|tx| async move {
+///             // If the key exists, an earlier attempt has taken effect.
+///             if tx.get(seen).await?.is_none() {
+///                 tx.put_with_ttl(seen, "", Duration::from_secs(3_600));
+///                 tx.put("invoices/7", "paid");
+///             }
+///             Ok(())
+///         });
+///         match once.await {
+///             Ok(()) => return Ok(()),
 ///             Err(Error::Stopped) => return Err(Error::Stopped),
 ///             Err(error) if error.is_retryable() || error.is_outcome_unknown() => {
-///                 tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+///                 tokio::time::sleep(Duration::from_millis(100)).await;
 ///             }
 ///             Err(error) => return Err(error),
 ///         }

@@ -35,7 +35,7 @@ pub const SNAPSHOT_CLIENT_TIMEOUT: Duration = Duration::from_mins(1);
 /// Number of waiting jobs that a queue reads at once. Concurrent claims through one handle share them.
 pub(crate) const QUEUE_READ_JOBS: i64 = 64;
 /// Maximum number of jobs that one claim tries. Each takes three of the [`TXN_OPERATIONS`].
-pub(crate) const QUEUE_CLAIM_JOBS: usize = 40;
+pub(crate) const QUEUE_CLAIM_JOBS: usize = 39;
 /// Maximum number of undecodable jobs that a queue examines before a claim, so that they delay no other job for long.
 pub(crate) const QUEUE_UNREADABLE_JOBS: i64 = 16;
 /// Maximum number of leases that a queue keeps for later claims. It revokes further ones.
@@ -47,6 +47,18 @@ pub(crate) const QUEUE_CLAIMS_WAIT: Duration = Duration::from_millis(100);
 /// Maximum time for which an idle queue trusts its watch. A store that was seeded again may never reach the watch's
 /// revision.
 pub(crate) const QUEUE_IDLE_WAIT: Duration = Duration::from_mins(1);
+/// Time that a caller has to take a claimed job. After that its call counts as not polled, and the job goes to others.
+pub(crate) const QUEUE_HANDOVER: Duration = Duration::from_millis(250);
+/// Default delay after the second failure of a job, and the maximum. That bounds how late a job is after an outage.
+pub(crate) const QUEUE_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(15));
+/// Number of keys that a queue keeps for its workers under a prefix limit. Each completed job frees two more.
+pub(crate) const QUEUE_RESERVE_KEYS: usize = 4;
+/// Size of the value of each such key. It also covers the growth of a few jobs that 0.4.0 has pushed.
+pub(crate) const QUEUE_RESERVE_BYTES: usize = 128;
+/// Maximum age of the store's size by which a queue admits pushes.
+pub(crate) const QUEUE_SIZE_AGE: Duration = Duration::from_secs(1);
+/// Pause between two counts of a backlog, for each job. It is several times the cost of counting a key.
+pub(crate) const QUEUE_COUNT_REST: Duration = Duration::from_micros(5);
 
 // Connections. Members use some of these between each other.
 

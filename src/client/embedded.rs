@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use setstone_client::internal::{KeyQueues, Layer, SingleTasks};
+use setstone_client::internal::{KeyQueues, Layer, QuotaSource, QuotaUse, SingleTasks};
 use tokio::sync::watch;
 
 use super::executor::Executor;
@@ -192,6 +192,14 @@ impl Client for Embedded {
     }
 
     fn layer(&self) -> Layer<'_> {
-        Layer::Store(&self.queues)
+        Layer::Store(&self.queues, self)
+    }
+}
+
+impl QuotaSource for Embedded {
+    fn quota_use(&self) -> Short<'_, Option<QuotaUse>> {
+        self.call(Effect::Read, |local| async move {
+            Ok(QuotaUse::new(local.quota, local.status().await?.value.db_size_in_use))
+        })
     }
 }

@@ -54,6 +54,8 @@ pub(crate) struct Local {
     /// `None` without a node.
     pub(crate) node: Option<Arc<dyn NodeServices>>,
     pub(crate) limits: PerRequest,
+    /// The quota in bytes; not positive if there is none.
+    pub(crate) quota: i64,
     /// The calls that a stop waits for.
     pub(crate) calls: TaskTracker,
     /// Cancelled when the instance takes no more calls.
@@ -72,6 +74,7 @@ impl Local {
             starting: Starting::default(),
             node: None,
             limits: PerRequest { request_bytes: REQUEST_BYTES, txn_operations: TXN_OPERATIONS },
+            quota: 0,
             calls: TaskTracker::new(),
             refusing: CancellationToken::new(),
             failed: watch::channel(None).1,

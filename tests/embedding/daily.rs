@@ -2,7 +2,7 @@
 //!
 //! * `changes`: calls that read and then write, when many tasks do so at once
 //! * `places`: leases, locks and single tasks, when the program hangs
-//! * `queues`: the work queue, and its cost
+//! * `queues`: the work queue, and its cost; `queue_failures`: jobs that fail or are lost; `queue_room`: full stores
 //! * `tasks`: single tasks through a full store, a restore and a shutdown; lost fences
 //! * `toolkit`: ranges, changes of views, and the other calls for services; all of them on etcd too
 //! * `values`: typed values, views and streams; kinds of errors
@@ -12,6 +12,10 @@
 mod changes;
 #[path = "daily/places.rs"]
 mod places;
+#[path = "daily/queue_failures.rs"]
+mod queue_failures;
+#[path = "daily/queue_room.rs"]
+mod queue_room;
 #[path = "daily/queues.rs"]
 mod queues;
 #[path = "daily/tasks.rs"]

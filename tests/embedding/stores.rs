@@ -20,6 +20,8 @@ pub struct Observed {
     pub keys_in_ranges: Arc<AtomicUsize>,
     /// Whether writes take effect, but their answers are lost.
     pub loses_answers: Arc<AtomicBool>,
+    /// Number of the next writing transactions whose answers are lost.
+    pub answers_to_lose: Arc<AtomicUsize>,
     /// Whether watches deliver only two events a second. Such a watch takes no requests for progress.
     pub has_slow_watches: Arc<AtomicBool>,
 }
@@ -31,6 +33,7 @@ impl Observed {
             keys_in_ranges: Arc::default(),
             transactions: Arc::default(),
             loses_answers: Arc::default(),
+            answers_to_lose: Arc::default(),
             has_slow_watches: Arc::default(),
         }
     }
@@ -60,7 +63,13 @@ impl Client for Observed {
     fn txn(&self, txn: Txn) -> Call<'_, TxnResult> {
         self.transactions.fetch_add(1, Ordering::Relaxed);
         Box::pin(async move {
+            let (writes, one_less) = (!txn.is_read_only(), |left: usize| left.checked_sub(1));
             let answer = self.write(self.store.txn(txn)).await?;
+            if writes
+                && self.answers_to_lose.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less).is_ok()
+            {
+                return Err(Error::OutcomeUnknown("the answer is lost".into()));
+            }
             for outcome in &answer.value.outcomes {
                 if let Outcome::Range(found) = outcome {
                     self.keys_in_ranges.fetch_add(found.count as usize, Ordering::Relaxed);

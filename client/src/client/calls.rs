@@ -9,10 +9,11 @@ use tokio::time::Instant;
 use super::connection::Connection;
 use super::failure::Kind;
 use super::key_queues::Layer;
+use super::quota_use::{QuotaSource, QuotaUse};
 use super::remote::Remote;
 use super::{
     Alarm, Call, Client, Consistency, EventInfo, LeaseGranted, LeaseLife, MemberChange, MemberInfo, Pages,
-    Snapshot, Status, StoreHash, Watch, Watcher, remote_pages, remote_watch,
+    Short, Snapshot, Status, StoreHash, Watch, Watcher, remote_pages, remote_watch,
 };
 use crate::error::Error;
 use crate::mvcc::KeyValue;
@@ -32,7 +33,7 @@ impl Connection {
 
 impl Client for Connection {
     fn layer(&self) -> Layer<'_> {
-        Layer::Store(&self.queues)
+        Layer::Store(&self.queues, self)
     }
     fn get(&self, range: Range, consistency: Consistency) -> Call<'_, RangeResult> {
         Box::pin(self.in_order(move |on, limit| on.get_within(range.clone(), consistency, limit)))
@@ -106,7 +107,7 @@ impl Client for Connection {
 
 impl Client for Remote {
     fn layer(&self) -> Layer<'_> {
-        Layer::Store(self.queues())
+        Layer::Store(self.queues(), self)
     }
     fn get(&self, range: Range, consistency: Consistency) -> Call<'_, RangeResult> {
         Box::pin(
@@ -176,5 +177,23 @@ impl Client for Remote {
     }
     fn snapshot(&self) -> Call<'_, Snapshot> {
         Box::pin(self.run(Kind::Read, Connection::snapshot_within))
+    }
+}
+
+impl QuotaSource for Connection {
+    fn quota_use(&self) -> Short<'_, Option<QuotaUse>> {
+        Box::pin(async {
+            let (status, quota) = self.with_token(self.timeout, Self::quota_within).await?.value;
+            Ok(QuotaUse::new(quota, status.db_size_in_use))
+        })
+    }
+}
+
+impl QuotaSource for Remote {
+    fn quota_use(&self) -> Short<'_, Option<QuotaUse>> {
+        Box::pin(async {
+            let (status, quota) = self.run(Kind::Read, Connection::quota_within).await?.value;
+            Ok(QuotaUse::new(quota, status.db_size_in_use))
+        })
     }
 }

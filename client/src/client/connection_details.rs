@@ -12,13 +12,19 @@ use crate::proto::etcdserverpb::{MemberListRequest, MemberUpdateRequest, StatusR
 impl Connection {
     /// Returns the status of the member, and the quota of its store in bytes.
     pub async fn status_and_quota(&self) -> Result<(Answer<Status>, i64), Error> {
-        let ask = |mut on: Self, limit: Duration| async move {
-            let call = on.maintenance.status(timed(StatusRequest {}, limit));
-            let mut response = attempt(Kind::Read, limit, &on.endpoint, call).await?;
-            let (header, quota) = (response.header.take(), response.db_size_quota);
-            Ok((wire::answer(header.as_ref(), wire::status(response)), quota))
-        };
-        self.with_token(self.timeout, ask).await
+        let Answer { header, value: (status, quota) } =
+            self.with_token(self.timeout, Self::quota_within).await?;
+        Ok((Answer { header, value: status }, quota))
+    }
+
+    pub(in crate::client) async fn quota_within(
+        mut self,
+        limit: Duration,
+    ) -> Result<Answer<(Status, i64)>, Error> {
+        let call = self.maintenance.status(timed(StatusRequest {}, limit));
+        let mut response = attempt(Kind::Read, limit, &self.endpoint, call).await?;
+        let (header, quota) = (response.header.take(), response.db_size_quota);
+        Ok(wire::answer(header.as_ref(), (wire::status(response), quota)))
     }
 
     pub(in crate::client) async fn members_with_within(

@@ -15,6 +15,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Client;
+use super::quota_use::QuotaSource;
 use super::single_tasks::SingleTasks;
 use crate::env::Random as _;
 use crate::env::random::SystemRandom;
@@ -75,8 +76,8 @@ impl KeyQueues {
 
 /// What a client is made of. [`Client::layer`] returns it.
 pub enum Layer<'a> {
-    /// A client of a whole store, with its queues.
-    Store(&'a KeyQueues),
+    /// A client of a whole store, with its queues and its quota.
+    Store(&'a KeyQueues, &'a dyn QuotaSource),
     /// The keys of another client that have this prefix.
     Keyspace(&'a Arc<dyn Client>, &'a [u8]),
     /// A client that a program has implemented.
@@ -87,7 +88,7 @@ fn queue_of<C: Client + ?Sized>(store: &C, key: &[u8]) -> Arc<Queue> {
     /// The queues of the clients that programs implement, told apart by their addresses.
     static OF_OTHERS: LazyLock<KeyQueues> = LazyLock::new(KeyQueues::default);
     match store.layer() {
-        Layer::Store(queues) => queues.queue(key),
+        Layer::Store(queues, _) => queues.queue(key),
         Layer::Keyspace(inner, prefix) => queue_of(&**inner, &[prefix, key].concat()),
         Layer::Other => OF_OTHERS.queue(&[&std::ptr::from_ref(store).addr().to_le_bytes(), key].concat()),
     }

@@ -98,6 +98,20 @@ impl Keyspace {
         (self.all_duties().into_iter().fold(Self::of(store.clone(), b""), wrap), prefix)
     }
 
+    /// Returns the same keys, without any fence.
+    pub(super) fn unfenced(&self) -> Self {
+        Self::of(bare(&self.store).clone(), &whole_prefix(self))
+    }
+
+    /// Waits until one of the fences is lost. Without a fence, it never returns.
+    pub(super) async fn fence_lost(&self) {
+        let guards = self.inherited.iter().chain([&self.duties]).filter_map(|duties| duties.guard.as_ref());
+        let mut losses: futures::stream::FuturesUnordered<_> = guards.map(Guard::lost).collect();
+        if losses.next().await.is_none() {
+            std::future::pending::<()>().await;
+        }
+    }
+
     /// Returns the same whole store, of which every write fails with [`Error::Fenced`] unless `guard` holds.
     pub(super) fn guarded(self, guard: Guard) -> Self {
         Self { duties: Duties { guard: Some(guard), ..Duties::default() }, ..Self::new(self, "") }

@@ -37,7 +37,7 @@
 // to and from protobuf messages.
 //
 // From bottom to top:
-// * `info`: what a member tells about the cluster
+// * `info`: what a member tells about the cluster; `quota_use`: and about its quota
 // * `endpoint`: parses the text of an endpoint
 // * `failure`: converts a gRPC status to an `Error`
 // * `retry`: whether, where and when to retry (pure)
@@ -94,6 +94,7 @@ mod mirror;
 pub(crate) mod pages;
 mod prefix;
 mod queue;
+pub(crate) mod quota_use;
 mod remote;
 mod remote_pages;
 pub(crate) mod remote_watch;

@@ -8,7 +8,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::error::Error;
 
-/// The single tasks of one member, which end with it.
+/// The single tasks and the claimed jobs of one member, which end with it.
 #[derive(Clone, Debug, Default)]
 pub struct SingleTasks {
     pub(super) ending: CancellationToken,

@@ -20,7 +20,7 @@ use crate::limits::CALLER_RETRY_MAX;
 /// Prefix of the keys of all tasks, in the whole store.
 const PREFIX: &[u8] = b".setstone/tasks/";
 /// Time that a task has to notice a shutdown, before its place is handed on anyway.
-const NOTICE: Duration = Duration::from_millis(500);
+pub(super) const NOTICE: Duration = Duration::from_millis(500);
 /// Shortest and longest pause before a task that has failed runs again.
 const RERUN: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
 
@@ -52,9 +52,9 @@ impl Fence {
 }
 
 /// Returns the tasks of the member of `store`. Those of a remote client never end.
-fn tasks_of(store: &Keyspace) -> SingleTasks {
+pub(super) fn tasks_of(store: &Keyspace) -> SingleTasks {
     match keyspace::bare(&store.store).layer() {
-        Layer::Store(queues) => queues.1.clone(),
+        Layer::Store(queues, _) => queues.1.clone(),
         _ => SingleTasks::default(),
     }
 }

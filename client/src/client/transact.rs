@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
+use super::expiring::TxLeases;
 use super::key_queues::KeyTurn;
 use super::keyspace::whole_prefix;
 use super::selection::{Selection, Span};
@@ -50,10 +51,18 @@ struct Keys {
     read: BTreeMap<Bytes, (i64, Option<Bytes>)>,
     /// New values; `None` deletes the key.
     written: BTreeMap<Bytes, Option<Bytes>>,
+    /// The written keys that get a lease of their own, with its time to live.
+    ttls: BTreeMap<Bytes, Duration>,
+    /// The written keys that are attached to a lease of the caller.
+    leases: BTreeMap<Bytes, i64>,
     /// Ranges that were read, each with the revision of the read. Their keys are in `read`.
     spans: Vec<(Span, i64)>,
     /// Further writes, which reads do not show. Each has a name, so that a later one can replace it.
     attached: BTreeMap<Bytes, TxnOp>,
+    /// Values that live until this attempt has its outcome.
+    held: Vec<Box<dyn Send + Sync>>,
+    /// The prefix of the work queue whose job this attempt completes.
+    completes: Option<Bytes>,
 }
 
 impl fmt::Debug for Tx<'_> {
@@ -90,7 +99,7 @@ impl Tx<'_> {
 
     /// Writes a key. As [`Kv::put`](super::Kv::put) does, this detaches it from its lease.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
-        self.0.keys.lock().written.insert(bytes(key), Some(bytes(value)));
+        self.0.keys.lock().write(bytes(key), Some(bytes(value)));
     }
 
     /// Writes a value as JSON.
@@ -103,7 +112,7 @@ impl Tx<'_> {
 
     /// Deletes a key.
     pub fn delete(&self, key: impl AsRef<[u8]>) {
-        self.0.keys.lock().written.insert(bytes(key), None);
+        self.0.keys.lock().write(bytes(key), None);
     }
 }
 
@@ -153,6 +162,37 @@ impl Tx<'_> {
         Ok(self.fetch(first, Range { keys_only: true, ..txn::get(key) }).await?.1)
     }
 
+    /// Returns whether a key exists. A later change of the key is no conflict.
+    pub(super) async fn peek(&self, key: &[u8]) -> Result<bool, Error> {
+        let first = self.0.revision.lock().await;
+        Ok(!self.fetch(first, Range { keys_only: true, ..txn::get(key) }).await?.0.is_empty())
+    }
+
+    pub(super) fn write_with_ttl(&self, key: Bytes, value: Bytes, ttl: Duration) {
+        let mut keys = self.0.keys.lock();
+        keys.write(key.clone(), Some(value));
+        keys.ttls.insert(key, ttl);
+    }
+
+    pub(super) fn write_with_lease(&self, key: Bytes, value: Bytes, lease: i64) {
+        let mut keys = self.0.keys.lock();
+        keys.write(key.clone(), Some(value));
+        keys.leases.insert(key, lease);
+    }
+
+    /// Keeps a value until this attempt has its outcome.
+    pub(super) fn hold(&self, value: impl Send + Sync + 'static) {
+        self.0.keys.lock().held.push(Box::new(value));
+    }
+
+    pub(super) fn mark_as_completion(&self, queue: Bytes) {
+        self.0.keys.lock().completes = Some(queue);
+    }
+
+    pub(super) fn completed_queue(&self) -> Option<Bytes> {
+        self.0.keys.lock().completes.clone()
+    }
+
     /// Returns the prefix of this attempt's keys in the whole store.
     pub(super) fn whole_prefix(&self) -> &[u8] {
         &self.0.prefix
@@ -165,6 +205,12 @@ impl Tx<'_> {
 }
 
 impl Keys {
+    fn write(&mut self, key: Bytes, value: Option<Bytes>) {
+        self.ttls.remove(&key);
+        self.leases.remove(&key);
+        self.written.insert(key, value);
+    }
+
     /// Returns the value of a key, if this attempt has written or read it.
     #[allow(clippy::option_option)] // Unknown is not the same as missing.
     fn value(&self, key: &[u8]) -> Option<Option<&Bytes>> {
@@ -174,7 +220,10 @@ impl Keys {
     /// Returns the transaction that writes if nothing that was read has changed, and otherwise shows what has.
     fn commit(&self) -> Txn {
         let write = |(key, value): (&Bytes, &Option<Bytes>)| match value {
-            Some(value) => Put { key: key.clone(), value: value.clone(), ..Put::default() }.into(),
+            Some(value) => {
+                let lease = self.leases.get(key).copied().unwrap_or(0);
+                Put { key: key.clone(), value: value.clone(), lease, ..Put::default() }.into()
+            }
             None => txn::delete(key).into(),
         };
         let unchanged = self.read.iter().map(|(key, (revision, _))| modified(key).is(*revision));
@@ -210,8 +259,25 @@ where
 /// Runs `body` like [`run`], and passes each of its transactions to `commit`.
 pub(super) async fn run_with<'a, 'b, C, T, E, F>(
     store: &'a C,
+    body: impl FnMut(Tx<'a>) -> F,
+    commit: impl Fn(Txn) -> Short<'b, TxnResult> + Sync,
+) -> Result<T, E>
+where
+    C: Client + ?Sized,
+    E: From<Error>,
+    F: Future<Output = Result<T, E>>,
+{
+    let mut leases = TxLeases::default();
+    let result = attempts(store, body, commit, &mut leases).await;
+    leases.discard(store).await;
+    result
+}
+
+async fn attempts<'a, 'b, C, T, E, F>(
+    store: &'a C,
     mut body: impl FnMut(Tx<'a>) -> F,
-    commit: impl Fn(Txn) -> Short<'b, TxnResult>,
+    commit: impl Fn(Txn) -> Short<'b, TxnResult> + Sync,
+    leases: &mut TxLeases,
 ) -> Result<T, E>
 where
     C: Client + ?Sized,
@@ -243,7 +309,11 @@ where
             return Ok(value);
         }
         let sent = Instant::now();
-        let result = commit(keys.commit()).await?;
+        let result = if keys.ttls.is_empty() {
+            commit(keys.commit()).await?
+        } else {
+            leases.commit(store, keys.commit(), &keys.ttls, &commit).await?
+        };
         if let Some((_, turn)) = &mut turn {
             turn.record(sent, result.succeeded);
         }

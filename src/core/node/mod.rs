@@ -185,6 +185,7 @@ impl Instance {
             failed: self.failed.clone(),
             node: Some(Arc::new(services)),
             limits: limits::PerRequest { txn_operations, request_bytes },
+            quota: self.config.tuning.maintenance.quota(),
             calls: self.calls.clone(),
             refusing: self.refusing.clone(),
             audit: self.audit.clone(),

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use self::faulty::Faulty;
 use super::Cluster;
 use crate::client::toolkit::Queue;
+use crate::client::toolkit::queue_ext::{JobExt as _, QueueExt as _};
 use crate::client::{Keyspace, Kv, Remote};
 use crate::core::error::Error;
 use crate::lab::world::{MOMENT, advance, apply, assert_took, dice, soon, story};
@@ -49,6 +50,10 @@ fn worker(store: Faulty, claims: Arc<Mutex<Vec<Claim>>>) -> (Faulty, JoinHandle<
         loop {
             let job = queue.claim().await.unwrap();
             advance(Duration::from_secs(1)).await;
+            if job.attempts() == 1 && job.value() % 5 == 0 {
+                drop(job.retry_after(TTL).await);
+                continue;
+            }
             let (key, token) = (format!("done/{}", job.value()), job.token());
             let completed = job.complete(|tx| async move {
                 let earlier: Vec<i64> = tx.get_json(&key).await?.unwrap_or_default();
@@ -171,6 +176,49 @@ async fn idle_workers_do_not_poll_and_wake_for_a_push_and_for_the_job_of_a_dead_
     soon(lost.lost()).await;
     dying.is_frozen.send_replace(false);
     assert_eq!(lost.complete(|tx| async move { tx.put_json("k", &1) }).await, Err(Error::Fenced));
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_job_is_claimed_after_its_delay_its_backoff_and_its_time_limit() {
+    let (cluster, seconds) = (Cluster::start(1).await, Duration::from_secs);
+    let queue = Queue::<u32>::new(cluster.client(), "q", TTL).with_time_limit(seconds(10));
+    let claim_after = async |least: Duration| {
+        let begin = Instant::now();
+        let job = queue.claim().await.unwrap();
+        assert_took(begin, least.saturating_sub(MOMENT)..=least * 5 / 4 + 3 * MOMENT);
+        job
+    };
+    let push = async {
+        advance(seconds(1)).await;
+        queue.push_after(&7, seconds(4)).await.unwrap();
+    };
+    drop(tokio::join!(claim_after(seconds(5)), push));
+    for backoff in [0, 1, 2] {
+        drop(claim_after(seconds(backoff)).await);
+    }
+    claim_after(seconds(4)).await.release().await.unwrap();
+    let _hung = claim_after(Duration::ZERO).await;
+    claim_after(seconds(10 + 8)).await.retry_after(seconds(3)).await.unwrap();
+    assert_eq!(claim_after(seconds(3)).await.attempts(), 8);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn jobs_that_are_not_due_cost_an_idle_worker_no_call() {
+    let cluster = Cluster::start(1).await;
+    let (idle, pusher) = (Faulty::new(cluster.client(), 0), Queue::new(cluster.client(), "q", TTL));
+    let queue = Queue::<u32>::new(idle.clone(), "q", TTL);
+    pusher.push_after(&0, Duration::from_hours(1)).await.unwrap();
+    let worker = tokio::spawn(async move { queue.claim().await });
+    advance(TTL).await;
+    idle.transactions.store(0, Ordering::Relaxed);
+    for job in 1..8 {
+        pusher.push_after(&job, Duration::from_hours(1)).await.unwrap();
+        advance(Duration::from_secs(10)).await;
+    }
+    assert_eq!(idle.transactions.load(Ordering::Relaxed), 4, "one search a minute, as in an empty queue");
+    worker.abort();
     cluster.shutdown().await;
 }
 

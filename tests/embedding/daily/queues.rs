@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
+use setstone::client::toolkit::queue_ext::{JobExt as _, QueueExt as _};
 use setstone::client::toolkit::{Job, Queue, Text as _};
 use setstone::client::{self, Keyspace, Kv as _};
 use setstone::{Error, ErrorKind};
@@ -28,12 +29,12 @@ async fn they_work_embedded_and_remote() {
     }
 }
 
-async fn finish<T: Clone>(job: Job<T>) -> T {
+pub async fn finish<T: Clone>(job: Job<T>) -> T {
     job.complete(|_| async { Ok(()) }).await.unwrap();
     job.value().clone()
 }
 
-async fn drain(queue: &Queue<u32>) -> Vec<u32> {
+pub async fn drain(queue: &Queue<u32>) -> Vec<u32> {
     let mut jobs = Vec::new();
     while let Some(job) = queue.try_claim().await.unwrap() {
         jobs.push(finish(job).await);
@@ -76,11 +77,11 @@ async fn jobs_are_pushed_with_their_transaction_and_claimed_in_order(store: &Key
     assert_eq!(drain(queue).await, (1..=20).collect::<Vec<_>>());
     assert_eq!(drain(&other).await, [99]);
     let left = store.get_prefix("part/.setstone/queues/q/").await.unwrap();
-    assert_eq!(left.len(), 2, "only the head and one worker are left: {left:?}");
+    assert_eq!(left.len(), 7, "only the heads, the reserve and one worker are left: {left:?}");
 }
 
 async fn a_job_that_is_not_completed_returns_to_its_place(store: &Keyspace) {
-    let queue = Queue::new(store.clone(), "q", LONG);
+    let queue = Queue::new(store.clone(), "q", LONG).without_backoff();
     let id = queue.push(&0).await.unwrap();
     push_all(store, &queue, 1..4).await.unwrap();
     let held = queue.claim().await.unwrap();
@@ -185,6 +186,48 @@ async fn a_claim_costs_the_same_with_100_000_jobs() {
     a_claim_costs_the_same_with_many_jobs(&node.client().keyspace("")).await;
 }
 
+/// Returns the cost of 100 jobs that are each retried once, beside this many jobs that are not due.
+async fn cost_beside_delayed(store: &Keyspace, jobs: u32) -> [usize; 2] {
+    let observed = Observed::new(store.clone());
+    let (queue, worker) =
+        (&Queue::new(store.clone(), "q", LONG), Queue::<u32>::new(observed.clone(), "q", LONG));
+    for _ in 0..jobs / 125 {
+        let pushed = store.transact(|tx| async move {
+            for job in 0..125 {
+                queue.push_in_after(&tx, &job, 100 * LONG).await?;
+            }
+            Ok(())
+        });
+        pushed.await.unwrap();
+    }
+    let counts = [observed.transactions, observed.keys_in_ranges];
+    for job in 0..=100 {
+        queue.push(&job).await.unwrap();
+        worker.claim().await.unwrap().retry_after(Duration::ZERO).await.unwrap();
+        assert_eq!(drain(&worker).await, [job]);
+        // After its first retry, a handle finds out once where the other delayed jobs begin.
+        if job == 0 {
+            for count in &counts {
+                count.store(0, Ordering::Relaxed);
+            }
+        }
+    }
+    counts.map(|count| count.load(Ordering::Relaxed))
+}
+
+pub async fn a_claim_costs_the_same_beside_delayed_jobs(store: &Keyspace) {
+    let none = cost_beside_delayed(&store.keyspace("none/"), 0).await;
+    let many = cost_beside_delayed(&store.keyspace("delayed/"), 100_000).await;
+    println!("transactions and keys in ranges: {none:?} alone, {many:?} beside 100,000 delayed jobs");
+    assert!(many[0] <= 2 * none[0] && many[1] <= 2 * none[1]);
+}
+
+#[tokio::test]
+async fn a_claim_costs_the_same_beside_100_000_jobs_that_are_not_due() {
+    let node = alone().await;
+    a_claim_costs_the_same_beside_delayed_jobs(&node.client().keyspace("")).await;
+}
+
 #[tokio::test]
 async fn the_head_moves_past_completed_jobs_although_an_old_one_still_runs() {
     let node = alone().await;
@@ -206,6 +249,7 @@ async fn a_restore_fences_the_claims_and_returns_their_jobs() {
     let old = queue.claim().await.unwrap();
     node.client().backup(backup.to_str().unwrap()).await.unwrap();
     node.client().restore(backup.to_str().unwrap()).await.unwrap();
+    soon("the loss", old.lost()).await;
     assert_eq!(old.complete(|_| async { Ok(()) }).await, Err(Error::Fenced));
     assert_eq!(drain(&queue).await, [7]);
 }
@@ -223,6 +267,6 @@ async fn a_job_that_a_restore_sets_aside_again_returns_again() {
 }
 
 #[tokio::test]
-async fn the_example_charges_each_order_once() {
-    assert_eq!(soon("the example", Box::pin(crate::example_queue::run())).await, Ok(2_500));
+async fn the_example_delivers_its_webhooks_and_sets_one_aside() {
+    assert_eq!(soon("the example", Box::pin(crate::example_queue::run())).await.unwrap(), (2, 1));
 }

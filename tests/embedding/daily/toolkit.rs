@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
+use setstone::client::toolkit::tx_ext::TxExt as _;
 use setstone::client::toolkit::{KvExt as _, Ranges as _, Scan, Text as _, ViewExt as _};
 use setstone::client::{self, KeptLease, KeyValue, Keyspace, Kv as _, Options, Remote};
 use setstone::{ErrorKind, Node};
 
-use super::queues;
+use super::{queue_failures, queues};
 use crate::{kinds_of_stores, soon};
 
 const LONG: Duration = Duration::from_mins(10);
@@ -22,6 +23,7 @@ async fn all_work_on(store: &Keyspace) {
     pairs_are_text_and_transactions_own_their_keys(&store.keyspace("text/")).await;
     the_runner_of_a_task_is_known(&store.keyspace("tasks/")).await;
     a_refreshed_key_keeps_one_lease_and_revokes_no_other(&store.keyspace("ttl/")).await;
+    a_transaction_writes_keys_that_expire_and_leaves_no_other_lease(&store.keyspace("tx-ttl/")).await;
 }
 
 #[tokio::test]
@@ -41,6 +43,8 @@ async fn they_work_on_etcd() {
     soon("the calls", all_work_on(&store)).await;
     soon("the queues", queues::all_work_on(&store)).await;
     queues::a_claim_costs_the_same_with_many_jobs(&store).await;
+    queues::a_claim_costs_the_same_beside_delayed_jobs(&store).await;
+    soon("the failures", queue_failures::all_work_on(&store)).await;
 }
 
 async fn keys(scan: Scan<'_, KeyValue>) -> String {
@@ -185,6 +189,40 @@ async fn a_refreshed_key_keeps_one_lease_and_revokes_no_other(store: &Keyspace) 
     assert!(store.get("d").await.unwrap().is_some(), "a key that the caller has attached stays");
 }
 
+async fn a_transaction_writes_keys_that_expire_and_leaves_no_other_lease(store: &Keyspace) {
+    let leases = async || client::Client::leases(store).await.unwrap().value;
+    let lease_of = async |key| store.get(key).await.unwrap().unwrap().lease;
+    let own = KeptLease::grant(store.clone(), LONG).await.unwrap();
+    let (before, runs) = (leases().await, &AtomicUsize::new(0));
+    let write = |ttl, lease| {
+        store.transact(move |tx| async move {
+            tx.get("contested").await?;
+            if runs.fetch_add(1, Ordering::Relaxed) == 0 {
+                tx.put_with_ttl("only-in-first-run", "", ttl);
+                store.put("contested", "").await?;
+            }
+            tx.put_with_ttl("request", "v", ttl);
+            assert_eq!(tx.get("request").await?.unwrap(), "v");
+            tx.put_with_ttl("kept", "", ttl);
+            tx.put("kept", "");
+            tx.put_with_lease("shared", "", lease);
+            Ok(())
+        })
+    };
+    write(LONG, own.id()).await.unwrap();
+    write(LONG, own.id()).await.unwrap();
+    assert_eq!(write(LONG, 77).await.unwrap_err().kind(), ErrorKind::Refused(client::Refusal::LeaseNotFound));
+    let new: Vec<_> = leases().await.into_iter().filter(|lease| !before.contains(lease)).collect();
+    assert_eq!(new, [lease_of("request").await]);
+    assert_eq!([lease_of("kept").await, lease_of("shared").await], [0, own.id()]);
+
+    write(Duration::from_secs(3), 0).await.unwrap();
+    harness::waiting::until("the expiry", async || {
+        store.get("request").await.unwrap().is_none().then_some(())
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn a_user_who_may_only_write_can_write_with_a_time_to_live() {
     use setstone::client::{Access, Credentials, Permission};
@@ -201,5 +239,11 @@ async fn a_user_who_may_only_write_can_write_with_a_time_to_live() {
     let options = Options { credentials: Some(Credentials::new("writer", "secret")), ..Options::default() };
     let writer = Remote::new(&node.addresses().client.to_string(), &options).unwrap();
     writer.put_with_ttl("k", "v", LONG).await.unwrap();
+    assert_ne!(admin.get("k").await.unwrap().unwrap().lease, 0);
+    let written = writer.transact(|tx| async move {
+        tx.put_with_ttl("k", "w", LONG);
+        Ok(())
+    });
+    written.await.unwrap();
     assert_ne!(admin.get("k").await.unwrap().unwrap().lease, 0);
 }

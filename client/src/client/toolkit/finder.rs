@@ -1,17 +1,21 @@
-//! Finds the oldest waiting jobs of a queue, at a cost that does not depend on their number.
+//! Finds the next jobs of a queue, waiting or due, at a cost that does not depend on their number.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, RwLockReadGuard};
 use tokio::time::timeout;
 
-use super::layout::{Head, Ticket, ranges};
+use super::layout::{Entry, Head, Line, ranges};
+use super::policy::Policy;
 use super::rescue::Rescue;
+use super::timer::{Timer, now};
 use super::worker::Workers;
 use crate::client::txn::{Transaction, always, get};
+use crate::client::{Client, Watched};
 use crate::error::Error;
-use crate::limits::{QUEUE_CLAIM_JOBS, QUEUE_CLAIMS_WAIT, QUEUE_READ_JOBS};
+use crate::limits::{QUEUE_CLAIM_JOBS, QUEUE_CLAIMS_WAIT, QUEUE_IDLE_WAIT, QUEUE_READ_JOBS};
 
 /// Hands out the waiting jobs to the claims of one handle.
 pub(super) struct Finder {
@@ -20,6 +24,8 @@ pub(super) struct Finder {
     /// Each claim in flight has a read guard.
     claims: RwLock<()>,
     known: Mutex<Known>,
+    /// Held by the one claim that watches an empty queue, so that a push does not wake them all.
+    watching: tokio::sync::Mutex<()>,
 }
 
 /// The revisions in which a handle expects the oldest jobs.
@@ -27,118 +33,163 @@ struct Search {
     from: i64,
     width: i64,
     rescue: Rescue,
+    timer: Timer,
+    /// Whether the next result begins with a delayed job.
+    is_turn_of_delayed: bool,
 }
 
 struct Known {
     /// Jobs of the last read that no claim of this handle has begun with.
-    tickets: VecDeque<Ticket>,
+    entries: VecDeque<Entry>,
     /// Number of jobs that a claim tries. It follows the number that other handles take first.
     depth: usize,
 }
 
 /// The jobs that one claim tries, oldest first.
 pub(super) struct Candidates<'a> {
-    pub(super) tickets: Vec<Ticket>,
-    /// Moves the head past the jobs that are gone.
-    pub(super) raise_head: Option<Transaction>,
+    pub(super) entries: Vec<Entry>,
+    /// Move the heads past the jobs that are gone.
+    pub(super) raise_heads: Vec<Transaction>,
     _in_flight: RwLockReadGuard<'a, ()>,
 }
 
-pub(super) enum Found<'a> {
-    Jobs(Candidates<'a>),
-    /// No job could be claimed at this revision.
-    NoneAt(i64),
-}
-
-/// Result of a search.
-enum Oldest {
-    Jobs(VecDeque<Ticket>, Head),
-    NoneAt(i64),
+pub(super) enum Found<T> {
+    Jobs(T),
+    /// No job could be claimed at this revision, and none is due before this time.
+    Nothing {
+        revision: i64,
+        until: i64,
+    },
 }
 
 impl Finder {
     pub(super) fn new(rescue: Rescue) -> Self {
-        let search = Search { from: 0, width: 1, rescue };
-        let known = Known { tickets: VecDeque::new(), depth: 1 };
-        Self { search: search.into(), claims: RwLock::new(()), known: known.into() }
+        let search = Search { from: 0, width: 1, rescue, timer: Timer::new(), is_turn_of_delayed: true };
+        let known = Known { entries: VecDeque::new(), depth: 1 };
+        Self { search: search.into(), claims: RwLock::new(()), known: known.into(), watching: ().into() }
     }
 
     /// Returns the jobs for a claim. Claims that overlap share one read, and each begins with another job.
-    pub(super) async fn find(&self, workers: &Workers) -> Result<Found<'_>, Error> {
+    pub(super) async fn find(
+        &self,
+        workers: &Workers,
+        policy: Policy,
+    ) -> Result<Found<Candidates<'_>>, Error> {
         let mut search = self.search.lock().await;
         let is_alone = self.claims.try_write().is_ok();
-        let (mut tickets, mut raise_head) =
-            (if is_alone { Vec::new() } else { self.known.lock().next() }, None);
-        if tickets.is_empty() {
+        let (mut entries, mut raise_heads) =
+            (if is_alone { Vec::new() } else { self.known.lock().next() }, Vec::new());
+        if entries.is_empty() {
             // Otherwise the read would return the jobs that those claims are taking.
             drop(timeout(QUEUE_CLAIMS_WAIT, self.claims.write()).await);
-            self.known.lock().tickets.clear();
-            let (oldest, head) = match search.run(workers).await? {
-                Oldest::Jobs(oldest, head) => (oldest, head),
-                Oldest::NoneAt(revision) => return Ok(Found::NoneAt(revision)),
+            self.known.lock().entries.clear();
+            let found = match search.run(workers, policy).await? {
+                Found::Jobs(found) => found,
+                Found::Nothing { revision, until } => return Ok(Found::Nothing { revision, until }),
             };
-            let first = oldest.front().filter(|first| first.revision > head.revision);
-            raise_head = first.map(|first| workers.layout.raise_head(head, first.revision));
             let mut known = self.known.lock();
-            known.tickets = oldest;
-            tickets = known.next();
+            (known.entries, raise_heads) = found;
+            entries = known.next();
         }
-        Ok(Found::Jobs(Candidates { tickets, raise_head, _in_flight: self.claims.read().await }))
+        Ok(Found::Jobs(Candidates { entries, raise_heads, _in_flight: self.claims.read().await }))
+    }
+
+    /// Waits until [`Finder::find`] has jobs.
+    pub(super) async fn wait(&self, workers: &Workers, policy: Policy) -> Result<Candidates<'_>, Error> {
+        let _watching = self.watching.lock().await;
+        loop {
+            let (revision, until) = match self.find(workers, policy).await? {
+                Found::Jobs(candidates) => return Ok(candidates),
+                Found::Nothing { revision, until } => (revision, until),
+            };
+            let mut news = Client::watch(&workers.store, workers.layout.news(revision + 1));
+            let next = async {
+                while let Some(Watched::Began(_) | Watched::Progress(_)) = news.next().await.transpose()? {}
+                Ok::<_, Error>(())
+            };
+            let left = Duration::from_millis(until.saturating_sub(now()).max(1) as u64);
+            timeout(left.min(QUEUE_IDLE_WAIT), next).await.unwrap_or(Ok(()))?;
+        }
     }
 
     /// Records how a claim has ended: with the job at this position, or with none.
     pub(super) fn record(&self, candidates: &Candidates<'_>, position: Option<usize>) {
-        let mut known = self.known.lock();
-        let last_gone =
-            position.map_or(candidates.tickets.last(), |position| candidates.tickets.get(position));
-        known.tickets.retain(|ticket| Some(ticket) > last_gone);
-        let needed = position.map_or(4 * candidates.tickets.len(), |position| 2 * position + 1);
+        let (mut known, tried) = (self.known.lock(), &candidates.entries);
+        let gone = position.and_then(|position| tried.get(..=position)).unwrap_or(tried);
+        known.entries.retain(|entry| !gone.contains(entry));
+        let needed = position.map_or(4 * tried.len(), |position| 2 * position + 1);
         known.depth = needed.max(known.depth - 1).min(QUEUE_CLAIM_JOBS);
     }
 }
 
 impl Known {
-    fn next(&mut self) -> Vec<Ticket> {
-        let tickets = self.tickets.iter().take(self.depth).copied().collect();
-        self.tickets.pop_front();
-        tickets
+    fn next(&mut self) -> Vec<Entry> {
+        let entries = self.entries.iter().take(self.depth).copied().collect();
+        self.entries.pop_front();
+        entries
     }
 }
 
 impl Search {
-    /// Reads the oldest jobs. The range grows until it has one, and then shrinks to what the next read needs.
-    async fn run(&mut self, workers: &Workers) -> Result<Oldest, Error> {
+    /// Reads the next jobs. The range grows until it has one, and then shrinks to what the next read needs.
+    async fn run(
+        &mut self,
+        workers: &Workers,
+        policy: Policy,
+    ) -> Result<Found<(VecDeque<Entry>, Vec<Transaction>)>, Error> {
         let Workers { store, layout, .. } = workers;
         // Whether a read up to the present has found nothing. The next one then looks everywhere.
         let mut seems_empty = false;
         loop {
-            let rescued =
-                if seems_empty || self.rescue.is_due() { self.rescue.run(workers).await? } else { None };
+            let rescued = if seems_empty || self.rescue.is_due() {
+                self.rescue.run(workers, policy).await?
+            } else {
+                None
+            };
             let to = if seems_empty { i64::MAX } else { self.from.saturating_add(self.width) };
-            let window = layout.window(self.from, to, QUEUE_READ_JOBS);
-            let answer = always().then(get(layout.head())).then(window).run(store).await?;
-            let [head, waiting] = ranges(answer.value)?;
-            let head = Head::of(head.first());
-            let from = std::mem::replace(&mut self.from, head.revision);
-            if head.revision < from {
+            let heads = always().then(get(layout.head(Line::Waiting))).then(get(layout.head(Line::Delayed)));
+            let answer =
+                heads.then(layout.window(Line::Waiting, self.from, to, QUEUE_READ_JOBS)).run(store).await?;
+            let [head, timer, waiting] = ranges(answer.value)?;
+            let (head, is_up_to_date) = (Head::of(head.first()), to > answer.header.revision);
+            let from = std::mem::replace(&mut self.from, head.position);
+            if head.position < from {
                 continue;
             }
-            let tickets: VecDeque<_> = waiting.iter().filter_map(|pair| Ticket::parse(&pair.key)).collect();
-            if let (Some(first), Some(last)) = (tickets.front(), tickets.back()) {
-                if tickets.len() as i64 == QUEUE_READ_JOBS {
-                    self.width = (last.revision - first.revision).saturating_add(1);
-                } else if to <= answer.header.revision {
+            let waiting: Vec<_> = waiting.iter().filter_map(|pair| layout.entry(pair)).collect();
+            let mut raise_head = None;
+            if let (Some(first), Some(last)) = (waiting.first(), waiting.last()) {
+                let (first, last) = (first.ticket.revision, last.ticket.revision);
+                if waiting.len() as i64 == QUEUE_READ_JOBS {
+                    self.width = (last - first).saturating_add(1);
+                } else if !is_up_to_date {
                     self.width = self.width.saturating_mul(2);
                 }
-                return Ok(Oldest::Jobs(tickets, head));
+                raise_head = (first > head.position).then(|| layout.raise_head(Line::Waiting, head, first));
+            } else if !is_up_to_date {
+                self.width = self.width.saturating_mul(if head.position == from { 16 } else { 1 });
+                continue;
+            }
+            let due = self.timer.search(workers, timer.first()).await?;
+            if !waiting.is_empty() || !due.entries.is_empty() {
+                let raise_heads = raise_head.into_iter().chain(due.raise_head).collect();
+                return Ok(Found::Jobs((self.alternate(&waiting, &due.entries), raise_heads)));
             }
             if let Some(revision) = rescued.filter(|_| seems_empty) {
-                return Ok(Oldest::NoneAt(revision));
+                return Ok(Found::Nothing { revision, until: due.next });
             }
-            seems_empty = to > answer.header.revision;
-            if !seems_empty && head.revision == from {
-                self.width = self.width.saturating_mul(16);
-            }
+            seems_empty = true;
         }
+    }
+
+    /// Takes from both lines in turn, so that neither a backlog nor any number of failing jobs stops the other line.
+    fn alternate(&mut self, waiting: &[Entry], due: &[Entry]) -> VecDeque<Entry> {
+        let (first, second) = if self.is_turn_of_delayed { (due, waiting) } else { (waiting, due) };
+        self.is_turn_of_delayed = due.is_empty() || !self.is_turn_of_delayed;
+        (0..first.len().max(second.len()))
+            .flat_map(|at| [first.get(at), second.get(at)])
+            .flatten()
+            .copied()
+            .collect()
     }
 }

@@ -1,33 +1,33 @@
 //! A claimed job, and its completion.
 
 use std::fmt;
-use std::sync::Arc;
+use std::future::poll_fn;
+use std::task::Poll;
 
+use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::layout::{Ticket, nested, ranges};
-use super::worker::{Worker, Workers};
-use crate::client::lease::End;
-use crate::client::txn::get;
-use crate::client::{Client, Range, Short, Tx, Txn, TxnResult, transact};
+use super::claim::{Claim, Ending, Reporter, may_repeat};
+use super::layout::{nested, ranges};
+use super::worker::Workers;
+use crate::client::txn::{always, get};
+use crate::client::{Client, KeyValue, Range, Short, Tx, Txn, TxnResult, Watch, Watched, transact};
 use crate::error::Error;
-use crate::limits::{CALLER_RETRY_MAX, CALLER_TIMEOUT};
+use crate::limits::{CALLER_RETRY_MAX, CALLER_TIMEOUT, QUEUE_IDLE_WAIT};
 
 /// A job that this program has claimed. [`Queue::claim`](super::Queue::claim) returns one.
 ///
-/// The client renews the claim until the job is completed, released or dropped. A job that is not completed returns to its
-/// old place in the queue. So a job that always fails is claimed again and again: use [`Job::attempts`] to give up.
-#[must_use = "a job returns to its queue when it is dropped"]
+/// The client renews the claim until the job is completed, released or dropped, or reaches its time limit. A job that is
+/// dropped has failed. It returns at once after its first failure, and backs off after later ones.
+/// [`queue_ext`](super::queue_ext) has the settings for that, and further calls.
+#[must_use = "a job fails when it is dropped"]
 pub struct Job<T> {
     value: T,
-    ticket: Ticket,
-    token: i64,
-    end: End,
-    workers: Arc<Workers>,
+    claim: Claim,
     /// `None` once a completion has begun.
-    worker: Mutex<Option<Worker>>,
+    reporter: Mutex<Option<Reporter>>,
 }
 
 impl<T> fmt::Debug for Job<T> {
@@ -40,8 +40,14 @@ impl<T> fmt::Debug for Job<T> {
 }
 
 impl<T> Job<T> {
-    pub(super) fn new(value: T, ticket: Ticket, token: i64, workers: Arc<Workers>, worker: Worker) -> Self {
-        Self { value, ticket, token, end: worker.end.clone(), workers, worker: Some(worker).into() }
+    pub(super) fn new(value: T, claim: Claim, reporter: Reporter) -> Self {
+        Self { value, claim, reporter: Some(reporter).into() }
+    }
+
+    /// Ends the claim without a completion.
+    pub(super) fn end(self, ending: Ending) -> Short<'static, ()> {
+        let reporter = self.reporter.into_inner();
+        Box::pin(async move { reporter.ok_or(Error::Fenced)?.report(ending).await })
     }
 
     /// Returns the value that was pushed.
@@ -52,22 +58,71 @@ impl<T> Job<T> {
     /// Returns the ID that the push returned. It is the same in every attempt, so other systems can use it to ignore a
     /// repeated request.
     pub fn id(&self) -> String {
-        self.ticket.id()
+        self.claim.from.ticket.id()
     }
 
     /// Returns how often the job has been claimed, including this time.
     pub fn attempts(&self) -> u32 {
-        self.ticket.attempts
+        self.claim.from.ticket.claimed().attempts
     }
 
     /// Returns the fencing token, which is higher than that of every earlier claim.
     pub fn token(&self) -> i64 {
-        self.token
+        self.claim.token
     }
 
-    /// Waits until the lease of the claim is lost or may be lost. Another worker may have the job from then on.
+    /// Waits until the claim is lost or may be lost. Another worker may have the job from then on.
+    ///
+    /// That happens when the lease or the time limit ends, the job is removed, the store is restored, the embedded member
+    /// shuts down, or the queue's store loses its fence. A completion of this claim is no loss, unless it fails.
     pub async fn lost(&self) {
-        self.end.clone().wait().await;
+        // After the runtime was blocked, the caller may be woken before the timers.
+        let has_expired =
+            poll_fn(
+                |_| if self.is_held() && self.claim.has_expired() { Poll::Ready(()) } else { Poll::Pending },
+            );
+        tokio::select! {
+            biased;
+            () = has_expired => {}
+            () = self.claim.lost.cancelled() => {}
+            () = self.claim.end.clone().wait() => {}
+            () = Box::pin(self.ended_in_store()) => self.claim.lost.cancel(),
+        }
+    }
+
+    fn is_held(&self) -> bool {
+        self.reporter.lock().is_some()
+    }
+
+    /// Waits until another client has changed a key of the claim.
+    async fn ended_in_store(&self) {
+        let Claim { workers, lease, born, token, .. } = &self.claim;
+        let Workers { store, layout, .. } = &**workers;
+        let is_at =
+            |pairs: &[KeyValue], revision| pairs.first().is_some_and(|pair| pair.mod_revision == revision);
+        loop {
+            let (worker, running) = (layout.worker(*lease), layout.running(*lease));
+            if let Ok(answer) = always().then(get(&worker)).then(get(&running)).run(store).await
+                && let Ok([worker_now, running_now]) = ranges(answer.value)
+            {
+                if !is_at(&worker_now, *born) || (!is_at(&running_now, *token) && self.is_held()) {
+                    return;
+                }
+                let start_revision = answer.header.revision + 1;
+                let watch = |key| Client::watch(store, Watch { key, start_revision, ..Watch::default() });
+                let mut changes = futures::stream::select(watch(worker), watch(running));
+                let next = loop {
+                    match timeout(QUEUE_IDLE_WAIT, changes.next()).await {
+                        Ok(Some(Ok(Watched::Began(_) | Watched::Progress(_)))) => {}
+                        next => break next,
+                    }
+                };
+                if matches!(next, Ok(Some(Ok(_)))) {
+                    continue;
+                }
+            }
+            sleep(CALLER_RETRY_MAX).await;
+        }
     }
 
     /// Removes the job from the queue, in one transaction with the writes of `body`, and returns the result of `body`.
@@ -76,8 +131,8 @@ impl<T> Job<T> {
     /// The store commits it only while this claim holds, so the writes of a job take effect once. That also makes it safe to
     /// send again, which this call does while the store is unavailable or the outcome is unknown.
     ///
-    /// The claim ends with the first call, whatever the result. After an error the job is either complete or returns to the
-    /// queue, so the worker can simply claim the next one.
+    /// The claim ends with the first call, whatever the result. After an error the job is either complete or has
+    /// failed, so the worker can simply claim the next one.
     ///
     /// # Errors
     /// [`Error::Fenced`] if the claim was lost; this call has then written nothing. An unknown outcome if the store could not
@@ -104,12 +159,15 @@ impl<T> Job<T> {
         E: From<Error> + Send + 'a,
         F: Future<Output = Result<R, E>> + Send + 'a,
     {
-        let (workers, slot, ticket, token) = (&*self.workers, &self.worker, self.ticket, self.token);
+        let (claim, workers, slot) = (&self.claim, &*self.claim.workers, &self.reporter);
         Box::pin(async move {
-            let worker = slot.lock().take().filter(|worker| !worker.end.has_come()).ok_or(Error::Fenced)?;
-            let completion = Completion { workers, worker, ticket, token, doubt: Mutex::default() };
-            let keys = [workers.layout.job(&ticket.id()), workers.layout.running(completion.worker.id)];
+            let reporter =
+                slot.lock().take().filter(|reporter| !reporter.is_too_late() && !claim.has_expired());
+            let reporter = reporter.ok_or(Error::Fenced)?;
+            let completion = Completion { claim, doubt: Mutex::default() };
+            let keys = [workers.layout.job(&claim.from.ticket.id()), workers.layout.running(claim.lease)];
             let body = move |tx: Tx<'a>| {
+                tx.mark_as_completion(workers.layout.0.clone());
                 for key in &keys {
                     tx.delete(key);
                 }
@@ -117,30 +175,28 @@ impl<T> Job<T> {
             };
             let result =
                 transact::run_with(&workers.store, body, |txn| Box::pin(completion.commit(txn))).await?;
-            workers.keep(completion.worker);
+            // The job is complete, even if the claim has ended meanwhile.
+            drop(reporter.report(Ending::Completed).await);
             Ok(result)
         })
     }
 
-    /// Returns the job to its place in the queue, and waits until the store has confirmed that.
+    /// Returns the job to its place in the queue at once, and waits until the store has confirmed that. This is no
+    /// failure: it counts in [`Job::attempts`], but neither for the backoff nor for a limit of attempts.
     ///
     /// # Errors
     /// Those of [`Client::txn`]. The job then returns when its lease ends.
     pub async fn release(self) -> Result<(), Error> {
-        let Self { ticket, token, workers, worker, .. } = self;
-        let Some(worker) = worker.into_inner() else { return Ok(()) };
-        workers.layout.requeue(&workers.layout.running(worker.id), token, ticket).run(&workers.store).await?;
-        workers.keep(worker);
-        Ok(())
+        match self.end(Ending::Released).await {
+            Err(Error::Fenced) => Ok(()),
+            released => released,
+        }
     }
 }
 
 /// The attempts to complete one claim.
 struct Completion<'a> {
-    workers: &'a Workers,
-    worker: Worker,
-    ticket: Ticket,
-    token: i64,
+    claim: &'a Claim,
     /// The error of an attempt that may still take effect.
     doubt: Mutex<Option<Error>>,
 }
@@ -148,10 +204,11 @@ struct Completion<'a> {
 impl Completion<'_> {
     /// Runs a transaction if the claim holds, and repeats it until its outcome is known.
     async fn commit(&self, txn: Txn) -> Result<TxnResult, Error> {
-        let Workers { store, layout, ttl, .. } = self.workers;
-        let job = Range { keys_only: true, ..get(layout.job(&self.ticket.id())) };
-        let fenced = self.workers.when_holds(&self.worker, self.token).then(txn);
-        let fenced = fenced.otherwise(get(layout.worker(self.worker.id))).otherwise(job).build();
+        let Claim { ref workers, from, lease, born, token, .. } = *self.claim;
+        let Workers { store, layout, ttl, .. } = &**workers;
+        let job = Range { keys_only: true, ..get(layout.job(&from.ticket.id())) };
+        let fenced = workers.when_holds(lease, born, token).then(txn);
+        let fenced = fenced.otherwise(get(layout.worker(lease))).otherwise(job).build();
         // The attempt in doubt may be that of another run of the closure, whose result is gone.
         let (began, is_only_run) = (Instant::now(), self.doubt.lock().is_none());
         let failed = loop {
@@ -163,19 +220,18 @@ impl Completion<'_> {
             if error.is_outcome_unknown() {
                 *self.doubt.lock() = Some(error.clone());
             }
-            let may_pass = error != Error::Stopped && (error.is_retryable() || error.is_outcome_unknown());
-            if !may_pass || began.elapsed() >= ttl.saturating_add(CALLER_TIMEOUT) {
+            if !may_repeat(&error) || began.elapsed() >= ttl.saturating_add(CALLER_TIMEOUT) {
                 return Err(self.doubt.lock().take().unwrap_or(error));
             }
-            tokio::time::sleep(CALLER_RETRY_MAX).await;
+            sleep(CALLER_RETRY_MAX).await;
         };
         let revision = failed.revision;
         let [worker, job] = ranges(failed)?;
         let Some(doubt) = self.doubt.lock().take().filter(|_| job.is_empty()) else {
             return Err(Error::Fenced);
         };
-        // While a worker lives, no other one can get its job.
-        if is_only_run && worker.first().is_some_and(|worker| worker.mod_revision == self.worker.born) {
+        // While a worker lives, no other one can get its job, and no caller has removed it.
+        if is_only_run && worker.first().is_some_and(|worker| worker.mod_revision == born) {
             return Ok(TxnResult { succeeded: true, revision, outcomes: Vec::new() });
         }
         Err(doubt)

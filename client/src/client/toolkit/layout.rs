@@ -2,18 +2,25 @@
 //!
 //! | Key below `.setstone/queues/NAME/` | Holds |
 //! |---|---|
+//! | `delayed/DUE/TICKET` | a job that may be claimed from the Unix time DUE on, in milliseconds |
+//! | `failed/TICKET` | a job that is set aside until a caller retries it |
 //! | `head` | a revision below which no job waits |
 //! | `jobs/ID` | the value of a job, from its push to its completion |
+//! | `reserve/N` | padding, which workers delete when a prefix limit leaves them no other room |
 //! | `running/LEASE` | the ticket of the job that a worker has claimed. The key's revision is the fence |
-//! | `unreadable/TICKET` | nothing: a worker could not decode the job |
-//! | `waiting/TICKET` | nothing: the job waits |
+//! | `timer` | a time before which no delayed job is due |
+//! | `unreadable/TICKET` | a job that a worker could not decode |
+//! | `waiting/TICKET` | a job that waits |
 //! | `workers/LEASE` | nothing. It alone is attached to the lease, so its deletion shows that the worker is dead |
 //!
-//! Each job has exactly one ticket, which is running, unreadable or waiting. An ID begins with a revision that the push has
-//! read. So jobs sort by age, and pushes share no counter on which they would conflict.
+//! Each job has exactly one ticket, in one [`Place`]. An ID begins with a revision that the push has read. So jobs sort by
+//! age, and pushes share no counter on which they would conflict. The value of a ticket's key begins with the number of
+//! attempts that were no failures, padded so that no move of a job grows a limited prefix.
 //!
-//! A range visits deleted keys until a compaction, and on etcd also all keys beyond its limit. So claims read only a short
-//! range from `head` on, and the keys that are listed whole are named after workers, not jobs.
+//! A range visits deleted keys until a compaction, and on etcd also all keys beyond its limit. So claims read only short
+//! ranges from `head` and `timer` on, and the keys that are listed whole are named after workers, not jobs.
+//!
+//! Workers of 0.4.0 ignore `delayed/`, `failed/`, and everything before the last slash in the value of a running job.
 
 use std::fmt;
 
@@ -21,8 +28,12 @@ use bytes::Bytes;
 
 use crate::client::singleton::escaped;
 use crate::client::txn::{Transaction, always, delete, exists, get, missing, modified, put, value, when};
-use crate::client::{Compare, KeyValue, Outcome, Range, TxnResult, Watch, prefix_end};
+use crate::client::{Compare, DeleteRange, KeyValue, Outcome, Put, Range, TxnResult, Watch, prefix_end};
 use crate::error::Error;
+use crate::limits::{QUEUE_RESERVE_BYTES, QUEUE_RESERVE_KEYS};
+
+/// Size of a ticket's key and value, without the queue's prefix. It leaves 14 digits for the two counts of attempts.
+const TICKET_BYTES: usize = 72;
 
 /// The ID of a job, with the number of times that the job has been claimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,6 +42,8 @@ pub(super) struct Ticket {
     /// The position of the push in its transaction, and then random bits.
     pub(super) serial: u64,
     pub(super) attempts: u32,
+    /// Attempts that ended by a release or a shutdown. A worker of 0.4.0 resets it.
+    pub(super) released: u32,
 }
 
 impl Ticket {
@@ -41,7 +54,7 @@ impl Ticket {
         let (revision, serial) = id.split_at_checked(16)?;
         let (revision, serial) =
             (i64::from_str_radix(revision, 16).ok()?, u64::from_str_radix(serial, 16).ok()?);
-        Some(Self { revision, serial, attempts: attempts.parse().ok()? })
+        Some(Self { revision, serial, attempts: attempts.parse().ok()?, released: 0 })
             .filter(|ticket| ticket.to_string() == text)
     }
 
@@ -53,12 +66,56 @@ impl Ticket {
     pub(super) fn claimed(self) -> Self {
         Self { attempts: self.attempts.saturating_add(1), ..self }
     }
+
+    /// Returns the ticket after an attempt that was no failure.
+    pub(super) fn released(self) -> Self {
+        Self { released: self.released.saturating_add(1), ..self }
+    }
 }
 
 impl fmt::Display for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}{:016x}-{}", self.revision, self.serial, self.attempts)
     }
+}
+
+/// Where the ticket of a job is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    Waiting,
+    /// With the due time.
+    Delayed(i64),
+    /// With the lease of the worker.
+    Running(i64),
+    Failed,
+    Unreadable,
+}
+
+/// A ticket in its place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Entry {
+    pub(super) place: Place,
+    pub(super) ticket: Ticket,
+}
+
+impl Entry {
+    /// Returns the line in which claims find the job, and its position there.
+    pub(super) fn position(self) -> Option<(Line, i64)> {
+        match self.place {
+            Place::Waiting => Some((Line::Waiting, self.ticket.revision)),
+            Place::Delayed(due) => Some((Line::Delayed, due)),
+            Place::Running(_) | Place::Failed | Place::Unreadable => None,
+        }
+    }
+}
+
+/// The jobs that claims take in order. A line has a head, below whose position it has no job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Line {
+    /// Positions are revisions, and the head is the key `head`.
+    Waiting,
+    /// Positions are due times, and the head is the key `timer`.
+    Delayed,
 }
 
 /// The prefix of a queue's keys.
@@ -74,8 +131,11 @@ impl Layout {
         [&self.0, rest.to_string().as_bytes()].concat().into()
     }
 
-    pub(super) fn head(&self) -> Bytes {
-        self.key("head")
+    pub(super) fn head(&self, line: Line) -> Bytes {
+        self.key(match line {
+            Line::Waiting => "head",
+            Line::Delayed => "timer",
+        })
     }
 
     pub(super) fn job(&self, id: &str) -> Bytes {
@@ -90,34 +150,67 @@ impl Layout {
         self.key(format_args!("workers/{lease:x}"))
     }
 
-    pub(super) fn unreadable(&self, ticket: Ticket) -> Bytes {
-        self.key(format_args!("unreadable/{ticket}"))
+    /// Returns the write of a ticket. In a line, [`Layout::lower_head`] must be part of the same transaction.
+    pub(super) fn put(&self, Entry { place, ticket }: Entry) -> Put {
+        let (key, end) = match place {
+            Place::Waiting => (self.key(format_args!("waiting/{ticket}")), String::new()),
+            Place::Delayed(due) => (self.key(format_args!("delayed/{due:016x}/{ticket}")), String::new()),
+            Place::Running(lease) => (self.running(lease), format!("/{ticket}")),
+            Place::Failed => (self.key(format_args!("failed/{ticket}")), String::new()),
+            Place::Unreadable => (self.key(format_args!("unreadable/{ticket}")), String::new()),
+        };
+        let width = (self.0.len() + TICKET_BYTES).saturating_sub(key.len() + end.len());
+        put(key, format!("{:0width$}{end}", ticket.released))
     }
 
-    fn waiting(&self, ticket: Ticket) -> Bytes {
-        self.key(format_args!("waiting/{ticket}"))
+    /// Interprets the result of [`Layout::put`]. Returns `None` if no queue has written the pair.
+    pub(super) fn entry(&self, pair: &KeyValue) -> Option<Entry> {
+        let mut parts = std::str::from_utf8(pair.key.get(self.0.len()..)?).ok()?.split('/');
+        let (kind, number) = (parts.next()?, u64::from_str_radix(parts.next()?, 16).ok());
+        let (place, ticket) = match kind {
+            "waiting" => (Place::Waiting, &pair.key),
+            "delayed" => (Place::Delayed(number?.try_into().ok()?), &pair.key),
+            "running" => (Place::Running(number? as i64), &pair.value),
+            "failed" => (Place::Failed, &pair.key),
+            "unreadable" => (Place::Unreadable, &pair.key),
+            _ => return None,
+        };
+        let released =
+            std::str::from_utf8(&pair.value).ok().and_then(|text| text.split('/').next()?.parse().ok());
+        let entry =
+            Entry { place, ticket: Ticket { released: released.unwrap_or(0), ..Ticket::parse(ticket)? } };
+        (self.put(entry).key == pair.key).then_some(entry)
     }
 
-    /// Returns the place in the waiting jobs at which those of a revision begin.
-    fn waiting_at(&self, revision: i64) -> Bytes {
-        self.key(format_args!("waiting/{revision:016x}"))
+    /// Returns the key at which the jobs of a position begin.
+    fn at(&self, line: Line, position: i64) -> Bytes {
+        match line {
+            Line::Waiting => self.key(format_args!("waiting/{position:016x}")),
+            Line::Delayed => self.key(format_args!("delayed/{position:016x}")),
+        }
     }
 
-    /// Returns the read of the keys that start with `prefix`, without their values.
+    /// Returns the read of the keys that start with `prefix`.
     pub(super) fn list(&self, prefix: impl fmt::Display) -> Range {
         let key = self.key(prefix);
-        Range { range_end: prefix_end(&key), key, keys_only: true, ..Range::default() }
+        Range { range_end: prefix_end(&key), key, ..Range::default() }
     }
 
-    /// Returns the read of the jobs that wait with a revision in `from..to`.
-    pub(super) fn window(&self, from: i64, to: i64, limit: i64) -> Range {
-        Range { range_end: self.waiting_at(to), keys_only: true, limit, ..get(self.waiting_at(from)) }
+    /// Returns the deletion of the keys that start with `prefix`.
+    pub(super) fn delete_all(&self, prefix: &str) -> DeleteRange {
+        let key = self.key(prefix);
+        DeleteRange { range_end: prefix_end(&key), ..delete(key) }
     }
 
-    /// Returns the watch for everything that can give an idle worker a job: the last three kinds of keys.
+    /// Returns the read of the jobs with a position in `from..to`.
+    pub(super) fn window(&self, line: Line, from: i64, to: i64, limit: i64) -> Range {
+        Range { range_end: self.at(line, to), limit, ..get(self.at(line, from)) }
+    }
+
+    /// Returns the watch for everything that can give an idle worker a job: the last four kinds of keys.
     pub(super) fn news(&self, start_revision: i64) -> Watch {
         Watch {
-            key: self.key("unreadable/"),
+            key: self.head(Line::Delayed),
             range_end: prefix_end(&self.0),
             start_revision,
             ..Watch::default()
@@ -125,57 +218,76 @@ impl Layout {
     }
 
     /// Adds a job. [`Layout::lower_head`] must be part of the same transaction.
-    pub(super) fn push(&self, ticket: Ticket, job: &[u8]) -> Transaction {
-        always().then(put(self.job(&ticket.id()), job)).then(put(self.waiting(ticket), ""))
+    pub(super) fn push(&self, entry: Entry, job: &[u8]) -> Transaction {
+        always().then(put(self.job(&entry.ticket.id()), job)).then(self.put(entry))
     }
 
-    /// Makes sure that the head is not above `revision`.
-    pub(super) fn lower_head(&self, revision: i64) -> Transaction {
-        let is_low = value(self.head()).below(format!("{:016x}", revision.saturating_add(1)));
-        when(is_low).otherwise(put(self.head(), format!("{revision:016x}")))
+    pub(super) fn reserve(&self, number: usize) -> Bytes {
+        self.key(format_args!("reserve/{number}"))
     }
 
-    /// Raises the head to `revision`, unless it has changed, or a job has arrived below that revision.
-    pub(super) fn raise_head(&self, head: Head, revision: i64) -> Transaction {
+    /// Writes the reserve. It also creates the heads, so that a failed job needs no new key.
+    pub(super) fn fill_reserve(&self, revision: i64) -> Transaction {
+        let create = |line, position| when(missing(self.head(line))).then(self.put_head(line, position));
+        let fill = when(missing(self.reserve(0)))
+            .then(create(Line::Waiting, revision))
+            .then(create(Line::Delayed, i64::MAX));
+        (0..QUEUE_RESERVE_KEYS)
+            .fold(fill, |fill, number| fill.then(put(self.reserve(number), [b'0'; QUEUE_RESERVE_BYTES])))
+    }
+
+    fn put_head(&self, line: Line, position: i64) -> Put {
+        put(self.head(line), format!("{position:016x}"))
+    }
+
+    /// Makes sure that a head is not above `position`.
+    pub(super) fn lower_head(&self, line: Line, position: i64) -> Transaction {
+        let is_low = value(self.head(line)).below(format!("{:016x}", position.saturating_add(1)));
+        when(is_low).otherwise(self.put_head(line, position))
+    }
+
+    /// Raises a head to `position`, unless it has changed, or a job has arrived below that position.
+    pub(super) fn raise_head(&self, line: Line, head: Head, position: i64) -> Transaction {
         let none_waits =
-            Compare { range_end: self.waiting_at(revision), ..missing(self.waiting_at(head.revision)) };
-        let raise = put(self.head(), format!("{revision:016x}"));
-        when(modified(self.head()).is(head.modified)).and(none_waits).then(raise)
+            Compare { range_end: self.at(line, position), ..missing(self.at(line, head.position)) };
+        when(modified(self.head(line)).is(head.modified)).and(none_waits).then(self.put_head(line, position))
     }
 
-    /// Claims the first of `tickets` that still waits, and reads its job. Workers that compete for the oldest job
-    /// therefore each get one. [`claimed`] interprets the result.
-    pub(super) fn claim(&self, tickets: &[Ticket], lease: i64) -> Transaction {
-        let running = self.running(lease);
-        tickets.iter().rev().fold(always(), |later, ticket| {
-            let waiting = self.waiting(*ticket);
-            let take = when(exists(&waiting))
-                .then(delete(waiting))
-                .then(put(&running, ticket.claimed().to_string()));
+    /// Claims the first of `entries` that is still in its place, and reads its job. Workers that compete for the oldest
+    /// job therefore each get one. [`claimed`] interprets the result.
+    pub(super) fn claim(&self, entries: &[Entry], lease: i64) -> Transaction {
+        entries.iter().rev().fold(always(), |later, entry| {
+            let (from, ticket) = (self.put(*entry).key, entry.ticket.claimed());
+            let take = when(exists(&from))
+                .then(delete(from))
+                .then(self.put(Entry { place: Place::Running(lease), ticket }));
             take.then(get(self.job(&ticket.id()))).otherwise(later)
         })
     }
 
-    /// Makes a job wait again, if the key `from`, which has its ticket, was last written at `revision`.
-    pub(super) fn requeue(&self, from: &[u8], revision: i64, ticket: Ticket) -> Transaction {
-        let moved = when(modified(from).is(revision)).then(delete(from)).then(put(self.waiting(ticket), ""));
-        moved.then(self.lower_head(ticket.revision))
+    /// Moves a job, if the key `from`, which has its ticket, was last written at `revision`.
+    pub(super) fn move_job(&self, from: &[u8], revision: i64, to: Entry) -> Transaction {
+        let moved = when(modified(from).is(revision)).then(delete(from)).then(self.put(to));
+        match to.position() {
+            Some((line, position)) => moved.then(self.lower_head(line, position)),
+            None => moved,
+        }
     }
 }
 
-/// The key `head`, as it was read.
+/// The head of a line, as it was read.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Head {
-    pub(super) revision: i64,
+    pub(super) position: i64,
     modified: i64,
 }
 
 impl Head {
-    /// Interprets the key. Without a valid one, jobs may wait at any revision.
+    /// Interprets the key. Without a valid one, jobs may be at any position.
     pub(super) fn of(pair: Option<&KeyValue>) -> Self {
         let parse = |pair: &KeyValue| i64::from_str_radix(std::str::from_utf8(&pair.value).ok()?, 16).ok();
         Self {
-            revision: pair.and_then(parse).unwrap_or(0).max(0),
+            position: pair.and_then(parse).unwrap_or(0).max(0),
             modified: pair.map_or(0, |pair| pair.mod_revision),
         }
     }
@@ -195,23 +307,23 @@ pub(super) fn ranges<const N: usize>(result: TxnResult) -> Result<[Vec<KeyValue>
     result.outcomes.into_iter().filter_map(pairs).collect::<Vec<_>>().try_into().map_err(|_| mismatch())
 }
 
-/// Interprets the result of [`Layout::claim`]. Returns the position and the ticket of the claimed job, and its value if
+/// Interprets the result of [`Layout::claim`]. Returns the position and the entry of the claimed job, and its value if
 /// it has one. Returns `None` if none of the jobs waited.
 pub(super) fn claimed(
     mut result: TxnResult,
-    tickets: &[Ticket],
-) -> Result<Option<(usize, Ticket, Option<Bytes>)>, Error> {
-    for (position, ticket) in tickets.iter().enumerate() {
+    entries: &[Entry],
+) -> Result<Option<(usize, Entry, Option<Bytes>)>, Error> {
+    for (position, entry) in entries.iter().enumerate() {
         if result.succeeded {
             let [mut job] = ranges(result)?;
-            return Ok(Some((position, *ticket, job.pop().map(|pair| pair.value))));
+            return Ok(Some((position, *entry, job.pop().map(|pair| pair.value))));
         }
         result = nested(result)?;
     }
     Ok(None)
 }
 
-fn mismatch() -> Error {
+pub(super) fn mismatch() -> Error {
     Error::OutcomeUnknown("the result is not that of the transaction".into())
 }
 
@@ -225,8 +337,9 @@ mod tests {
     fn tickets_sort_as_their_keys_and_other_keys_are_no_tickets() {
         let layout = Layout::new(b"a/b");
         let tickets = [(9, u64::MAX), (10, 0), (10, 16), (i64::MAX, 0)];
-        let tickets = tickets.map(|(revision, serial)| Ticket { revision, serial, attempts: 12 });
-        let keys = tickets.map(|ticket| layout.waiting(ticket));
+        let tickets =
+            tickets.map(|(revision, serial)| Ticket { revision, serial, attempts: 12, released: 0 });
+        let keys = tickets.map(|ticket| layout.put(Entry { place: Place::Waiting, ticket }).key);
         assert!(tickets.is_sorted() && keys.is_sorted());
         assert_eq!(keys[1], ".setstone/queues/a%2Fb/waiting/000000000000000a0000000000000000-12");
         assert_eq!(keys.map(|key| Ticket::parse(&key)), tickets.map(Some));
@@ -238,10 +351,30 @@ mod tests {
     }
 
     #[test]
+    fn a_ticket_is_read_back_from_every_place_and_always_has_the_same_size() {
+        use Place::{Delayed, Failed, Running, Unreadable, Waiting};
+        let layout = Layout::new(b"q");
+        for place in [Waiting, Delayed(i64::MAX - 1), Running(1), Running(-1), Failed, Unreadable] {
+            for (attempts, released) in [(0, 0), (9_999_999, 1_000_000)] {
+                let entry = Entry { place, ticket: Ticket { revision: 1, serial: 2, attempts, released } };
+                let Put { key, value, .. } = layout.put(entry);
+                assert_eq!(key.len() + value.len(), layout.0.len() + TICKET_BYTES);
+                assert_eq!(layout.entry(&KeyValue { key, value, ..KeyValue::default() }), Some(entry));
+            }
+        }
+    }
+
+    #[test]
     fn the_longest_claim_is_within_the_default_limit_also_behind_fences() {
-        let tickets = (0..QUEUE_CLAIM_JOBS as u64).map(|serial| Ticket { revision: 1, serial, attempts: 0 });
-        let claim = Layout::new(b"q").claim(&tickets.collect::<Vec<_>>(), 7).build();
-        // The worker's own conditions take two operations, and each fence one.
-        assert_eq!(check::txn(&claim, TXN_OPERATIONS - 2 - 4), Ok(()));
+        let tickets = (0..QUEUE_CLAIM_JOBS as u64).map(|serial| Ticket {
+            revision: 1,
+            serial,
+            attempts: 0,
+            released: 0,
+        });
+        let entries: Vec<_> = tickets.map(|ticket| Entry { place: Place::Waiting, ticket }).collect();
+        let claim = Layout::new(b"q").claim(&entries, 7).build();
+        // The transaction around it has up to five operations, and each fence one.
+        assert_eq!(check::txn(&claim, TXN_OPERATIONS - 5 - 6), Ok(()));
     }
 }

@@ -8,23 +8,27 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::timeout;
 
-use super::finder::{Candidates, Finder, Found};
+use super::backlog;
+use super::claim::{Claimer, Ending};
+use super::finder::Finder;
 use super::job::Job;
-use super::layout::{Layout, Ticket, claimed, nested, ranges};
+use super::layout::{Entry, Layout, Line, Place, Ticket, ranges};
+use super::policy::{Policy, due};
 use super::ranges::Ranges as _;
 use super::rescue::Rescue;
+use super::room::Room;
+use super::timer::now;
 use super::worker::Workers;
 use crate::client::keyspace::whole_prefix;
 use crate::client::singleton::may_pass;
-use crate::client::txn::{delete, exists, get, put, when};
+use crate::client::txn::{delete, exists, get, when};
 use crate::client::typed::{decode, encode};
-use crate::client::{Client, Consistency, Json, Keyspace, Kv, Range, Tx, Watched};
+use crate::client::{Client, Json, Keyspace, Kv, Tx, prefix_end};
 use crate::env::Random as _;
 use crate::env::random::SystemRandom;
-use crate::error::Error;
-use crate::limits::{CALLER_RETRY_MAX, QUEUE_IDLE_WAIT};
+use crate::error::{Error, ErrorKind};
+use crate::limits::CALLER_RETRY_MAX;
 
 /// A queue of jobs of the type `T`, which are stored as JSON. Any number of programs push and claim them.
 ///
@@ -50,7 +54,11 @@ use crate::limits::{CALLER_RETRY_MAX, QUEUE_IDLE_WAIT};
 /// ```
 ///
 /// A job whose push returned before another push began is claimed first. Concurrent pushes have no particular order, and
-/// a job that returns to the queue may be passed by claims that overlap.
+/// a job that returns to the queue may be passed by claims that overlap. Delayed jobs that are due take turns with the
+/// others.
+///
+/// From its second failure on, a job backs off. [`QueueExt`](super::queue_ext::QueueExt) has the settings for that, limits
+/// of time and attempts, delayed pushes, and the calls that count and remove jobs.
 ///
 /// A job that a worker cannot decode is set aside and logged. It returns by itself when a worker that can decode it
 /// claims, as during a rolling update.
@@ -58,23 +66,20 @@ use crate::limits::{CALLER_RETRY_MAX, QUEUE_IDLE_WAIT};
 /// Keep the queue and clone it for each task: clones share their leases, their reads and their watch. The keys are below
 /// `.setstone/queues/NAME/` in the given store. Competing claims need the default of `max-txn-ops` (128), or more.
 pub struct Queue<T> {
-    workers: Arc<Workers>,
-    finder: Arc<Finder>,
-    /// Held by the one claim that watches an empty queue, so that a push does not wake them all.
-    watching: Arc<tokio::sync::Mutex<()>>,
+    pub(super) claimer: Claimer,
+    room: Arc<Room>,
     kind: PhantomData<fn(T) -> T>,
 }
 
 impl<T> Clone for Queue<T> {
     fn clone(&self) -> Self {
-        let (workers, finder, watching) = (self.workers.clone(), self.finder.clone(), self.watching.clone());
-        Self { workers, finder, watching, kind: PhantomData }
+        Self { claimer: self.claimer.clone(), room: self.room.clone(), kind: PhantomData }
     }
 }
 
 impl<T> fmt::Debug for Queue<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Queue").field("prefix", &self.workers.layout.0).finish_non_exhaustive()
+        f.debug_struct("Queue").field("prefix", &self.claimer.workers.layout.0).finish_non_exhaustive()
     }
 }
 
@@ -86,7 +91,8 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
     pub fn new(store: impl Client + 'static, name: impl AsRef<[u8]>, ttl: Duration) -> Self {
         let workers = Workers::new(Keyspace::new(store, ""), Layout::new(name.as_ref()), ttl);
         let finder = Finder::new(Rescue::new(|job| decode::<T, Json>(b"", job).is_ok()));
-        Self { workers: workers.into(), finder: finder.into(), watching: Arc::default(), kind: PhantomData }
+        let claimer = Claimer { workers: workers.into(), finder: finder.into(), policy: Policy::default() };
+        Self { room: Room::new(claimer.workers.clone()).into(), claimer, kind: PhantomData }
     }
 
     /// Adds a job, and returns its ID.
@@ -94,9 +100,10 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
     /// # Errors
     /// Those of [`Kv::transact`]. After an unknown outcome, a second push may add the job twice. To avoid that, use
     /// [`Queue::push_in`] in a transaction that also checks and writes a request ID.
+    ///
+    /// A push is refused, as by a full store or a prefix limit, while workers still have room to drain the queue.
     pub async fn push(&self, job: &T) -> Result<String, Error> {
-        let (layout, job) = (&self.workers.layout, &self.encode(job)?);
-        self.workers.store.transact(|tx| async move { attach(&tx, layout, job).await }).await
+        self.push_encoded(&self.encode(job)?, Duration::ZERO).await
     }
 
     /// Adds a job if the transaction `tx` commits, and returns its ID. The jobs of one transaction keep their order, and
@@ -104,115 +111,128 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
     ///
     /// # Errors
     /// Those of [`Tx::get`]. [`Error::Invalid`] if JSON cannot hold the job, or if the transaction belongs to a keyspace
-    /// that does not contain the queue.
+    /// that does not contain the queue. The refusals of [`Queue::push`] for lack of room.
     pub async fn push_in(&self, tx: &Tx<'_>, job: &T) -> Result<String, Error> {
-        let whole = [&whole_prefix(&self.workers.store), &self.workers.layout.0[..]].concat();
+        self.attach(tx, &self.encode(job)?, Duration::ZERO).await
+    }
+
+    pub(super) fn encode(&self, job: &T) -> Result<Bytes, Error> {
+        encode::<T, Json>(&self.claimer.workers.layout.job(""), job)
+    }
+
+    pub(super) async fn push_encoded(&self, job: &[u8], delay: Duration) -> Result<String, Error> {
+        self.claimer.workers.store.transact(|tx| async move { self.attach(&tx, job, delay).await }).await
+    }
+
+    /// Adds the push of a job to a transaction. Returns the ID of the job.
+    pub(super) async fn attach(&self, tx: &Tx<'_>, job: &[u8], delay: Duration) -> Result<String, Error> {
+        let layout = self.layout_in(tx)?;
+        let (line, reserve) =
+            (if delay.is_zero() { Line::Waiting } else { Line::Delayed }, layout.reserve(0));
+        // The write of a head is named after the head and its position, so that a transaction keeps the lowest one.
+        let head = layout.head(line);
+        let heads = head.clone()..prefix_end(&head);
+        if tx.attach(|writes| writes.range(heads.clone()).next().is_none()) && !tx.peek(&reserve).await? {
+            self.fill_reserve(tx.revision(&reserve).await?, tx.completed_queue().is_some()).await?;
+        }
+        tx.hold(self.room.admit(job.len(), tx.completed_queue().as_ref() == Some(&layout.0)).await?);
+        let (revision, due) = (tx.revision(&reserve).await?, due(now(), delay));
+        let (place, position) = match line {
+            Line::Waiting => (Place::Waiting, revision),
+            Line::Delayed => (Place::Delayed(due), due),
+        };
+        Ok(tx.attach(|writes| {
+            let serial = (writes.len() as u64) << 48 | SystemRandom.next_u64() >> 16;
+            let ticket = Ticket { revision, serial, attempts: 0, released: 0 };
+            writes.insert(
+                [&head[..], &position.to_be_bytes()].concat().into(),
+                layout.lower_head(line, position).into(),
+            );
+            if let Some(higher) = writes.range(heads).nth(1).map(|(name, _)| name.clone()) {
+                writes.remove(&higher);
+            }
+            writes.insert(layout.job(&ticket.id()), layout.push(Entry { place, ticket }, job).into());
+            ticket.id()
+        }))
+    }
+
+    /// Returns the keys of the queue as a transaction names them.
+    fn layout_in(&self, tx: &Tx<'_>) -> Result<Layout, Error> {
+        let whole = [&whole_prefix(&self.claimer.workers.store), &self.claimer.workers.layout.0[..]].concat();
         let Some(prefix) = whole.strip_prefix(tx.whole_prefix()) else {
             let (queue, keyspace) = (whole.escape_ascii(), tx.whole_prefix().escape_ascii());
             let text =
                 format!("the queue \"{queue}\" is outside the keyspace \"{keyspace}\" of the transaction");
             return Err(Error::Invalid(text));
         };
-        attach(tx, &Layout(Bytes::copy_from_slice(prefix)), &self.encode(job)?).await
+        Ok(Layout(Bytes::copy_from_slice(prefix)))
     }
 
-    fn encode(&self, job: &T) -> Result<Bytes, Error> {
-        encode::<T, Json>(&self.workers.layout.job(""), job)
+    /// Writes the reserve before a push, so that a prefix limit refuses pushes before it refuses claims.
+    async fn fill_reserve(&self, revision: i64, is_completion: bool) -> Result<(), Error> {
+        let Workers { unfenced, layout, .. } = &*self.claimer.workers;
+        match layout.fill_reserve(revision).run(unfenced).await {
+            // A completion makes room by itself.
+            Err(error) if is_completion && error.kind() == ErrorKind::LimitExceeded => Ok(()),
+            // The push itself has not been proposed.
+            Err(error) if error.is_outcome_unknown() => Err(Error::TimedOut),
+            filled => filled.map(drop),
+        }
     }
 
-    /// Claims the oldest job. Waits by a watch while the queue is empty, and also waits while the store is unavailable or
-    /// full. Cancelling the call loses no job, but may count as an attempt.
+    /// Claims the next job. Waits by a watch while no job is due, and also waits while the store is unavailable or full,
+    /// or a prefix limit is reached.
+    ///
+    /// If the call is cancelled or no longer polled, its job goes to another claim, and no attempt is counted.
     ///
     /// # Errors
     /// A refusal that does not pass, such as a missing permission. [`Error::Stopped`] when the embedded node shuts down.
     pub async fn claim(&self) -> Result<Job<T>, Error> {
         let mut reported = None;
         loop {
-            match self.wait_and_claim().await {
+            let error = match self.next(true).await {
                 Ok(Some(job)) => return Ok(job),
-                Ok(None) => {}
-                Err(error) if may_pass(&error) => {
-                    if reported.replace(error.kind()) != Some(error.kind()) {
-                        tracing::info!(%error, "a work queue waits until the store takes writes");
-                    }
-                    // Some errors come at once, and nothing tells when the store is back.
-                    tokio::time::sleep(CALLER_RETRY_MAX).await;
-                }
+                Ok(None) => continue,
+                Err(error) if may_pass(&error) || error.kind() == ErrorKind::LimitExceeded => error,
                 Err(error) => return Err(error),
+            };
+            if reported.replace(error.kind()) != Some(error.kind()) {
+                tracing::info!(%error, "a work queue waits until the store takes writes");
             }
+            // Some errors come at once, and nothing tells when the store is back.
+            tokio::time::sleep(CALLER_RETRY_MAX).await;
         }
     }
 
-    /// Claims the oldest job, or returns `None` if no job waits.
+    /// Claims the next job, or returns `None` if no job is due.
     ///
     /// # Errors
     /// Those of [`Client::grant`] and [`Client::txn`]. No error loses a job.
     pub async fn try_claim(&self) -> Result<Option<Job<T>>, Error> {
-        while let Found::Jobs(candidates) = self.finder.find(&self.workers).await? {
-            if let Some(job) = self.take(candidates).await? {
-                return Ok(Some(job));
+        self.next(false).await
+    }
+
+    /// Claims jobs until one can be decoded.
+    async fn next(&self, waits: bool) -> Result<Option<Job<T>>, Error> {
+        while let Some((claim, reporter, value)) = self.claimer.claim(waits).await? {
+            match decode::<T, Json>(&self.claimer.workers.layout.job(&claim.from.ticket.id()), &value) {
+                Ok(value) => return Ok(Some(Job::new(value, claim, reporter))),
+                Err(error) => tracing::warn!(%error, "a job cannot be decoded, and is set aside"),
+            }
+            match reporter.report(Ending::Unreadable).await {
+                Ok(()) | Err(Error::Fenced) => {}
+                Err(error) => return Err(error),
             }
         }
         Ok(None)
     }
 
-    /// Waits until jobs wait, and tries once to claim one.
-    async fn wait_and_claim(&self) -> Result<Option<Job<T>>, Error> {
-        if let Found::Jobs(candidates) = self.finder.find(&self.workers).await? {
-            return self.take(candidates).await;
-        }
-        let watching = self.watching.lock().await;
-        let candidates = loop {
-            let revision = match self.finder.find(&self.workers).await? {
-                Found::Jobs(candidates) => break candidates,
-                Found::NoneAt(revision) => revision,
-            };
-            let mut news = Client::watch(&self.workers.store, self.workers.layout.news(revision + 1));
-            let next = async {
-                while let Some(Watched::Began(_) | Watched::Progress(_)) = news.next().await.transpose()? {}
-                Ok::<_, Error>(())
-            };
-            timeout(QUEUE_IDLE_WAIT, next).await.unwrap_or(Ok(()))?;
-        };
-        drop(watching);
-        self.take(candidates).await
-    }
-
-    /// Claims the first of the candidates that still waits. Returns `None` if the caller must try again.
-    async fn take(&self, mut candidates: Candidates<'_>) -> Result<Option<Job<T>>, Error> {
-        let (workers, Workers { store, layout, .. }) = (&self.workers, &*self.workers);
-        let worker = workers.take().await?;
-        let mut claim = workers.when_holds(&worker, 0).then(layout.claim(&candidates.tickets, worker.id));
-        if let Some(raise_head) = candidates.raise_head.take() {
-            claim = claim.then(raise_head);
-        }
-        let answer = claim.run(store).await?;
-        if !answer.value.succeeded {
-            return Ok(None);
-        }
-        let (token, taken) = (answer.header.revision, claimed(nested(answer.value)?, &candidates.tickets)?);
-        self.finder.record(&candidates, taken.as_ref().map(|(position, ..)| *position));
-        drop(candidates);
-        if let Some((_, ticket, job)) = taken {
-            let error = match decode::<T, Json>(&layout.job(&ticket.id()), &job.unwrap_or_default()) {
-                Ok(job) => return Ok(Some(Job::new(job, ticket.claimed(), token, workers.clone(), worker))),
-                Err(error) => error,
-            };
-            tracing::warn!(%error, "a job cannot be decoded, and is set aside");
-            let aside = workers.when_holds(&worker, token).then(delete(layout.running(worker.id)));
-            aside.then(put(layout.unreadable(ticket), "")).run(store).await?;
-        }
-        workers.keep(worker);
-        Ok(None)
-    }
-
-    /// Returns the number of jobs that wait for a worker.
+    /// Returns the number of jobs that are due and wait for a worker.
     ///
     /// # Errors
     /// Those of [`Client::get`].
     pub async fn waiting(&self) -> Result<u64, Error> {
-        let count = Range { count_only: true, ..self.workers.layout.list("waiting/") };
-        Ok(Client::get(&self.workers.store, count, Consistency::Linearizable).await?.value.count as u64)
+        backlog::waiting(&self.claimer.workers).await
     }
 
     /// Returns the IDs of the oldest `limit` jobs that are set aside, because a worker could not decode them. The key
@@ -221,8 +241,13 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
     /// # Errors
     /// Those of [`Client::get`].
     pub async fn unreadable(&self, limit: usize) -> Result<Vec<String>, Error> {
-        let pairs =
-            self.workers.store.range_prefix(self.workers.layout.key("unreadable/")).limit(limit).await?;
+        let pairs = self
+            .claimer
+            .workers
+            .store
+            .range_prefix(self.claimer.workers.layout.key("unreadable/"))
+            .limit(limit)
+            .await?;
         Ok(pairs.iter().filter_map(|pair| Ticket::parse(&pair.key)).map(Ticket::id).collect())
     }
 
@@ -231,7 +256,7 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
     /// # Errors
     /// Those of [`Client::txn`].
     pub async fn remove_unreadable(&self, id: &str) -> Result<Option<Bytes>, Error> {
-        let Workers { store, layout, .. } = &*self.workers;
+        let Workers { store, layout, .. } = &*self.claimer.workers;
         let Some(aside) = store.range_prefix(layout.key(format!("unreadable/{id}-"))).await?.pop() else {
             return Ok(None);
         };
@@ -243,16 +268,4 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
         let [mut job] = ranges(result)?;
         Ok(Some(job.pop().map(|pair| pair.value).unwrap_or_default()))
     }
-}
-
-/// Adds the push of a job to a transaction. Returns the ID of the job.
-async fn attach(tx: &Tx<'_>, layout: &Layout, job: &[u8]) -> Result<String, Error> {
-    let revision = tx.revision(&layout.head()).await?;
-    Ok(tx.attach(|writes| {
-        let serial = (writes.len() as u64) << 48 | SystemRandom.next_u64() >> 16;
-        let ticket = Ticket { revision, serial, attempts: 0 };
-        writes.insert(layout.head(), layout.lower_head(revision).into());
-        writes.insert(layout.job(&ticket.id()), layout.push(ticket, job).into());
-        ticket.id()
-    }))
 }

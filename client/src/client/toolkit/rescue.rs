@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
-use super::layout::{Ticket, ranges};
+use super::layout::{Entry, Place, ranges};
+use super::policy::Policy;
+use super::timer::now;
 use super::worker::Workers;
 use crate::client::txn::always;
 use crate::client::{KeyValue, Range, SortOrder, SortTarget};
@@ -31,7 +33,7 @@ impl Rescue {
     }
 
     /// Returns jobs to the queue. The result is the revision up to which none is left, or `None` if more may be.
-    pub(super) async fn run(&mut self, workers: &Workers) -> Result<Option<i64>, Error> {
+    pub(super) async fn run(&mut self, workers: &Workers, policy: Policy) -> Result<Option<i64>, Error> {
         let Workers { store, layout, .. } = workers;
         let unreadable = Range {
             min_create_revision: self.examined + 1,
@@ -47,7 +49,7 @@ impl Rescue {
             limit: 1,
             ..layout.list("unreadable/")
         };
-        let running = Range { keys_only: false, ..layout.list("running/") };
+        let running = layout.list("running/");
         let read = always().then(running).then(layout.list("workers/")).then(unreadable).then(restored);
         let answer = read.run(store).await?;
         let [running, known, unreadable, restored] = ranges(answer.value)?;
@@ -60,14 +62,20 @@ impl Rescue {
         let alive = known.iter().filter(|worker| worker.mod_revision == worker.create_revision);
         let alive: BTreeSet<_> = alive.map(lease_of).collect();
         for claim in running.iter().filter(|claim| !alive.contains(&lease_of(claim))) {
-            let Some(ticket) = Ticket::parse(&claim.value) else { continue };
-            layout.requeue(&claim.key, claim.mod_revision, ticket).run(store).await?;
+            let Some(entry) = layout.entry(claim) else { continue };
+            let to = policy.after_failure(Entry { place: Place::Waiting, ..entry }, None, now());
+            if workers.move_job(claim, to).await? && to.place == Place::Failed {
+                tracing::warn!(
+                    job = to.ticket.id(),
+                    "the worker of a job's last attempt has died; the job is set aside"
+                );
+            }
         }
         for pair in &unreadable {
-            if let Some(ticket) = Ticket::parse(&pair.key)
+            if let Some(Entry { ticket, .. }) = layout.entry(pair)
                 && store.get(layout.job(&ticket.id())).await?.is_some_and(|job| (self.can_decode)(&job.value))
             {
-                layout.requeue(&pair.key, pair.mod_revision, ticket).run(store).await?;
+                workers.move_job(pair, Entry { place: Place::Waiting, ticket }).await?;
             }
             self.examined = pair.create_revision;
         }

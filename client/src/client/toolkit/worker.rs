@@ -4,17 +4,22 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::layout::Layout;
+use super::layout::{Entry, Layout};
 use crate::client::lease::End;
 use crate::client::queue::revoke_in_background;
+use crate::client::single_tasks::SingleTasks;
+use crate::client::singleton::tasks_of;
 use crate::client::txn::{Transaction, modified, when};
-use crate::client::{KeptLease, Keyspace, Kv as _, keyspace};
-use crate::error::Error;
+use crate::client::{Answer, KeptLease, KeyValue, Keyspace, TxnResult};
+use crate::error::{Error, ErrorKind};
 use crate::limits::QUEUE_IDLE_WORKERS;
 
 /// Where a queue is, and its workers that hold no job.
 pub(super) struct Workers {
     pub(super) store: Keyspace,
+    /// The same keys without fences. A task that has lost its fence can still give up its job.
+    pub(super) unfenced: Keyspace,
+    pub(super) tasks: SingleTasks,
     pub(super) layout: Layout,
     pub(super) ttl: Duration,
     idle: Mutex<Vec<Worker>>,
@@ -25,7 +30,7 @@ pub(super) struct Workers {
 pub(super) struct Worker {
     pub(super) id: i64,
     pub(super) end: End,
-    /// Revision at which its key was written. A restore writes the key again, which ends the worker.
+    /// Revision at which its first claim wrote its key; 0 before that. A restore writes the key again, which ends the worker.
     pub(super) born: i64,
     /// `None` only during the drop.
     lease: Option<KeptLease>,
@@ -39,7 +44,14 @@ impl Drop for Worker {
 
 impl Workers {
     pub(super) fn new(store: Keyspace, layout: Layout, ttl: Duration) -> Self {
-        Self { store, layout, ttl, idle: Mutex::default() }
+        Self {
+            unfenced: store.unfenced(),
+            tasks: tasks_of(&store),
+            store,
+            layout,
+            ttl,
+            idle: Mutex::default(),
+        }
     }
 
     /// Returns an idle worker, or a new one.
@@ -48,11 +60,8 @@ impl Workers {
         {
             return Ok(worker);
         }
-        // A task that has lost its fence can still give up its job.
-        let lease = KeptLease::grant_shared(keyspace::bare(&self.store.store).clone(), self.ttl).await?;
-        let mut worker = Worker { id: lease.id(), end: lease.end(), born: 0, lease: Some(lease) };
-        worker.born = self.store.put_with_lease(self.layout.worker(worker.id), "", worker.id).await?;
-        Ok(worker)
+        let lease = KeptLease::grant(self.unfenced.clone(), self.ttl).await?;
+        Ok(Worker { id: lease.id(), end: lease.end(), born: 0, lease: Some(lease) })
     }
 
     /// Keeps a worker that certainly holds no job for a later claim.
@@ -64,8 +73,26 @@ impl Workers {
     }
 
     /// Starts a transaction that runs only while a worker lives and holds the claim `token`. 0 stands for no claim.
-    pub(super) fn when_holds(&self, worker: &Worker, token: i64) -> Transaction {
-        let lives = modified(self.layout.worker(worker.id)).is(worker.born);
-        when(lives).and(modified(self.layout.running(worker.id)).is(token))
+    pub(super) fn when_holds(&self, lease: i64, born: i64, token: i64) -> Transaction {
+        when(modified(self.layout.worker(lease)).is(born)).and(modified(self.layout.running(lease)).is(token))
+    }
+
+    /// Runs [`Layout::move_job`], and returns whether the job has moved.
+    pub(super) async fn move_job(&self, from: &KeyValue, to: Entry) -> Result<bool, Error> {
+        Ok(self
+            .write(&self.store, self.layout.move_job(&from.key, from.mod_revision, to))
+            .await?
+            .value
+            .succeeded)
+    }
+
+    /// Runs a transaction that moves a job. If a prefix limit refuses it, it takes the room of the reserve.
+    pub(super) async fn write(&self, store: &Keyspace, txn: Transaction) -> Result<Answer<TxnResult>, Error> {
+        match txn.clone().run(store).await {
+            Err(error) if error.kind() == ErrorKind::LimitExceeded => {
+                txn.then(self.layout.delete_all("reserve/")).run(store).await
+            }
+            answer => answer,
+        }
     }
 }

@@ -1,0 +1,152 @@
+//! Counts, lists and removes the jobs of a queue. A removal only deletes, so it works in a full store.
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::layout::{Entry, Line, Place, Ticket, mismatch, ranges};
+use super::timer::now;
+use super::worker::Workers;
+use crate::client::txn::{Transaction, always, delete, get, modified, when};
+use crate::client::{Client, Consistency, KeyValue, Outcome, Range, prefix_end};
+use crate::error::Error;
+use crate::limits::{CALLER_TIMEOUT, QUEUE_READ_JOBS};
+
+/// The numbers of jobs in a queue, at one revision. Each job counts once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobCounts {
+    /// Jobs that are due, and wait for a worker.
+    pub waiting: u64,
+    /// Jobs that are not due yet, by the caller's clock.
+    pub delayed: u64,
+    /// Jobs that are claimed. That of a dead worker counts until another worker looks for a job.
+    pub running: u64,
+    /// Jobs that are set aside after a failure.
+    pub failed: u64,
+    /// Jobs that are set aside because a worker could not decode them.
+    pub unreadable: u64,
+}
+
+impl JobCounts {
+    /// Returns the number of all jobs.
+    pub fn total(&self) -> u64 {
+        self.waiting + self.delayed + self.running + self.failed + self.unreadable
+    }
+}
+
+async fn count<const N: usize>(workers: &Workers, ranges: [Range; N]) -> Result<[u64; N], Error> {
+    let read =
+        ranges.into_iter().fold(always(), |read, range| read.then(Range { count_only: true, ..range }));
+    let outcomes = read.run(&workers.store).await?.value.outcomes;
+    let count = |outcome| if let Outcome::Range(found) = outcome { Some(found.count as u64) } else { None };
+    outcomes.into_iter().filter_map(count).collect::<Vec<_>>().try_into().map_err(|_| mismatch())
+}
+
+pub(super) async fn waiting(workers: &Workers) -> Result<u64, Error> {
+    let due = workers.layout.window(Line::Delayed, 0, now() + 1, 0);
+    Ok(count(workers, [workers.layout.list("waiting/"), due]).await?.iter().sum())
+}
+
+pub(super) async fn counts(workers: &Workers) -> Result<JobCounts, Error> {
+    let (list, later) = (|prefix| workers.layout.list(prefix), now() + 1);
+    let window = |from, to| workers.layout.window(Line::Delayed, from, to, 0);
+    let all = [
+        list("waiting/"),
+        window(0, later),
+        window(later, i64::MAX),
+        list("running/"),
+        list("failed/"),
+        list("unreadable/"),
+    ];
+    let [waiting, due, delayed, running, failed, unreadable] = count(workers, all).await?;
+    Ok(JobCounts { waiting: waiting + due, delayed, running, failed, unreadable })
+}
+
+/// Returns the first failed jobs after an ID, with their values.
+pub(super) async fn failed(
+    workers: &Workers,
+    after: Option<&str>,
+    limit: usize,
+) -> Result<Vec<(Ticket, Bytes)>, Error> {
+    let Workers { store, layout, .. } = workers;
+    if limit == 0 {
+        return Ok(Vec::new());
+    }
+    let mut range = Range { limit: limit.try_into().unwrap_or(0), ..layout.list("failed/") };
+    if let Some(id) = after {
+        range.key = prefix_end(&layout.key(format!("failed/{id}-")));
+    }
+    let answer = Client::get(store, range, Consistency::Linearizable).await?;
+    let tickets: Vec<_> = answer.value.kvs.iter().filter_map(|pair| Ticket::parse(&pair.key)).collect();
+    let mut jobs = Vec::new();
+    for part in tickets.chunks(QUEUE_READ_JOBS as usize) {
+        let value =
+            |ticket: &Ticket| Range { revision: answer.header.revision, ..get(layout.job(&ticket.id())) };
+        let read = part.iter().map(value).fold(always(), Transaction::then);
+        for (ticket, outcome) in part.iter().zip(read.run(store).await?.value.outcomes) {
+            let Outcome::Range(mut found) = outcome else { return Err(mismatch()) };
+            jobs.push((*ticket, found.kvs.pop().map(|pair| pair.value).unwrap_or_default()));
+        }
+    }
+    Ok(jobs)
+}
+
+pub(super) async fn retry(workers: &Workers, id: &str) -> Result<bool, Error> {
+    let read = always().then(workers.layout.list(format!("failed/{id}-")));
+    let [failed] = ranges(read.run(&workers.store).await?.value)?;
+    let Some((pair, entry)) = ticket_among(workers, failed, id) else { return Ok(false) };
+    let ticket = Ticket { attempts: 0, released: 0, ..entry.ticket };
+    workers.move_job(&pair, Entry { place: Place::Waiting, ticket }).await
+}
+
+pub(super) async fn remove(workers: &Workers, id: &str) -> Result<bool, Error> {
+    let (Workers { store, layout, .. }, began) = (workers, Instant::now());
+    while began.elapsed() < CALLER_TIMEOUT {
+        let Some((pair, entry)) = locate(workers, id).await? else { return Ok(false) };
+        let mut remove = when(modified(&pair.key).is(pair.mod_revision)).then(delete(&pair.key));
+        if let Place::Running(lease) = entry.place {
+            // Otherwise a completion in doubt would take the missing job for its own success.
+            remove = remove.then(delete(layout.worker(lease)));
+        }
+        if remove.then(delete(layout.job(id))).run(store).await?.value.succeeded {
+            return Ok(true);
+        }
+    }
+    Err(Error::TimedOut)
+}
+
+/// Finds the ticket of a job.
+async fn locate(workers: &Workers, id: &str) -> Result<Option<(KeyValue, Entry)>, Error> {
+    let Workers { store, layout, .. } = workers;
+    let read = always().then(Range { keys_only: true, ..get(layout.job(id)) }).then(layout.list("running/"));
+    let named = ["waiting", "failed", "unreadable"].map(|kind| layout.list(format!("{kind}/{id}-")));
+    let answer = named.into_iter().fold(read, Transaction::then).run(store).await?;
+    let [job, tickets @ ..] = ranges::<5>(answer.value)?;
+    let found = ticket_among(workers, tickets.concat(), id);
+    if job.is_empty() || found.is_some() {
+        return Ok(found);
+    }
+    let mut pages =
+        store.pages(Range { revision: answer.header.revision, keys_only: true, ..layout.list("delayed/") });
+    while let Some(page) = pages.next().await {
+        if let Some(found) = ticket_among(workers, page?.kvs, id) {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+fn ticket_among(workers: &Workers, pairs: Vec<KeyValue>, id: &str) -> Option<(KeyValue, Entry)> {
+    pairs.into_iter().find_map(|pair| {
+        workers.layout.entry(&pair).filter(|entry| entry.ticket.id() == id).map(|entry| (pair, entry))
+    })
+}
+
+pub(super) async fn clear(workers: &Workers) -> Result<u64, Error> {
+    let kinds = ["jobs/", "delayed/", "failed/", "running/", "unreadable/", "waiting/", "workers/"];
+    let clear = kinds.into_iter().fold(always(), |clear, kind| clear.then(workers.layout.delete_all(kind)));
+    match clear.run(&workers.store).await?.value.outcomes.first() {
+        Some(Outcome::DeleteRange(jobs)) => Ok(jobs.deleted as u64),
+        _ => Err(mismatch()),
+    }
+}
