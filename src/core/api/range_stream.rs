@@ -70,8 +70,6 @@ impl RestOfRange {
         let mut range = convert::range(request)?;
         check(&range)?;
         caller.account.note_keys(Operation::Get, &range.key, &range.range_end);
-        // Without a sort order, pairs come by key whatever the target: parts cannot be sorted in another way.
-        range.sort_target = SortTarget::Key;
         range.revision = range.revision.max(0);
         let wanted = if range.limit > 0 { range.limit } else { i64::MAX };
         range.limit = limits::RANGE_PART_FIRST_PAIRS.min(wanted);
@@ -149,10 +147,10 @@ fn encode(response: pb::RangeResponse) -> Bytes {
     grpc::encode(&pb::RangeStreamResponse { range_response: Some(response) })
 }
 
-/// Refuses ranges that etcd does not read in parts. Its clients then ask for the whole range.
+/// Refuses ranges that cannot be read in parts. Clients then ask for the whole range.
 fn check(range: &Range) -> Result<(), Failure> {
-    let by_key = range.sort_target == SortTarget::Key && range.sort_order == SortOrder::Ascend;
-    let text = if range.sort_order != SortOrder::None && !by_key {
+    // A target without an order means ascending.
+    let text = if range.sort_target != SortTarget::Key || range.sort_order == SortOrder::Descend {
         texts::RANGE_STREAM_SORTED
     } else if [
         range.min_mod_revision,
@@ -184,17 +182,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_etcd_does_not_read_in_parts_is_unimplemented() {
+    fn what_cannot_be_read_in_parts_is_unimplemented() {
         let fine = [
             Range::default(),
             Range { sort_order: SortOrder::Ascend, ..Range::default() },
-            Range { sort_target: SortTarget::Mod, ..Range::default() },
             Range { keys_only: true, count_only: true, limit: 3, revision: 9, ..Range::default() },
         ];
         for range in fine {
             assert_eq!(check(&range), Ok(()), "{range:?}");
         }
         let refused = [
+            (Range { sort_target: SortTarget::Mod, ..Range::default() }, texts::RANGE_STREAM_SORTED),
             (Range { sort_order: SortOrder::Descend, ..Range::default() }, texts::RANGE_STREAM_SORTED),
             (
                 Range { sort_order: SortOrder::Ascend, sort_target: SortTarget::Version, ..Range::default() },
