@@ -51,6 +51,10 @@ const ADVICE: [(&str, &str); 32] = [
     ("request timed out", "try again, or raise --timeout"),
 ];
 
+/// What to do after a write without an answer.
+const OUTCOME_UNKNOWN: &str = "the change may still be made, even after a read that does not show it; \
+    repeat it only if it is safe to apply twice";
+
 /// gRPC's code for a member that is not available.
 const UNAVAILABLE: i32 = 14;
 
@@ -66,7 +70,7 @@ pub(super) fn explain(error: &Error) -> String {
     let advice = match error {
         // The member has named the next step.
         Error::Remote { .. } if text.contains("`setstone snapshot save") => None,
-        _ if error.is_outcome_unknown() => Some("read the keys to see whether the change was made"),
+        _ if error.is_outcome_unknown() => Some(OUTCOME_UNKNOWN),
         Error::TimedOut => Some("try again, or raise --timeout"),
         Error::Remote { code: UNAVAILABLE, .. } => {
             Some(known.unwrap_or("try again; `setstone status` shows the members"))
@@ -99,11 +103,11 @@ mod tests {
                 "etcdserver: duplicate key given in txn request",
             ),
             (remote(14, "x", false), "x; try again; `setstone status` shows the members"),
-            (remote(14, "x", true), "x; read the keys to see whether the change was made"),
             (explain(&Error::TimedOut), "no member answered in time; try again, or raise --timeout"),
             (explain(&Error::Invalid("x".into())), "invalid request: x"),
         ] {
             assert_eq!(shown, expected);
         }
+        assert!(remote(14, "x", true).starts_with("x; the change may still be made, even after a read"));
     }
 }
