@@ -9,6 +9,7 @@ use file_rotate::compression::Compression;
 use file_rotate::suffix::{AppendTimestamp, FileLimit};
 use file_rotate::{ContentLimit, FileRotate};
 use serde::Deserialize;
+use serde_json::{Map, Value};
 use tracing_subscriber::fmt::MakeWriter;
 
 use super::super::exit::{Exit, Failure};
@@ -77,8 +78,24 @@ impl Outputs {
     }
 }
 
+/// Adds etcd's `ts` and `msg` to a line of JSON. Returns `None` for a line of text.
+fn with_fields_of_etcd(line: &[u8]) -> Option<Vec<u8>> {
+    let mut extended = line.strip_suffix(b"}\n")?.to_vec();
+    let mut fields: Map<String, Value> = serde_json::from_slice(line).ok()?;
+    for (ours, theirs) in [("timestamp", "ts"), ("message", "msg")] {
+        if !fields.contains_key(theirs) {
+            write!(extended, ",\"{theirs}\":{}", fields.remove(ours).unwrap_or_else(|| "".into())).ok()?;
+        }
+    }
+    extended.extend(b"}\n");
+    Some(extended)
+}
+
 impl Write for Outputs {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+    /// The log writes each line with one call.
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        let extended = with_fields_of_etcd(line);
+        let bytes = extended.as_deref().unwrap_or(line);
         if self.stderr {
             io::stderr().write_all(bytes)?;
         }
@@ -89,7 +106,7 @@ impl Write for Outputs {
             let mut file = file.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
             file.write_all(bytes)?;
         }
-        Ok(bytes.len())
+        Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
