@@ -9,6 +9,7 @@ use super::{
     Seeding, SizeFrom, SlowRequests, Tls, Traces, Tuning, UnixSockets, reachable, tls,
 };
 use crate::core::limits;
+use crate::core::transport::server::Pings;
 
 /// All settings of a member. Parts get it whole.
 ///
@@ -57,6 +58,7 @@ pub(crate) struct MemberConfig {
     pub(crate) serve_when_slow: bool,
     pub(crate) compact_near_quota: bool,
     pub(crate) compresses: bool,
+    pub(crate) client_pings: Pings,
     /// Whether this is `setstone etcd`, whose directory and admin port must suit etcd's scripts and probes.
     pub(crate) replaces_etcd: bool,
     /// The file of the audit log, or `stdout`.
@@ -120,6 +122,7 @@ impl From<Config> for MemberConfig {
             serve_when_slow: false,
             compact_near_quota: false,
             compresses: true,
+            client_pings: Pings::default(),
             replaces_etcd: false,
             audit_log: None,
             audit_prefixes: Vec::new(),

@@ -134,6 +134,7 @@ fn defaults(options: &Options) -> Result<Draft, String> {
         plain_clients,
         plain_sockets,
         secure_admins,
+        client_pings: options.pings,
         replaces_etcd: true,
         ..config.into()
     }))

@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::flags::Effect;
 use super::parse::{Origin, Values};
 use super::values::{self, Url};
-use crate::config::Traces;
+use crate::config::{Traces, duration};
+use crate::core::transport::server::Pings;
 
 /// Checked values of the flags.
 #[derive(Clone, Debug, PartialEq)]
@@ -44,6 +45,8 @@ pub(super) struct Options {
     pub heartbeat: Option<Duration>,
     /// `--election-timeout`, if it is set.
     pub election: Option<Duration>,
+    /// `--grpc-keepalive-interval` and `--grpc-keepalive-timeout`.
+    pub pings: Pings,
     /// `--distributed-tracing-…`, if `--enable-distributed-tracing` is set.
     pub traces: Option<Traces>,
     /// Feature gate `LeaseCheckpoint`.
@@ -123,6 +126,10 @@ impl Options {
             max_learners: u32::try_from(read.number("max-learners")?).unwrap_or(u32::MAX),
             heartbeat: read.millis("heartbeat-interval")?,
             election: read.millis("election-timeout")?,
+            pings: Pings {
+                interval: read.read("grpc-keepalive-interval", duration::parse)?,
+                timeout: read.read("grpc-keepalive-timeout", duration::parse)?,
+            },
             traces: read.boolean("enable-distributed-tracing").then(|| traces(&read)).transpose()?,
             lease_checkpoint: read.gate("LeaseCheckpoint") || read.boolean("enable-lease-checkpoint"),
             initial_corrupt_check: read.gate("InitialCorruptCheck"),

@@ -534,3 +534,15 @@ fn what_does_not_go_together_about_tls_is_refused() {
         assert!(error.contains(said), "{of:?}: {error}");
     }
 }
+
+#[test]
+fn pings_follow_their_flags_and_keep_the_defaults_of_a_member() {
+    assert_eq!(configured(&[]).0.client_pings, MemberConfig::default().client_pings);
+    for (flag, seconds) in
+        [("interval=2h", Some(7_200)), ("interval=1ns", Some(1)), ("interval=0", None), ("timeout=0", None)]
+    {
+        let pings = configured(&[&format!("--grpc-keepalive-{flag}")]).0.client_pings;
+        assert_eq!(pings.period().map(|time| time.as_secs()), seconds, "{flag}");
+    }
+    assert_eq!(configured(&["--grpc-keepalive-timeout=3s"]).0.client_pings.timeout.as_secs(), 3);
+}

@@ -119,7 +119,7 @@ use crate::core::raft::store::SharedStore;
 use crate::core::traces::Tracer;
 use crate::core::transport::addresses::{Addresses, Visit};
 use crate::core::transport::dismissal::Dismissal;
-use crate::core::transport::server::{Arrival, Client, Clients, serve};
+use crate::core::transport::server::{Arrival, Client, Clients, Pings, serve};
 use crate::core::transport::tls::Acceptor;
 use crate::core::transport::unread::Answers;
 use crate::core::transport::{Afterwards, AnswerBody, Door, Inbound, Port, Refusals, RequestBody, grpc};
@@ -133,6 +133,7 @@ pub(crate) struct Api {
     /// Whether browsers get a web page at `/`.
     pub(crate) has_pages: bool,
     hosts: Hosts,
+    pings: Pings,
 }
 
 /// What the API needs of its member.
@@ -212,7 +213,13 @@ impl Api {
             stopping,
         });
         let gateway = Arc::new(Gateway::new(&config.cors));
-        Self { context, gateway, has_pages: config.pages, hosts: Hosts::new(&config.hosts) }
+        Self {
+            context,
+            gateway,
+            has_pages: config.pages,
+            hosts: Hosts::new(&config.hosts),
+            pings: config.client_pings,
+        }
     }
 
     /// Returns the switch by which the member lets its clients go.
@@ -329,8 +336,11 @@ impl Api {
                 running::serve(from, Arc::clone(&connection).call(request)).map(Ok::<_, Infallible>)
             })
         };
-        let dismissal = if kind == PortKind::Client { self.dismissal() } else { Dismissal::default() };
-        let clients = Clients { budget: self.context.hub.budget().clone(), dismissal };
+        let (dismissal, pings) = match kind {
+            PortKind::Client => (self.dismissal(), self.pings),
+            PortKind::Admin => (Dismissal::default(), Pings::default()),
+        };
+        let clients = Clients { budget: self.context.hub.budget().clone(), dismissal, pings };
         serve(listener, port, clients, stopping, open).await;
     }
 }

@@ -89,6 +89,30 @@ pub struct Arrival {
 pub(crate) struct Clients {
     pub(crate) budget: Budget,
     pub(crate) dismissal: Dismissal,
+    pub(crate) pings: Pings,
+}
+
+/// HTTP/2 pings, which detect a client that has vanished. As in etcd, there are none if either time is zero.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Pings {
+    /// Silence after which the client gets a ping.
+    pub(crate) interval: Duration,
+    /// Time for its answer. Then the connection is closed.
+    pub(crate) timeout: Duration,
+}
+
+impl Default for Pings {
+    fn default() -> Self {
+        Self { interval: limits::CLIENT_PING_INTERVAL, timeout: limits::CLIENT_PING_TIMEOUT }
+    }
+}
+
+impl Pings {
+    /// Returns the interval in effect, which is at least a second, as in gRPC's own servers.
+    pub(crate) fn period(self) -> Option<Duration> {
+        (!self.interval.is_zero() && !self.timeout.is_zero())
+            .then(|| self.interval.max(Duration::from_secs(1)))
+    }
 }
 
 /// The client of a new connection.
@@ -208,7 +232,7 @@ fn http1_settings(timer: HeaderTimer, keeps_idle: bool) -> http1::Builder {
     http1
 }
 
-fn http2_settings(calls: &Calls, streams: u32) -> http2::Builder<Calls> {
+fn http2_settings(calls: &Calls, streams: u32, pings: Pings) -> http2::Builder<Calls> {
     let mut http2 = http2::Builder::new(calls.clone());
     http2
         .timer(TokioTimer::new())
@@ -221,8 +245,8 @@ fn http2_settings(calls: &Calls, streams: u32) -> http2::Builder<Calls> {
         .max_concurrent_streams(streams)
         .max_send_buf_size(limits::HTTP2_SEND_BUFFER)
         .max_header_list_size(limits::REQUEST_HEADER_BYTES)
-        .keep_alive_interval(limits::CLIENT_PING_INTERVAL)
-        .keep_alive_timeout(limits::CLIENT_PING_TIMEOUT);
+        .keep_alive_interval(pings.period())
+        .keep_alive_timeout(pings.timeout);
     http2
 }
 
@@ -269,7 +293,7 @@ async fn connection<S>(
         () = stopped => return,
     };
     let Some((protocol, mut stream, certificate)) = first else { return };
-    let Clients { budget, dismissal } = &shared.clients;
+    let Clients { budget, dismissal, .. } = &shared.clients;
     let (dismissed, is_dismissed, share) = (dismissal.token(), dismissal.is_active(), budget.share());
     if is_dismissed && protocol == Protocol::Http2 {
         let Some(with_request) = Box::pin(with_first_request(stream)).await else { return };
@@ -341,7 +365,7 @@ async fn serve_http2<S>(
 {
     let written = Gathered::new(Tolerant::new(stream));
     let calls = Calls::new(&shared.tasks, share);
-    let settings = http2_settings(&calls, shared.streams);
+    let settings = http2_settings(&calls, shared.streams, shared.clients.pings);
     let connection = pin!(settings.serve_connection(TokioIo::new(written.clone()), service));
     let mut turn = ConnectionTurn::of(&calls);
     let run = |connection: Pin<&mut _>, cx: &mut Context<'_>| {
