@@ -174,6 +174,10 @@ impl EntryRun<'_> {
             Command::Cluster(ClusterCommand::Alarm(command)) => {
                 Outcome::Alarms(self.state.cluster.alarms.apply(*command, &mut self.touched.alarms)?)
             }
+            Command::Cluster(ClusterCommand::SetMemberIds(ids)) => {
+                (self.state.member_ids, self.touched.member_ids) = (*ids, true);
+                Outcome::Cluster
+            }
             Command::Cluster(ClusterCommand::BeginTimeline(timeline)) => {
                 self.state.begin_timeline(*timeline, &mut self.touched);
                 Outcome::Cluster
