@@ -1,11 +1,14 @@
 //! The names of a member: that of its pod, `1#1`, its hexadecimal id, and its addresses. Commands take each of them.
 
 use clap::Args;
+use setstone_client::internal;
 
 use super::exit::Failure;
 use super::{output, text};
 use crate::client::{Consistency, MemberInfo, Remote};
 use crate::core::identity::{NodeId, is_name_of};
+use crate::core::proto::status::{MemberRequest, MemberResponse};
+use crate::core::status::MemberStatus;
 
 /// A member, as the user has named it.
 #[derive(Args, Clone, Debug)]
@@ -18,8 +21,22 @@ pub(super) struct Named {
 impl Named {
     /// Returns the id of the member, and its name for people.
     pub(super) async fn find(&self, client: &Remote) -> Result<(NodeId, String), Failure> {
-        choose(&self.member, &client.members_with(Consistency::Serializable).await?.value)
+        let members = client.members_with(Consistency::Serializable).await?.value;
+        match choose(&self.member, &members) {
+            Err(failure) if self.member.contains('#') => {
+                choose(&member_id_of(&self.member, client).await.ok_or(failure)?, &members)
+            }
+            chosen => chosen,
+        }
     }
+}
+
+/// Returns the member id for a node id such as `1#1`. In a cluster with ids of its own, only the status has both.
+async fn member_id_of(node: &str, client: &Remote) -> Option<String> {
+    let answer: MemberResponse =
+        internal::call(client, "/setstone.status.v1.Status/Member", false, MemberRequest {}).await.ok()?;
+    let status: MemberStatus = serde_json::from_str(&answer.status).ok()?;
+    Some(status.member(node)?.member_id.clone())
 }
 
 fn choose(given: &str, members: &[MemberInfo]) -> Result<(NodeId, String), Failure> {
@@ -37,7 +54,7 @@ fn choose(given: &str, members: &[MemberInfo]) -> Result<(NodeId, String), Failu
     let all = |members: &[&MemberInfo]| {
         members
             .iter()
-            .map(|member| format!("{} ({})", shown(member), member.id))
+            .map(|member| format!("{} ({})", shown(member), output::id(member.id.0)))
             .collect::<Vec<_>>()
             .join(", ")
     };
@@ -88,7 +105,7 @@ mod tests {
         {
             assert_eq!(find(given), Ok((NodeId::new(1, 1), "s-1".into())), "{given}");
         }
-        assert!(find("lb:2379").unwrap_err().contains("may mean s-0 (0#1), s-1 (1#1)"));
+        assert!(find("lb:2379").unwrap_err().contains("may mean s-0 (1), s-1 (1000000000001)"));
         assert!(find("1#2").unwrap_err().contains("no member is called"));
     }
 

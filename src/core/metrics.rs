@@ -10,6 +10,7 @@
 //! * `store`: operations on keys and leases
 //! * `peers`: traffic between members
 //! * `cluster`: members, and what the leader waits for
+//! * `member_labels`: the ids of members in labels
 //! * `refused`: refused connections and requests
 //! * `process`: what the operating system counts
 //! * `certificates`: the dates of the certificates in use
@@ -27,6 +28,7 @@ mod changes;
 mod cluster;
 mod damage;
 mod isolation;
+mod member_labels;
 mod peers;
 mod plain;
 mod problems;
@@ -53,6 +55,7 @@ use calls::Calls;
 pub use calls::{Call, MethodMetrics, RequestKind, TimedRequest};
 use cluster::Cluster;
 pub use cluster::{ClusterView, LeaderWait};
+pub(crate) use member_labels::with_member_ids;
 use peers::Peers;
 pub use peers::{PeerTraffic, Transfer};
 use plain::Plain;
@@ -485,7 +488,7 @@ impl Metrics {
         let mut text = String::new();
         // Writing into a String cannot fail.
         let _ = prometheus_text::encode(&mut text, &self.registry);
-        text
+        plain::typed(&text)
     }
 }
 
@@ -503,6 +506,9 @@ mod tests {
         let text = metrics.encode();
         for (name, kind) in [
             ("etcd_server_has_leader", "gauge"),
+            ("etcd_server_health_success", "counter"),
+            ("etcd_server_health_failures", "counter"),
+            ("etcd_server_learner_promote_successes", "counter"),
             ("etcd_server_leader_changes_seen_total", "counter"),
             ("etcd_mvcc_db_total_size_in_bytes", "gauge"),
             ("etcd_mvcc_db_total_size_in_use_in_bytes", "gauge"),

@@ -241,7 +241,10 @@ parts! {
     }
 
     pub struct ListedMember {
+        /// Its node id.
         pub id: String,
+        /// Its id in etcd's API, in hexadecimal.
+        pub member_id: String,
         pub name: String,
         #[serde(rename = "peerURLs")]
         pub peer_urls: Vec<String>,

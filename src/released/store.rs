@@ -10,6 +10,7 @@ use super::commands::{Reply, Request, live_reply, released_reply};
 use crate::client::{Embedded, Executor, Link, Local};
 use crate::core::budget::Share;
 use crate::core::error::Error;
+use crate::core::identity::MemberIds;
 use crate::core::mvcc::State;
 use crate::core::mvcc::alarm::Alarm;
 use crate::core::mvcc::auth::Principal;
@@ -249,6 +250,10 @@ impl Core for Foreign {
 
     fn feed(&self, _: Principal, _: FeedRequest) -> Call<'_, store::Feed> {
         Box::pin(async { Err(Error::Invalid("the store has no feed".into())) })
+    }
+
+    fn member_ids(&self) -> MemberIds {
+        MemberIds::default()
     }
 
     fn grant<'a>(

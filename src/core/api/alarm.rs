@@ -6,7 +6,7 @@ use tonic::Code;
 use super::context::Context;
 use super::permission::{self, Caller, Rule};
 use super::{convert, texts};
-use crate::core::identity::NodeId;
+use crate::core::identity::MemberIds;
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Outcome, Request};
@@ -40,7 +40,7 @@ pub(super) async fn alarm(
     permission::check_change(api, caller).await?;
     // NONE stands for no alarm, so there is nothing to raise or clear.
     let Some(kind) = wanted else { return Ok(answer(api, Vec::new(), None)) };
-    let alarm = Alarm { kind, member: NodeId(request.member_id) };
+    let alarm = Alarm { kind, member: api.store.member_ids().node(request.member_id) };
     let command = AlarmCommand { alarm, cause: Cause::Held, raised };
     let request = Request::anonymous(Command::Cluster(ClusterCommand::Alarm(command)));
     caller.account.note_command(&request.command);
@@ -68,24 +68,24 @@ fn unknown(what: &str, number: i32) -> Failure {
 /// Encodes the response. `applied` is the revision and term of the command that changed an alarm; `None` for
 /// GET.
 fn answer(api: &Context, alarms: Vec<Alarm>, applied: Option<(i64, u64)>) -> Bytes {
-    let position = api.store.position();
+    let (position, ids) = (api.store.position(), api.store.member_ids());
     let (revision, term) = applied.unwrap_or((position.revision, 0));
     let alarms = alarms
         .into_iter()
-        .map(|alarm| pb::AlarmMember { member_id: alarm.member.0, alarm: alarm.kind as i32 })
+        .map(|alarm| pb::AlarmMember { member_id: ids.member(alarm.member), alarm: alarm.kind as i32 })
         .collect();
     grpc::encode(&pb::AlarmResponse {
-        header: Some(api.headers.at(Origin::from(&position), revision, term)),
+        header: Some(api.headers.at(Origin::from(&position), ids, revision, term)),
         alarms,
     })
 }
 
 /// Describes an alarm as etcd does in the errors of `Status`.
-pub(super) fn describe(alarm: Alarm) -> String {
+pub(super) fn describe(alarm: Alarm, ids: MemberIds) -> String {
     let name = alarm.kind.name();
-    match alarm.member {
-        NodeId(0) => format!("alarm:{name}"),
-        NodeId(id) => format!("memberID:{id} alarm:{name}"),
+    match ids.member(alarm.member) {
+        0 => format!("alarm:{name}"),
+        id => format!("memberID:{id} alarm:{name}"),
     }
 }
 

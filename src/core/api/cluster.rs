@@ -7,7 +7,7 @@ use super::context::Context;
 use super::permission::Caller;
 use super::{convert, texts};
 use crate::core::error::Error;
-use crate::core::identity::{Level, NodeId};
+use crate::core::identity::Level;
 use crate::core::limits;
 use crate::core::membership::{Update, Wish, WishRefusal};
 use crate::core::mvcc::cluster::ClusterCommand;
@@ -37,7 +37,7 @@ pub(super) async fn member_remove(
     request: pb::MemberRemoveRequest,
 ) -> Result<Bytes, Failure> {
     caller.account.note_text("member", format_args!("{:x}", request.id));
-    fulfil(api, Wish::Remove(NodeId(request.id))).await?;
+    fulfil(api, Wish::Remove(api.store.member_ids().node(request.id))).await?;
     let (header, members) = listed(api);
     Ok(grpc::encode(&pb::MemberRemoveResponse { header, members }))
 }
@@ -49,7 +49,7 @@ pub(super) async fn member_promote(
     request: pb::MemberPromoteRequest,
 ) -> Result<Bytes, Failure> {
     caller.account.note_text("member", format_args!("{:x}", request.id));
-    fulfil(api, Wish::Promote(NodeId(request.id))).await?;
+    fulfil(api, Wish::Promote(api.store.member_ids().node(request.id))).await?;
     let (header, members) = listed(api);
     Ok(grpc::encode(&pb::MemberPromoteResponse { header, members }))
 }
@@ -68,7 +68,7 @@ pub(super) async fn member_update(
     let (_, members) = listed(api);
     let member = members.iter().find(|member| member.id == request.id).ok_or(texts::MEMBER_NOT_FOUND)?;
     if member.peer_ur_ls != peer_urls {
-        let update = Update { id: NodeId(request.id), peer_urls, published: None };
+        let update = Update { id: api.store.member_ids().node(request.id), peer_urls, published: None };
         fulfil(api, Wish::Update(update)).await?;
     }
     let (header, members) = listed(api);
@@ -92,7 +92,7 @@ pub(super) async fn member_add(
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     let (header, members) = listed(api);
     let member = pb::Member {
-        id: id.0,
+        id: api.store.member_ids().member(id),
         peer_ur_ls: peer_urls,
         is_learner: request.is_learner,
         ..pb::Member::default()
@@ -153,7 +153,8 @@ fn refused(refusal: WishRefusal) -> Failure {
 }
 
 fn listed(api: &Context) -> (Option<pb::ResponseHeader>, Vec<pb::Member>) {
-    let members = api.store.members().into_iter().map(convert::member).collect();
+    let ids = api.store.member_ids();
+    let members = api.store.members().into_iter().map(|member| convert::member(member, ids)).collect();
     (Some(api.header_of_members()), members)
 }
 

@@ -67,13 +67,13 @@ impl Context {
     /// Returns the header of an answer made at `revision`. `term` is the term of the log entry behind the
     /// answer, or 0 if there is none.
     pub(super) fn header(&self, revision: i64, term: u64) -> ResponseHeader {
-        self.headers.at(self.store.origin(), revision, term)
+        self.headers.at(self.store.origin(), self.store.member_ids(), revision, term)
     }
 
     /// Returns the header of an answer that shows the current state.
     pub(super) fn header_now(&self) -> ResponseHeader {
         let position = self.store.position();
-        self.headers.at(Origin::from(&position), position.revision, 0)
+        self.headers.at(Origin::from(&position), self.store.member_ids(), position.revision, 0)
     }
 
     /// Returns the header of an answer about members. As in etcd, it has no revision.

@@ -6,6 +6,7 @@
 use tonic::Code;
 
 use super::texts;
+use crate::core::identity::MemberIds;
 #[cfg(any(test, fuzzing, feature = "simulation"))]
 use crate::core::limits;
 use crate::core::mvcc::check::{self, Invalid};
@@ -234,9 +235,9 @@ pub(super) fn txn_response(
 }
 
 /// Converts a member.
-pub(super) fn member(member: MemberInfo) -> pb::Member {
+pub(super) fn member(member: MemberInfo, ids: MemberIds) -> pb::Member {
     pb::Member {
-        id: member.id.0,
+        id: ids.member(member.id),
         name: member.name,
         peer_ur_ls: member.peer_urls,
         client_ur_ls: member.client_urls,

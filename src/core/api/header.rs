@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::core::identity::MemberIds;
 use crate::core::proto::etcdserverpb::ResponseHeader;
 use crate::core::raft::store::Origin;
 
@@ -15,12 +16,12 @@ pub(super) struct Headers {
 impl Headers {
     /// Returns the header of an answer made at `revision`. Its term is at least `term`, that of the entry
     /// behind the answer.
-    pub(super) fn at(&self, origin: Origin, revision: i64, term: u64) -> ResponseHeader {
+    pub(super) fn at(&self, origin: Origin, ids: MemberIds, revision: i64, term: u64) -> ResponseHeader {
         let term = term.max(origin.term);
         let highest = self.term.fetch_max(term, Ordering::Relaxed).max(term);
         ResponseHeader {
             cluster_id: origin.cluster.0,
-            member_id: origin.member.0,
+            member_id: ids.member(origin.member),
             revision,
             raft_term: highest,
         }
@@ -33,11 +34,11 @@ mod tests {
 
     #[test]
     fn terms_never_go_back() {
-        let headers = Headers::default();
+        let (headers, ids) = (Headers::default(), MemberIds::default());
         let of = |term| Origin { term, ..Origin::default() };
-        assert_eq!(headers.at(of(3), 1, 0).raft_term, 3);
-        assert_eq!(headers.at(of(3), 1, 5).raft_term, 5);
-        assert_eq!(headers.at(of(4), 1, 0).raft_term, 5);
-        assert_eq!(headers.at(of(6), 9, 5).raft_term, 6);
+        assert_eq!(headers.at(of(3), ids, 1, 0).raft_term, 3);
+        assert_eq!(headers.at(of(3), ids, 1, 5).raft_term, 5);
+        assert_eq!(headers.at(of(4), ids, 1, 0).raft_term, 5);
+        assert_eq!(headers.at(of(6), ids, 9, 5).raft_term, 6);
     }
 }

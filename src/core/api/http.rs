@@ -72,10 +72,7 @@ pub(super) async fn answer<B>(
     let response = match (root, port) {
         ("health", _) => health(api, port, query).await,
         ("version", _) => version(),
-        ("metrics", _) => {
-            refresh(api);
-            plain(StatusCode::OK, metrics::CONTENT_TYPE, api.metrics.encode())
-        }
+        ("metrics", _) => plain(StatusCode::OK, metrics::CONTENT_TYPE, scrape(api)),
         ("pods", _) => plain(StatusCode::OK, JSON, api.probe.pods().await.to_string() + "\n"),
         ("events", _) => plain(StatusCode::OK, JSON, events(api).to_string() + "\n"),
         ("status", _) => plain(StatusCode::OK, JSON, api.probe.report().status.to_string() + "\n"),
@@ -345,6 +342,13 @@ fn listed(lines: &[(&str, Result<(), String>)], passed: bool, verbose: bool) -> 
     } else {
         plain(StatusCode::SERVICE_UNAVAILABLE, TEXT, text + "not ok\n")
     }
+}
+
+/// `/metrics`.
+fn scrape(api: &Context) -> String {
+    refresh(api);
+    let knows_ids = !api.replaces_etcd || api.store.position().applied_index > 0;
+    metrics::with_member_ids(api.metrics.encode(), knows_ids.then(|| api.store.member_ids()))
 }
 
 /// Updates the metrics that are read from the store when they are scraped.

@@ -6,7 +6,6 @@ use super::context::Context;
 use super::permission::{self, Caller};
 use super::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
 use super::{alarm, texts};
-use crate::core::identity::NodeId;
 use crate::core::problems;
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::proto::status::MemberResponse;
@@ -17,22 +16,22 @@ use crate::core::transport::{Failure, grpc};
 /// Returns the status of this member. Also answers without a leader, because operators ask for it when nothing
 /// else works.
 pub(super) fn status(api: &Context) -> Bytes {
-    let position = api.store.position();
+    let (position, ids) = (api.store.position(), api.store.member_ids());
     let disk = api.store.disk_use();
     let mut errors: Vec<String> = position.failure.iter().cloned().collect();
     if position.leader.is_none() {
         errors.push(texts::NO_LEADER.text.into());
     }
     errors.extend(api.store.sick_disk());
-    errors.extend(api.store.alarms().into_iter().map(alarm::describe));
-    let header = api.headers.at(Origin::from(&position), position.revision, 0);
+    errors.extend(api.store.alarms().into_iter().map(|alarm| alarm::describe(alarm, ids)));
+    let header = api.headers.at(Origin::from(&position), ids, position.revision, 0);
     // Never 0: etcdctl divides by it.
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX).max(1);
     let size = bytes(disk.state);
     grpc::encode(&pb::StatusResponse {
         version: SERVER_VERSION.into(),
         db_size: size,
-        leader: position.leader.map_or(0, |leader| leader.0),
+        leader: position.leader.map_or(0, |leader| ids.member(leader)),
         raft_index: position.committed_index,
         raft_term: header.raft_term,
         raft_applied_index: position.applied_index,
@@ -59,7 +58,7 @@ pub(super) async fn member_status(api: &Context, caller: &Caller) -> Result<Byte
 
 /// Transfers leadership to a voter.
 pub(super) async fn move_leader(api: &Context, request: pb::MoveLeaderRequest) -> Result<Bytes, Failure> {
-    match api.operator.move_leader(NodeId(request.target_id)).await {
+    match api.operator.move_leader(api.store.member_ids().node(request.target_id)).await {
         None => Err(texts::NOT_LEADER.into()),
         Some(Err(_)) => Err(texts::BAD_TRANSFEREE.into()),
         Some(Ok(false)) => Err(texts::TRANSFER_TIMED_OUT.into()),

@@ -164,7 +164,12 @@ async fn next(
     };
     match backup.next().await {
         Ok(Some(piece)) => {
-            let header = Some(stream.api.headers.at(stream.origin, backup.revision(), 0));
+            let header = Some(stream.api.headers.at(
+                stream.origin,
+                stream.api.store.member_ids(),
+                backup.revision(),
+                0,
+            ));
             let deadline = Instant::now() + limits::SNAPSHOT_STALL;
             *stream.held.lock() = HeldBackup { backup: Some(backup), deadline };
             stream.counted.sent();

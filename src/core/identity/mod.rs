@@ -2,6 +2,7 @@
 //! values. All I/O goes through `env`. Ids, ordinals and levels are those of `setstone-client`.
 //!
 //! * `members`: members and memberships
+//! * `member_ids`: the ids under which clients know them
 //! * `range`: the desired pods
 //! * `lineage`: a cluster and the clusters that it replaced
 //! * `pod`: what the environment states about this pod
@@ -12,6 +13,7 @@
 mod disk;
 mod file;
 mod lineage;
+mod member_ids;
 mod members;
 mod pod;
 mod range;
@@ -21,6 +23,7 @@ pub use disk::{Boot, DiskIdentity, DiskState, LastStop};
 pub use file::{IDENTITY_FORMAT, IdentityError, IdentityFile};
 pub(crate) use file::{MAGIC as IDENTITY_MAGIC, SPARE_NAME as SPARE_IDENTITY};
 pub use lineage::Lineage;
+pub(crate) use member_ids::{MEMBER_IDS_LEVEL, MemberIds};
 pub use members::{Member, Membership};
 pub(crate) use members::{is_address_of, is_name_of};
 pub use pod::{CLIENT_PORT, PEER_PORT, PodError, PodFacts};

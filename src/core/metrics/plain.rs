@@ -6,7 +6,7 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::{MetricType, TypedMetric};
 
-/// A counter that keeps its name. It has no type, because the name of a typed counter ends with `_total`.
+/// A counter that keeps its name. It is registered without a type, because the encoder adds `_total` to a counter.
 #[derive(Clone, Debug, Default)]
 pub struct Plain(pub Counter);
 
@@ -21,3 +21,8 @@ impl EncodeMetric for Plain {
 }
 
 impl TypedMetric for Plain {}
+
+/// Gives these counters their type in encoded metrics. Some collectors drop a metric that has none.
+pub(super) fn typed(text: &str) -> String {
+    text.replace(" untyped\n", " counter\n")
+}

@@ -37,9 +37,10 @@ impl Cluster {
                 Outcome::Cluster
             }
             // `State::apply_entry` executes these: they can be refused, or need more than the cluster state.
-            ClusterCommand::Alarm(_) | ClusterCommand::BeginTimeline(_) | ClusterCommand::Condition(..) => {
-                Outcome::Cluster
-            }
+            ClusterCommand::Alarm(_)
+            | ClusterCommand::SetMemberIds(_)
+            | ClusterCommand::BeginTimeline(_)
+            | ClusterCommand::Condition(..) => Outcome::Cluster,
             // `State::apply_entry` raises the revision, which is not part of the cluster state.
             ClusterCommand::RaiseRevision(_) => {
                 self.dismiss_unjoined(touched);

@@ -8,7 +8,7 @@ use super::alarm::{AlarmCommand, Alarms, StoredAlarm};
 use super::conditions::ConditionChange;
 pub use super::event_log::{ClusterEvent, EventLog};
 use super::timeline::Timeline;
-use crate::core::identity::{Level, NodeId, Ordinal, OrdinalRange};
+use crate::core::identity::{Level, MemberIds, NodeId, Ordinal, OrdinalRange};
 use crate::core::limits::PEERS;
 
 /// Change of the cluster state.
@@ -52,6 +52,8 @@ pub(crate) enum ClusterCommand {
         /// Peer URLs of the member.
         peer_urls: Vec<String>,
     },
+    /// Gives a new cluster member ids of its own. Only its first entries have this command.
+    SetMemberIds(MemberIds),
     /// Begins a timeline of uploads. Its fork is lowered to the revision of the store.
     BeginTimeline(Timeline),
     /// Changes a condition, and logs the event.
@@ -192,6 +194,7 @@ pub struct Touched {
     pub(super) admissions: BTreeSet<Ordinal>,
     pub(super) desired: bool,
     pub(super) level: bool,
+    pub(super) member_ids: bool,
     pub(super) timeline: bool,
     pub(super) conditions: bool,
     pub(super) events: BTreeSet<u64>,

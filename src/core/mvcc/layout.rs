@@ -15,6 +15,7 @@
 //! | `sk` kind (1) cause (1) node id (8) | an alarm |
 //! | `sf` | the store that this one follows |
 //! | `sh` ordinal (2) | an ordinal that was added or dismissed by hand |
+//! | `si` | the random number of the member ids, from level 5 on |
 //! | `sl` lease id (8) | a lease, without its keys |
 //! | `sm` node id (8) | the mark of one member |
 //! | `sn` | the area of the present content |
@@ -56,6 +57,8 @@ pub(super) const PROGRESS: &[u8] = b"sp";
 pub(super) const DESIRED: &[u8] = b"sd";
 /// Key of the cluster's level.
 pub(super) const LEVEL: &[u8] = b"sv";
+/// Key of the random number of the member ids.
+pub(super) const MEMBER_IDS: &[u8] = b"si";
 /// Key of the newest timeline.
 pub(super) const TIMELINE: &[u8] = b"sb";
 /// Key of the conditions.

@@ -121,6 +121,7 @@ impl State {
     fn load_with(history: &dyn History, copy: Option<IndexCopy<'_>>) -> Result<Self, LoadError> {
         let mut first = Small::default();
         first.load(history)?;
+        let member_ids = first.content.member_ids;
         let Small { area, restored, cluster, restoring, .. } = &mut first;
         let (area, restored, restoring) = (*area, *restored, restoring.take());
         let (cluster, timeline) = (std::mem::take(cluster), first.content.timeline);
@@ -139,6 +140,7 @@ impl State {
             let Loaded { state: content, last, unleased } = Self::load_area(history, restoring.area, None)?;
             state.staged = Some(Box::new(Staged { restoring, content, last, unleased }));
         }
+        state.member_ids = member_ids;
         (state.cluster, state.restored, state.has_leftovers) = (cluster, restored, true);
         (state.timeline, state.conditions) = (timeline, conditions);
         Ok(state)
@@ -194,6 +196,7 @@ impl Small {
                 cluster.by_hand.insert(ordinal, by_hand);
             }
             Item::Desired(range) => cluster.desired = Some(range),
+            Item::MemberIds(ids) => content.member_ids = ids,
             Item::Level(level) => cluster.level = level,
             Item::Event(number, event) => cluster.events.load(number, event),
             Item::Area(area, restored) => (self.area, self.restored) = (area, restored),

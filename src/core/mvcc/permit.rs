@@ -66,6 +66,7 @@ impl State {
                 | ClusterCommand::Add(_)
                 | ClusterCommand::Dismiss(_)
                 | ClusterCommand::Expect { .. }
+                | ClusterCommand::SetMemberIds(_)
                 | ClusterCommand::BeginTimeline(_)
                 | ClusterCommand::RaiseRevision(_),
             )

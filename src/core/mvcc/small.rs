@@ -15,7 +15,7 @@ use super::sealed::{self, Damage, Kind};
 use super::state::{Progress, Restoring};
 use super::timeline::Timeline;
 use super::{Revision, auth, condition_item, layout};
-use crate::core::identity::{ClusterId, Level, NodeId, Ordinal, OrdinalRange};
+use crate::core::identity::{ClusterId, Level, MemberIds, NodeId, Ordinal, OrdinalRange};
 
 /// Encodes the compacted revision. Like the functions below, it returns the key and the value of the item.
 pub(super) fn compacted(revision: i64) -> (Bytes, Bytes) {
@@ -58,6 +58,10 @@ pub(super) fn desired(range: OrdinalRange) -> (Bytes, Bytes) {
 
 pub(super) fn level(level: Level) -> (Bytes, Bytes) {
     item(layout::LEVEL, &[u64::from(level.0)])
+}
+
+pub(super) fn member_ids(ids: MemberIds) -> (Bytes, Bytes) {
+    item(layout::MEMBER_IDS, &[ids.0])
 }
 
 pub(super) fn timeline(timeline: Timeline) -> (Bytes, Bytes) {
@@ -128,6 +132,7 @@ pub(super) enum Item {
     Admission(Ordinal, Admission),
     Desired(OrdinalRange),
     Level(Level),
+    MemberIds(MemberIds),
     Event(u64, ClusterEvent),
     Lease(i64, Lease),
     Limit(Limit),
@@ -163,6 +168,10 @@ pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Item, Damage> {
     if key == layout::LEVEL {
         let [level] = numbers(body)?;
         return Ok(Item::Level(Level(u32::try_from(level).map_err(|_| Damage::Number)?)));
+    }
+    if key == layout::MEMBER_IDS {
+        let [random] = numbers(body)?;
+        return Ok(Item::MemberIds(MemberIds(random)));
     }
     if key == layout::AREA {
         let [area, restored] = numbers(body)?;

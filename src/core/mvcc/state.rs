@@ -19,6 +19,7 @@ use super::role::Work;
 use super::sums::CompactionHashes;
 use super::tally::Tally;
 use super::timeline::Timeline;
+use crate::core::identity::MemberIds;
 
 /// Compacted revision of a store that was never compacted. The value is etcd's; `HashKV` returns it.
 pub(super) const NEVER: i64 = -1;
@@ -58,6 +59,8 @@ pub struct State {
     pub(super) area: Area,
     /// Number of the restore that brought the content; 0 if none did.
     pub(super) restored: u64,
+    /// The ids under which clients know the members. They outlast a restore and a recovery.
+    pub(super) member_ids: MemberIds,
     /// The newest timeline. Like the cluster state, it outlasts a restore.
     pub(super) timeline: Option<Timeline>,
     /// The conditions, which also do; `None` while they have their old forms.
@@ -178,6 +181,7 @@ impl State {
             dropped: None,
             area: Area::FIRST,
             restored: 0,
+            member_ids: MemberIds::default(),
             timeline: None,
             conditions: None,
             staged: None,
@@ -212,6 +216,11 @@ impl State {
     /// automatic backup has the id of that backup's cluster here.
     pub(crate) fn restored(&self) -> u64 {
         self.restored
+    }
+
+    /// Returns the ids under which clients know the members.
+    pub(crate) fn member_ids(&self) -> MemberIds {
+        self.member_ids
     }
 
     /// Returns the newest timeline. After a recovery, it is that of the replaced cluster.

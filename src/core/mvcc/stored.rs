@@ -87,6 +87,7 @@ impl State {
         let mut items = Vec::with_capacity(3 + self.cluster.marks.len());
         items.extend(self.cluster.desired.map(small::desired));
         items.extend(Some(self.cluster.level).filter(|level| *level > Level::FIRST).map(small::level));
+        items.extend(self.member_ids.are_own().then(|| small::member_ids(self.member_ids)));
         items.extend(self.timeline.map(small::timeline));
         items.extend(self.conditions.as_ref().map(condition_item::encode));
         items.extend(self.cluster.alarms.iter().map(small::alarm));
@@ -132,6 +133,7 @@ impl State {
             }
         }
         changes.puts.extend(self.cluster.desired.filter(|_| touched.desired).map(small::desired));
+        changes.puts.extend(touched.member_ids.then(|| small::member_ids(self.member_ids)));
         changes.puts.extend(self.timeline.filter(|_| touched.timeline).map(small::timeline));
         changes
             .puts

@@ -361,6 +361,7 @@ impl Health {
         let (position, start) = (self.gate.position(), self.start.borrow());
         let member = |member: MemberInfo| status::ListedMember {
             id: member.id.to_string(),
+            member_id: format!("{:x}", self.gate.member_ids().member(member.id)),
             name: member.name,
             peer_urls: member.peer_urls,
             client_urls: member.client_urls,
@@ -431,7 +432,8 @@ impl Health {
             member: alarm.member.to_string(),
             text: self.describe(alarm),
         };
-        let raised_alarms: Vec<_> = self.gate.alarms().into_iter().map(raised).collect();
+        let raised_alarms: Vec<_> =
+            self.gate.alarms().into_iter().map(|alarm| raised(self.as_raised(alarm))).collect();
         let failures = conditions.failures.iter().map(|(uploads, failing)| failing.text(*uploads));
         MemberStatus {
             alarms: raised_alarms.iter().map(|alarm| alarm.text.clone()).collect(),
@@ -448,6 +450,16 @@ impl Health {
                 .map(|it| status::FollowerObstacle { two_primaries: it.two_primaries, text: it.text }),
             lag: figures.follows.map(|_| conditions.standby.lag(self.now() as i64)),
             ..MemberStatus::default()
+        }
+    }
+
+    /// Returns an alarm with the number that its client gave, unless that names a present or former member.
+    fn as_raised(&self, alarm: Alarm) -> Alarm {
+        let cluster =
+            self.gate.consensus().map(|consensus| consensus.machine().cluster()).unwrap_or_default();
+        match cluster.admissions.get(&alarm.member.ordinal()) {
+            Some(newest) if alarm.member <= newest.id => alarm,
+            _ => Alarm { member: NodeId(self.gate.member_ids().member(alarm.member)), ..alarm },
         }
     }
 

@@ -34,7 +34,7 @@ pub(crate) use self::standby::{portion_from_wire, role_from_wire};
 #[cfg(feature = "cli")]
 pub(crate) use self::standby::{portion_to_wire, role_to_wire};
 use super::types::{self, EntryPayload, Membership, PeerNode, RequestBatch, StoredMembership};
-use crate::core::identity::{ClusterId, Level, NodeId, OrdinalRange};
+use crate::core::identity::{ClusterId, Level, MemberIds, NodeId, OrdinalRange};
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::mvcc::cluster::{Adding, ClusterCommand, ClusterEvent, Mark};
 use crate::core::mvcc::command::{
@@ -250,6 +250,7 @@ fn cluster_to_log(command: &ClusterCommand) -> log::ClusterCommand {
             change: Some(conditions::to_log(change)),
             event: event.as_ref().map(|event| event_to_log(event, 0)),
         }),
+        ClusterCommand::SetMemberIds(ids) => Log::SetMemberIds(ids.0),
         ClusterCommand::BeginTimeline(timeline) => {
             let Timeline { cluster, id, parent, term, start, fork, users } = *timeline;
             Log::BeginTimeline(log::Timeline { cluster: cluster.0, id, parent, term, start, fork, users })
@@ -295,6 +296,7 @@ fn cluster_from_log(command: log::ClusterCommand) -> Result<ClusterCommand, Code
         Log::Expect(log::ExpectMember { ordinal, peer_urls }) => {
             ClusterCommand::Expect { ordinal: small_number("an ordinal", ordinal)?, peer_urls }
         }
+        Log::SetMemberIds(random) => ClusterCommand::SetMemberIds(MemberIds(random)),
         Log::BeginTimeline(log::Timeline { cluster, id, parent, term, start, fork, users }) => {
             let cluster = ClusterId(cluster);
             ClusterCommand::BeginTimeline(Timeline { cluster, id, parent, term, start, fork, users })

@@ -25,6 +25,7 @@ use super::store::{
 };
 use crate::core::budget::Share;
 use crate::core::error::Error;
+use crate::core::identity::MemberIds;
 use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::mvcc::alarm::Alarm;
@@ -301,6 +302,10 @@ impl Store for Gate {
 
     fn origin(&self) -> Origin {
         self.get().map_or_else(|_| Origin::default(), Store::origin)
+    }
+
+    fn member_ids(&self) -> MemberIds {
+        self.consensus().map(Store::member_ids).unwrap_or_default()
     }
 
     fn is_held_back(&self) -> bool {

@@ -51,7 +51,7 @@ use crate::config::Tuning;
 use crate::core::budget::Share;
 use crate::core::env::{simulated, workers};
 use crate::core::error::{Error, StartError};
-use crate::core::identity::{FIRST_ADDED, NodeId};
+use crate::core::identity::{FIRST_ADDED, MemberIds, NodeId};
 use crate::core::limits;
 use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc::alarm::Alarm;
@@ -520,6 +520,10 @@ impl Store for Consensus {
     fn origin(&self) -> Origin {
         let term = self.inner.raft.metrics().borrow_watched().current_term;
         Origin { cluster: self.inner.mine.cluster, member: self.inner.mine.node, term }
+    }
+
+    fn member_ids(&self) -> MemberIds {
+        self.inner.machine.member_ids()
     }
 
     fn is_held_back(&self) -> bool {

@@ -16,7 +16,7 @@ use self::partial::{Partial, Written};
 use super::machine::access::{AccessState, Authentication};
 use crate::core::budget::Share;
 use crate::core::error::Error;
-use crate::core::identity::{ClusterId, NodeId};
+use crate::core::identity::{ClusterId, MemberIds, NodeId};
 use crate::core::mvcc::State;
 use crate::core::mvcc::alarm::Alarm;
 use crate::core::mvcc::auth::Principal;
@@ -232,6 +232,9 @@ pub(crate) trait Store: Send + Sync + 'static {
     fn position(&self) -> Position;
     /// The origin of an answer, cheap enough for every request.
     fn origin(&self) -> Origin;
+    /// The ids under which clients know the members; all other methods use node ids. The result says nothing about
+    /// the cluster while [`Position::applied_index`] is 0.
+    fn member_ids(&self) -> MemberIds;
     /// [`Position::is_held_back`], cheap enough for every request.
     fn is_held_back(&self) -> bool;
     /// The members in the local applied state.

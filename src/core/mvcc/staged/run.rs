@@ -215,6 +215,7 @@ impl State {
         }
         let Some(staged) = self.staged.take() else { return Err(Refusal::RestoreUnknown) };
         let mut content = staged.content;
+        content.member_ids = self.member_ids;
         content.cluster = std::mem::take(&mut self.cluster);
         content.conditions = self.conditions.take();
         (content.restored, content.has_leftovers, content.timeline) = (id, true, self.timeline);

@@ -29,13 +29,26 @@ impl LocalDisk {
         match Request::decode(&bytes) {
             Ok(request) => {
                 self.inner.lock().unfulfilled = None;
-                Some(request)
+                Some(self.with_node_ids(request))
             }
             Err(reason) => {
                 self.discard_request(&format!("it cannot be decoded: {reason}"));
                 None
             }
         }
+    }
+
+    /// Adds the node id of each member that a recovery names by its member id.
+    fn with_node_ids(&self, mut request: Request) -> Request {
+        if let (Request::Recover(asked), Some(opened)) = (&mut request, self.opened()) {
+            let ids = raft::seed::member_ids(&opened);
+            let numbers = asked.gone.iter().filter_map(|text| u64::from_str_radix(text, 16).ok());
+            // A short number is a name, such as `a`.
+            let named = numbers.filter(|id| ids.are_own() && *id > u64::from(u32::MAX));
+            let nodes: Vec<_> = named.map(|id| ids.node(id).to_string()).collect();
+            asked.gone.extend(nodes);
+        }
+        request
     }
 
     /// Removes the operator's request. Logs the reason, unless the request was carried out.

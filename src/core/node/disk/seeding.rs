@@ -10,6 +10,7 @@ use crate::core::backups;
 use crate::core::env::run_blocking;
 use crate::core::env::simulated::{self, Seen};
 use crate::core::error::Error;
+use crate::core::identity::MemberIds;
 use crate::core::membership::Prepared;
 use crate::core::mvcc::cluster::ClusterEvent;
 use crate::core::node::seed::{self, Seed};
@@ -35,7 +36,9 @@ impl LocalDisk {
             self.founders_level.get().ok_or(Error::Start("the founders' level is not known".into()))?;
         let level = raft::founding_level(*common, tuning);
         let event = self.founding_event(founding, &format!("the cluster starts at {level}"));
-        Ok(Founders { members: peer_nodes(&founding.voters), level, event })
+        let member_ids =
+            if self.replaces_etcd { MemberIds::draw(&*self.env.random) } else { MemberIds::default() };
+        Ok(Founders { members: peer_nodes(&founding.voters), level, event, member_ids })
     }
 
     fn founding_event(&self, founding: &Prepared, text: &str) -> ClusterEvent {

@@ -1,7 +1,7 @@
 //! The level that a member needs to apply a command. No match here has a wildcard, so a new command does not
 //! compile until it has a level.
 
-use crate::core::identity::Level;
+use crate::core::identity::{Level, MEMBER_IDS_LEVEL};
 use crate::core::limits;
 use crate::core::mvcc::alarm::{Cause, QUARANTINE_LEVEL};
 use crate::core::mvcc::auth::AuthCommand;
@@ -56,6 +56,7 @@ fn of_cluster(command: &ClusterCommand) -> Level {
             Cause::Held | Cause::Disk => Level::FIRST,
             Cause::Quarantine => QUARANTINE_LEVEL,
         },
+        ClusterCommand::SetMemberIds(_) => MEMBER_IDS_LEVEL,
         ClusterCommand::BeginTimeline(_) => TIMELINE_LEVEL,
         ClusterCommand::Condition(..) => CONDITIONS_LEVEL,
         ClusterCommand::Marks(_)

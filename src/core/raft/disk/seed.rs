@@ -19,7 +19,7 @@ use super::open::{Opened, SCRATCH};
 use crate::core::compression::{self, COMPRESSION_LEVEL};
 use crate::core::env::tasks::start_blocking;
 use crate::core::env::{Env, Tasks};
-use crate::core::identity::{ClusterId, Level, NodeId};
+use crate::core::identity::{ClusterId, Level, MEMBER_IDS_LEVEL, MemberIds, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::Frames;
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
@@ -71,17 +71,22 @@ pub struct Founders {
     pub level: Level,
     /// Event to log if that is not the first level.
     pub event: ClusterEvent,
+    /// The ids under which clients know the members, if the level allows them.
+    pub(crate) member_ids: MemberIds,
 }
 
 impl Founders {
     /// Returns the payloads of the first entries.
     fn payloads(self) -> Result<[EntryPayload; 2], SeedError> {
-        let Self { members, level, event } = self;
+        let Self { members, level, event, member_ids } = self;
         let membership = Membership::new(vec![members.keys().copied().collect()], members)
             .map_err(|error| SeedError::Content(format!("the founders are no membership: {error}")))?;
         let mut commands = vec![ClusterCommand::RaiseLevel { level, event }];
         if level >= CONDITIONS_LEVEL {
             commands.push(ClusterCommand::Condition(ConditionChange::Adopt.into(), None));
+        }
+        if level >= MEMBER_IDS_LEVEL && member_ids.are_own() {
+            commands.push(ClusterCommand::SetMemberIds(member_ids));
         }
         let encode = |command| codec::encode_request(Request::anonymous(Command::Cluster(command)));
         let requests: Vec<_> = commands.into_iter().map(encode).collect();
@@ -103,6 +108,23 @@ pub async fn begin_empty(opened: &Opened, founders: Founders) -> Result<(), Seed
     let entries = (0..).zip(founders.payloads()?).map(|(index, payload)| first_entry(index, payload));
     let store = LogStore::new(opened.log.clone(), None);
     durable(|done| store.write(entries, done)).await.map_err(|error| SeedError::Disk(error.to_string()))
+}
+
+/// Returns the member ids of a disk's cluster. After a crash they may be only in the log, until there is a quorum.
+pub(crate) fn member_ids(opened: &Opened) -> MemberIds {
+    let logged = || {
+        let entry = opened.log.read(1..2, limits::APPEND_BYTES).ok()?.into_iter().next()?;
+        let EntryPayload::Normal(batch) = codec::decode_payload(entry.payload).ok()? else { return None };
+        codec::decode_batch(&batch).ok()?.0.into_iter().find_map(|request| match request.command {
+            Command::Cluster(ClusterCommand::SetMemberIds(ids)) => Some(ids),
+            _ => None,
+        })
+    };
+    if opened.machine.applied().is_some_and(|id| id.index > 0) {
+        opened.machine.member_ids()
+    } else {
+        logged().unwrap_or_default()
+    }
 }
 
 /// The items of a backup. Reading them blocks.

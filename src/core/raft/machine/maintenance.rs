@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -10,7 +10,7 @@ use tokio::sync::{Notify, watch};
 
 use super::{Machine, MachineError};
 use crate::core::error::Error;
-use crate::core::identity::{Level, NodeId};
+use crate::core::identity::{Level, MemberIds, NodeId};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
@@ -77,6 +77,8 @@ pub(super) struct Summary {
     figures: Mutex<Figures>,
     /// The last term whose first entry this process has applied, and the revision at that entry.
     pub(super) term_start: Mutex<Option<(u64, i64)>>,
+    /// The number in [`MemberIds`]. Every response needs it.
+    member_ids: AtomicU64,
     cluster: Mutex<Arc<Cluster>>,
     conditions: Mutex<Conditions>,
     /// The role, and its turn.
@@ -118,6 +120,7 @@ impl Summary {
 
     /// Updates the values after the cluster state has changed.
     pub(super) fn update_all(&self, state: &State) {
+        self.member_ids.store(state.member_ids().0, Ordering::Release);
         *self.cluster.lock() = Arc::new(state.cluster().clone());
         *self.conditions.lock() = state.conditions();
         let now = state.cluster().alarms.quarantined();
@@ -179,6 +182,11 @@ impl Machine {
     /// Returns a copy of the conditions.
     pub(crate) fn conditions(&self) -> Conditions {
         self.summary.conditions.lock().clone()
+    }
+
+    /// Returns the ids under which clients know the members.
+    pub(crate) fn member_ids(&self) -> MemberIds {
+        MemberIds(self.summary.member_ids.load(Ordering::Acquire))
     }
 
     /// Returns a copy of the cluster state.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::harness::*;
 use crate::core::env::Files as _;
 use crate::core::env::simulated_files::{Crash, SimulatedFiles};
-use crate::core::identity::{Level, NodeId};
+use crate::core::identity::{Level, MemberIds, NodeId};
 use crate::core::metrics::Metrics;
 use crate::core::mvcc::State;
 use crate::core::mvcc::cluster::ClusterEvent;
@@ -32,7 +32,12 @@ fn item(number: i64) -> Item {
 
 fn founders() -> Founders {
     let members = BTreeMap::from([(NodeId(1), PeerNode::default()), (NodeId(2), PeerNode::default())]);
-    Founders { members, level: Level::NEWEST, event: ClusterEvent::new(7, 2, "s-0", "founded") }
+    Founders {
+        members,
+        level: Level::NEWEST,
+        event: ClusterEvent::new(7, 2, "s-0", "founded"),
+        member_ids: MemberIds(9),
+    }
 }
 
 fn open(files: &SimulatedFiles, kind: EngineKind) -> Opened {
@@ -85,7 +90,17 @@ fn holds_all(opened: &Opened) -> bool {
         Some(_) => assert_eq!((keys, revision, opened.machine.level()), (KEYS, KEYS + 1, Level::NEWEST)),
         None => assert_eq!((keys, revision), (0, State::new().revision())),
     }
+    assert_eq!(seed::member_ids(opened).are_own(), opened.machine.applied().is_some());
     opened.machine.applied().is_some()
+}
+
+#[apply(story!)]
+async fn only_founders_of_level_5_log_member_ids() {
+    for (level, expected) in [(4, MemberIds::default()), (5, MemberIds(9))] {
+        let opened = open(&SimulatedFiles::new(1), ON_DISK);
+        seed::begin_empty(&opened, Founders { level: Level(level), ..founders() }).await.unwrap();
+        assert_eq!(seed::member_ids(&opened), expected);
+    }
 }
 
 #[apply(story!)]
