@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::Global;
 use super::exit::{Exit, Failure};
+use super::outage::Contact;
 use super::output::{self, pair_json};
 use super::signals::Signals;
 use super::text::Encoding;
@@ -91,14 +92,27 @@ async fn listen(
     signals: &mut Signals,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
-    let mut leaders = Leadership::observe(global.client()?, name);
+    let client = global.client()?;
+    let mut leaders = Leadership::observe(client.clone(), name);
+    // The observer waits for the cluster's first answer by itself.
+    let (mut contact, mut printed) = (Contact::Up, None);
     loop {
         let leader = tokio::select! {
             leader = leaders.next() => leader,
             _ = signals.next() => return Ok(Exit::Ok),
         };
         match leader {
-            Some(leader) => print(&leader?, global, out)?,
+            Some(Ok(leader)) => {
+                if printed.as_ref() != Some(&leader) {
+                    print(&leader, global, out)?;
+                }
+                (contact, printed) = (Contact::Up, Some(leader));
+            }
+            // The observer ends if an outage begins just before one of its watches.
+            Some(Err(error)) => {
+                contact.pause(error).await?;
+                leaders = Leadership::observe(client.clone(), name);
+            }
             None => {
                 return Err(Failure::new(Exit::Failed, "the stream of leaders ended; run the command again"));
             }

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::Global;
 use super::exit::{Exit, Failure};
+use super::outage::Contact;
 use super::output::{self, header_json, id as hexadecimal};
 use super::put::lease as parse;
 use super::text::Encoding;
@@ -48,7 +49,7 @@ enum Command {
         #[arg(value_parser = parse)]
         id: i64,
     },
-    /// Renew a lease repeatedly, until interrupted or until the lease is gone
+    /// Renew a lease repeatedly, also after an outage, until interrupted or until the lease is gone
     KeepAlive {
         /// Id of the lease
         #[arg(value_parser = parse)]
@@ -170,9 +171,18 @@ async fn keep_alive(
     global: &Global,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
+    let mut contact = Contact::Never;
     loop {
         let asked = Instant::now();
-        let answer = client.keep_alive(id).await?;
+        let answer = match client.keep_alive(id).await {
+            Ok(answer) => answer,
+            Err(error) => {
+                // No time limit: a lease does not age without a leader, so only the cluster knows whether it is gone.
+                contact.pause(error).await?;
+                continue;
+            }
+        };
+        contact = Contact::Up;
         let ttl = answer.value;
         if ttl <= 0 {
             let text = format!("lease {} expired or revoked.", name(id));

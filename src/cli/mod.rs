@@ -15,6 +15,7 @@
 //! | `alarm`, `defrag`, `snapshot`, `snapshot_status`, `restore`, `restore_keys`, `migrate` | maintenance |
 //! | `auth`, `user`, `role` | authentication and permissions |
 //! | `check`, `recover` | data directories: verify one offline, recover from lost disks |
+//! | `outage` | retries of commands that run until interrupted |
 //! | `bench` | load generator |
 //! | `completion`, `man`, `help` | completion scripts for shells, manual pages, paragraphs of `--help` |
 //! | `keys`, `named`, `credentials`, `tls`, `saved` | shared arguments: keys, members, user and password, TLS, a state in a folder of backups |
@@ -56,6 +57,7 @@ mod man;
 mod members;
 mod migrate;
 mod named;
+mod outage;
 mod output;
 mod progress;
 mod put;
@@ -319,7 +321,8 @@ fn run_parsed(call: &Call, out: &mut dyn Write) -> Result<Exit, Failure> {
     {
         return (tool.run)(arguments, out);
     }
-    let cli = Cli::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| call.end(&error));
+    let mut cli = Cli::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| call.end(&error));
+    cli.global.etcdctl.is_etcdctl = call.is_etcdctl;
     run(cli, out)
 }
 
@@ -354,6 +357,7 @@ fn run(cli: Cli, out: &mut dyn Write) -> Result<Exit, Failure> {
     if let Some(found) = global.etcdctl.discovered_endpoints() {
         global.endpoints = wait(found)?;
     }
+    global.endpoints = etcdctl::with_hosts(&global.endpoints);
     let global = &global;
     match command {
         Command::Serve(arguments) => serve::run(&arguments),

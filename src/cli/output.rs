@@ -60,6 +60,25 @@ pub fn print_table(out: &mut dyn Write, table: &Table) -> io::Result<()> {
     Ok(())
 }
 
+/// Prints a table that etcdctl has too. In etcdctl's place it has frames, which scripts count as lines and columns.
+pub(super) fn print_etcdctl_table(out: &mut dyn Write, global: &Global, table: &Table) -> io::Result<()> {
+    if !global.etcdctl.is_etcdctl {
+        return print_table(out, table);
+    }
+    let widths: Vec<usize> = table.column_max_content_widths().into_iter().map(usize::from).collect();
+    let rules: Vec<_> = widths.iter().map(|width| "─".repeat(width + 2)).collect();
+    let line = |row: &Row, pad: fn(&str, usize) -> String| {
+        let padded: Vec<_> = cells(row).iter().zip(&widths).map(|(cell, width)| pad(cell, *width)).collect();
+        Encoding::Text.show(padded.join(" │ ").as_bytes())
+    };
+    let head = table.header().map(|head| line(head, |cell, width| format!("{cell:^width$}")));
+    writeln!(out, "┌{}┐\n│ {} │\n├{}┤", rules.join("┬"), head.unwrap_or_default(), rules.join("┼"))?;
+    for row in table.row_iter() {
+        writeln!(out, "│ {} │", line(row, |cell, width| format!("{cell:>width$}")))?;
+    }
+    writeln!(out, "└{}┘", rules.join("┴"))
+}
+
 /// Returns the width of the terminal; `None` for a pipe or a file.
 pub(super) fn terminal_width() -> Option<usize> {
     // Unit tests print into buffers, whatever terminal runs them.

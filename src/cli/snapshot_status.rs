@@ -10,13 +10,18 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::Global;
+use super::etcdctl::endpoint::decimal_bytes;
 use super::exit::{Exit, Failure};
-use super::output;
+use super::write_out::answers::Shown;
+use super::write_out::document::{self, kept};
+use super::{output, write_out};
 use crate::cli::progress::Working;
 use crate::core::backups::place::Fetched;
 use crate::core::backups::{BackupError, Format, etcd, recognize};
 use crate::core::mvcc::{History, HistoryError, State};
 use crate::core::storage::snapshot::{SnapshotError, VERSION, open_backup};
+
+const COLUMNS: [&str; 5] = ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION"];
 
 /// What is shown of a backup.
 struct Summary {
@@ -31,6 +36,12 @@ struct Summary {
     compacted: i64,
     leases: u64,
     items: u64,
+}
+
+impl Summary {
+    fn version_text(&self) -> String {
+        self.version.as_str().map_or_else(|| self.version.to_string(), ToOwned::to_owned)
+    }
 }
 
 pub(super) fn run(saved: &Fetched, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
@@ -64,17 +75,43 @@ fn print(summary: &Summary, global: &Global, out: &mut dyn Write) -> Result<(), 
         output::print_json(out, &document)?;
         return Ok(());
     }
-    let mut table = output::table(&["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION"]);
+    if global.etcdctl.is_etcdctl || global.etcdctl_format().is_some() {
+        return print_as_etcdutl(summary, global, out);
+    }
+    let mut table = output::table(&COLUMNS);
     table.add_row([
         summary.hash.clone(),
         summary.revision.to_string(),
         summary.keys.to_string(),
         output::bytes(i64::try_from(summary.bytes).unwrap_or(i64::MAX)),
-        summary.version.as_str().map_or_else(|| summary.version.to_string(), ToOwned::to_owned),
+        summary.version_text(),
     ]);
     output::right_align(&mut table, &[1, 2, 3]);
     output::print_fitted(out, table, output::list_width())?;
     Ok(())
+}
+
+fn print_as_etcdutl(summary: &Summary, global: &Global, out: &mut dyn Write) -> Result<(), Failure> {
+    use document::Value::{Number, Object, Word};
+    let [keys, bytes] = [summary.keys, summary.bytes].map(|count| i64::try_from(count).unwrap_or(i64::MAX));
+    let cells = [
+        summary.hash.clone(),
+        summary.revision.to_string(),
+        keys.to_string(),
+        decimal_bytes(bytes),
+        summary.version_text(),
+    ];
+    if global.format() == write_out::Format::Table {
+        return Ok(output::print_etcdctl_table(out, global, output::table(&COLUMNS).add_row(cells))?);
+    }
+    let document = Object(vec![
+        kept("hash", "Hash", Number(i64::from_str_radix(&summary.hash, 16).unwrap_or_default())),
+        kept("revision", "Revision", Number(summary.revision)),
+        kept("totalKey", "Keys", Number(keys)),
+        kept("totalSize", "Size", Number(bytes)),
+        kept("version", "Version", Word(summary.version_text())),
+    ]);
+    Shown { simple: (cells.join(", ") + "\n").into(), document, hex: false }.print(global.format(), out)
 }
 
 fn of_etcd(status: etcd::Status) -> Summary {

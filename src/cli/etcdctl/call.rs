@@ -64,9 +64,15 @@ impl Call {
             let command = with_variables(command(), &|name| std::env::var_os(name));
             if self.is_etcdctl { as_etcdctl(command) } else { command }
         };
-        match command().try_get_matches_from(&self.words) {
+        let parse = |words: &[OsString]| match command().try_get_matches_from(words) {
             Err(error) if error.kind() == ErrorKind::TooManyValues => {
-                with_switch_values(command()).try_get_matches_from(&self.words)
+                with_switch_values(command()).try_get_matches_from(words)
+            }
+            result => result,
+        };
+        match parse(&self.words) {
+            Err(error) if self.is_etcdctl && error.kind() == ErrorKind::UnknownArgument => {
+                parse(&command_first(&command(), &self.words))
             }
             result => result,
         }
@@ -96,6 +102,52 @@ impl Call {
             _ => 1,
         }
     }
+}
+
+/// Moves the names of the command and its subcommands before all flags. etcdctl takes a command's flags in any place.
+fn command_first(root: &Command, words: &[OsString]) -> Vec<OsString> {
+    let (mut sorted, mut path, mut flag) = (words.to_vec(), vec![root], None);
+    for (place, word) in words.iter().enumerate().skip(1).take_while(|(_, word)| *word != "--") {
+        let text = word.to_str().unwrap_or_default();
+        if text.starts_with('-') {
+            let has_value = text.contains('=') || !text.starts_with("--") && text.len() > 2;
+            flag = Some(text).filter(|_| !has_value);
+            continue;
+        }
+        let before = flag.take();
+        // The value of a flag may look like a command, as in `--user user get k`.
+        let is_name = |next: &&Command| {
+            before.is_none_or(|flag| {
+                has_switch_below(next, flag) || path.iter().any(|outer| has_switch(outer, flag))
+            })
+        };
+        match path.last().copied().and_then(|last| last.find_subcommand(text)).filter(is_name) {
+            Some(next) => {
+                let name = sorted.remove(place);
+                sorted.insert(path.len(), name);
+                path.push(next);
+            }
+            None if before.is_none() => break,
+            None => {}
+        }
+    }
+    sorted
+}
+
+/// Returns whether a command has this flag, and the next word is not its value.
+fn has_switch(command: &Command, flag: &str) -> bool {
+    let mut switches =
+        command.get_arguments().filter(|arg| !arg.get_action().takes_values() || arg.is_require_equals_set());
+    switches.any(|arg| match flag.strip_prefix("--") {
+        Some(name) => {
+            arg.get_long() == Some(name) || arg.get_all_aliases().is_some_and(|all| all.contains(&name))
+        }
+        None => arg.get_short().is_some_and(|letter| flag.ends_with(letter)),
+    })
+}
+
+fn has_switch_below(command: &Command, flag: &str) -> bool {
+    has_switch(command, flag) || command.get_subcommands().any(|inner| has_switch_below(inner, flag))
 }
 
 /// Lets etcdctl's variables set the flags that no variable of Setstone sets.

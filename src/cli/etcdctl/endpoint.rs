@@ -69,7 +69,7 @@ pub(in crate::cli) async fn run(
         Command::HashKv { rev } => hashes(&places, rev).await,
     };
     if format == Format::Table {
-        output::print_table(out, &table.drawn())?;
+        output::print_etcdctl_table(out, global, &table.drawn())?;
     } else {
         let mut simple = String::new();
         for row in &table.rows {
@@ -327,7 +327,7 @@ fn hash_row(place: String, answer: &Answer<StoreHash>) -> Row {
 }
 
 /// Formats a number of bytes with a decimal unit, as etcdctl does: 29 kB, 2.1 GB.
-fn decimal_bytes(bytes: i64) -> String {
+pub(in crate::cli) fn decimal_bytes(bytes: i64) -> String {
     let mut value = bytes.max(0) as f64;
     if value < 10.0 {
         return format!("{value} B");

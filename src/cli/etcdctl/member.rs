@@ -106,7 +106,7 @@ pub(in crate::cli) async fn run(
         Command::List { consistency } => {
             let answer = client.members_with(consistency).await?;
             if global.format() == Format::Table {
-                output::print_table(out, &table(&answer.value))?;
+                output::print_etcdctl_table(out, global, &table(&answer.value))?;
                 return Ok(Exit::Ok);
             }
             let lines: Vec<String> = answer.value.iter().map(|member| row(member).join(", ")).collect();

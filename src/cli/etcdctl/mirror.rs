@@ -8,12 +8,14 @@ use bytes::Bytes;
 use clap::Args;
 
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::outage::Contact;
 use crate::cli::tls::TlsOptions;
 use crate::cli::{Global, credentials};
 use crate::client::{
     Client, Consistency, DeleteRange, EventKind, Options, Put, Range, Remote, Txn, TxnOp, Watch, WatchEvent,
     Watched, prefix_end, watch_now,
 };
+use crate::core::error::Error;
 use crate::core::limits::{REQUEST_BYTES, TXN_OPERATIONS};
 
 /// Interval at which the number of copied changes is printed, as in etcdctl.
@@ -27,7 +29,10 @@ Examples:
   setstone make-mirror --prefix a/ --dest-prefix b/ --dest-user root:secret https://other:2379
 
 Every 30 seconds, the command prints the number of changes that it has copied. Keys that exist only at the
-destination stay there.")]
+destination stay there.
+
+The command waits for the end of an outage of either cluster. It fails if a write gets no response,
+because that write could still be applied after newer ones.")]
 pub(in crate::cli) struct Arguments {
     /// Client addresses of the other cluster, separated by commas
     destination: String,
@@ -84,7 +89,7 @@ impl Arguments {
             tls: tls.connector()?,
             ..Options::default()
         };
-        Ok(Remote::new(&self.destination, &options)?)
+        Ok(Remote::new(&super::with_hosts(&self.destination), &options)?)
     }
 
     /// Returns the name of a key at the destination.
@@ -107,15 +112,21 @@ pub(in crate::cli) async fn run(
 ) -> Result<Exit, Failure> {
     let source = global.client()?;
     let mut mirror = Mirror { arguments, to: arguments.destination(global)?, copied: 0 };
+    // Writes wait for the destination without a limit, so a wrong address must fail here. A refusal is an answer.
+    if let Some(error) = mirror.to.status().await.err().filter(Error::is_retryable) {
+        return Err(error.into());
+    }
     let prefix = arguments.prefix.as_bytes();
     let key = if prefix.is_empty() { Bytes::from_static(b"\0") } else { Bytes::copy_from_slice(prefix) };
     let range_end = prefix_end(prefix);
-    let mut start_revision = arguments.rev;
+    let (mut start_revision, mut contact) = (arguments.rev, Contact::Never);
     if start_revision == 0 {
         let range = Range { key: key.clone(), range_end: range_end.clone(), ..Range::default() };
         start_revision = mirror.copy(&source, range).await? + 1;
+        contact = Contact::Up;
     }
-    let mut watcher = watch_now(&source, Watch { key, range_end, start_revision, ..Watch::default() });
+    let mut watch = Watch { key, range_end, start_revision, ..Watch::default() };
+    let mut watcher = watch_now(&source, watch.clone());
     let mut reports = tokio::time::interval_at(tokio::time::Instant::now() + REPORT, REPORT);
     loop {
         let item = tokio::select! {
@@ -126,13 +137,21 @@ pub(in crate::cli) async fn run(
                 continue;
             }
         };
-        match item.transpose()? {
-            Some(Watched::Events(events)) => mirror.follow(&events).await?,
-            Some(Watched::Compacted(revision)) => {
+        match item {
+            Some(Ok(Watched::Events(events))) => {
+                mirror.follow(&events).await?;
+                watch.start_revision =
+                    events.last().map_or(watch.start_revision, |last| last.kv.mod_revision + 1);
+            }
+            Some(Ok(Watched::Compacted(revision))) => {
                 let text = format!("revisions up to {revision} were compacted; start again without --rev");
                 return Err(Failure::new(Exit::Failed, text));
             }
-            Some(Watched::Began(_) | Watched::Progress(_)) => {}
+            Some(Ok(Watched::Began(_) | Watched::Progress(_))) => contact = Contact::Up,
+            Some(Err(error)) => {
+                contact.pause(error).await?;
+                watcher = watch_now(&source, watch.clone());
+            }
             None => return Err(Failure::new(Exit::Failed, "the watch ended; start the command again")),
         }
     }
@@ -150,10 +169,23 @@ impl Mirror<'_> {
     async fn copy(&mut self, source: &Remote, range: Range) -> Result<i64, Failure> {
         let newest = Range { count_only: true, ..range.clone() };
         let revision = source.get(newest, Consistency::Linearizable).await?.header.revision;
-        let mut pages = source.pages(Range { revision, ..range });
+        let (mut rest, mut contact) = (Range { revision, ..range }, Contact::Up);
+        let mut pages = source.pages(rest.clone());
         while let Some(page) = pages.next().await {
+            let kvs = match page {
+                Ok(page) => page.kvs,
+                Err(error) => {
+                    contact.pause(error).await?;
+                    pages = source.pages(rest.clone());
+                    continue;
+                }
+            };
+            contact = Contact::Up;
+            if let Some(last) = kvs.last() {
+                rest.key = [&last.key[..], b"\0"].concat().into();
+            }
             let put = |kv: crate::client::KeyValue| self.put(&kv.key, kv.value);
-            let puts: Vec<TxnOp> = page?.kvs.into_iter().map(put).collect();
+            let puts: Vec<TxnOp> = kvs.into_iter().map(put).collect();
             self.write(puts).await?;
         }
         Ok(revision)
@@ -182,7 +214,10 @@ impl Mirror<'_> {
     async fn write(&mut self, operations: Vec<TxnOp>) -> Result<(), Failure> {
         for success in batches(operations, self.arguments.max_txn_ops) {
             let count = success.len() as u64;
-            self.to.txn(Txn { success, ..Txn::default() }).await?;
+            let (txn, mut contact) = (Txn { success, ..Txn::default() }, Contact::Up);
+            while let Err(error) = self.to.txn(txn.clone()).await {
+                contact.pause(error).await?;
+            }
             self.copied += count;
         }
         Ok(())

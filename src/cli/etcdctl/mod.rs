@@ -77,6 +77,19 @@ takes its key from ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END.
 Example:
   ETCDCTL_ENDPOINTS=a:2379,b:2379 setstone endpoint health";
 
+/// Completes the endpoints without a host, such as `:2379`. As in Go, they mean this machine.
+pub(super) fn with_hosts(endpoints: &str) -> String {
+    let complete = |endpoint: &str| match endpoint.trim().rsplit_once(':') {
+        Some((scheme @ ("" | "http://" | "https://"), port))
+            if port.trim_end_matches('/').parse::<u16>().is_ok() =>
+        {
+            format!("{scheme}127.0.0.1:{port}")
+        }
+        _ => endpoint.to_owned(),
+    };
+    endpoints.split(',').map(complete).collect::<Vec<_>>().join(",")
+}
+
 /// Prints the versions of the program and of the API.
 pub(super) fn version(out: &mut dyn Write) -> Result<Exit, Failure> {
     let api = ETCD_VERSION.rsplit_once('.').map_or(ETCD_VERSION, |(minor, _)| minor);

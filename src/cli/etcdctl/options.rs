@@ -14,6 +14,9 @@ use crate::core::env::real_names::Dns;
 /// Global flags that only etcdctl has.
 #[derive(Args, Clone, Debug, Default)]
 pub(in crate::cli) struct GlobalOptions {
+    /// Whether the program stands in for etcdctl.
+    #[arg(skip)]
+    pub is_etcdctl: bool,
     /// Output format of etcdctl
     #[arg(short = 'w', long, global = true, hide = true, value_name = "FORMAT", ignore_case = true)]
     pub write_out: Option<Format>,

@@ -117,3 +117,30 @@ fn the_page_lists_every_hidden_command_and_flag() {
         assert!(PAGE.contains(&name), "{name} is not in the page");
     }
 }
+
+#[test]
+fn flags_mean_the_same_before_their_command() {
+    let meaning = |line: &str| format!("{:?}", parse(&format!("etcdctl {line}")).unwrap());
+    for (early, usual) in [
+        ("--prefix --keys-only=true get k", "get k --prefix --keys-only"),
+        ("--user user --limit 1 -wjson get get", "get get --user user --limit 1 -w json"),
+        ("--cluster -w table endpoint --rev 3 hashkv", "endpoint hashkv --cluster -w table --rev 3"),
+        ("--keys lease timetolive 7", "lease timetolive 7 --keys"),
+        ("--prefix lock make-mirror a:1", "make-mirror a:1 --prefix lock"),
+        ("--ttl=3 lock a ls -l", "lock --ttl 3 a ls -l"),
+        ("--progress-notify watch k -- echo get", "watch k --progress -- echo get"),
+        ("-l elect a", "elect -l a"),
+    ] {
+        assert_eq!(meaning(early), meaning(usual));
+    }
+    for line in ["etcdctl --prefix", "etcdctl --nonsense get k", "etcdctl --limit 1 put k v"] {
+        assert!(parse(line).is_err(), "{line}");
+    }
+}
+
+#[test]
+fn an_endpoint_without_a_host_is_on_this_machine() {
+    assert_eq!(super::with_hosts(":1, https://:2/"), "127.0.0.1:1,https://127.0.0.1:2/");
+    let others = "a:1,[::1]:2,unix://:3,:x,http://:secret@a,";
+    assert_eq!(super::with_hosts(others), others);
+}

@@ -1,0 +1,61 @@
+//! Retries of commands that run until they are interrupted.
+
+use std::io::Write as _;
+use std::time::Duration;
+
+use super::exit::Failure;
+use super::text;
+use crate::core::error::{Error, shortened};
+
+/// Pause after a failed call. By then the client has tried every endpoint.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// What a command knows about its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Contact {
+    /// It has never answered. An address or a certificate may be wrong, so the command does not wait.
+    Never,
+    /// It has answered the last call.
+    Up,
+    /// It is unavailable, and the user knows.
+    Down,
+}
+
+impl Contact {
+    /// Pauses before the next attempt. Reports each outage once.
+    ///
+    /// # Errors
+    /// `error`, if it is a lasting refusal or a write with an unknown outcome, or if the cluster has never answered.
+    pub(super) async fn pause(&mut self, error: Error) -> Result<(), Failure> {
+        if *self == Self::Never || !error.is_retryable() {
+            return Err(error.into());
+        }
+        if std::mem::replace(self, Self::Down) == Self::Up {
+            let reason = text::name(&shortened(&error.to_string()));
+            // The command goes on if nothing reads its messages.
+            let _ = writeln!(std::io::stderr(), "setstone: {reason}; retrying until the cluster answers");
+        }
+        tokio::time::sleep(PAUSE).await;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_outage_of_a_known_cluster_is_retried() {
+        let denied =
+            Error::Remote { code: 7, text: "etcdserver: permission denied".into(), outcome_unknown: false };
+        for (mut contact, error, retries) in [
+            (Contact::Up, Error::TimedOut, true),
+            (Contact::Down, Error::NoLeader, true),
+            (Contact::Never, Error::TimedOut, false),
+            (Contact::Down, denied, false),
+            (Contact::Up, Error::OutcomeUnknown("late".into()), false),
+        ] {
+            assert_eq!(contact.pause(error.clone()).await.is_ok(), retries, "{error}");
+        }
+    }
+}
