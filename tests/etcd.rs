@@ -13,10 +13,16 @@
 mod installers;
 #[path = "etcd/member_folder.rs"]
 mod member_folder;
+#[path = "etcd/member_ids.rs"]
+mod member_ids;
+#[path = "etcd/outages.rs"]
+mod outages;
 #[path = "etcd/probes.rs"]
 mod probes;
 #[path = "etcd/restored.rs"]
 mod restored;
+#[path = "etcd/runbooks.rs"]
+mod runbooks;
 #[path = "etcd/sockets.rs"]
 mod sockets;
 
@@ -81,6 +87,26 @@ impl Member {
         let mut member = harness::etcd::Member::new(&[SETSTONE, "etcd"], root, name);
         member.peer_host = (!name.starts_with('m')).then_some("localhost");
         Self(member)
+    }
+
+    /// Prepares a member, and starts it as a cluster of its own.
+    async fn alone(root: &Path, name: &str) -> Self {
+        let mut member = Self::new(root, name);
+        member.start(&[]).await;
+        member
+    }
+
+    /// Returns a command of `setstone etcdctl` for this member.
+    fn ctl(&self, line: &str) -> Command {
+        let mut ctl =
+            command(SETSTONE, &["etcdctl", "--command-timeout=1m", "--endpoints", &self.client_url()]);
+        ctl.args(line.split(' '));
+        ctl
+    }
+
+    /// Runs such a command, which must succeed, and returns what it prints.
+    fn must(&self, line: &str) -> String {
+        harness::command::succeeds(&mut self.ctl(line))
     }
 
     fn channel(&self) -> Channel {

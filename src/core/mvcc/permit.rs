@@ -172,6 +172,7 @@ fn work(command: &Command) -> Work {
             | ClusterCommand::Dismiss(_)
             | ClusterCommand::Expect { .. }
             | ClusterCommand::BeginTimeline(_)
+            | ClusterCommand::SetMemberIds(_)
             | ClusterCommand::Condition(..),
         ) => Work::Operate,
         Command::Restore(RestoreCommand::Begin {
