@@ -332,6 +332,35 @@ tests:
           - {labels: '{alertname="SetstoneStandbyHalted", job="lost"}', value: 1}
       - {expr: ALERTS, eval_time: 16m, exp_samples: []}
 
+  - name: an old primary returns and is demoted, and another cluster has a single report and another problem
+    interval: 1m
+    input_series:
+      - {series: 'setstone_problems{job="old", instance="0", code="two_primaries", severity="critical"}', values: 0 1x5 0x5}
+      - {series: 'setstone_problems{job="old", instance="1", code="two_primaries", severity="critical"}', values: 0 1x5 0x5}
+      - {series: 'setstone_problems{job="old", instance="2", code="two_primaries", severity="critical"}', values: 0x12}
+      - {series: 'setstone_standby_halted{job="old", instance="0"}', values: 0x6 1x5}
+      - {series: 'setstone_problems{job="other", instance="0", code="two_primaries", severity="critical"}', values: 0 1 1 0x9}
+      - {series: 'setstone_problems{job="other", instance="0", code="cannot_follow", severity="warning"}', values: 1x12}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 2m, exp_samples: []}
+      - expr: count by (alertname, job, severity) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="SetstoneTwoPrimaries", job="old", severity="critical"}', value: 1}
+      - expr: count by (alertname, job) (ALERTS)
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="SetstoneStandbyHalted", job="old"}', value: 1}
+    alert_rule_test:
+      # The text must neither blame the new primary nor advise a second one.
+      - alertname: SetstoneStandbyHalted
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {job: old, severity: critical}
+            exp_annotations:
+              summary: The cluster old does not follow its source, because it may have the only copy of some writes.
+              description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone migrate --overwrite` discards it and follows again. Use `setstone migrate --promote --force` only if clients write to no other cluster.
+
   - name: a certificate of a year has 14 days left after an hour, and is replaced after two
     interval: 1m
     input_series:
