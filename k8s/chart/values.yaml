@@ -101,7 +101,8 @@ backup:
     # It fails if the newest state in the folder is older than this, such as 1m, or 13h without `changes`.
     maxAge: ""
 
-# Makes this cluster a read-only standby of another one (docs/zones.md). It must be empty at first.
+# Adds a follower, which copies another cluster whenever this one is not the primary (docs/zones.md). With `source`,
+# a new cluster starts as a standby. So install the first primary without it, and set it once that cluster runs.
 standby:
   # Client addresses of the other cluster, separated by commas, such as https://store.east.example:2379.
   source: null
@@ -171,6 +172,7 @@ podAnnotations: {}
 priorityClassName: ""
 schedulerName: ""
 nodeSelector: {}
+# The follower of `standby` gets these too, but always leaves a node that has not been ready for 10 seconds.
 tolerations: []
 # "hard" never places two pods on one node, "soft" avoids it. Set this or affinity.
 podAntiAffinityPreset: ""

@@ -262,6 +262,23 @@ fn the_programs_settings_are_spelt_as_it_reads_them() {
 
 #[test]
 #[ignore = "needs helm"]
+fn a_source_founds_a_standby_and_restarts_no_member() {
+    let with_and_without = |kind: &str, is_shared: bool| {
+        ["east:2379", ""].map(|source| {
+            let values = format!("{{standby: {{source: '{source}'}}, sharedConfigMap: {is_shared}}}");
+            render("a", &values).unwrap()[&(kind.to_owned(), "a-setstone".to_owned())].clone()
+        })
+    };
+    let roles = with_and_without("ConfigMap", true).map(|map| map["data"]["SETSTONE_INITIAL_ROLE"].clone());
+    assert_eq!(roles, [json!("standby"), Value::Null]);
+    let [with, without] = with_and_without("StatefulSet", true);
+    assert_eq!(with, without);
+    let [with, without] = with_and_without("StatefulSet", false);
+    assert_ne!(with, without, "a ConfigMap with a digest never changes its content");
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn the_pod_of_a_standby_finds_both_clusters_and_is_no_member() {
     let objects = render("a", STANDBY).unwrap();
     let pod = &objects[&("Deployment".to_owned(), "a-setstone-standby".to_owned())]["spec"]["template"];

@@ -117,3 +117,17 @@ fn the_default_memory_request_yields_to_a_lower_limit() {
         );
     }
 }
+
+#[test]
+#[ignore = "needs helm"]
+fn a_follower_leaves_a_dead_node_whatever_the_members_tolerate() {
+    let brief = ["not-ready", "unreachable"].map(|taint| {
+        let key = format!("node.kubernetes.io/{taint}");
+        json!({ "key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 10 })
+    });
+    assert_eq!(template("standby: {source: 'east:2379'}", "Deployment")["spec"]["tolerations"], json!(brief));
+    let values = "{standby: {source: 'east:2379'}, tolerations: [{operator: Exists}]}";
+    let own = json!({ "operator": "Exists" });
+    assert_eq!(template(values, "Deployment")["spec"]["tolerations"], json!([brief[0], brief[1], own]));
+    assert_eq!(template(values, "StatefulSet")["spec"]["tolerations"], json!([own]));
+}

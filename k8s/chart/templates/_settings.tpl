@@ -53,6 +53,9 @@ SETSTONE_SEED_CLUSTER: {{ . | quote }}
 {{- with .Values.seedRevision }}
 SETSTONE_SEED_REVISION: {{ . | quote }}
 {{- end }}
+{{- if (.Values.standby | default dict).source }}
+SETSTONE_INITIAL_ROLE: standby
+{{- end }}
 {{- with $backup.to }}
 SETSTONE_BACKUP_TO: {{ tpl . $ | quote }}
 {{- end }}
@@ -92,8 +95,9 @@ SETSTONE_PEER_TRUSTED_CA_FILE: /tls/peer/{{ $peer.caFilename }}
 {{- end }}
 {{- end -}}
 
+{{/* Digest of the settings whose change restarts the members. The initial role has no effect on a running cluster. */}}
 {{- define "setstone.checksum" -}}
-{{- include "setstone.settings" . | fromYaml | toJson | sha256sum -}}
+{{- omit (include "setstone.settings" . | fromYaml) "SETSTONE_INITIAL_ROLE" | toJson | sha256sum -}}
 {{- end -}}
 
 {{/* The ConfigMap with the StatefulSet's own name in the cluster, as JSON. */}}
@@ -140,7 +144,7 @@ Variables that keep a pod from starting without its TLS or authentication if the
 {{/* Digest in the name of this revision's own ConfigMap. Empty if it has none. */}}
 {{- define "setstone.digest" -}}
 {{- if or (not (include "setstone.sharesSettings" .)) (include "setstone.needsFallback" .) -}}
-{{- include "setstone.checksum" . | trunc 10 -}}
+{{- include "setstone.settings" . | fromYaml | toJson | sha256sum | trunc 10 -}}
 {{- end -}}
 {{- end -}}
 

@@ -7,7 +7,7 @@
 {{- $secretMode := ternary "288 # r--r-----" "292 # r--r--r--" (hasKey $podContext "fsGroup") }}
 {{- /* Not those of the members: their services and their budget select by them. */}}
 {{- $selector := dict "app.kubernetes.io/name" (printf "%s-standby" (include "setstone.name" .)) "app.kubernetes.io/instance" .Release.Name }}
-# Makes this cluster follow another one. It keeps no state, and two of its pods may run at once.
+# The follower. It rests while this cluster is the primary. It keeps no state, and two of its pods may run at once.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -38,12 +38,21 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ tpl . $ | quote }}
       {{- end }}
-      {{- range $field := list "nodeSelector" "tolerations" }}
-      {{- with index $.Values $field }}
-      {{ $field }}:
+      {{- with .Values.nodeSelector }}
+      nodeSelector:
         {{- include "setstone.render" (dict "value" . "context" $) | nindent 8 }}
       {{- end }}
-      {{- end }}
+      tolerations:
+        # By default, a pod stays on a dead node for five minutes. The first toleration that matches a taint counts.
+        {{- range list "not-ready" "unreachable" }}
+        - key: node.kubernetes.io/{{ . }}
+          operator: Exists
+          effect: NoExecute
+          tolerationSeconds: 10
+        {{- end }}
+        {{- with .Values.tolerations }}
+        {{- include "setstone.render" (dict "value" . "context" $) | nindent 8 }}
+        {{- end }}
       {{- with $podContext }}
       securityContext:
         {{- toYaml . | nindent 8 }}
