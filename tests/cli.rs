@@ -67,6 +67,8 @@ mod standby_lag;
 mod stores;
 #[path = "cli/strange.rs"]
 mod strange;
+#[path = "cli/switchovers.rs"]
+mod switchovers;
 #[cfg(target_os = "linux")]
 #[path = "cli/terminal.rs"]
 mod terminal;

@@ -13,12 +13,14 @@ use super::*;
 const WRITES: [(&str, usize, u32); 4] =
     [("leases", 500, 100), ("nodes", 20_000, 3), ("events", 700, 80), ("pods", 12_000, 80)];
 
-async fn pods(run: &Path) -> (Playground, Remote) {
+/// Starts three pods with these flags. Returns them, and a client with the options `client`.
+pub(super) async fn pods(run: &Path, flags: &[&str], client: &Options) -> (Playground, Remote) {
     let mut options = playground::Options::new(std::env::var("SETSTONE_BIN").expect("SETSTONE_BIN"));
     (options.replicas, options.run) = (3, Some(run.into()));
+    options.arguments.extend(flags.iter().map(Into::into));
     let pods = Playground::start(options).await.unwrap();
     pods.wait_ready(PATIENCE).await.unwrap();
-    let client = Remote::new(&pods.endpoints().pods.join(","), &Options::default()).unwrap();
+    let client = Remote::new(&pods.endpoints().pods.join(","), client).unwrap();
     (pods, client)
 }
 
@@ -40,7 +42,9 @@ async fn a_distant_standby_lags_by_less_than_a_second() {
     let (nodes, root) = (setting("STANDBY_NODES", 500), tempfile::tempdir().unwrap());
     let plan = plan(nodes, setting("STANDBY_SECONDS", 35));
     let [east, west] = ["a", "b"].map(|name| root.path().join(name));
-    let ((near, primary), (far, standby)) = tokio::join!(pods(&east), pods(&west));
+    let client = Options::default();
+    let ((near, primary), (far, standby)) =
+        tokio::join!(pods(&east, &[], &client), pods(&west, &[], &client));
     let link = Link::start(Duration::from_millis(40));
     link.lead_to(near.endpoints().pods[0].strip_prefix("http://"));
     let arguments =
