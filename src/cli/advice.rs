@@ -3,7 +3,7 @@
 use crate::core::error::Error;
 
 /// Texts of members and of the operating system, and what to do. The first match counts.
-const ADVICE: [(&str, &str); 32] = [
+const ADVICE: [(&str, &str); 33] = [
     // First, because it quotes a prefix.
     ("prefix limit exceeded", "delete keys, which `setstone du` helps to find, or raise the limit"),
     ("unknown service setstone.sharing", "the member runs an older version, or is an etcd"),
@@ -43,6 +43,7 @@ const ADVICE: [(&str, &str); 32] = [
     ("too many requests", "try again later"),
     ("not leader", "add the leader to --endpoints; `setstone status` shows it"),
     ("no leader", "`setstone status` shows why"),
+    ("at --from", "check --from and its options, and whether the source runs"),
     ("refused", "check --endpoints, and whether the member runs"),
     ("UnknownIssuer", "name the CA of the member's certificate with --cacert"),
     ("NotValidForName", "use a name of the member's certificate in --endpoints"),
@@ -66,6 +67,10 @@ pub(super) fn explain(error: &Error) -> String {
         Error::TimedOut => "no member answered in time".to_owned(),
         _ => error.to_string(),
     };
+    // A demoted cluster appends this refusal for released clients. Its advice would switch the regions back.
+    if let Some(text) = text.strip_suffix(&format!(": etcdserver: {}", crate::client::Refusal::Following)) {
+        return text.into();
+    }
     let known = ADVICE.iter().find(|(part, _)| text.contains(part)).map(|(_, advice)| *advice);
     let advice = match error {
         // The member has named the next step.

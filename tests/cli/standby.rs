@@ -83,7 +83,7 @@ fn a_standby_takes_users_and_limits_and_is_promoted_without_a_loss() {
         json(&standby.migrate("--promote --force --json --user root:own --from-user root:pw")),
         json!({ "revision": 3 })
     );
-    assert_fails(&source.run(&words("put a late --user root:pw")), 1, "This cluster was demoted");
+    assert_fails(&source.run(&words("put a late --user root:pw")), 1, "serves no keys until it follows\n");
     assert_eq!(standby.member.must("get a --value-only --user root:pw"), "last");
     standby.member.must("user get ann --user root:pw");
     assert_eq!(standby.member.must("put a new --user root:pw"), "written at revision 4\n");
@@ -293,4 +293,24 @@ fn through_an_upgrade_a_standby_follows_and_a_halted_one_stays_halted() {
     }
     assert_eq!(lag(&start(new, "halted", "0s"))["halted"], true, "after a restart at level 5");
     assert_eq!(leases(&Member::start(&["--data-dir", &path("seeded"), "--seed", &path("notes.db")])), 0.0);
+}
+
+#[test]
+#[ignore = "needs the released binaries"]
+fn through_an_upgrade_an_old_standby_takes_only_the_place_of_a_primary() {
+    let root = tempfile::tempdir().unwrap();
+    let old = Member::start_as(&mut harness::command::command(
+        &*release_with_notes(root.path()),
+        &["serve", "--exit-with-stdin", "--memory"],
+    ));
+    let primary = Member::start(&["--memory"]);
+    primary.must("put a one");
+    let standby = Standby::start(Some(&primary), &["--memory"], &[]);
+    standby.has("a", "one");
+    let cut_over = |source: &Member| old.run(&["migrate", "--cut-over", "--from", &source.endpoint]);
+    assert_fails(&cut_over(&standby.member), 1, "the source is no primary");
+    let done = cut_over(&primary);
+    assert!(code(&done) == 0 && stderr(&done).contains("this cluster is below level 5"), "{done:?}");
+    assert_fails(&primary.run(&words("put a late")), 1, "corrupt cluster");
+    assert_fails(&standby.migrate("--promote"), 1, "CORRUPT");
 }

@@ -297,7 +297,7 @@ fn regions_with_certificates_switch_over_and_back() {
     west.receives(&east, "loaded");
     for (old, new, value) in [(&east, &west, "there"), (&west, &east, "back")] {
         succeeds(&mut new.migrate(old, "--promote"));
-        assert_fails(&run(&mut old.as_root("put key late")), 1, "follows another one");
+        assert_fails(&run(&mut old.as_root("put key late")), 1, " follows");
         old.receives(new, value);
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::OptionFuture;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -46,6 +47,18 @@ impl Done {
             revision,
             format!("The cluster was opened for writes at revision {revision}; it follows no longer"),
         )
+    }
+
+    /// Repeats the result of a promotion, unless the source has become a primary since.
+    fn repeated(self, ours: &RoleState, theirs: Option<&RoleState>) -> Result<Self, Failure> {
+        let Some((it, theirs)) = ours.promotion.zip(theirs.filter(|theirs| theirs.is_writable())) else {
+            return Ok(self);
+        };
+        if !it.clean && theirs.promotion.is_none_or(|later| later.last_revision < it.revision) {
+            return Ok(self);
+        }
+        let text = "both this cluster and the one at --from accept writes; close one of them with --demote";
+        Err(Failure::new(Exit::Failed, text))
     }
 
     /// Returns the result of the promotion that has made the cluster a primary, if one has.
@@ -135,7 +148,7 @@ impl Actions {
         let Some(mut mover) = self.mover(old).await.map_err(failure)? else {
             let (theirs, ours) = (old.role().await.map_err(failure)?, self.to.role().await.map_err(failure)?);
             if let Some(done) = Done::of_promotion(&ours).filter(|_| ours.predecessor() == theirs.cluster) {
-                return Ok(done);
+                return done.repeated(&ours, Some(&theirs));
             }
             load::enlist(&mut self.to, &self.progress).await.map_err(failure)?;
             let switchover = Switchover::new(old, self.to.clone(), &self.progress);
@@ -143,7 +156,9 @@ impl Actions {
             let revision = opened.promotion.ok_or_else(|| failure(was_replaced()))?.revision;
             return Ok(Done::of_promotion(&opened).unwrap_or_else(|| Done::by_another(revision)));
         };
-        let is_etcd = old.setstone().await?.is_none();
+        let (kind, theirs) = old.probe().await.map_err(failure)?;
+        verdict::check_primary(&theirs).map_err(failure)?;
+        let is_etcd = kind == Kind::Etcd;
         mover.mends = mends && is_etcd;
         // The refusal of a write advises this command, and a primary must not stay open beside its standby.
         let cut_over = CutOver { stops_writes: self.cut_over.stops_writes || !is_etcd, ..self.cut_over };
@@ -158,10 +173,16 @@ impl Actions {
     /// Cuts over if the source is sound. Otherwise opens the cluster if `is_forced`.
     pub(super) async fn promote(&mut self, old: Option<&Old>, is_forced: bool) -> Result<Done, Failure> {
         let role = self.to.call(roles::read_if_any).await?;
-        if let Some(done) = role.as_ref().and_then(Done::of_promotion) {
-            return Ok(done);
+        if let Some(ours) = &role
+            && let Some(done) = Done::of_promotion(ours)
+        {
+            let theirs = OptionFuture::from(old.map(Old::probe)).await.and_then(Result::ok);
+            return done.repeated(ours, theirs.as_ref().map(|(_, theirs)| theirs));
         }
-        let (interrupt, mut used) = ((self.interrupt)()?, 0);
+        // An earlier drill has used revisions too.
+        let mut used =
+            role.as_ref().and_then(|ours| ours.promotion).map_or(0, |promotion| promotion.revision);
+        let interrupt = (self.interrupt)()?;
         if role.is_none_or(|role| role.is_primary()) {
             Last::of(&mut self.to).await.map_err(failure)?;
         }
@@ -177,7 +198,7 @@ impl Actions {
                 return Err(failed);
             }
             self.check_force(failed, theirs.as_ref(), is_forced).await?;
-            used = theirs.map_or(0, |theirs| theirs.revision);
+            used = theirs.map_or(used, |theirs| theirs.revision.max(used));
         }
         let last = Last::of(&mut self.to).await.map_err(failure)?;
         // A source that claims an absurd revision must not keep the cluster closed.

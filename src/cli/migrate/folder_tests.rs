@@ -54,11 +54,13 @@ async fn primary(keys: &[&str]) -> Region {
 #[apply(story!)]
 async fn a_demoted_cluster_returns_from_its_folder_closed_and_follows_without_a_copy() {
     for folder in folders() {
-        let (east, west) = (folder.start(&[]).await, Region::start(1, standby).await);
+        let (mut east, west) = (folder.start(&[]).await, Region::start(1, standby).await);
         east.put("first", "").await;
         west.migrate(&east, "--promote").await.unwrap();
         advance(MOMENT).await;
-        let east = folder.after_total_loss(folder.after_total_loss(east).await).await;
+        east.cluster.crash(0).await;
+        let east = folder.start(&[seeded, |config| config.seeding.jumps = Some(true)]).await;
+        let east = folder.after_total_loss(east).await;
         let content = east.look(State::restored);
         assert_eq!(east.role(), Role::Demoted);
         east.migrate(&west, "--promote").await.unwrap();

@@ -102,6 +102,24 @@ async fn a_deleted_user_stays_deleted_and_a_new_password_works_on_both_sides() {
     following(&[(&west, &east)], story).await;
     (east.password, west.password) = (Some("new"), Some("new"));
     following(&[(&west, &east)], west.catches_up(&east)).await;
+    east.remote().auth_disable().await.unwrap();
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    assert!(!west.look(|state| state.auth().is_enabled()));
+}
+
+#[apply(story!)]
+async fn a_standby_keeps_its_authentication_if_the_source_never_had_any() {
+    let (east, mut west) = (Region::start(1, |_| ()).await, Region::start(1, |_| ()).await);
+    west.remote().user_add("root", Some("own")).await.unwrap();
+    west.remote().user_grant_role("root", "root").await.unwrap();
+    west.remote().auth_enable().await.unwrap();
+    west.password = Some("own");
+    for user in ["ann", "bob"] {
+        east.remote().user_add(user, None).await.unwrap();
+        following(&[(&west, &east)], west.catches_up(&east)).await;
+    }
+    assert!(west.look(|state| state.auth().is_enabled()));
+    assert_eq!(west.remote().user_list().await.unwrap().value, ["ann", "bob", "root"]);
 }
 
 #[apply(story!)]

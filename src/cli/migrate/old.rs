@@ -68,7 +68,7 @@ impl Old {
                 (header.cluster.0, header.revision, !self.corrupt().await?.is_empty());
             Ok((kind, RoleState { cluster, revision, follows, corrupt, ..RoleState::default() }))
         };
-        probe.await.map_err(cannot("read from the etcd at --from"))
+        probe.await.map_err(cannot("read from the source at --from"))
     }
 
     /// Returns the cluster id, and the revision after all acknowledged writes.

@@ -323,3 +323,27 @@ async fn force_opens_a_standby_beside_a_corrupt_source_but_not_for_its_own_fault
     west.migrate(&east, "--promote --force").await.unwrap();
     west.put("k", "").await;
 }
+
+#[apply(story!)]
+async fn a_drill_is_no_way_back_and_its_revisions_are_not_used_again() {
+    let (east, west) = pair(1, |_| ()).await;
+    west.migrate(&east, "--promote").await.unwrap();
+    east.alone("--promote --force").await.unwrap();
+    let used = east.put("drill", "").await;
+    for flag in ["--promote", "--cut-over"] {
+        fails(west.migrate(&east, flag), "close one of them").await;
+    }
+    for flag in ["--demote", "--overwrite"] {
+        east.migrate(&west, flag).await.unwrap();
+    }
+    east.alone("--promote --force").await.unwrap();
+    assert!(east.put("real", "").await > used);
+}
+
+#[apply(story!)]
+async fn a_full_primary_follows_its_successor() {
+    let (east, west) = pair(3, |_| ()).await;
+    east.remote().set_alarm(Alarm { kind: AlarmKind::NoSpace, member: NodeId(0) }, true).await.unwrap();
+    west.migrate(&east, "--promote").await.unwrap();
+    following(&[(&east, &west)], east.catches_up(&west)).await;
+}

@@ -24,7 +24,7 @@ pub(super) fn check_source(ours: &RoleState, theirs: &RoleState) -> Result<(), E
         theirs.is_demoted_for(ours.cluster) && ours.demotion.is_none() && ours.follows == theirs.cluster;
     Err(Error::Invalid(match &theirs.demotion {
         _ if theirs.corrupt => "the source has the alarm CORRUPT, so its members may differ".into(),
-        _ if theirs.follows == NO_SOURCE => "the source is a standby that has not loaded its own source".into(),
+        _ if theirs.follows == NO_SOURCE => "the source is a standby that has not loaded its own source. If both clusters are new, open one with --abort".into(),
         _ if is_handing_over => return Ok(()),
         _ if theirs.follows == ours.cluster => {
             "the source follows this cluster, so neither is the primary. If a promotion was interrupted, repeat it".into()
@@ -53,7 +53,12 @@ pub(super) fn check_descent(ours: &RoleState, theirs: &RoleState) -> Result<(), 
 /// Refuses a source whose place the cluster cannot take without a loss.
 pub(super) fn check_promotion(ours: &RoleState, theirs: &RoleState) -> Result<(), Error> {
     check_source(ours, theirs)?;
-    if theirs.is_primary() || theirs.is_demoted_for(ours.cluster) {
+    if theirs.is_demoted_for(ours.cluster) { Ok(()) } else { check_primary(theirs) }
+}
+
+/// Refuses a source that follows another cluster, which would go on accepting writes.
+pub(super) fn check_primary(theirs: &RoleState) -> Result<(), Error> {
+    if theirs.is_primary() {
         return Ok(());
     }
     Err(Error::Invalid(format!(

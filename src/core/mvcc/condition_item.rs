@@ -21,6 +21,7 @@ const PROMOTION: u8 = 10;
 const HANDOVER: u8 = 11;
 const DISCARDED: u8 = 12;
 const OBSTACLE: u8 = 13;
+const SOURCE_HAS_AUTH: u8 = 14;
 
 pub(super) fn encode(
     Conditions { failures, held_level, standby, succession }: &Conditions,
@@ -80,8 +81,17 @@ pub(super) fn read(mut body: &[u8]) -> Result<Conditions, Damage> {
 }
 
 fn encode_succession(succession: &Succession, mut part: impl FnMut(u8, &[u64], &[&str])) {
-    let Succession { turn, demotion, promotion, cursor, handover, predecessor, discarded, obstacle } =
-        succession;
+    let Succession {
+        turn,
+        demotion,
+        promotion,
+        cursor,
+        handover,
+        predecessor,
+        source_has_auth,
+        discarded,
+        obstacle,
+    } = succession;
     if [*turn, *cursor, *predecessor] != [0; 3] {
         part(TURN, &[*turn, *cursor, *predecessor], &[]);
     }
@@ -92,6 +102,9 @@ fn encode_succession(succession: &Succession, mut part: impl FnMut(u8, &[u64], &
         let [last, revision, time] =
             [last_revision, revision, synced.unwrap_or(0)].map(|number| number as u64);
         part(PROMOTION, &[turn, from, last, revision, synced.is_some().into(), time, is_clean.into()], &[]);
+    }
+    if *source_has_auth {
+        part(SOURCE_HAS_AUTH, &[], &[]);
     }
     if let Some(turn) = handover {
         part(HANDOVER, &[*turn], &[]);
@@ -121,6 +134,7 @@ fn read_succession(name: u8, rest: &mut &[u8], all: &mut Succession) -> Result<(
                 is_clean: number(rest)? != 0,
             });
         }
+        SOURCE_HAS_AUTH => all.source_has_auth = true,
         HANDOVER => all.handover = Some(number(rest)?),
         DISCARDED => all.discarded = Some((ClusterId(number(rest)?), number(rest)?)),
         OBSTACLE => {

@@ -107,7 +107,9 @@ impl EntryRun<'_> {
             self.state.leases.end_keyless(ended.into_iter(), &mut self.leases);
         }
         if let Some(accounts) = &portion.accounts {
-            self.auth_events.extend(self.state.auth.replace(accounts, &mut self.auth));
+            let has_own_auth = self.state.succession().is_none_or(|now| !now.source_has_auth);
+            self.auth_events.extend(self.state.auth.replace(accounts, has_own_auth, &mut self.auth));
+            self.edit_succession(|now| now.source_has_auth = accounts.enabled);
             // Otherwise a follower of 0.4.0 would load a snapshot.
             self.state.following.iter_mut().for_each(|source| source.auth_revision = accounts.revision);
         }

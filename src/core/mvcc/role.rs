@@ -66,6 +66,8 @@ pub(crate) struct Succession {
     pub(crate) handover: Option<u64>,
     /// Id of the cluster whose place the source has taken; 0 for none.
     pub(crate) predecessor: u64,
+    /// Whether the source had authentication when it last sent its users. The store then disables its own with it.
+    pub(crate) source_has_auth: bool,
     /// Cluster and id of the last timeline whose content was discarded for that of a source.
     pub(crate) discarded: Option<(ClusterId, u64)>,
     pub(crate) obstacle: Option<Obstacle>,

@@ -60,6 +60,8 @@ impl EntryRun<'_> {
             RoleChange::Demote { primary, address, halts } => {
                 self.begin_turn(Some(primary), Some(Demotion { primary, address, seal: None }));
                 self.edit_conditions(|conditions| conditions.standby.is_halted = halts);
+                let has_auth = self.state.auth.is_enabled();
+                self.edit_succession(|now| now.source_has_auth = has_auth);
                 // The successor decides about leases now, and may renew them.
                 self.state.leases.clear_checkpoints(&mut self.leases);
             }
@@ -116,6 +118,7 @@ impl EntryRun<'_> {
     pub(super) fn note_replaced(&mut self, followed: Option<Source>, revision: i64) {
         let Some(Source { cluster, .. }) = self.state.following else { return self.reset_standby() };
         self.begin_turn(Some(cluster), None);
+        self.edit_succession(|now| now.source_has_auth = false);
         if revision > Revision::EMPTY_STORE && followed.is_some_and(|source| source.cluster != cluster) {
             let timeline = self.state.timeline.map(|timeline| (timeline.cluster, timeline.id));
             self.edit_succession(|now| now.discarded = timeline);

@@ -192,7 +192,7 @@ fn check(saved: &Saved, place: &Place, settings: Seeding, quota: i64) -> Result<
 /// Returns the cluster that a new one follows, and what else gives it its role.
 fn role(saved: SavedRole, settings: Seeding) -> (Option<u64>, Option<RoleChange>) {
     let SavedRole { follows: primary, is_demoted, is_halted: halts } = saved;
-    if primary == 0 || settings.jumps == Some(true) {
+    if primary == 0 || settings.jumps == Some(true) && !is_demoted {
         // The data of a primary may be the only copy, so no follower replaces it unasked.
         settings.is_standby.then_some((NO_SOURCE, RoleChange::Halt)).unzip()
     } else if is_demoted {

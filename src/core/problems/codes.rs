@@ -44,7 +44,7 @@ codes! {
     BackupUnusable "backup_unusable" Critical Cluster
         "save a backup with `setstone snapshot save`, and check the folder";
     StandbyHalted "standby_halted" Critical Cluster
-        "`setstone migrate --promote --force` opens it; `setstone migrate --from SOURCE --overwrite` discards the data and follows again";
+        "if no other cluster has better data, `setstone migrate --promote --force` opens it; `setstone migrate --from SOURCE --overwrite` discards the data and follows again";
     TwoPrimaries "two_primaries" Critical Cluster
         "run `setstone migrate --from PRIMARY --demote` at the cluster that clients must not use";
     DifferentClusters "different_clusters" Critical Caller "check --endpoints";

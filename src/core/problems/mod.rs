@@ -168,8 +168,7 @@ fn of_role(status: &MemberStatus) -> Vec<Problem> {
 
 fn of_lag(lag: Lag) -> Option<Problem> {
     if lag.halted {
-        let text =
-            "the standby has halted and keeps its data, because its source is older or another cluster";
+        let text = "the standby has halted and keeps its data: its source is older or another cluster, or its seed was a primary";
         return Some(Code::StandbyHalted.at("", text));
     }
     match lag.seconds {

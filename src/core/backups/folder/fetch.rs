@@ -129,7 +129,7 @@ impl Folder {
 fn warning(catalog: &Catalog, choice: &Choice) -> Option<String> {
     let (backup, revision) = (choice.stretch.backup, choice.revision);
     let highest = catalog.highest(Some(backup.cluster));
-    if highest > revision {
+    if highest > revision && !catalog.discarded.iter().any(|branch| branch.cluster == backup.cluster) {
         return Some(format!("the newest upload has revision {revision}, but another one has {highest}"));
     }
     let is_later = |name: &&Name| {

@@ -54,19 +54,20 @@ impl Accounts {
 }
 
 impl Auth {
-    /// Takes checked accounts, and returns which tokens end. A store with authentication keeps that and its `root`, if
-    /// the followed one has none.
+    /// Takes checked accounts, and returns which tokens end. With `keeps_own`, a store with authentication keeps that
+    /// and its `root`, if the followed one has none.
     pub(in super::super) fn replace(
         &mut self,
         theirs: &Accounts,
+        keeps_own: bool,
         touched: &mut TouchedAuth,
     ) -> Vec<AuthEvent> {
         let Accounts { enabled, revision, mut users, mut roles } = theirs.detached();
-        if let Some(root) = self.users.get(ROOT).filter(|_| self.enabled && !enabled) {
+        if let Some(root) = self.users.get(ROOT).filter(|_| keeps_own && self.enabled && !enabled) {
             users.insert(ROOT.into(), User { password: root.password.clone(), roles: [ROOT.into()].into() });
             roles.entry(ROOT.into()).or_default();
         }
-        let enabled = enabled || self.enabled;
+        let enabled = enabled || keeps_own && self.enabled;
         if (enabled, &users, &roles) == (self.enabled, &self.users, &self.roles) {
             return Vec::new();
         }
@@ -84,7 +85,11 @@ impl Auth {
             .users
             .iter()
             .filter(|(name, user)| users.get(*name).is_none_or(|now| now.password != user.password));
-        let events = ended.map(|(name, _)| AuthEvent::Forget(name.clone())).collect();
+        let events = if enabled {
+            ended.map(|(name, _)| AuthEvent::Forget(name.clone())).collect()
+        } else {
+            vec![AuthEvent::ForgetAll]
+        };
         (self.enabled, self.users, self.roles) = (enabled, users, roles);
         (self.revision, touched.status) = (revision.max(self.revision.saturating_add(1)), true);
         self.update_allowed(|_, _| true);

@@ -237,7 +237,8 @@ impl Room {
             let term = raft.metrics().borrow_watched().current_term;
             machine.applied().is_some_and(|applied| applied.leader_id.term == term)
         };
-        self.is_low() || (machine.is_full() && is_recent())
+        // A standby takes portions in spite of the alarm.
+        self.is_low() || (machine.is_full() && !machine.follows() && is_recent())
     }
 }
 
