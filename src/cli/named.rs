@@ -8,7 +8,7 @@ use super::{output, text};
 use crate::client::{Consistency, MemberInfo, Remote};
 use crate::core::identity::{NodeId, is_name_of};
 use crate::core::proto::status::{MemberRequest, MemberResponse};
-use crate::core::status::MemberStatus;
+use crate::core::status::{ListedMember, MemberStatus};
 
 /// A member, as the user has named it.
 #[derive(Args, Clone, Debug)]
@@ -22,24 +22,26 @@ impl Named {
     /// Returns the id of the member, and its name for people.
     pub(super) async fn find(&self, client: &Remote) -> Result<(NodeId, String), Failure> {
         let members = client.members_with(Consistency::Serializable).await?.value;
-        match choose(&self.member, &members) {
-            Err(failure) if self.member.contains('#') => {
-                choose(&member_id_of(&self.member, client).await.ok_or(failure)?, &members)
-            }
+        match choose(&self.member, &members, &[]) {
+            Err(_) => choose(&self.member, &members, &listed_in_status(client).await.unwrap_or_default()),
             chosen => chosen,
         }
     }
 }
 
-/// Returns the member id for a node id such as `1#1`. In a cluster with ids of its own, only the status has both.
-async fn member_id_of(node: &str, client: &Remote) -> Option<String> {
+/// Returns the members with their node ids. In a cluster with member ids of its own, only the status has both.
+async fn listed_in_status(client: &Remote) -> Option<Vec<ListedMember>> {
     let answer: MemberResponse =
         internal::call(client, "/setstone.status.v1.Status/Member", false, MemberRequest {}).await.ok()?;
     let status: MemberStatus = serde_json::from_str(&answer.status).ok()?;
-    Some(status.member(node)?.member_id.clone())
+    Some(status.members)
 }
 
-fn choose(given: &str, members: &[MemberInfo]) -> Result<(NodeId, String), Failure> {
+fn choose(given: &str, members: &[MemberInfo], listed: &[ListedMember]) -> Result<(NodeId, String), Failure> {
+    let node = |member: &MemberInfo| {
+        let found = listed.iter().find(|one| one.member_id == output::id(member.id.0));
+        found.map_or_else(|| member.id.to_string(), |one| text::name(&one.id))
+    };
     let shown = |member: &MemberInfo| {
         if member.name.is_empty() { output::id(member.id.0) } else { text::name(&member.name) }
     };
@@ -49,12 +51,13 @@ fn choose(given: &str, members: &[MemberInfo]) -> Result<(NodeId, String), Failu
         return Ok((member.id, shown(member)));
     }
     let is_meant = |member: &&MemberInfo| {
-        is_name_of(given, member.id, &member.name, member.peer_urls.iter().chain(&member.client_urls))
+        let urls = member.peer_urls.iter().chain(&member.client_urls);
+        node(member) == given || is_name_of(given, member.id, &member.name, urls)
     };
     let all = |members: &[&MemberInfo]| {
         members
             .iter()
-            .map(|member| format!("{} ({})", shown(member), output::id(member.id.0)))
+            .map(|member| format!("{} ({})", shown(member), node(member)))
             .collect::<Vec<_>>()
             .join(", ")
     };
@@ -99,13 +102,13 @@ mod tests {
             client_urls: vec![format!("https://10.0.0.{ordinal}:2379"), "http://lb:2379".into()],
             is_learner: false,
         };
-        let find = |given| choose(given, &[member(0), member(1)]).map_err(|failure| failure.text);
+        let find = |given| choose(given, &[member(0), member(1)], &[]).map_err(|failure| failure.text);
         for given in
             ["s-1", "1#1", "1000000000001", "s-1.peers.svc", "http://s-1.peers.svc:2380/", "10.0.0.1:2379"]
         {
             assert_eq!(find(given), Ok((NodeId::new(1, 1), "s-1".into())), "{given}");
         }
-        assert!(find("lb:2379").unwrap_err().contains("may mean s-0 (1), s-1 (1000000000001)"));
+        assert!(find("lb:2379").unwrap_err().contains("may mean s-0 (0#1), s-1 (1#1)"));
         assert!(find("1#2").unwrap_err().contains("no member is called"));
     }
 

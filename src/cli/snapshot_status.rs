@@ -75,7 +75,7 @@ fn print(summary: &Summary, global: &Global, out: &mut dyn Write) -> Result<(), 
         output::print_json(out, &document)?;
         return Ok(());
     }
-    if global.etcdctl.is_etcdctl || global.etcdctl_format().is_some() {
+    if global.etcdctl.is_etcdctl {
         return print_as_etcdutl(summary, global, out);
     }
     let mut table = output::table(&COLUMNS);

@@ -23,6 +23,7 @@ async fn an_id_of_another_cluster_names_no_member() {
     let root = tempfile::tempdir().unwrap();
     let (staging, production) =
         tokio::join!(Member::alone(root.path(), "a"), Member::alone(root.path(), "b"));
+    assert_fails(&run(&mut production.ctl("member remove nobody")), 128, "there are b (0#1)");
     for id in [staging.members().await[0].id, 1] {
         for action in ["remove", "promote", &format!("update --peer-urls={}", staging.peer_url())] {
             assert_fails(

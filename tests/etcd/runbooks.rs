@@ -31,6 +31,9 @@ fn the_status_of_a_backup_has_the_formats_of_etcdutl() {
     assert!(stdout(&status(&["etcdctl"])).starts_with(&format!("{hash:x}, {revision}, {keys}, ")));
     assert!(stdout(&status(&["etcdctl", "-wfields"])).contains(&format!("\"Keys\" : {keys}\n")));
     assert!(stdout(&status(&[])).starts_with("HASH "));
+    for format in ["-wsimple", "-wjson", "-wfields", "-wtable"] {
+        assert_eq!(stdout(&status(&[format])), stdout(&status(&[])), "{format}");
+    }
 }
 
 #[tokio::test]
