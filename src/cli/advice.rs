@@ -59,14 +59,19 @@ const OUTCOME_UNKNOWN: &str = "the change may still be made, even after a read t
 /// gRPC's code for a member that is not available.
 const UNAVAILABLE: i32 = 14;
 
-/// Returns the text of an error, followed by the next step if there is one.
-pub(super) fn explain(error: &Error) -> String {
-    let text = match error {
+/// Returns the text of an error.
+pub(super) fn describe(error: &Error) -> String {
+    match error {
         // The code says nothing that the text does not say.
         Error::Remote { text, .. } => text.clone(),
         Error::TimedOut => "no member answered in time".to_owned(),
         _ => error.to_string(),
-    };
+    }
+}
+
+/// Returns the text of an error, followed by the next step if there is one.
+pub(super) fn explain(error: &Error) -> String {
+    let text = describe(error);
     // A demoted cluster appends this refusal for released clients. Its advice would switch the regions back.
     if let Some(text) = text.strip_suffix(&format!(": etcdserver: {}", crate::client::Refusal::Following)) {
         return text.into();

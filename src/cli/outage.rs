@@ -4,8 +4,9 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use super::exit::Failure;
-use super::text;
+use super::{advice, text};
 use crate::core::error::{Error, shortened};
+use crate::core::transport::tls::says_certificate_is_refused;
 
 /// Pause after a failed call. By then the client has tried every endpoint.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -27,17 +28,24 @@ impl Contact {
     /// # Errors
     /// `error`, if it is a lasting refusal or a write with an unknown outcome, or if the cluster has never answered.
     pub(super) async fn pause(&mut self, error: Error) -> Result<(), Failure> {
-        if *self == Self::Never || !error.is_retryable() {
+        let reason = advice::describe(&error);
+        if *self == Self::Never || !error.is_retryable() || is_certificate_error(&reason) {
             return Err(error.into());
         }
         if std::mem::replace(self, Self::Down) == Self::Up {
-            let reason = text::name(&shortened(&error.to_string()));
+            let reason = text::name(&shortened(&reason));
             // The command goes on if nothing reads its messages.
             let _ = writeln!(std::io::stderr(), "setstone: {reason}; retrying until the cluster answers");
         }
         tokio::time::sleep(PAUSE).await;
         Ok(())
     }
+}
+
+/// Returns whether either side has refused the other's certificate. The client reports that as an unavailable member,
+/// with the text of rustls.
+fn is_certificate_error(reason: &str) -> bool {
+    says_certificate_is_refused(reason) || reason.contains("invalid peer certificate")
 }
 
 #[cfg(test)]
@@ -48,11 +56,21 @@ mod tests {
     async fn only_an_outage_of_a_known_cluster_is_retried() {
         let denied =
             Error::Remote { code: 7, text: "etcdserver: permission denied".into(), outcome_unknown: false };
+        let unreached = |cause: &dyn std::fmt::Display| Error::Remote {
+            code: 14,
+            text: format!("a:1: {cause}"),
+            outcome_unknown: false,
+        };
+        let untrusted = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
+        let revoked = rustls::Error::AlertReceived(rustls::AlertDescription::CertificateRevoked);
         for (mut contact, error, retries) in [
             (Contact::Up, Error::TimedOut, true),
             (Contact::Down, Error::NoLeader, true),
             (Contact::Never, Error::TimedOut, false),
             (Contact::Down, denied, false),
+            (Contact::Up, unreached(&"Connection refused"), true),
+            (Contact::Down, unreached(&untrusted), false),
+            (Contact::Up, unreached(&revoked), false),
             (Contact::Up, Error::OutcomeUnknown("late".into()), false),
         ] {
             assert_eq!(contact.pause(error.clone()).await.is_ok(), retries, "{error}");

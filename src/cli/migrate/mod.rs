@@ -231,7 +231,11 @@ fn sides(arguments: &Arguments, global: &Global) -> Result<(Option<Old>, Target)
         tls: tls.connector()?,
         ..Options::default()
     };
-    let old = arguments.from.as_ref().map(|from| Remote::new(from, &options)).transpose()?;
+    let old = arguments
+        .from
+        .as_ref()
+        .map(|from| Remote::new(&super::etcdctl::with_hosts(from), &options))
+        .transpose()?;
     let own = global.options()?;
     // The users of the source replace those of the cluster, so each way to log in at the source is tried here too.
     // A token of the one is none of the other.
