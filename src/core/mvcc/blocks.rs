@@ -3,8 +3,9 @@
 //! A `BTreeMap` alone takes two thirds more memory for each key, because keys that arrive in order leave its
 //! nodes 6/11 full. Here a block that fills up at its end stays full.
 //!
-//! Every block but the first is stored under a lower bound of its keys, which is above all keys of the block
-//! before it. The bound of the first block is the empty key.
+//! Every block is stored under a lower bound of its keys, which is above all keys of the block
+//! before it. The first block begins with the empty key as its bound, but it is removed like any other. So a key may
+//! be below all bounds.
 //!
 //! What a range counts is known for whole sections of blocks ([`super::sections`]).
 
@@ -69,11 +70,7 @@ impl<V: Counted> Blocks<V> {
         to: Option<&[u8]>,
         mut change: impl FnMut(&[u8], &mut V),
     ) {
-        let Some(first) =
-            self.blocks.range::<[u8], _>(up_to(from)).next_back().map(|(bound, _)| bound.clone())
-        else {
-            return;
-        };
+        let first = BlockBound::from(self.first_bound(from));
         let is_below_end = |bound: &BlockBound| to.is_none_or(|to| bound.as_slice() < to);
         for (bound, block) in self.blocks.range_mut(first..).take_while(|(bound, _)| is_below_end(bound)) {
             let before = block.counted();
@@ -202,14 +199,18 @@ impl<V: Counted> Blocks<V> {
         self.touched(from, to).map(|block| block.count(from, to)).sum()
     }
 
+    /// Returns the lowest bound of a block that may hold keys from `from` on.
+    fn first_bound(&self, from: &[u8]) -> &[u8] {
+        self.blocks.range::<[u8], _>(up_to(from)).next_back().map_or(&[][..], |(key, _)| key.as_slice())
+    }
+
     /// Returns the blocks that may hold keys of a range.
     fn touched<'a>(
         &'a self,
         from: &[u8],
         to: Option<&'a [u8]>,
     ) -> impl Iterator<Item = &'a Block<V>> + use<'a, V> {
-        let first =
-            self.blocks.range::<[u8], _>(up_to(from)).next_back().map_or(&[][..], |(key, _)| key.as_slice());
+        let first = self.first_bound(from);
         let end = to.map_or(Bound::Unbounded, Bound::Excluded);
         // A range that ends at the empty key is empty, and `BTreeMap::range` has no notation for it.
         let blocks =
@@ -314,7 +315,10 @@ mod tests {
                             .collect();
                         let found: Vec<_> = blocks.range(&from, to.as_deref()).collect();
                         prop_assert_eq!(blocks.count(&from, to.as_deref()), expected.iter().filter(|(_, value)| value.counts()).count());
-                        prop_assert_eq!(found, expected);
+                        prop_assert_eq!(&found, &expected);
+                        let mut updated = Vec::new();
+                        blocks.update_range(&from, to.as_deref(), |_, value| updated.push(*value));
+                        prop_assert!(updated.iter().eq(expected.iter().map(|(_, value)| *value)));
                     }
                 }
                 well_formed(&blocks);

@@ -429,3 +429,17 @@ fn the_hash_of_a_revision_is_the_same_later_and_is_of_one_compaction() {
     store.put("d", "2");
     assert_ne!(store.state.hash(&store.engine, 0), apart.state.hash(&apart.engine, 0));
 }
+
+#[test]
+fn a_range_is_deleted_after_compaction_has_removed_the_lowest_keys() {
+    let mut store = Store::default();
+    for number in 100..200 {
+        store.put(&format!("job/{number}"), "v");
+    }
+    store.delete("job/100", "job/170");
+    let revision = store.put("z", "v");
+    store.compact(revision).unwrap();
+    store.clean();
+    assert_eq!(store.delete("job/", "job0"), 30);
+    assert_eq!((store.state.keys(), store.state.revision()), (1, revision + 1));
+}
