@@ -33,7 +33,11 @@ pub(crate) fn compress(raw: &[u8]) -> Option<Bytes> {
     if !is_worthwhile(raw.len()) {
         return None;
     }
-    let most = raw.len() - raw.len() / LEAST_GAIN;
+    compress_within(raw, raw.len() - raw.len() / LEAST_GAIN)
+}
+
+/// Returns a frame with `raw`; `None` if it would have more than `most` bytes.
+pub(crate) fn compress_within(raw: &[u8], most: usize) -> Option<Bytes> {
     let mut frame = Vec::with_capacity(most);
     // It fails if the frame does not fit.
     let length =

@@ -129,6 +129,13 @@ impl SimulatedFiles {
         self.disk.lock().syncs_before_failure = Some(count);
     }
 
+    /// Sets the size of an empty volume, in bytes.
+    #[cfg(all(test, feature = "clouds"))]
+    pub(crate) fn set_size(&self, bytes: u64) {
+        let mut disk = self.disk.lock();
+        (disk.total, disk.free) = (bytes, bytes);
+    }
+
     /// Sets the free space, in bytes.
     pub fn set_free(&self, bytes: u64) {
         self.disk.lock().free = bytes;

@@ -80,3 +80,14 @@ pub const BACKUP_PATIENCE_MAX: Duration = Duration::from_mins(30);
 pub const BACKUP_LONGEST: Duration = Duration::from_hours(6);
 /// Interval at which a member without a leader looks whether it can make a backup.
 pub const BACKUP_LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Minimum size of a block in the compressed copy of a backup, in bytes. Reading a page decompresses its whole block,
+/// and each block takes 24 bytes of memory.
+pub(crate) const COPY_BLOCK_BYTES: usize = 32 << 10;
+/// Maximum size of such a block, in bytes. It holds a value of etcd's maximum size.
+pub(crate) const COPY_BLOCK_MOST_BYTES: usize = 2 << 20;
+/// Number of such blocks that stay decompressed: for the digest, and for the leaves and branches of the content.
+pub(crate) const COPY_CACHED_BLOCKS: usize = 8;
+/// A copy of all changes after a backup may take the free space divided by this. On a volume of the recommended size,
+/// that leaves one and a half times the store.
+pub(crate) const FREE_PER_COPIED_CHANGES: u64 = 4;

@@ -4,11 +4,13 @@
 //! * `histories`: copies, heirs, and every revision of a random program
 //! * `losses`: total losses
 //! * `outages`: a store that is away, or has lost objects
+//! * `volumes`: seeds that are larger than the volume
 
 mod answers;
 mod histories;
 mod losses;
 mod outages;
+mod volumes;
 
 use std::sync::Arc;
 use std::time::Duration;

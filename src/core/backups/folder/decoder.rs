@@ -1,13 +1,15 @@
 //! Reads a piece as its bytes arrive. Pure.
 //!
 //! A piece has no maximum size: a revision is never split, and one may delete every key. So only one field is in memory
-//! at a time, beside the leases and users.
+//! at a time, beside the leases, the users and the changed keys.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use prost::Message as _;
 
+use super::last_changes::LastChanges;
 use super::names::PieceName;
 use crate::core::backups::wire::{self, Field};
 use crate::core::mvcc::prefix_limits::{Amount, Limit};
@@ -76,6 +78,10 @@ pub(crate) struct Decoder {
     pub(super) changes: Vec<u8>,
     /// Mark of the revision before them.
     pub(super) mark: Option<u32>,
+    /// The last one of them for each key.
+    pub(super) last: LastChanges,
+    /// If set, these changes are kept instead.
+    only: Option<Arc<LastChanges>>,
     pub(super) small: Small,
     /// The time whose moment is looked for, and the last moment up to it.
     until: u64,
@@ -102,6 +108,11 @@ impl Decoder {
     /// Creates a decoder that keeps the changes after the revision `from` up to `to`.
     pub(super) fn keeping(from: i64, to: i64) -> Self {
         Self { kept: (from, to), ..Self::default() }
+    }
+
+    /// Creates a decoder that keeps these changes.
+    pub(super) fn keeping_only(changes: Arc<LastChanges>) -> Self {
+        Self { only: Some(changes), ..Self::default() }
     }
 
     /// Creates a decoder that looks for the last moment up to a time.
@@ -223,6 +234,9 @@ impl Decoder {
         if revision == from {
             self.mark = add_to_mark(self.mark, &change);
         } else if from < revision && revision <= to {
+            self.last.add(&change);
+            self.changes.extend_from_slice(field);
+        } else if self.only.as_ref().is_some_and(|only| only.contains(&change)) {
             self.changes.extend_from_slice(field);
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! Downloads the uploads that lead to a state.
 
-use std::ops::Range;
+use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 
@@ -8,6 +8,7 @@ use super::at::Wanted;
 use super::catalog::Catalog;
 use super::choice::{Choice, choose};
 use super::decoder::Decoder;
+use super::last_changes::LastChanges;
 use super::line::last_reachable;
 use super::lineage::Lineage;
 use super::names::{PieceName, time};
@@ -16,7 +17,7 @@ use super::replay::{Later, Sum};
 use super::requests::{Folder, hedged, refused};
 use super::saved::{Origin, Saved};
 use crate::core::backups::place::name::Name;
-use crate::core::backups::place::{Place, PlaceError, Places, Remedy, Scratch, Spool};
+use crate::core::backups::place::{Place, PlaceError, Places, Portion, Remedy, Scratch, Spool};
 use crate::core::limits;
 
 /// Why there is no saved state.
@@ -30,13 +31,15 @@ pub(crate) enum FetchError {
 }
 
 impl Folder {
-    /// Reads a piece, and copies the changes that `read` keeps to `scratch`. Returns where they are.
+    /// Reads a piece, and copies the changes that `read` keeps to `scratch`, until that has more than `most` bytes.
+    /// Returns where they are.
     async fn copy(
         &self,
         piece: PieceName,
         mut read: Decoder,
         scratch: &Scratch,
-    ) -> Result<(Decoder, Vec<Range<u64>>), PlaceError> {
+        most: u64,
+    ) -> Result<(Decoder, Vec<Portion>), PlaceError> {
         let (place, mut portions) = (self.at(&piece), Vec::new());
         let mut content = hedged(limits::FOLDER_PATIENCE, || self.places.read(&place)).await?;
         let mut has_more = true;
@@ -44,7 +47,10 @@ impl Folder {
             let next = if read.is_paused { Some(bytes::Bytes::new()) } else { content.try_next().await? };
             has_more = next.is_some_and(|bytes| read.feed(&bytes));
             if read.changes.len() >= if has_more { limits::BACKUP_WRITE_BYTES } else { 1 } {
-                portions.push(scratch.append(std::mem::take(&mut read.changes)).await?);
+                let changes = std::mem::take(&mut read.changes);
+                if scratch.length() <= most {
+                    portions.extend(scratch.append(vec![changes.into()]).await?);
+                }
             }
         }
         Ok((read, portions))
@@ -100,18 +106,53 @@ impl Folder {
         Ok(moment.millis)
     }
 
-    /// Verifies the pieces, and copies their changes to the spool.
+    /// Verifies the pieces, and copies their changes to the spool. If they take too much of it, reads the pieces again
+    /// for the last change of each key.
     async fn later(&self, choice: &Choice, spool: &Spool) -> Result<Later, PlaceError> {
-        let (first, scratch) = (choice.stretch.backup, &self.places.scratch(spool).await?);
+        let mut file = self.places.scratch(spool).await?;
+        let most = file.free / limits::FREE_PER_COPIED_CHANGES;
+        let (sum, mut portions, last) = self.copy_all(choice, &file, most).await?;
+        if file.length() > most {
+            file = self.places.scratch(spool).await?;
+            portions = self.copy_last(choice, &file, Arc::new(last)).await?;
+        }
+        Ok(Later { sum, file, portions })
+    }
+
+    async fn copy_last(
+        &self,
+        choice: &Choice,
+        scratch: &Scratch,
+        last: Arc<LastChanges>,
+    ) -> Result<Vec<Portion>, PlaceError> {
+        let (revisions, last, mut pieces) = (last.revisions(), &last, choice.stretch.pieces.clone());
+        let count_up_to = |end| revisions.partition_point(|revision| *revision <= end);
+        pieces.retain(|piece| count_up_to(piece.from) < count_up_to(piece.to));
         let copy = |name| async move {
-            (name, self.copy(name, Decoder::keeping(first.revision, choice.revision), scratch).await)
+            let (read, portions) =
+                self.copy(name, Decoder::keeping_only(last.clone()), scratch, u64::MAX).await?;
+            read.verify(&name).map(|_| portions).map_err(|why| refused(&self.at(&name), format!("it {why}")))
+        };
+        futures::stream::iter(pieces).map(copy).buffered(limits::FOLDER_REQUESTS).try_concat().await
+    }
+
+    async fn copy_all(
+        &self,
+        choice: &Choice,
+        scratch: &Scratch,
+        most: u64,
+    ) -> Result<(Sum, Vec<Portion>, LastChanges), PlaceError> {
+        let (first, mut last) = (choice.stretch.backup, LastChanges::default());
+        let copy = |name| async move {
+            (name, self.copy(name, Decoder::keeping(first.revision, choice.revision), scratch, most).await)
         };
         let mut reads =
             futures::stream::iter(choice.stretch.pieces.clone()).map(copy).buffered(limits::FOLDER_REQUESTS);
         let (mut sum, mut portions) = (Sum::new(first.revision, choice.revision), Vec::new());
         let mut before = None::<PieceName>;
         while let Some((name, copied)) = reads.next().await {
-            let added = copied.and_then(|(read, copied)| {
+            let added = copied.and_then(|(mut read, copied)| {
+                last.append(std::mem::take(&mut read.last));
                 portions.extend(copied);
                 sum.add(&name, read).map_err(|why| refused(&self.at(&name), format!("it {why}")))
             });
@@ -121,7 +162,7 @@ impl Folder {
             };
             added.map_err(|error| PlaceError { reason: format!("{}. {reached}", error.reason), ..error })?;
         }
-        Ok(Later { sum, file: scratch.file(), portions })
+        Ok((sum, portions, last))
     }
 }
 

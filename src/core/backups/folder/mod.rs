@@ -13,6 +13,7 @@
 //! | `audit`, `retention` | whether a restore gives a cluster's newest upload; what may be removed |
 //! | `ledger`, `backlog`, `tip` | what goes into the next pieces, and their names |
 //! | `replay`, `saved` | a full backup and pieces as one content; a state on this machine |
+//! | `last_changes` | the changes that decide the state after some pieces |
 //! | `requests`, `fetch` | the requests to a folder; the download of a state |
 
 // Only the command line lists and exports.
@@ -25,6 +26,7 @@ mod catalog;
 mod choice;
 mod decoder;
 mod fetch;
+mod last_changes;
 mod ledger;
 mod line;
 mod lineage;

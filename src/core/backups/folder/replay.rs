@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::Range;
-use std::sync::Arc;
 use std::vec::IntoIter;
 
 use bytes::Bytes;
@@ -13,6 +11,7 @@ use super::decoder::{Decoder, EncodedUsers, Small, add_to_mark};
 use super::names::PieceName;
 use super::piece::differ;
 use crate::core::backups::limit_items::limit_of_item;
+use crate::core::backups::place::{Portion, Scratch};
 use crate::core::backups::{BackupError, Content, item_of_limit};
 use crate::core::env::files::File;
 use crate::core::mvcc::prefix_limits::Limit;
@@ -110,9 +109,10 @@ impl Sum {
 #[derive(Clone, Debug)]
 pub(super) struct Later {
     pub(super) sum: Sum,
-    pub(super) file: Arc<dyn File>,
-    /// The parts of the file, in the order of their revisions. Each is a `Piece` with changes only.
-    pub(super) portions: Vec<Range<u64>>,
+    pub(super) file: Scratch,
+    /// The parts of the file, in the order of their revisions. Each is a `Piece` with changes only. Those that a later
+    /// one has replaced may be missing.
+    pub(super) portions: Vec<Portion>,
 }
 
 impl Later {
@@ -140,7 +140,8 @@ impl Later {
             (users, newer_users) = (Vec::new(), newer.items.clone().into());
         }
         let has_mark = head.compacted < head.revision;
-        (head.revision, head.bytes) = (self.sum.to, head.bytes.saturating_add(file.length()?));
+        let bytes = self.portions.iter().map(|portion| u64::from(portion.raw)).sum();
+        (head.revision, head.bytes) = (self.sum.to, head.bytes.saturating_add(bytes));
         Ok(Box::new(Replayed {
             head,
             small: self.sum.leases(leases).chain(limits).chain(users).collect::<Vec<_>>().into_iter(),
@@ -189,8 +190,8 @@ struct Replayed {
     /// `None` after its last change.
     backup: Option<Backup>,
     joint: Option<(u32, PieceName)>,
-    file: Arc<dyn File>,
-    portions: IntoIter<Range<u64>>,
+    file: Scratch,
+    portions: IntoIter<Portion>,
     changes: IntoIter<Change>,
 }
 
@@ -232,8 +233,8 @@ impl Content for Replayed {
             if let Some(change) = self.changes.next() {
                 return Ok(Some(Item { item: Some(Kind::Change(change)) }));
             }
-            let Some(Range { start, end }) = self.portions.next() else { return Ok(None) };
-            let bytes = read_exactly(&*self.file, start, (end - start) as usize)?;
+            let Some(portion) = self.portions.next() else { return Ok(None) };
+            let bytes = self.file.read(portion)?;
             self.changes = Piece::decode(bytes).map_err(io::Error::other)?.changes.into_iter();
         }
     }

@@ -44,7 +44,7 @@ impl Fetched {
 #[derive(Debug)]
 struct Shared(Arc<dyn File>);
 
-fn read_only<T>() -> io::Result<T> {
+pub(super) fn read_only<T>() -> io::Result<T> {
     Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "a fetched backup is only read"))
 }
 

@@ -8,7 +8,7 @@
 //! * `partial`: incomplete files, and the removal of those that killed writers have left
 //! * `packing`: backups that were packed with gzip or another program
 //! * `fetched`: a backup as a file, for formats that need random access
-//! * `scratch`: a temporary file for several downloads
+//! * `scratch`: a temporary file for several downloads; `compressed`: the copy of a backup in one
 //! * `folders`: what a folder contains, and its removal
 //! * `cloud`, `web`: object stores and web servers, with the feature `clouds`
 //! * `bucket`, `cloud_settings`, `cloud_http`: the client of an object store, its variables, and its connections
@@ -21,6 +21,7 @@ mod cloud;
 mod cloud_http;
 #[cfg(feature = "clouds")]
 mod cloud_settings;
+mod compressed;
 mod fetched;
 mod folders;
 mod local;
@@ -32,7 +33,7 @@ mod scratch;
 mod web;
 
 pub use fetched::Fetched;
-pub(crate) use scratch::Scratch;
+pub(crate) use scratch::{Portion, Scratch};
 
 use std::fmt;
 use std::io;
@@ -348,7 +349,7 @@ impl Places {
         .boxed())
     }
 
-    /// Returns a backup as a file, for formats that need random access. Anything but a regular file is copied
+    /// Returns a backup as a file, for formats that need random access. Anything but a regular file is compressed
     /// to a file without a name in `spool`, which disappears when it is closed. Gzip is unpacked to such a file; another
     /// packing is an error.
     pub async fn fetch(&self, place: &Place, spool: &Spool) -> Result<Fetched, PlaceError> {
@@ -364,10 +365,15 @@ impl Places {
                 return Ok(Fetched::original(path.clone(), file, self.files.clone()));
             }
         }
-        self.keep(place, packing::while_known(place, self.read(place).await?), spool).await
+        let mut content = packing::while_known(place, self.read(place).await?);
+        let mut copy = compressed::CompressedCopy::new(self.scratch(spool).await?);
+        while let Some(bytes) = content.next().await {
+            copy.write(&bytes?).await?;
+        }
+        Ok(Fetched::copy(place, copy.finish().await?))
     }
 
-    /// Copies a backup to a file without a name in `spool`. Messages call it `place`.
+    /// Copies a backup, uncompressed, to a file without a name in `spool`. Messages call it `place`.
     pub async fn keep(
         &self,
         place: &Place,

@@ -5,7 +5,8 @@ use std::io::{self, Read};
 use flate2::read::MultiGzDecoder;
 use futures::StreamExt as _;
 
-use super::{ByteStream, Fetched, Kind, Place, PlaceError, Places, Remedy, Spool};
+use super::compressed::CompressedCopy;
+use super::{ByteStream, Fetched, Place, PlaceError, Places, Remedy, Spool};
 use crate::core::backups::bolt;
 use crate::core::env::Files as _;
 use crate::core::env::files::{File, Open};
@@ -158,8 +159,7 @@ impl Places {
         spool: &Spool,
         most: u64,
     ) -> Result<Fetched, PlaceError> {
-        let (spool, copy) = (spool.clone(), Place(Kind::Path(spool.directory.clone())));
-        let mut output = self.blocking(&copy, move || spool.unnamed()).await?;
+        let mut output = CompressedCopy::new(self.scratch(spool).await?);
         let open = move || Ok(Box::new(MultiGzDecoder::new(FileReader { file, offset: 0, step: 0 })));
         let mut decoder = self.blocking(place, open).await?;
         let mut offset = 0;
@@ -172,7 +172,7 @@ impl Places {
                 check_unpacked(&bytes).map_err(|reason| place.error(Remedy::Change, reason))?;
             }
             if bytes.is_empty() {
-                return Ok(Fetched::copy(place, output));
+                return Ok(Fetched::copy(place, output.finish().await?));
             }
             let end = offset + bytes.len() as u64;
             if end > most {
@@ -182,13 +182,8 @@ impl Places {
                 );
                 return Err(place.error(Remedy::Change, reason));
             }
-            let write = move || {
-                // Zeros take no room on the disk.
-                let is_zero = bytes.first() == Some(&0) && bytes.get(1..) == bytes.get(..bytes.len() - 1);
-                if is_zero { output.set_length(end) } else { output.write_at(&bytes, offset) }
-                    .map(|()| output)
-            };
-            (output, decoder, offset) = (self.blocking(&copy, write).await?, rest, end);
+            output.write(&bytes).await?;
+            (decoder, offset) = (rest, end);
         }
     }
 }
