@@ -53,8 +53,10 @@ pub(crate) struct MemberConfig {
     pub(crate) max_open_files: Option<usize>,
     /// Size of the memory budget in bytes; `None` for that of a process without a memory limit.
     pub(crate) memory_budget: Option<usize>,
-    /// Reads the memory limit that the budget follows; `None` if the budget is fixed.
+    /// Reads the memory limit of the process; `None` if the member does not look.
     pub(crate) memory_limit: Option<fn() -> std::io::Result<Option<u64>>>,
+    /// Memory of the machine in bytes, if it is known.
+    pub(crate) machine_memory: Option<u64>,
     pub(crate) serve_when_slow: bool,
     pub(crate) compact_near_quota: bool,
     pub(crate) compresses: bool,
@@ -119,6 +121,7 @@ impl From<Config> for MemberConfig {
             max_open_files: None,
             memory_budget: None,
             memory_limit: None,
+            machine_memory: None,
             serve_when_slow: false,
             compact_near_quota: false,
             compresses: true,

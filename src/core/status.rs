@@ -35,6 +35,8 @@ parts! {
         /// `None` if the pod can read its `StatefulSet`, or if the member does not take its size from one.
         pub unreadable_stateful_set: Option<UnreadableSet>,
         pub disk: DiskStatus,
+        /// `None` before consensus runs.
+        pub memory: Option<MemoryStatus>,
         pub consensus: ConsensusStatus,
         /// `None` before consensus runs.
         pub times: Option<Timing>,
@@ -174,6 +176,14 @@ parts! {
         /// 0 if the volume is not checked.
         pub free_bytes: i64,
         pub sick: Option<String>,
+    }
+
+    #[derive(Copy, Eq)]
+    pub struct MemoryStatus {
+        /// Estimate for the indexes of keys and pages, with the history.
+        pub index_bytes: u64,
+        /// What the member's memory leaves to them.
+        pub index_room_bytes: u64,
     }
 
     pub struct ConsensusStatus {

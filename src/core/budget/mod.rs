@@ -35,6 +35,8 @@ struct Resources {
     users: Users,
     /// Number of shares and users that were made.
     clients: AtomicU64,
+    /// See [`Budget::index_room`]; 0 if it is unknown.
+    index_room: AtomicU64,
 }
 
 // Released types that hold a budget have these traits. No code that can panic runs under its locks.
@@ -62,6 +64,7 @@ impl Budget {
             writes: FairQueue::new(limits::WRITE_WINDOW_BYTES),
             users: Users::default(),
             clients: AtomicU64::new(0),
+            index_room: AtomicU64::new(0),
         }));
         budget.resize(memory_bytes);
         budget
@@ -70,6 +73,15 @@ impl Budget {
     /// Changes the size of the memory budget. Clients keep what they hold.
     pub(crate) fn resize(&self, memory_bytes: usize) {
         self.0.memory.capacity.store(memory_bytes, Ordering::SeqCst);
+    }
+
+    /// Returns the memory that clients and buffers leave to the indexes of the store, in bytes, if it is known.
+    pub(crate) fn index_room(&self) -> Option<u64> {
+        Some(self.0.index_room.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
+    pub(crate) fn set_index_room(&self, bytes: u64) {
+        self.0.index_room.store(bytes, Ordering::Relaxed);
     }
 
     /// Returns the default size of the memory budget for a process with this memory limit, in bytes.

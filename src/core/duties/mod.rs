@@ -5,6 +5,7 @@
 //! * `scrub`: finds damage to the state early, and starts its repair; on every member
 //! * `compactor`: automatic compaction
 //! * `quota`: compaction near the quota, and the end of its alarm; `quota_plan` decides
+//! * `memory`: compaction before the indexes outgrow the memory; on every member
 //! * `corruption`: comparison of the members' stores
 //! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one
 //! * `tenure`: the leader's part in that folder, with `changes` and `inspection`; `uploads`: what all these share
@@ -20,6 +21,7 @@ mod compactor;
 mod corruption;
 mod failures;
 mod inspection;
+mod memory;
 mod quota;
 mod quota_plan;
 mod role_notes;
@@ -32,6 +34,8 @@ mod uploads;
 pub(crate) use clocks::run as compare_clocks;
 #[cfg(test)]
 pub(crate) use corruption::{compare_digests_now, compare_now, digests_periodically};
+#[cfg(test)]
+pub(crate) use memory::run as free_memory;
 pub(crate) use space::Volume;
 pub(crate) use uploads::{Surroundings, Uploading};
 
@@ -59,6 +63,7 @@ pub(crate) fn start(
     }
     if compact_near_quota {
         quota::start(consensus, maintenance.quota());
+        consensus.spawn(memory::run(consensus.clone()));
     } else {
         consensus.spawn(quota::defragment_standby(consensus.clone(), maintenance.quota()));
     }

@@ -9,10 +9,10 @@ use tokio::time::{Instant, sleep};
 use super::quota_plan::{Quota, Remedy, Situation, Step};
 use crate::core::error::Error;
 use crate::core::limits;
-use crate::core::mvcc::Survey;
 use crate::core::mvcc::alarm::{AlarmCommand, Cause};
 use crate::core::mvcc::command::{Command, Compact, Refusal, Request};
 use crate::core::mvcc::role::Role;
+use crate::core::mvcc::{Measure, Survey};
 use crate::core::raft::Consensus;
 use crate::core::raft::store::Store as _;
 
@@ -108,7 +108,9 @@ impl Keeper {
             Step::Survey if machine.follows() => Ok(None),
             Step::Survey => {
                 let started = Instant::now();
-                let Some(survey) = machine.survey().await? else { return Ok(Some(Duration::ZERO)) };
+                let Some(survey) = machine.survey(Measure::Quota).await? else {
+                    return Ok(Some(Duration::ZERO));
+                };
                 let rest = started.elapsed() * limits::QUOTA_SURVEY_REST;
                 let has_compacted = self.act(Situation { used: survey.used(), ..now }, &survey).await?;
                 self.surveyed = Some(state);

@@ -1,4 +1,4 @@
-//! The memory limit of this process's control group. Known on Linux only.
+//! The memory limit of this process's control group, and the memory of its machine. Known on Linux only.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -14,6 +14,14 @@ const UNLIMITED_BYTES: u64 = 1 << 60;
 #[allow(clippy::disallowed_methods)] // /sys exists nowhere else.
 pub(crate) fn memory_limit() -> io::Result<Option<u64>> {
     known_limit_in(&|path| std::fs::read_to_string(path))
+}
+
+/// Returns the memory of this machine in bytes, if it is known.
+#[allow(clippy::disallowed_methods)] // /proc exists nowhere else.
+pub(crate) fn machine_memory() -> Option<u64> {
+    let all = std::fs::read_to_string("/proc/meminfo").ok()?;
+    let total = all.lines().find_map(|line| line.strip_prefix("MemTotal:")?.strip_suffix("kB"))?;
+    total.trim().parse::<u64>().ok()?.checked_mul(1 << 10)
 }
 
 fn known_limit_in(read: &dyn Fn(&Path) -> io::Result<String>) -> io::Result<Option<u64>> {

@@ -19,3 +19,16 @@ pub(crate) const QUOTA_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Minimum size of the dead space for which a member defragments, in bytes. The engine's write buffers and its newest
 /// file take about this much at any time.
 pub(crate) const QUOTA_DEFRAGMENT_MIN_BYTES: u64 = 4 << 20;
+
+/// Stored bytes for each byte of memory in the index of pages: the measured 50 MiB for each GiB.
+pub(crate) const STORED_PER_INDEX_BYTE: u64 = 20;
+/// Memory of a member beside its indexes and its budget, in bytes: buffers, and what the allocator keeps.
+pub(crate) const BUFFERS_BYTES: u64 = 128 << 20;
+/// The least memory that the manual recommends, in bytes. A small budget is no sign of less.
+pub(crate) const LEAST_MEMORY_BYTES: u64 = 256 << 20;
+/// Minimum time after a survey of memory that led to no compaction, before a store that has hardly grown gets another.
+pub(crate) const MEMORY_SURVEY_PAUSE: Duration = Duration::from_secs(10);
+/// That time is also at least this multiple of the survey's duration, because a store can stay near its room for ever.
+pub(crate) const MEMORY_SURVEY_REST: u32 = 100;
+/// Maximum time for which a write waits while compaction frees memory. It is well below the usual deadlines of clients.
+pub(crate) const MEMORY_WAIT: Duration = Duration::from_secs(1);

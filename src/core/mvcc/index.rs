@@ -64,6 +64,8 @@ pub(super) struct Index {
     map: Blocks<Versions>,
     /// Number of keys whose newest revision is not a tombstone.
     live: usize,
+    /// Sum of [`Versions::memory`].
+    memory: u64,
     /// The limits of prefixes. Every change of a key is counted here, also while the state is loaded.
     limits: PrefixLimits,
 }
@@ -72,6 +74,11 @@ impl Index {
     /// Returns the number of existing keys.
     pub(super) fn live(&self) -> usize {
         self.live
+    }
+
+    /// Returns an estimate of its memory in bytes.
+    pub(super) fn memory(&self) -> u64 {
+        self.memory
     }
 
     pub(super) fn limits(&self) -> &PrefixLimits {
@@ -152,9 +159,14 @@ impl Index {
 
     /// Records a write of `key` at a revision above all that it has. Returns its create revision and version.
     pub(super) fn put(&mut self, key: &[u8], revision: Revision, size: usize) -> (i64, i64) {
-        let updated = self.map.update(key, |versions| (versions.live_size(), versions.put(revision, size)));
+        let updated = self.map.update(key, |versions| {
+            self.memory += versions.memory_of_next();
+            (versions.live_size(), versions.put(revision, size))
+        });
         let (before, written) = updated.unwrap_or_else(|| {
-            self.map.insert(key, Versions::live(revision, size, revision.main, 1));
+            let versions = Versions::live(revision, size, revision.main, 1);
+            self.memory += versions.memory(key);
+            self.map.insert(key, versions);
             (None, (revision.main, 1))
         });
         self.count_change(key, before, Some(size));
@@ -170,7 +182,11 @@ impl Index {
     /// Records a deletion of `key` at a revision above all that it has. Returns whether the key existed; if
     /// not, nothing changes.
     pub(super) fn delete(&mut self, key: &[u8], revision: Revision) -> bool {
-        let before = self.map.update(key, |versions| versions.delete(revision)).flatten();
+        let delete = |versions: &mut Versions| {
+            let added = versions.memory_of_next();
+            versions.delete(revision).inspect(|_| self.memory += added)
+        };
+        let before = self.map.update(key, delete).flatten();
         self.count_change(key, before, None);
         before.is_some()
     }
@@ -179,6 +195,7 @@ impl Index {
     pub(super) fn delete_all(&mut self, span: Span<'_>, mut deleted: impl FnMut(&[u8]) -> Revision) {
         let mut delete = |key: &[u8], versions: &mut Versions| {
             if versions.is_live() {
+                self.memory += versions.memory_of_next();
                 self.limits.count_change(key, versions.delete(deleted(key)), None);
                 self.live -= 1;
             }
@@ -194,22 +211,31 @@ impl Index {
     /// Replaces everything that is known of `key`; `None` removes the key. Used while loading.
     pub(super) fn set(&mut self, key: &[u8], versions: Option<Versions>) {
         let now = versions.as_ref().and_then(Versions::live_size);
+        self.memory += versions.as_ref().map_or(0, |versions| versions.memory(key));
         let before = match versions {
             Some(versions) => self.map.insert(key, versions),
             None => self.map.remove(key),
         };
+        self.memory -= before.as_ref().map_or(0, |versions| versions.memory(key));
         self.count_change(key, before.as_ref().and_then(Versions::live_size), now);
     }
 
     /// Adds a key above all others. Returns false if there is a higher one.
     pub(super) fn append(&mut self, key: &[u8], versions: Versions) -> bool {
         self.count_change(key, None, versions.live_size());
+        self.memory += versions.memory(key);
         self.map.append(key, versions)
     }
 
     /// Removes the revisions of `key` that are dead after compaction at `compacted`.
     pub(super) fn trim(&mut self, key: &[u8], compacted: i64) {
-        if self.map.update(key, |versions| versions.trim(compacted)) == Some(false) {
+        let trim = |versions: &mut Versions| {
+            self.memory -= versions.memory_up_to(key, compacted);
+            let remains = versions.trim(compacted);
+            self.memory += if remains { versions.memory_up_to(key, compacted) } else { 0 };
+            remains
+        };
+        if self.map.update(key, trim) == Some(false) {
             self.map.remove(key);
         }
     }

@@ -159,7 +159,7 @@ pub use setstone_client::mvcc::{EventKind, KeyValue, next_part_pairs, queue};
 pub use state::State;
 pub(crate) use state::ToLoad;
 pub use sums::KvHash;
-pub(crate) use survey::Survey;
+pub(crate) use survey::{Measure, Survey};
 pub(crate) use tally::Tally;
 pub(crate) use treatment::{Deferred, Treatment};
 pub(crate) use txn::{holds_for, holds_without_keys};

@@ -1,5 +1,5 @@
-//! Survey of the history: how many bytes a compaction at each revision would free ([`super::compaction`]). It reads
-//! the records in bounded steps, and changes nothing.
+//! Survey of the history: how many bytes a compaction at each revision would free ([`super::compaction`]), of the
+//! quota or of memory. It reads the records in bounded steps, and changes nothing.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,7 @@ use super::record::{self, Entry, Raw, Walk};
 use super::refusal::Refusal;
 use super::sealed::{self, Kind};
 use super::{Revision, State, record_reader};
+use crate::core::limits;
 
 /// Number of leading bits of a revision's age that a survey tells apart. So its table has a few hundred rows, and a
 /// compaction keeps at most a sixteenth fewer revisions than it could.
@@ -18,12 +19,22 @@ const AGE_BITS: u32 = 5;
 /// Usual size of an entry in a record without its key and value, in bytes.
 const ENTRY_BYTES: u64 = 8;
 
+/// The bytes that a survey counts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Measure {
+    /// [`State::history_bytes`].
+    Quota,
+    /// [`State::index_bytes`].
+    Memory,
+}
+
 /// A survey that runs or is complete.
 #[derive(Debug)]
 pub(crate) struct Survey {
+    measure: Measure,
     /// Revision of the store when the survey began. Later changes are not counted.
     revision: i64,
-    /// [`State::history_bytes`] at that time.
+    /// Size of the store at that time.
     used: u64,
     /// Revision at which the survey continues.
     cursor: Revision,
@@ -69,11 +80,20 @@ impl Survey {
 }
 
 impl State {
+    /// Returns an estimate of the memory that the indexes of keys and pages take, in bytes.
+    pub(crate) fn index_bytes(&self) -> u64 {
+        self.index.memory() + self.stored_bytes() / limits::STORED_PER_INDEX_BYTE
+    }
+
     /// Begins a survey. It is exact only if physical compaction is complete, and does not run until its end.
-    pub(crate) fn survey(&self) -> Survey {
+    pub(crate) fn survey(&self, measure: Measure) -> Survey {
         Survey {
             revision: self.revision,
-            used: self.history_bytes,
+            measure,
+            used: match measure {
+                Measure::Quota => self.history_bytes,
+                Measure::Memory => self.index_bytes(),
+            },
             cursor: Revision::default(),
             freed: BTreeMap::new(),
         }
@@ -99,12 +119,18 @@ impl State {
             // The entries share the size of their record by their weights, without a remainder.
             let weight = |entry: &Entry| ENTRY_BYTES + (entry.key.len() + entry.value.len()) as u64;
             let mut weights: u64 = entries.iter().map(weight).sum();
-            let mut left = record::counted_bytes(value)? as u64;
+            let counted = record::counted_bytes(value)? as u64;
+            let mut left = match survey.measure {
+                Measure::Quota => counted,
+                Measure::Memory => {
+                    counted.saturating_sub(record::saved_bytes(value)? as u64) / limits::STORED_PER_INDEX_BYTE
+                }
+            };
             for entry in &entries {
                 let share = left * weight(entry) / weights;
                 (left, weights) = (left - share, weights - weight(entry));
-                if let Some(revision) = self.dead_from(entry) {
-                    survey.add(revision, share);
+                if let Some((revision, in_index)) = self.dead_from(entry, survey.measure) {
+                    survey.add(revision, share + in_index);
                 }
             }
             survey.cursor = record_reader::after(*base);
@@ -112,12 +138,17 @@ impl State {
         Ok(found.len() < records)
     }
 
-    /// Returns the lowest revision at which a compaction removes a change; `None` for the present value of a key.
-    fn dead_from(&self, entry: &Entry) -> Option<i64> {
+    /// Returns the lowest revision at which a compaction removes a change, and the bytes that this frees in the key
+    /// index; `None` for the present value of a key.
+    fn dead_from(&self, entry: &Entry, measure: Measure) -> Option<(i64, u64)> {
         let (_, versions) = self.index.entries(Span::One(&entry.key)).next()?;
         let next = versions.revisions_from(entry.revision.main).find(|next| *next > entry.revision);
         let after_tombstone = entry.tombstone.then(|| entry.revision.main.saturating_add(1));
-        next.map(|next| next.main).into_iter().chain(after_tombstone).min()
+        let in_index = match measure {
+            Measure::Quota => 0,
+            Measure::Memory => versions.memory_of_change(&entry.key, entry.revision, entry.tombstone),
+        };
+        Some((next.map(|next| next.main).into_iter().chain(after_tombstone).min()?, in_index))
     }
 }
 

@@ -6,6 +6,7 @@
 //! value fits into the padding, so limits and usage need no record.
 
 mod copied;
+mod memory;
 
 use super::Revision;
 use super::block::Counted;

@@ -278,9 +278,8 @@ fn within_process(mut config: MemberConfig) -> Result<MemberConfig, String> {
     }
     let of_process = process::max_open_files().and_then(|count| usize::try_from(count).ok());
     config.max_open_files = config.max_open_files.into_iter().chain(of_process).min();
-    if config.memory_budget.is_none() {
-        config.memory_limit = Some(cgroup::memory_limit);
-    }
+    config.memory_limit = Some(cgroup::memory_limit);
+    config.machine_memory = cgroup::machine_memory();
     Ok(config)
 }
 

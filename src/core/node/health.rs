@@ -391,6 +391,7 @@ impl Health {
             pod_management: (is_ordered && !start.answers.pods.is_empty()).then(|| ORDERED_READY.into()),
             unreadable_stateful_set: size.unreadable,
             disk: self.disk_status(),
+            memory: self.memory_status(),
             times: self.gate.consensus().map(timing),
             members: self.gate.members().into_iter().map(member).collect(),
             location: self.location(position.member.ordinal()),
@@ -475,6 +476,14 @@ impl Health {
             return format!("CORRUPT of {}: that member serves no client until it is replaced", alarm.member);
         }
         alarm.to_string()
+    }
+
+    fn memory_status(&self) -> Option<status::MemoryStatus> {
+        let machine = self.gate.consensus()?.machine();
+        Some(status::MemoryStatus {
+            index_bytes: machine.figures().index_bytes,
+            index_room_bytes: machine.index_room()?,
+        })
     }
 
     fn disk_status(&self) -> status::DiskStatus {

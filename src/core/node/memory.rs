@@ -1,4 +1,4 @@
-//! The size of the memory budget, which follows the memory limit unless a setting fixes it.
+//! The size of the memory budget, and the room for the indexes. Both follow the memory limit; a setting can fix the budget.
 
 use std::io;
 
@@ -8,22 +8,59 @@ use crate::config::MemberConfig;
 use crate::core::budget::Budget;
 use crate::core::limits;
 
+/// The sizes that do not change while a member runs, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sizes {
+    budget: Option<usize>,
+    machine: Option<u64>,
+}
+
+impl Sizes {
+    pub(super) fn of(settings: &MemberConfig) -> Self {
+        Self { budget: settings.memory_budget, machine: settings.machine_memory }
+    }
+
+    fn budget(self, limit: Option<u64>) -> usize {
+        self.budget.unwrap_or_else(|| Budget::memory_for(limit))
+    }
+
+    /// Returns the memory that the indexes may take. Without a limit, a fixed budget stands for the limit that has it as
+    /// its default.
+    fn index_room(self, limit: Option<u64>) -> u64 {
+        let budget = self.budget(limit) as u64;
+        let implied =
+            budget.saturating_mul(limits::MEMORY_LIMIT_PER_BUDGET as u64).max(limits::LEAST_MEMORY_BYTES);
+        let known = limit.or(self.budget.map(|_| implied)).into_iter().chain(self.machine);
+        let memory = known.min().unwrap_or(implied);
+        // The quarter also covers the error of the estimate. Clients and buffers seldom take all of theirs at once.
+        memory
+            .saturating_sub(budget.max(memory / 4))
+            .saturating_sub(limits::BUFFERS_BYTES)
+            .max(memory / 8 * 3)
+    }
+}
+
 /// Returns the budget with which a member starts.
 pub(super) fn budget(settings: &MemberConfig) -> Budget {
     let limit = settings.memory_limit.and_then(|read| read().ok()?);
-    Budget::new(settings.memory_budget.unwrap_or_else(|| Budget::memory_for(limit)))
+    let sizes = Sizes::of(settings);
+    let budget = Budget::new(sizes.budget(limit));
+    budget.set_index_room(sizes.index_room(limit));
+    budget
 }
 
 /// Resizes the budget when the limit changes, until `closing`. The budget stays as it is while the limit is unknown.
 /// `read` does not wait for a disk.
 pub(super) async fn follow(
     budget: Budget,
+    sizes: Sizes,
     read: fn() -> io::Result<Option<u64>>,
     closing: CancellationToken,
 ) {
     while closing.run_until_cancelled(tokio::time::sleep(limits::MEMORY_LIMIT_INTERVAL)).await.is_some() {
-        let before = budget.memory_bytes();
-        let bytes = read().map_or(before, Budget::memory_for);
+        let Ok(limit) = read() else { continue };
+        budget.set_index_room(sizes.index_room(limit));
+        let (before, bytes) = (budget.memory_bytes(), sizes.budget(limit));
         if bytes != before {
             tracing::info!(before, bytes, "the memory budget follows the changed memory limit");
             budget.resize(bytes);
@@ -44,6 +81,25 @@ mod tests {
     use crate::core::node::{Node, real_world};
 
     const MIB: usize = 1 << 20;
+
+    #[test]
+    fn the_indexes_get_what_clients_and_buffers_leave() {
+        for (limit, budget, machine, room) in [
+            (Some(256), None, Some(8_192), 96),
+            (Some(512), None, None, 256),
+            (Some(2_048), Some(16), None, 1_408),
+            (Some(2_048), Some(1_024), None, 896),
+            (None, Some(16), Some(8_192), 96),
+            (None, Some(256), Some(8_192), 640),
+            (None, None, Some(1_024), 384),
+            (None, None, Some(8_192), 6_016),
+            (None, None, None, 2_944),
+        ] {
+            let bytes = |mib: u64| mib << 20;
+            let sizes = Sizes { budget: budget.map(|mib: usize| mib * MIB), machine: machine.map(bytes) };
+            assert_eq!(sizes.index_room(limit.map(bytes)), bytes(room), "{limit:?} {sizes:?}");
+        }
+    }
 
     #[tokio::test]
     async fn the_budget_follows_the_limit_down_and_up_and_stays_while_that_is_unknown() {

@@ -286,7 +286,12 @@ impl Instance {
         tasks.spawn(remove_retired(env.clone(), disk.clone(), self.health.watch_serving(), closing()));
         tasks.spawn(simulated::stoppable(journal_keeper.run(closing())));
         if let Some(limit) = config.memory_limit {
-            tasks.spawn(memory::follow(self.hub.budget().clone(), limit, closing()));
+            tasks.spawn(memory::follow(
+                self.hub.budget().clone(),
+                memory::Sizes::of(config),
+                limit,
+                closing(),
+            ));
         }
         tasks.spawn(simulated::stoppable(closing().run_until_cancelled_owned(publisher.run())));
         if let (Some(channels), Some(kubernetes)) = (&self.channels, kubernetes.clone()) {

@@ -73,6 +73,7 @@ fn of_member(status: &MemberStatus) -> Vec<Problem> {
     let single = [
         (Code::StorageFailed, failure),
         (Code::DiskSick, status.disk.sick.clone()),
+        (Code::MemoryShort, lack_of_memory(status)),
         (
             Code::RequestUnfulfilled,
             status.request.as_ref().map(|what| format!("an operator's request, {what}")),
@@ -87,6 +88,12 @@ fn of_member(status: &MemberStatus) -> Vec<Problem> {
         .chain(status.unreached.iter().map(|error| (Code::PeerUnreached, format!("no answer from {error}"))))
         .map(|(code, text)| code.at(&status.name, text))
         .collect()
+}
+
+fn lack_of_memory(status: &MemberStatus) -> Option<String> {
+    let memory = status.memory.filter(|memory| memory.index_bytes > memory.index_room_bytes)?;
+    let (used, room) = (memory.index_bytes.div_ceil(1 << 20), memory.index_room_bytes >> 20);
+    Some(format!("keys and their history take about {used} MiB of memory, and it has room for {room} MiB"))
 }
 
 fn of_cluster(status: &MemberStatus) -> Vec<Problem> {

@@ -24,6 +24,8 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("needs_operator", json!({ "serving": false, "start": { "hint": "" } })),
         ("storage_failed", json!({ "consensus": { "failure": "", "lastIndex": 3 } })),
         ("disk_sick", json!({ "disk": { "sick": "" } })),
+        ("", json!({ "memory": { "indexBytes": 9, "indexRoomBytes": 9 } })),
+        ("memory_short", json!({ "memory": { "indexBytes": 10, "indexRoomBytes": 9 } })),
         ("no_space", json!({ "raisedAlarms": [{ "kind": "NOSPACE" }] })),
         ("corrupt", json!({ "raisedAlarms": [{ "kind": "CORRUPT" }] })),
         ("backups_fail", json!({ "failingUploads": { "backups": {} } })),

@@ -9,6 +9,7 @@ mod handles;
 mod leases;
 mod levels;
 mod locks;
+mod memory;
 mod queues;
 mod quota;
 mod space;

@@ -1,11 +1,15 @@
 //! A survey predicts what compaction frees.
 
 use super::{Broken, Store, put};
-use crate::core::mvcc::Survey;
 use crate::core::mvcc::command::Refusal;
+use crate::core::mvcc::{Measure, Survey};
 
 fn survey(store: &Store) -> Survey {
-    let mut survey = store.state.survey();
+    survey_of(store, Measure::Quota)
+}
+
+fn survey_of(store: &Store, measure: Measure) -> Survey {
+    let mut survey = store.state.survey(measure);
     while !store.state.survey_step(&store.engine, &mut survey, 3).unwrap() {}
     survey
 }
@@ -72,5 +76,24 @@ fn new_keys_alone_leave_nothing_to_free() {
 fn a_history_that_cannot_be_read_has_no_survey() {
     let mut store = Store::default();
     store.put("k", "v");
-    assert_eq!(store.state.survey_step(&Broken, &mut store.state.survey(), 3), Err(Refusal::Unreadable));
+    assert_eq!(
+        store.state.survey_step(&Broken, &mut store.state.survey(Measure::Quota), 3),
+        Err(Refusal::Unreadable)
+    );
+}
+
+#[test]
+fn a_survey_predicts_the_memory_that_compaction_frees() {
+    let mut store = Store::default();
+    for number in 0..200 {
+        store.put(&format!("job/{number:040}"), "v");
+        store.put("lock", "v");
+        store.delete("job/", "job0");
+        store.delete("lock", "");
+        store.put("rewritten", "v");
+    }
+    let survey = survey_of(&store, Measure::Memory);
+    compact(&mut store, survey.revision());
+    assert!(store.state.index_bytes() < 200 && survey.used() > 80_000);
+    assert!(survey.live() < survey.used() / 50, "{survey:?}");
 }

@@ -61,10 +61,15 @@ impl Versions {
         while !rest.is_empty() {
             let (create, first_version) = (number(rest)?, number(rest)?);
             let count = take_varint(rest).ok()?;
-            let revisions = (0..count).map(|_| slot(rest)).collect::<Option<Vec<_>>>()?;
+            // Spare capacity would make the index far larger after a start than it was before.
+            let mut revisions = Vec::with_capacity(rest.len().min(count as usize));
+            for _ in 0..count {
+                revisions.push(slot(rest)?);
+            }
             older.push(Generation { create, first_version, revisions });
         }
         let current = older.pop().filter(|_| matches!(form, LIVE | ENDED))?;
+        older.shrink_to_fit();
         let mut versions =
             Self::Many { ended: form == ENDED, generations: Box::new(Generations { older, current }) };
         versions.simplify();

@@ -19,7 +19,7 @@ use crate::core::mvcc::command::{Command, Refusal};
 use crate::core::mvcc::conditions::Conditions;
 use crate::core::mvcc::role::Role;
 use crate::core::mvcc::timeline::Timeline;
-use crate::core::mvcc::{State, Survey};
+use crate::core::mvcc::{Measure, State, Survey};
 use crate::core::raft::machine::quota_alarm;
 use crate::core::storage;
 
@@ -41,6 +41,8 @@ pub(crate) struct Figures {
     pub(crate) history_bytes: u64,
     /// Size of the history as it is stored, in bytes.
     pub(crate) stored_bytes: u64,
+    /// See [`State::index_bytes`].
+    pub(crate) index_bytes: u64,
     pub(crate) level: Level,
     pub(crate) timeline: Option<Timeline>,
     /// Whether the conditions have their record.
@@ -147,6 +149,7 @@ impl Summary {
             lease_keys: state.leases().key_count(),
             history_bytes: state.history_bytes(),
             stored_bytes: state.stored_bytes(),
+            index_bytes: state.index_bytes(),
             level: state.cluster().level,
             timeline: state.timeline(),
             records_conditions: state.records_conditions(),
@@ -258,10 +261,10 @@ impl Machine {
 
     /// Finds out what compaction would free. Writes continue between the steps. Returns `None` if the history was
     /// compacted or replaced meanwhile.
-    pub(crate) async fn survey(&self) -> Result<Option<Survey>, Error> {
+    pub(crate) async fn survey(&self, measure: Measure) -> Result<Option<Survey>, Error> {
         let content = |state: &State| (self.replacements(), state.compacted(), state.physically_compacted());
         self.wait_idle().await;
-        let (mut survey, before) = self.with_state(|state| (state.survey(), content(state)));
+        let (mut survey, before) = self.with_state(|state| (state.survey(measure), content(state)));
         loop {
             let step = self.with_state(|state| {
                 let is_same = content(state) == before && !self.is_installing();
@@ -280,6 +283,11 @@ impl Machine {
             }
             self.wait_idle().await;
         }
+    }
+
+    /// Returns the memory that the indexes may take, in bytes; `None` if it is unknown.
+    pub(crate) fn index_room(&self) -> Option<u64> {
+        self.own_share().budget().index_room()
     }
 
     /// Wakes physical compaction, which otherwise tries again only a second after it had to pause.

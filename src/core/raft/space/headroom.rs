@@ -21,6 +21,8 @@ pub(crate) struct Headroom {
     request: Notify,
     /// A revision, and the largest cost for which compaction could make room at that revision.
     most: Mutex<Option<(i64, u64)>>,
+    /// Size of the indexes above which writes yield to `duties::memory`; 0 while that frees nothing.
+    index_limit: AtomicU64,
 }
 
 /// The room of one write. Dropping it gives the room back.
@@ -62,6 +64,15 @@ impl Headroom {
         let add = |reserved: u64| reserved.checked_add(cost).filter(|all| used.saturating_add(*all) < quota);
         self.reserved.fetch_update(Ordering::AcqRel, Ordering::Acquire, add).ok()?;
         Some(Reservation { headroom: self, cost })
+    }
+
+    /// Slows writes down while the indexes exceed `bytes`; `None` ends that.
+    pub(crate) fn set_index_limit(&self, bytes: Option<u64>) {
+        self.index_limit.store(bytes.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    pub(in crate::core::raft) fn index_limit(&self) -> Option<u64> {
+        Some(self.index_limit.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
     }
 
     /// Asks the duty to make room for a write.

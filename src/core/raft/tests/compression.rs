@@ -107,7 +107,7 @@ async fn replies_events_hashes_and_digests_see_the_raw_bytes() {
     twins.check().await;
     let [compressed, raw] = &twins.0;
     assert_eq!(compressed.hash(6, HashForm::Etcd).await, raw.hash(6, HashForm::Etcd).await);
-    let live = compressed.survey().await.unwrap().unwrap().live();
+    let live = compressed.survey(crate::core::mvcc::Measure::Quota).await.unwrap().unwrap().live();
     assert!((117_900..120_000).contains(&live), "{live} bytes are live");
 }
 

@@ -19,6 +19,7 @@ mod index_copies;
 mod kept_log;
 mod lanes;
 mod levels;
+mod memory_tests;
 mod misdirected;
 mod partitions;
 mod proposals;

@@ -47,6 +47,9 @@ impl Consensus {
         if is_portion || room.headroom.is_enabled() && self.inner.machine.follows() {
             return self.check_room_of_standby().map(|()| None);
         }
+        if self.awaits_memory() {
+            Box::pin(self.wait_for_memory()).await;
+        }
         if room.headroom.is_enabled() {
             let reserved = match room.headroom.reserve(cost, self.inner.machine.figures().history_bytes) {
                 None => Box::pin(self.wait_for_room(command, cost)).await?,
@@ -76,6 +79,22 @@ impl Consensus {
             Ok(()) => Ok(()),
             Err(_) if figures.is_compacting() => Err(Error::TooManyRequests),
             Err(_) => Err(Refusal::NoSpace.into()),
+        }
+    }
+
+    fn awaits_memory(&self) -> bool {
+        self.inner
+            .room
+            .headroom
+            .index_limit()
+            .is_some_and(|limit| self.inner.machine.figures().index_bytes > limit)
+    }
+
+    /// Gives compaction time to free memory. It runs only between writes, so a fast writer would outrun it.
+    async fn wait_for_memory(&self) {
+        let (_waiting, deadline) = (running::enter(Stage::Queue), Instant::now() + limits::MEMORY_WAIT);
+        while self.awaits_memory() && Instant::now() < deadline {
+            tokio::time::sleep(limits::QUOTA_CHECK_PAUSE).await;
         }
     }
 

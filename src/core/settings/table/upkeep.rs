@@ -52,7 +52,7 @@ pub(super) const MAINTENANCE: &[Setting] = &[
         .help("Maximum size of the store. At this size, a write that would grow the store raises the NOSPACE alarm. 0 means the default, and a negative value no quota")
         .by_default("2 GiB"),
     Setting::new("compact-near-quota", "", |d, text| put(&mut d.config.compact_near_quota, boolean(text)))
-        .help("Compact the oldest history as the store nears its quota, and disarm the quota's NOSPACE alarm when there is room again. Recommended, on all members. Watchers that are far behind must then read again"),
+        .help("Compact the oldest history as the store nears its quota or fills the memory, and disarm the quota's NOSPACE alarm when there is room again. Recommended, on all members. Watchers that are far behind must then read again"),
     Setting::new("compression", "zstd|off", |d, text| put(&mut d.config.compresses, choice(text, "a compression", &[("zstd", true), ("off", false)])))
         .help("Compression of the values from 2 KiB on that this member accepts, from level 4 on. Every member reads them either way")
         .by_default("zstd"),
