@@ -79,7 +79,7 @@ fn allowed() -> Allowed {
         ("config", vec!["transport", "backups"]),
         ("raft", vec!["mvcc", "storage", "backups", "discovery", "proto", "config", "seams", "audit"]),
         ("discovery", vec!["transport"]),
-        ("duties", vec!["raft", "mvcc", "config", "backups"]),
+        ("duties", vec!["raft", "mvcc", "config", "backups", "proto", "storage"]),
         ("membership", vec!["discovery", "mvcc", "proto"]),
         ("watch", vec!["mvcc"]),
         // Of the configuration, where traces go.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 
+use super::progress::Progress;
 use crate::core::identity::{Level, Membership, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause, QUARANTINE_LEVEL};
@@ -182,11 +183,10 @@ pub(super) async fn at_start(consensus: Consensus) {
 }
 
 /// Compares the stores periodically while this member leads.
-pub(super) async fn periodically(consensus: Consensus, interval: Duration) {
-    loop {
-        tokio::time::sleep(interval).await;
+pub(super) async fn periodically(consensus: Consensus, interval: Duration, progress: Progress) {
+    let check = || async {
         if !consensus.is_leader() {
-            continue;
+            return;
         }
         let verdict = compare(&consensus).await;
         let is_alone = consensus.membership().is_some_and(|membership| membership.ids().len() == 1);
@@ -196,7 +196,8 @@ pub(super) async fn periodically(consensus: Consensus, interval: Duration) {
             );
         }
         raise_alarm(&consensus, &verdict, Cause::Held).await;
-    }
+    };
+    progress.every(interval, |timers| &mut timers.compared, check).await;
 }
 
 /// Runs one comparison now, and raises the alarm if the stores differ.

@@ -12,6 +12,7 @@
 //! * `role_notes`: what the folder must know about the role of the cluster
 //! * `failures`: when a lasting failure of these is reported again
 //! * `clocks`: comparison of the members' clocks
+//! * `progress`: what duties with long periods keep across restarts
 
 mod backup_turns;
 mod backups;
@@ -22,6 +23,7 @@ mod corruption;
 mod failures;
 mod inspection;
 mod memory;
+mod progress;
 mod quota;
 mod quota_plan;
 mod role_notes;
@@ -39,7 +41,7 @@ pub(crate) use memory::run as free_memory;
 pub(crate) use space::Volume;
 pub(crate) use uploads::{Surroundings, Uploading};
 
-use crate::config::Tuning;
+use crate::config::{Maintenance, Tuning};
 use crate::core::backups::folder::Folder;
 use crate::core::env::simulated;
 use crate::core::raft::Consensus;
@@ -55,11 +57,11 @@ pub(crate) fn start(
     let maintenance = &tuning.maintenance;
     if maintenance.disk_reserve_bytes > 0 {
         let (reserve, segment) = (maintenance.disk_reserve_bytes, tuning.log_segment_bytes);
-        consensus.spawn(space::monitor(consensus.clone(), volume, reserve, segment));
+        consensus.spawn(space::monitor(consensus.clone(), volume.clone(), reserve, segment));
     }
-    consensus.spawn(scrub::run(consensus.clone()));
-    if let Some(mode) = maintenance.auto_compaction {
-        consensus.spawn(compactor::run(consensus.clone(), mode));
+    consensus.spawn(scrub::run(consensus.clone(), volume.clone()));
+    if maintenance.auto_compaction.is_some() || maintenance.corrupt_check_interval.is_some() {
+        consensus.spawn(start_timed(consensus.clone(), maintenance.clone(), volume));
     }
     if compact_near_quota {
         quota::start(consensus, maintenance.quota());
@@ -70,9 +72,6 @@ pub(crate) fn start(
     consensus.spawn(corruption::digests_periodically(consensus.clone()));
     if maintenance.corrupt_check_at_start {
         consensus.spawn(corruption::at_start(consensus.clone()));
-    }
-    if let Some(interval) = maintenance.corrupt_check_interval {
-        consensus.spawn(corruption::periodically(consensus.clone(), interval));
     }
     // Nobody reads the warning in a simulation, and further messages would change what each seed does.
     if !simulated::is_running() {
@@ -95,4 +94,15 @@ pub(crate) fn start(
     consensus.spawn(tenure::run(member.clone()));
     consensus.spawn(backups::run(member.clone(), settings.clone()));
     Some(member)
+}
+
+/// Starts the duties whose periods may be longer than the life of a process.
+async fn start_timed(consensus: Consensus, maintenance: Maintenance, volume: Volume) {
+    let progress = progress::Progress::resume(&consensus, volume).await;
+    if let Some(mode) = maintenance.auto_compaction {
+        consensus.spawn(compactor::run(consensus.clone(), mode, progress.clone()));
+    }
+    if let Some(interval) = maintenance.corrupt_check_interval {
+        consensus.spawn(corruption::periodically(consensus.clone(), interval, progress));
+    }
 }

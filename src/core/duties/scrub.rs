@@ -9,11 +9,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
+use super::space::Volume;
 use crate::core::env::run_blocking;
 use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::raft::Consensus;
 use crate::core::raft::snapshot::Scrubbed;
+
+/// File with the key at which an interrupted pass over the pages continues.
+const FILE: &str = "scrub";
 
 /// Why a round has ended early.
 #[derive(Debug)]
@@ -33,7 +37,7 @@ fn pause(took: Duration, is_damaged: bool) -> Duration {
 }
 
 /// Runs rounds until consensus ends, or until this member stops for a repair.
-pub(super) async fn run(consensus: Consensus) {
+pub(super) async fn run(consensus: Consensus, volume: Volume) {
     let (machine, metrics) = (consensus.machine(), &consensus.metrics().damage);
     let mut took = Duration::ZERO;
     loop {
@@ -42,7 +46,7 @@ pub(super) async fn run(consensus: Consensus) {
             () = machine.wait_suspected() => true,
         };
         let (started, removed) = (Instant::now(), machine.with_state(State::physically_compacted));
-        match (Round { consensus: &consensus, is_urgent }).run().await {
+        match (Round { consensus: &consensus, volume: &volume, is_urgent }).run().await {
             Ok(()) => {
                 metrics.scrub_rounds.inc();
                 note_sound(&consensus);
@@ -106,6 +110,7 @@ async fn report_and_repair(consensus: &Consensus, reason: &str, removed: i64) ->
 /// One pass over the pages, the digest of the content, and the snapshot.
 struct Round<'a> {
     consensus: &'a Consensus,
+    volume: &'a Volume,
     /// Whether it reads as fast as it can.
     is_urgent: bool,
 }
@@ -118,8 +123,15 @@ impl Round<'_> {
     }
 
     async fn pages(&mut self) -> Result<(), Finding> {
-        let mut next = Some(Bytes::new());
+        // Otherwise a member that restarts often would never reach the last pages of a large store.
+        let saved = if self.is_urgent { None } else { self.volume.load(FILE).await };
+        let first = Bytes::from(saved.unwrap_or_default());
+        let (mut is_saved, mut next, mut since) = (!first.is_empty(), Some(first), Instant::now());
         while let Some(from) = next {
+            if !self.is_urgent && since.elapsed() >= limits::SCRUB_SAVE_INTERVAL {
+                self.volume.save(FILE, &from).await;
+                (is_saved, since) = (true, Instant::now());
+            }
             let machine = self.consensus.machine().clone();
             let step = self.blocking(move || machine.verify_pages(&from)).await?;
             next = step.map_err(|error| {
@@ -127,6 +139,9 @@ impl Round<'_> {
                 finding(error.to_string())
             })?;
             self.rest(limits::SCRUB_STEP_BYTES).await;
+        }
+        if is_saved {
+            self.volume.save(FILE, &[]).await;
         }
         Ok(())
     }

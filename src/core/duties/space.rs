@@ -25,6 +25,7 @@ use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::raft::{Consensus, RoomForCopies, Spare};
 
 /// Volume of a member's data.
+#[derive(Clone)]
 pub(crate) struct Volume {
     /// File system.
     pub(crate) files: Arc<dyn Files>,

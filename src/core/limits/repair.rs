@@ -8,6 +8,8 @@ pub(crate) const SCRUB_STEP_BYTES: u64 = 256 << 10;
 pub(crate) const SCRUB_BYTES_PER_SECOND: u64 = 4 << 20;
 /// Least time before a round of the scrub. A start has just checked much of the state.
 pub(crate) const SCRUB_PAUSE: Duration = Duration::from_mins(1);
+/// Interval at which the scrub saves its position in the pages: one small write for each 20 MiB that it reads.
+pub(crate) const SCRUB_SAVE_INTERVAL: Duration = Duration::from_secs(5);
 /// Least time before the next round while the state is damaged, and before the next attempt at its repair.
 pub(crate) const SCRUB_PAUSE_DAMAGED: Duration = Duration::from_secs(5);
 /// A pause is at least this many times as long as the round before it, so large stores are read less often.

@@ -49,3 +49,14 @@ pub(crate) const RENEWAL_GATHERING: Duration = Duration::from_millis(100);
 pub(crate) const GATHERED_RENEWAL_PAUSE: Duration = Duration::from_secs(1);
 /// Minimum time that a lease has left, for its renewal to wait: the time that a peer has for an answer.
 pub(crate) const GATHERED_RENEWAL_MARGIN: Duration = PEER_ANSWER_TIMEOUT;
+
+/// Minimum time between two saves of the timers of duties.
+pub(crate) const PROGRESS_SAVE_MIN: Duration = Duration::from_secs(1);
+/// Maximum time between two such saves, and so the most that a restart loses.
+pub(crate) const PROGRESS_SAVE_MAX: Duration = Duration::from_mins(1);
+/// Maximum size of a file with a duty's progress, in bytes. It is ten times that of [`REVISION_SAMPLES`].
+pub(crate) const PROGRESS_FILE_BYTES: usize = 1 << 20;
+/// Maximum number of revisions that are recorded within the retention. Up to 17 days, that is etcd's ten in an hour.
+pub(crate) const REVISION_SAMPLES: u32 = 4_096;
+/// Maximum time between two checks whether periodic compaction is due, so that a short term of a leader has one.
+pub(crate) const AUTO_COMPACTION_CHECK: Duration = Duration::from_secs(10);

@@ -116,6 +116,8 @@ pub(super) struct Inner {
     pub(super) room: Arc<Room>,
     /// One permit for each client that may fetch a snapshot at the same time.
     pub(super) backups: Arc<Semaphore>,
+    /// The timers of this member's duties, for new members.
+    pub(super) offered_timers: parking_lot::Mutex<crate::core::proto::disks::Timers>,
     pub(super) peers: PeerChannels,
     pub(super) tasks: TaskTracker,
     pub(super) cancel: CancellationToken,

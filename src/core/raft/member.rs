@@ -231,6 +231,7 @@ impl Consensus {
             metrics: parts.metrics.clone(),
             room,
             backups: Arc::new(Semaphore::new(limits::SNAPSHOT_CLIENTS)),
+            offered_timers: parking_lot::Mutex::default(),
             peers,
             tasks,
             cancel,

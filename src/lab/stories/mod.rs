@@ -12,6 +12,7 @@ mod locks;
 mod memory;
 mod queues;
 mod quota;
+mod restarts;
 mod space;
 mod stateful_sets;
 mod tokens;

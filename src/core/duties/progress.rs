@@ -1,0 +1,117 @@
+//! The progress of periodic duties, which must outlast restarts (docs/design/time.md).
+//!
+//! Periods count the time for which the member has run, by the monotonic clock. Whatever is lost or unknown makes a duty
+//! late, and never early.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
+use prost::Message as _;
+use tokio::time::{Instant, sleep};
+
+use super::space::Volume;
+use crate::core::env::run_blocking;
+use crate::core::limits;
+use crate::core::proto::disks::Timers;
+use crate::core::raft::Consensus;
+use crate::core::raft::store::Store as _;
+use crate::core::storage::{read_small_file, replace_file};
+
+const FILE: &str = "timers";
+
+impl Volume {
+    /// Returns what [`Volume::save`] has written; `None` if that is missing or damaged.
+    pub(super) async fn load(&self, name: &str) -> Option<Vec<u8>> {
+        let (files, path) = (self.files.clone(), self.directory.join(name));
+        let read =
+            run_blocking(&*self.tasks, move || read_small_file(&*files, &path, limits::PROGRESS_FILE_BYTES));
+        let bytes = read.await.ok()?.ok()?;
+        let (body, sum) = bytes.split_last_chunk()?;
+        (crc32c::crc32c(body).to_le_bytes() == *sum).then(|| body.to_vec())
+    }
+
+    /// Replaces a file in the data directory. Other duties report a volume that is full or fails.
+    pub(super) async fn save(&self, name: &str, body: &[u8]) {
+        let (files, path) = (self.files.clone(), self.directory.join(name));
+        let bytes = [body, &crc32c::crc32c(body).to_le_bytes()].concat();
+        if let Ok(Err(error)) = run_blocking(&*self.tasks, move || replace_file(&*files, &path, &bytes)).await
+        {
+            tracing::debug!(%error, name, "the progress of a duty was not saved");
+        }
+    }
+}
+
+/// Returns the time that has passed between two times of [`Timers`].
+pub(super) fn between(earlier: u64, later: u64) -> Duration {
+    Duration::from_nanos(later.saturating_sub(earlier))
+}
+
+/// The running timers of a member. Clones share them.
+#[derive(Clone)]
+pub(super) struct Progress {
+    timers: Arc<Mutex<Timers>>,
+    /// When they were resumed, and their time then.
+    resumed: (Instant, u64),
+}
+
+impl Progress {
+    /// Resumes the timers of this volume, or else those of a peer, and saves them until consensus ends.
+    pub(super) async fn resume(consensus: &Consensus, volume: Volume) -> Self {
+        // An old state would make the samples look like those of another content.
+        while consensus.barrier().await.is_err() {
+            sleep(limits::HEARTBEAT).await;
+        }
+        let cluster_id = consensus.mine().cluster.0;
+        let is_ours = |timers: &Timers| timers.cluster_id == cluster_id;
+        let mut found =
+            volume.load(FILE).await.and_then(|bytes| Timers::decode(&*bytes).ok()).filter(is_ours);
+        if found.is_none() {
+            let mut peers = consensus.membership().unwrap_or_default().ids();
+            peers.remove(&consensus.id());
+            let offered = join_all(peers.into_iter().map(|peer| consensus.timers_of(peer))).await;
+            found = offered.into_iter().flatten().filter(is_ours).max_by_key(|timers| timers.now);
+        }
+        let timers = found.unwrap_or(Timers { cluster_id, ..Timers::default() });
+        let progress = Self { resumed: (Instant::now(), timers.now), timers: Arc::new(Mutex::new(timers)) };
+        consensus.spawn(progress.clone().keep_saving(consensus.clone(), volume));
+        progress
+    }
+
+    async fn keep_saving(self, consensus: Consensus, volume: Volume) {
+        loop {
+            let timers = self.timers().clone();
+            consensus.offer_timers(timers.clone());
+            volume.save(FILE, &timers.encode_to_vec()).await;
+            // A short run loses only a small part of its time, too.
+            let pause = self.resumed.0.elapsed() / 16;
+            sleep(pause.clamp(limits::PROGRESS_SAVE_MIN, limits::PROGRESS_SAVE_MAX)).await;
+        }
+    }
+
+    /// Returns the timers, with the present time.
+    pub(super) fn timers(&self) -> MutexGuard<'_, Timers> {
+        let (mut timers, (since, before)) = (self.timers.lock(), self.resumed);
+        timers.now = before.saturating_add(since.elapsed().as_nanos() as u64);
+        timers
+    }
+
+    /// Runs `duty` whenever `interval` has passed since the time in the field `last`. A run that a restart has
+    /// interrupted is repeated.
+    pub(super) async fn every<F: Future<Output = ()>>(
+        &self,
+        interval: Duration,
+        last: fn(&mut Timers) -> &mut u64,
+        duty: impl Fn() -> F,
+    ) {
+        loop {
+            let before = *last(&mut self.timers());
+            let passed = between(before, self.timers().now);
+            sleep(interval.saturating_sub(passed)).await;
+            duty().await;
+            let now = self.timers().now;
+            *last(&mut self.timers()) = now;
+        }
+    }
+}
