@@ -94,3 +94,25 @@ async fn a_reader_that_pauses_blocks_no_compaction_and_loses_its_snapshot_in_the
     assert_eq!((snapshots(), changes(late).await.err()), (1, Some(Error::TimedOut)));
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn a_volume_without_room_for_a_snapshot_gives_backups_that_delay_compaction_only_for_a_time() {
+    let cluster = Cluster::start(1).await;
+    let store = cluster.node(0).client();
+    let written: Vec<_> = (0..5).map(|number| (Bytes::from("k"), noise(number, 1 << 20))).collect();
+    for (key, value) in &written {
+        Kv::put(&store, key, value).await.unwrap();
+    }
+    advance(10 * SECOND).await;
+    cluster.hosts[0].files.set_free(1 << 20);
+    let (patient, late) = (store.snapshot().await.unwrap(), store.snapshot().await.unwrap().value);
+    advance(2 * limits::HOLD_PATIENCE).await;
+    Kv::delete(&store, "k").await.unwrap();
+    store.compact(Compact { revision: patient.header.revision, physical: false }).await.unwrap();
+    advance(limits::HOLD_PATIENCE / 2).await;
+    assert!(changes(patient.value).await == Ok(written));
+    advance(limits::HOLD_PATIENCE).await;
+    assert!(cluster.node(0).metrics().store.last_compaction.get() > 0);
+    assert_eq!(changes(late).await.err(), Some(crate::client::Refusal::NoSpace.into()));
+    cluster.shutdown().await;
+}

@@ -114,15 +114,20 @@ impl Reading {
 impl BackupFile {
     /// Makes the whole first pass over a pinned state. Returns the file, and its length in bytes.
     pub(in crate::core::raft) fn of_pin(cluster: ClusterId, pin: Pin) -> Result<(Self, u64)> {
-        let last = pin.applied.as_ref().map(types::stored_log_id).ok_or(MachineError::Torn)?;
-        let (revision, small, pin) = (pin.revision, pin.small().to_vec(), Arc::new(pin));
-        let open = Box::new(move || Ok(Box::new(pin.clone().items()) as Pairs));
-        let mut file = Self::new(Source { cluster, last, revision, small, open })?;
+        let mut file = Self::pinned(cluster, pin)?;
         loop {
             if let Some(length) = file.measure()? {
                 return Ok((file, length));
             }
         }
+    }
+
+    /// Begins the first pass over a pinned state.
+    pub(super) fn pinned(cluster: ClusterId, pin: Pin) -> Result<Self> {
+        let last = pin.applied.as_ref().map(types::stored_log_id).ok_or(MachineError::Torn)?;
+        let (revision, small, pin) = (pin.revision, pin.small().to_vec(), Arc::new(pin));
+        let open = Box::new(move || Ok(Box::new(pin.clone().items()) as Pairs));
+        Self::new(Source { cluster, last, revision, small, open })
     }
 
     /// Begins the first pass.

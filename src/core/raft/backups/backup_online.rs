@@ -34,6 +34,7 @@ impl Consensus {
         });
         let held = self.inner.cancel.run_until_cancelled(held).await.ok_or(Error::Stopped)?;
         let (turn, hold) = held.map_err(|_| Error::TooManyRequests)??;
+        let Some(hold) = hold else { return self.make_pinned_backup(turn).await };
         let (taken, cluster) = (Instant::now(), self.inner.mine.cluster);
         let (store, machine) = (self.inner.snapshots.clone(), self.inner.machine.clone());
         let reader = Reader { store, machine, hold };
@@ -77,8 +78,9 @@ impl Consensus {
         }
     }
 
-    /// Holds a snapshot with every entry that this member has applied, and has one made if there is none.
-    async fn hold_present_state(&self) -> Result<Hold, Error> {
+    /// Holds a snapshot with every entry that this member has applied, and has one made if there is none. Returns
+    /// `None` if the volume has no room for it.
+    async fn hold_present_state(&self) -> Result<Option<Hold>, Error> {
         let (store, machine) = (self.snapshots(), self.machine());
         // A reader may have seen an entry that `Machine::applied` does not show yet.
         let applied = machine.last_readable_index()?;
@@ -90,14 +92,14 @@ impl Consensus {
             if let Some(hold) = store.hold_newest_with(limits::SNAPSHOT_STALL)
                 && hold.file().id.index >= applied
             {
-                return Ok(hold);
+                return Ok(Some(hold));
             }
             if store.failures() != failures {
-                return Err(if store.lacks_room() {
-                    Refusal::NoSpace.into()
+                return if store.lacks_room() {
+                    Ok(None)
                 } else {
-                    damaged_store("a snapshot has met damage; the member's log names it")
-                });
+                    Err(damaged_store("a snapshot has met damage; the member's log names it"))
+                };
             }
             if !machine.ask_to_unpin() && !self.make_snapshot().await {
                 return Err(Error::Stopped);
