@@ -190,6 +190,8 @@ async fn save(place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exi
     let started = Instant::now();
     let member = Connection::new(endpoint.clone(), &global.options()?);
     let working = Working::on("waiting for the member");
+    // A linearizable read that needs no permission. After it, the member has every write that was acknowledged.
+    let unconfirmed = member.members().await.err();
     let answer = member.snapshot().await.map_err(refused)?;
     working.end();
     let mut snapshot = answer.value;
@@ -197,12 +199,19 @@ async fn save(place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exi
     let mut upload = Places::real().create(place, snapshot.remaining()).await?;
     let received = receive(&mut snapshot, &mut upload).await;
     let bytes = upload.conclude(received).await?;
+    if let Some(error) = &unconfirmed {
+        eprintln!(
+            "Warning: the backup may lack the newest writes, because no quorum has confirmed the member's state \
+             ({error}). If other members serve, save from one of them"
+        );
+    }
     if global.json {
         let document = json!({
             "header": header_json(&answer.header),
             "file": place.to_string(),
             "bytes": bytes,
             "version": version,
+            "confirmed": unconfirmed.is_none(),
             "seconds": started.elapsed().as_secs_f64(),
         });
         output::print_json(out, &document)?;

@@ -38,6 +38,29 @@ fn a_backup_goes_to_a_file_or_to_standard_output() {
     assert_fails(&member.run(&["snapshot", "save", "ftp://a/b"]), 2, "ftp:// is not supported");
 }
 
+#[test]
+fn a_member_without_a_quorum_gives_its_backup_with_a_warning() {
+    let (folder, peers) = (tempfile::tempdir().unwrap(), [(); 3].map(|()| free_address()).join(","));
+    let mut members = ["0", "1", "2"].map(|ordinal| {
+        let mut command = serve(&["--ordinal", ordinal, "--peers", &peers, "--data-dir"]);
+        Member::from(harness::Member::spawn(command.arg(folder.path().join(ordinal))))
+    });
+    for member in &mut members {
+        block_on(member.process.serves());
+    }
+    let ([last, others @ ..], file) = (members, folder.path().join("backup.db"));
+    let save = |is_confirmed: bool, timeout| {
+        let saved = last.run(&["snapshot", "save", file.to_str().unwrap(), "--json", "--timeout", timeout]);
+        assert_eq!(code(&saved), 0, "{saved:?}");
+        let said: serde_json::Value = serde_json::from_slice(&saved.stdout).unwrap();
+        assert_eq!(said["confirmed"], is_confirmed);
+        assert_eq!(stderr(&saved).contains("may lack the newest writes"), !is_confirmed);
+    };
+    save(true, "60s");
+    drop(others);
+    save(false, "2s");
+}
+
 /// A value of 1.4 MB that does not compress.
 fn value(key: u32) -> Vec<u8> {
     (0..1_400_000_u32).map(|at| ((at ^ key).wrapping_mul(2_654_435_761) >> 24) as u8).collect()

@@ -63,10 +63,12 @@ impl Consensus {
     /// Waits until this member has every write that was acknowledged. Without a quorum it cannot know them, and its
     /// state may be the last copy. Fails if it knows them, and does not get them in time.
     async fn catch_up_for_backup(&self) -> Result<(), Error> {
-        if !self.leader_is_alive() {
-            return Ok(());
-        }
-        match self.read_index_until(Instant::now() + limits::REQUEST_TIMEOUT).await {
+        let index = if self.leader_is_alive() {
+            self.read_index_until(Instant::now() + limits::REQUEST_TIMEOUT).await
+        } else {
+            Err(Error::NoLeader)
+        };
+        match index {
             Ok(index) => {
                 let applied = timeout(limits::REQUEST_TIMEOUT, wait_applied(self.machine(), index)).await;
                 applied.map_err(|_| Error::TimedOut)?
