@@ -1,7 +1,10 @@
 //! Metrics of the traffic between members, with etcd's names and labels.
 
+use std::collections::BTreeSet;
 use std::hash::Hash;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -66,6 +69,13 @@ impl<L: Clone + Eq + Hash + EncodeLabelSet + std::fmt::Debug + Send + Sync + 'st
         }
     }
 
+    fn remove(&self, label: &L) {
+        self.successes.remove(label);
+        self.failures.remove(label);
+        self.in_flight.remove(label);
+        self.seconds.remove(label);
+    }
+
     fn begin(&self, label: &L) -> Transfer {
         let in_flight = self.in_flight.get_or_create_owned(label);
         in_flight.inc();
@@ -114,6 +124,8 @@ impl Drop for Transfer {
 /// Everything that is counted by peer, except the round trips and failures that [`Metrics`] has as fields.
 #[derive(Clone, Debug)]
 pub(super) struct Peers {
+    /// The peers that have series.
+    ids: Arc<Mutex<BTreeSet<u64>>>,
     sent: Family<PeerLabel, Counter>,
     received: Family<SenderLabel, Counter>,
     failures: Family<SenderLabel, Counter>,
@@ -124,6 +136,7 @@ pub(super) struct Peers {
 impl Peers {
     pub(super) fn new(r: &mut Registrar) -> Self {
         Self {
+            ids: Arc::default(),
             sent: r.add("etcd_network_peer_sent_bytes", "Bytes of messages to a peer", Family::default()),
             received: r.add(
                 "etcd_network_peer_received_bytes",
@@ -142,8 +155,24 @@ impl Peers {
 }
 
 impl Metrics {
+    /// Removes all series of the peers that have left the cluster.
+    pub(crate) fn forget_peers(&self, has_left: impl Fn(u64) -> bool) {
+        let peers = &self.peers;
+        for id in peers.ids.lock().extract_if(.., |id| has_left(*id)) {
+            let (to, from) = (PeerLabel { To: format!("{id:x}") }, SenderLabel { From: format!("{id:x}") });
+            self.peer_round_trip_seconds.remove(&to);
+            self.peer_send_failures.remove(&to);
+            peers.sent.remove(&to);
+            peers.sent_snapshots.remove(&to);
+            peers.received.remove(&from);
+            peers.failures.remove(&from);
+            peers.received_snapshots.remove(&from);
+        }
+    }
+
     /// Returns the counters of the traffic with the peer `id`.
     pub fn peer_traffic(&self, id: u64) -> PeerTraffic {
+        self.peers.ids.lock().insert(id);
         let sender = SenderLabel { From: format!("{id:x}") };
         PeerTraffic {
             sent: self.peers.sent.get_or_create_owned(&PeerLabel { To: format!("{id:x}") }),
@@ -154,11 +183,13 @@ impl Metrics {
 
     /// Counts and measures a snapshot that is sent to the peer `id`.
     pub fn sending_snapshot(&self, id: u64) -> Transfer {
+        self.peers.ids.lock().insert(id);
         self.peers.sent_snapshots.begin(&PeerLabel { To: format!("{id:x}") })
     }
 
     /// Counts and measures a snapshot that the peer `id` sends.
     pub fn receiving_snapshot(&self, id: u64) -> Transfer {
+        self.peers.ids.lock().insert(id);
         self.peers.received_snapshots.begin(&SenderLabel { From: format!("{id:x}") })
     }
 }

@@ -1,5 +1,5 @@
 //! Periodic tasks of every member for its own log and state: snapshots, cutting the log, physical compaction,
-//! the cache of pairs, and a record of leader changes.
+//! the cache of pairs, the metrics of former peers, and a record of leader changes.
 
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use super::membership::change::heard_within;
 use super::snapshot;
 use crate::config::Tuning;
 use crate::core::env::run_blocking;
+use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 
@@ -24,6 +25,8 @@ const CACHE_INTERVAL: Duration = Duration::from_secs(1);
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest time until the next attempt after a snapshot found the disk full or met damage, or the key index could not be copied.
 const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
+/// Time between two removals of the metrics of former peers.
+const FORMER_PEERS_INTERVAL: Duration = Duration::from_secs(10);
 /// Time until the next attempt after compaction had to wait for a snapshot.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -255,6 +258,20 @@ pub(super) async fn compact(consensus: Consensus) {
 
 fn millis(since: Instant) -> f64 {
     since.elapsed().as_secs_f64() * 1000.0
+}
+
+/// Removes the metrics of former peers. It repeats, because a late message brings them back.
+pub(super) async fn forget_former_peers(consensus: Consensus) {
+    loop {
+        tokio::time::sleep(FORMER_PEERS_INTERVAL).await;
+        let (members, removed) = (consensus.membership().unwrap_or_default().ids(), consensus.removed());
+        // A peer that is merely unknown may have joined while this member lagged.
+        consensus.metrics().forget_peers(|id| {
+            let peer = NodeId(id);
+            !members.contains(&peer)
+                && members.union(&removed).any(|other| other.ordinal() == peer.ordinal() && *other >= peer)
+        });
+    }
 }
 
 /// Counts and logs changes of the leader.

@@ -249,6 +249,7 @@ impl Consensus {
         self.spawn(housekeeping::watch_log_size(self.clone(), tuning.clone()));
         self.spawn(housekeeping::compact(self.clone()));
         self.spawn(housekeeping::trim_cache(self.clone()));
+        self.spawn(housekeeping::forget_former_peers(self.clone()));
         self.spawn(housekeeping::copy_index(self.clone()));
         self.spawn(housekeeping::watch_leader(self.clone(), self.inner.metrics.clone()));
         self.spawn(disk_watch::run(self.clone()));

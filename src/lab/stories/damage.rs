@@ -209,3 +209,20 @@ async fn a_member_returns_although_its_spare_names_a_disk_that_an_older_version_
     returns_as_another_disk(&mut cluster, &second).await;
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn a_replaced_member_leaves_no_metric_series() {
+    let mut cluster = one_stopped().await;
+    let label = |cluster: &Cluster| format!("=\"{:x}\"", identity(cluster).node_id.0);
+    let is_exported = |cluster: &Cluster, label: &str| {
+        cluster.others(HARMED).iter().any(|other| cluster.node(*other).metrics().encode().contains(label))
+    };
+    let old = label(&cluster);
+    advance(PATIENCE).await;
+    assert!(is_exported(&cluster, &format!("To{old}")), "a member that is down keeps its series");
+    cluster.hosts[HARMED].files.remove_dir_all(Path::new("/data")).unwrap();
+    cluster.start_again(HARMED).await;
+    advance(PATIENCE).await;
+    assert!(is_exported(&cluster, &format!("To{}", label(&cluster))) && !is_exported(&cluster, &old));
+    cluster.shutdown().await;
+}
