@@ -13,7 +13,7 @@
 //! * `apply`: one entry; `own_writes`: the callers on this member that wait for entries
 //! * `queries`: ranges, transactions, events and hashes; `views`, `long_read`: reads of any size; `pair_cache`: their
 //!   recent pairs
-//! * `access`: whether authentication is enabled, and the users of the simple tokens
+//! * `access`: whether authentication is enabled, and the users of the simple tokens; `tokens`: their table
 //! * `pin`: the whole state at one entry, while writes continue
 //! * `digest`: the digest of the content, and its verification
 //! * `install`: replaces the state with a snapshot
@@ -36,6 +36,7 @@ mod pair_cache;
 mod pin;
 mod queries;
 pub(super) mod quota_alarm;
+mod tokens;
 mod views;
 
 use std::ops::{Bound, ControlFlow};

@@ -8,7 +8,6 @@
 //! may have expired long ago. Each member expires a token by its own clock, after some time without use
 //! there.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -16,11 +15,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::tokens::Tokens;
 use crate::core::limits;
 use crate::core::mvcc::auth::{Auth, AuthEvent, ROOT};
-
-/// Shortest time between two removals of expired tokens. A new token triggers them.
-const SWEEP: Duration = Duration::from_secs(1);
 
 /// Whether callers must authenticate, as far as one member knows.
 #[derive(Clone, Copy, Debug)]
@@ -47,19 +44,6 @@ pub struct AccessState {
     changes: watch::Sender<u64>,
 }
 
-#[derive(Debug)]
-struct Tokens {
-    known: BTreeMap<String, Token>,
-    ttl: Duration,
-    swept: Option<Instant>,
-}
-
-#[derive(Debug)]
-struct Token {
-    user: String,
-    until: Instant,
-}
-
 fn has_tenants(auth: &Auth) -> bool {
     auth.users().filter(|user| *user != ROOT).nth(1).is_some()
 }
@@ -71,7 +55,7 @@ impl AccessState {
             enabled: AtomicBool::new(auth.is_enabled()),
             has_tenants: AtomicBool::new(has_tenants(auth)),
             revision: AtomicU64::new(auth.revision()),
-            tokens: Mutex::new(Tokens { known: BTreeMap::new(), ttl: limits::TOKEN_TTL, swept: None }),
+            tokens: Mutex::new(Tokens::new(limits::TOKEN_TTL)),
             replayed: AtomicU64::new(0),
             changes: watch::Sender::new(0),
         }
@@ -117,16 +101,7 @@ impl AccessState {
 
     /// Returns the user of a token, and renews the token. `None` if it is unknown or has expired.
     pub fn user_of(&self, token: &str) -> Option<String> {
-        let now = Instant::now();
-        let mut tokens = self.tokens.lock();
-        let ttl = tokens.ttl;
-        let known = tokens.known.get_mut(token)?;
-        if known.until <= now {
-            tokens.known.remove(token);
-            return None;
-        }
-        known.until = now + ttl;
-        Some(known.user.clone())
+        self.tokens.lock().renew(token, Instant::now())
     }
 
     /// Follows the applied entry `index`: takes over the users in the new state, and the changes of tokens in
@@ -136,10 +111,10 @@ impl AccessState {
         for event in events {
             let mut tokens = self.tokens.lock();
             match event {
-                AuthEvent::Issued { token, user } if is_new => tokens.add(token, user),
+                AuthEvent::Issued { token, user } if is_new => tokens.add(token, user, Instant::now()),
                 AuthEvent::Issued { .. } => {}
-                AuthEvent::Forget(user) => tokens.known.retain(|_, token| token.user != *user),
-                AuthEvent::ForgetAll => tokens.known.clear(),
+                AuthEvent::Forget(user) => tokens.forget(user),
+                AuthEvent::ForgetAll => *tokens = Tokens::new(tokens.ttl),
             }
         }
         self.has_tenants.store(has_tenants(auth), Ordering::Release);
@@ -154,33 +129,6 @@ impl AccessState {
     /// between.
     pub(crate) fn jump(&self, auth: &Auth) {
         self.follow(auth, &[AuthEvent::ForgetAll], 0);
-    }
-}
-
-impl Tokens {
-    /// Returns the least recently used token of the user that has the most.
-    fn to_evict(&self) -> Option<String> {
-        let mut users = BTreeMap::new();
-        for (token, Token { user, until }) in &self.known {
-            let (count, oldest) = users.entry(user).or_insert((0_usize, (until, token)));
-            (*count, *oldest) = (*count + 1, (until, token).min(*oldest));
-        }
-        users.into_values().max_by_key(|(count, _)| *count).map(|(_, (_, token))| token.clone())
-    }
-
-    fn add(&mut self, token: &str, user: &str) {
-        let now = Instant::now();
-        if self.swept.is_none_or(|swept| now >= swept + SWEEP) || self.known.len() >= limits::TOKENS {
-            self.swept = Some(now);
-            self.known.retain(|_, token| token.until > now);
-        }
-        if self.known.len() >= limits::TOKENS
-            && let Some(evicted) = self.to_evict()
-        {
-            // Its client must authenticate again.
-            self.known.remove(&evicted);
-        }
-        self.known.insert(token.to_owned(), Token { user: user.to_owned(), until: now + self.ttl });
     }
 }
 
@@ -222,7 +170,7 @@ mod tests {
         access.follow(&auth, &[issued("a.3", "alice")], 1);
         tokio::time::advance(limits::TOKEN_TTL).await;
         access.follow(&auth, &[issued("b.2", "bob")], 1);
-        assert_eq!(access.tokens.lock().known.len(), 1);
+        assert_eq!(access.tokens.lock().len(), 1);
     }
 
     #[tokio::test(start_paused = true)]
@@ -247,7 +195,7 @@ mod tests {
         assert!(access.user_of("a.0").is_some(), "used last");
         events = vec![issued("b.0", "bob")];
         access.follow(&auth, &events, 1);
-        assert_eq!(access.tokens.lock().known.len(), limits::TOKENS);
+        assert_eq!(access.tokens.lock().len(), limits::TOKENS);
         assert!(access.user_of("b.0").is_some() && access.user_of("a.0").is_some());
     }
 
