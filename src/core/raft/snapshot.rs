@@ -292,11 +292,20 @@ impl Store {
         begun.map_err(io_error)
     }
 
-    /// Number of sound bytes that this member already has of the snapshot `id` of a peer.
+    /// Returns the newest snapshot, if it makes the snapshot `id` of a peer needless. Both have only committed entries.
+    fn covering(&self, id: &str) -> Option<Snapshot> {
+        let index = name::index(id)?;
+        self.newest().filter(|newest| newest.meta.last_log_id.is_some_and(|last| last.index >= index))
+    }
+
+    /// Number of sound bytes that this member already has of the snapshot `id` of a peer; all, if it needs none.
     pub(crate) async fn offset(&self, id: &str) -> io::Result<u64> {
         let length =
             name::length(id).ok_or_else(|| io_error(format!("{id:?} is not the name of a snapshot")))?;
         let _turn = self.start_receiving().await;
+        if self.covering(id).is_some() {
+            return Ok(length);
+        }
         Ok(self.begin(id, length).await?.offset())
     }
 

@@ -96,3 +96,24 @@ async fn a_volume_that_is_short_of_room_takes_its_snapshot_from_a_slow_follower(
     cluster.serves(slow).await;
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn a_snapshot_whose_answer_is_lost_is_not_sent_again() {
+    let (mut cluster, leader, away) = start().await;
+    cluster.stop(away).await;
+    fill(&cluster, leader).await;
+    let (port, size) = (PEER_PORTS[0], VALUES * VALUE_BYTES);
+    let sent = |cluster: &Cluster| cluster.link(leader, away, port, |link| link.requests.sent);
+    let before = sent(&cluster);
+    cluster.link(leader, away, port, |link| link.answers.delay = SECOND / 5);
+    cluster.launch(away).await;
+    let [sender, receiver] = [leader, away].map(|member| cluster.node(member).metrics());
+    wait_for("the installation", || (receiver.snapshots_received.get() == 1).then_some(())).await;
+    assert_eq!(sender.snapshots_sent.get(), 0);
+    cluster.reset(leader, away, port);
+    wait_for("the answer", || (sender.snapshots_sent.get() == 1).then_some(())).await;
+    assert!(sent(&cluster) - before < size + size / 4, "{}", sent(&cluster) - before);
+    cluster.serves(away).await;
+    Kv::put(&cluster.node(away).client(), "k", "v").await.unwrap();
+    cluster.shutdown().await;
+}

@@ -19,6 +19,11 @@ pub(super) fn length(name: &str) -> Option<u64> {
     name.rsplit('-').next()?.parse().ok()
 }
 
+/// Returns the index of the snapshot's last entry; `None` if this is no name.
+pub(super) fn index(name: &str) -> Option<u64> {
+    name.rsplit('-').nth(1)?.parse().ok()
+}
+
 pub(super) fn form(name: &str) -> Form {
     let file_length = name.strip_prefix(PAGES).and_then(|rest| rest.split('-').next()?.parse().ok());
     file_length.map_or(Form::File, Form::Pages)

@@ -25,10 +25,17 @@ use crate::core::storage::snapshot::{Arrival, SnapshotError, SnapshotHeader};
 /// Maximum time between two chunks of a transfer. A link that needs longer carries less than 70 kbit/s.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// What a transfer has brought.
+enum Received {
+    Bytes(Arrival),
+    /// Nothing, because this member has this snapshot already. The answer to an earlier transfer may have been lost.
+    Covered(Snapshot),
+}
+
 /// A transfer of which all bytes have arrived.
 pub(in crate::core::raft) struct Complete {
     store: Arc<Store>,
-    incoming: Arrival,
+    received: Received,
     /// The vote of the sender.
     vote: Vote,
     is_linked: bool,
@@ -46,10 +53,14 @@ pub(in crate::core::raft) async fn receive(
     let vote = wire::leader_vote(head.vote.as_ref(), head.envelope.as_ref())
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     let (turn, replaced) = store.start_receiving().await;
-    let incoming = store.begin(&head.snapshot_id, head.length).await.map_err(unavailable)?;
-    let received = store.metrics.peer_traffic(head.envelope.map_or(0, |envelope| envelope.from)).received;
-    let incoming = fill(&*store.tasks, incoming, chunks, &received, &replaced).await?;
-    Ok(Complete { store: store.clone(), incoming, vote, is_linked: store.links_at(level), turn })
+    let received = if let Some(own) = store.covering(&head.snapshot_id) {
+        Received::Covered(own)
+    } else {
+        let incoming = store.begin(&head.snapshot_id, head.length).await.map_err(unavailable)?;
+        let counter = store.metrics.peer_traffic(head.envelope.map_or(0, |envelope| envelope.from)).received;
+        Received::Bytes(fill(&*store.tasks, incoming, chunks, &counter, &replaced).await?)
+    };
+    Ok(Complete { store: store.clone(), received, vote, is_linked: store.links_at(level), turn })
 }
 
 impl Complete {
@@ -62,7 +73,12 @@ impl Complete {
         committed: Option<storage::LogId>,
         install: impl FnOnce(Vote, Snapshot) -> F,
     ) -> Result<T, Status> {
-        let Self { store, incoming, vote, is_linked, turn: _turn } = self;
+        let Self { store, received, vote, is_linked, turn: _turn } = self;
+        let incoming = match received {
+            Received::Bytes(incoming) => incoming,
+            // openraft checks the vote, and ignores the snapshot.
+            Received::Covered(own) => return install(vote, own).await,
+        };
         let (lineage, term) = (store.lineage(), vote.leader_id.term);
         let finish =
             move || incoming.finish(is_linked, |header| check_header(header, &lineage, term, committed));
