@@ -289,7 +289,16 @@ impl Store {
                 "the volume has no room for the leader's snapshot; this member lags until there is"
             );
         }
+        if is_full {
+            // The log needs the room more than a transfer that cannot end.
+            self.forget_incoming().await?;
+        }
         begun.map_err(io_error)
+    }
+
+    async fn forget_incoming(&self) -> io::Result<()> {
+        let snapshots = self.snapshots.clone();
+        run_blocking(&*self.tasks, move || snapshots.forget_incoming()).await?.map_err(io_error)
     }
 
     /// Returns the newest snapshot, if it makes the snapshot `id` of a peer needless. Both have only committed entries.
@@ -306,7 +315,12 @@ impl Store {
         if self.covering(id).is_some() {
             return Ok(length);
         }
-        Ok(self.begin(id, length).await?.offset())
+        let offset = self.begin(id, length).await?.offset();
+        if offset == 0 {
+            // The sender may still refuse this member, for its level.
+            self.forget_incoming().await?;
+        }
+        Ok(offset)
     }
 
     /// Replaces the state with a received snapshot.

@@ -70,3 +70,25 @@ async fn a_snapshot_with_nothing_new_or_of_a_deposed_leader_is_removed() {
     assert_eq!(target.consensus.failure(), None);
     cluster.stop().await;
 }
+
+#[apply(story!)]
+async fn a_refused_transfer_leaves_no_file() {
+    use crate::core::env::Files as _;
+
+    let (cluster, _, away) = one_isolated().await;
+    let target = &cluster.members[away];
+    let (store, bytes) = (target.consensus.snapshots(), snapshot(1, 900));
+    let files = || target.files.list(&root().join("incoming")).unwrap().len();
+    for form in [String::new(), format!("pages-{}-", bytes.len())] {
+        let id = format!("{form}1-1-900-{}", bytes.len());
+        assert_eq!((store.offset(&id).await.unwrap(), files()), (0, 0), "the sender need not go on");
+        store.files().receive(&id, bytes.len() as u64).unwrap().write(0, &bytes[..bytes.len() - 1]).unwrap();
+        assert!(store.offset(&id).await.unwrap() > 0 && files() == 1);
+        target.files.set_free(1 << 20);
+        for _ in 0..2 {
+            assert!(store.offset(&id).await.is_err() && files() == 0);
+        }
+        target.files.set_free(1 << 40);
+    }
+    cluster.stop().await;
+}
