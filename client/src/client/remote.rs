@@ -184,7 +184,11 @@ impl Remote {
             };
             let blamed = retry::is_endpoint_fault(&error).then(|| Instant::now() + limits::CALLER_BLAME);
             self.blame(index, blamed);
-            if !retry::is_safe(&error, kind) {
+            let is_safe = retry::is_safe(&error, kind);
+            // A late retry may not even have had the time for a handshake.
+            let is_short = attempt > 0 && left < self.0.timeout / 2;
+            let error = if is_short { retry::with_earlier_cause(error, &last) } else { error };
+            if !is_safe {
                 return Err(error);
             }
             attempt += 1;

@@ -52,6 +52,18 @@ pub(super) fn is_endpoint_fault(error: &Error) -> bool {
     }
 }
 
+/// Returns the error to report for a retry that had little time. Its timeout says less than the `earlier` failure, such
+/// as a refused handshake. An unknown outcome stays unknown.
+pub(super) fn with_earlier_cause(error: Error, earlier: &Error) -> Error {
+    match error {
+        Error::TimedOut => earlier.clone(),
+        Error::OutcomeUnknown(why) => {
+            Error::OutcomeUnknown(format!("{why} (an earlier attempt failed: {earlier})"))
+        }
+        error => error,
+    }
+}
+
 /// Returns the pause before a retry; `attempt` is 1 for the first one. There is no pause until every endpoint
 /// was tried once. After that the pause doubles each time, and `random` spreads it over its upper half.
 pub(super) fn pause(attempt: u32, endpoints: usize, random: u64) -> Duration {

@@ -3,6 +3,7 @@
 mod backups;
 mod cluster;
 mod damage;
+mod deadlines;
 mod disks;
 mod founding;
 mod handles;
