@@ -11,7 +11,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
 use super::local::Local;
-use crate::core::backups::place::Scratch;
 use crate::core::env::files::File;
 use crate::core::error::Error;
 use crate::core::limits;
@@ -32,7 +31,8 @@ type Waiting = (Stored, OwnedSemaphorePermit);
 pub(super) struct Writer {
     queue: mpsc::Sender<Waiting>,
     room: Arc<Semaphore>,
-    file: Option<Scratch>,
+    /// The newest file, and its length.
+    file: Option<(Arc<dyn File>, u64)>,
     local: Local,
 }
 
@@ -67,21 +67,28 @@ impl Writer {
         let bytes = message.encode_to_vec();
         let waiting = limits::STANDBY_QUEUE_BYTES - self.room.available_permits() as u64;
         let room = self.room.clone().acquire_many_owned(bytes.len() as u32).await.map_err(unusable)?;
-        let stored = match self.file.take() {
-            _ if waiting < limits::STANDBY_QUEUE_MEMORY => Stored::Memory(bytes.into()),
-            Some(file) => self.append(file, bytes).await?,
-            None => {
-                self.append(self.local.places().scratch(&self.local.spool).await.map_err(unusable)?, bytes)
-                    .await?
-            }
+        let stored = if waiting < limits::STANDBY_QUEUE_MEMORY {
+            self.file = None;
+            Stored::Memory(bytes.into())
+        } else {
+            self.append(bytes).await?
         };
         self.queue.send((stored, room)).await.map_err(unusable)
     }
 
-    async fn append(&mut self, file: Scratch, bytes: Vec<u8>) -> Result<Stored, Error> {
-        let (written, place) = (file.file(), file.append(bytes).await.map_err(unusable)?);
-        self.file = (place.end < limits::STANDBY_QUEUE_FILE).then_some(file);
-        Ok(Stored::File(written, place))
+    async fn append(&mut self, bytes: Vec<u8>) -> Result<Stored, Error> {
+        let (open, spool) = (self.file.take(), self.local.spool.clone());
+        let write = move || {
+            let (file, start) = match open {
+                Some(open) => open,
+                None => (Arc::<dyn File>::from(spool.unnamed().map_err(unusable)?), 0),
+            };
+            file.write_at(&bytes, start).map_err(unusable)?;
+            Ok((file, start..start + bytes.len() as u64))
+        };
+        let (file, place) = self.local.blocking(write).await?;
+        self.file = (place.end < limits::STANDBY_QUEUE_FILE).then(|| (file.clone(), place.end));
+        Ok(Stored::File(file, place))
     }
 }
 
