@@ -49,6 +49,8 @@ pub(crate) const QUEUE_CLAIMS_WAIT: Duration = Duration::from_millis(100);
 pub(crate) const QUEUE_IDLE_WAIT: Duration = Duration::from_mins(1);
 /// Time that a caller has to take a claimed job. After that its call counts as not polled, and the job goes to others.
 pub(crate) const QUEUE_HANDOVER: Duration = Duration::from_millis(250);
+/// Time before a worker watches the store for the loss of its job. The watch would nearly double the cost of a short job.
+pub(crate) const QUEUE_UNWATCHED: Duration = Duration::from_millis(250);
 /// Default delay after the second failure of a job, and the maximum. That bounds how late a job is after an outage.
 pub(crate) const QUEUE_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(15));
 /// Number of keys that a queue keeps for its workers under a prefix limit. Each completed job frees two more.

@@ -218,6 +218,21 @@ async fn a_claim_whose_answer_is_lost_is_no_attempt() {
     assert_eq!((job.attempts(), observed.answers_to_lose.load(Ordering::Relaxed)), (1, 0));
 }
 
+#[tokio::test]
+async fn a_short_job_makes_no_call_to_learn_of_its_loss() {
+    let node = alone().await;
+    let observed = Observed::new(node.client());
+    let queue = open(&observed.keyspace(""));
+    let job = running(&queue, 7).await;
+    observed.transactions.store(0, Ordering::Relaxed);
+    assert_eq!((job.lost().now_or_never(), observed.transactions.load(Ordering::Relaxed)), (None, 0));
+    let remove = async {
+        until("the read", async || (observed.transactions.load(Ordering::Relaxed) > 0).then_some(())).await;
+        queue.remove(&job.id()).await.unwrap();
+    };
+    soon("the loss", async { tokio::join!(job.lost(), remove) }).await;
+}
+
 #[test]
 fn a_wrong_clock_neither_loses_nor_doubles_a_job() {
     let [right, ahead] =

@@ -2,20 +2,20 @@
 
 use std::fmt;
 use std::future::poll_fn;
+use std::sync::OnceLock;
 use std::task::Poll;
 
-use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::claim::{Claim, Ending, Reporter, may_repeat};
 use super::layout::{nested, ranges};
 use super::worker::Workers;
 use crate::client::txn::{always, get};
-use crate::client::{Client, KeyValue, Range, Short, Tx, Txn, TxnResult, Watch, Watched, transact};
+use crate::client::{Client, Range, Short, Tx, Txn, TxnResult, Watch, Watched, transact};
 use crate::error::Error;
-use crate::limits::{CALLER_RETRY_MAX, CALLER_TIMEOUT, QUEUE_IDLE_WAIT};
+use crate::limits::{CALLER_RETRY_MAX, CALLER_TIMEOUT, QUEUE_IDLE_WAIT, QUEUE_UNWATCHED};
 
 /// A job that this program has claimed. [`Queue::claim`](super::Queue::claim) returns one.
 ///
@@ -28,6 +28,8 @@ pub struct Job<T> {
     claim: Claim,
     /// `None` once a completion has begun.
     reporter: Mutex<Option<Reporter>>,
+    /// Time from which [`Job::lost`] asks the store. A loop that calls it again does not postpone that.
+    watched_from: OnceLock<Instant>,
 }
 
 impl<T> fmt::Debug for Job<T> {
@@ -41,7 +43,7 @@ impl<T> fmt::Debug for Job<T> {
 
 impl<T> Job<T> {
     pub(super) fn new(value: T, claim: Claim, reporter: Reporter) -> Self {
-        Self { value, claim, reporter: Some(reporter).into() }
+        Self { value, claim, reporter: Some(reporter).into(), watched_from: OnceLock::new() }
     }
 
     /// Ends the claim without a completion.
@@ -94,23 +96,21 @@ impl<T> Job<T> {
         self.reporter.lock().is_some()
     }
 
-    /// Waits until another client has changed a key of the claim.
+    /// Waits until the key of the worker has changed. Every other client that ends a claim also ends its worker.
     async fn ended_in_store(&self) {
-        let Claim { workers, lease, born, token, .. } = &self.claim;
+        let Claim { workers, lease, born, .. } = &self.claim;
         let Workers { store, layout, .. } = &**workers;
-        let is_at =
-            |pairs: &[KeyValue], revision| pairs.first().is_some_and(|pair| pair.mod_revision == revision);
+        sleep_until(*self.watched_from.get_or_init(|| Instant::now() + QUEUE_UNWATCHED)).await;
         loop {
-            let (worker, running) = (layout.worker(*lease), layout.running(*lease));
-            if let Ok(answer) = always().then(get(&worker)).then(get(&running)).run(store).await
-                && let Ok([worker_now, running_now]) = ranges(answer.value)
+            let key = layout.worker(*lease);
+            if let Ok(answer) = always().then(get(&key)).run(store).await
+                && let Ok([worker]) = ranges(answer.value)
             {
-                if !is_at(&worker_now, *born) || (!is_at(&running_now, *token) && self.is_held()) {
+                if worker.first().is_none_or(|worker| worker.mod_revision != *born) {
                     return;
                 }
                 let start_revision = answer.header.revision + 1;
-                let watch = |key| Client::watch(store, Watch { key, start_revision, ..Watch::default() });
-                let mut changes = futures::stream::select(watch(worker), watch(running));
+                let mut changes = Client::watch(store, Watch { key, start_revision, ..Watch::default() });
                 let next = loop {
                     match timeout(QUEUE_IDLE_WAIT, changes.next()).await {
                         Ok(Some(Ok(Watched::Began(_) | Watched::Progress(_)))) => {}
