@@ -199,7 +199,7 @@ impl Client for Embedded {
 impl QuotaSource for Embedded {
     fn quota_use(&self) -> Short<'_, Option<QuotaUse>> {
         self.call(Effect::Read, |local| async move {
-            Ok(QuotaUse::new(local.quota, local.status().await?.value.db_size_in_use))
+            Ok(QuotaUse::new(local.quota, local.status().await?.value.db_size_in_use, local.compacts))
         })
     }
 }

@@ -56,6 +56,8 @@ pub(crate) struct Local {
     pub(crate) limits: PerRequest,
     /// The quota in bytes; not positive if there is none.
     pub(crate) quota: i64,
+    /// Whether `--compact-near-quota` is set.
+    pub(crate) compacts: bool,
     /// The calls that a stop waits for.
     pub(crate) calls: TaskTracker,
     /// Cancelled when the instance takes no more calls.
@@ -75,6 +77,7 @@ impl Local {
             node: None,
             limits: PerRequest { request_bytes: REQUEST_BYTES, txn_operations: TXN_OPERATIONS },
             quota: 0,
+            compacts: false,
             calls: TaskTracker::new(),
             refusing: CancellationToken::new(),
             failed: watch::channel(None).1,

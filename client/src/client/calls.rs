@@ -183,8 +183,8 @@ impl Client for Remote {
 impl QuotaSource for Connection {
     fn quota_use(&self) -> Short<'_, Option<QuotaUse>> {
         Box::pin(async {
-            let (status, quota) = self.with_token(self.timeout, Self::quota_within).await?.value;
-            Ok(QuotaUse::new(quota, status.db_size_in_use))
+            let (status, quota, compacts) = self.with_token(self.timeout, Self::quota_within).await?.value;
+            Ok(QuotaUse::new(quota, status.db_size_in_use, compacts))
         })
     }
 }
@@ -192,8 +192,8 @@ impl QuotaSource for Connection {
 impl QuotaSource for Remote {
     fn quota_use(&self) -> Short<'_, Option<QuotaUse>> {
         Box::pin(async {
-            let (status, quota) = self.run(Kind::Read, Connection::quota_within).await?.value;
-            Ok(QuotaUse::new(quota, status.db_size_in_use))
+            let (status, quota, compacts) = self.run(Kind::Read, Connection::quota_within).await?.value;
+            Ok(QuotaUse::new(quota, status.db_size_in_use, compacts))
         })
     }
 }

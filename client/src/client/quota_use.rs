@@ -2,6 +2,9 @@
 
 use super::Short;
 
+/// The header with which a member that has `--compact-near-quota` answers `Status`. etcd's message has no field for that.
+pub const COMPACTS_HEADER: &str = "setstone-compact-near-quota";
+
 /// A client that can ask for the quota. The released [`Status`](super::Status) has no field for it.
 pub trait QuotaSource: Sync {
     /// Returns the quota of the answering member, and its use.
@@ -13,11 +16,13 @@ pub trait QuotaSource: Sync {
 pub struct QuotaUse {
     pub(super) quota: u64,
     pub(super) used: u64,
+    /// Whether the member compacts its history when a write needs the room.
+    pub(super) compacts: bool,
 }
 
 impl QuotaUse {
     /// Converts the fields of a status. Returns `None` if it names no quota, as that of etcd before 3.6.
-    pub fn new(quota: i64, used: i64) -> Option<Self> {
-        (quota > 0).then_some(Self { quota: quota as u64, used: used.max(0) as u64 })
+    pub fn new(quota: i64, used: i64, compacts: bool) -> Option<Self> {
+        (quota > 0).then_some(Self { quota: quota as u64, used: used.max(0) as u64, compacts })
     }
 }

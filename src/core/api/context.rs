@@ -41,6 +41,7 @@ pub(super) struct Context {
     /// Services that tonic serves: health and reflection.
     pub(super) streams: tonic::service::Routes,
     pub(super) quota_bytes: i64,
+    pub(super) compact_near_quota: bool,
     pub(super) auth: Authenticator,
     pub(super) requests: RequestLimits,
     /// Names slow requests.

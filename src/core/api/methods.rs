@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response};
 use prost::Message;
+use setstone_client::internal::COMPACTS_HEADER;
 use tonic::Code;
 use tonic::codec::CompressionEncoding;
 use tower::Service;
@@ -120,7 +121,7 @@ pub(super) async fn call(
             } else {
                 answer.into_response()
             };
-            (response, Code::Ok)
+            (with_own_headers(api, method, response), Code::Ok)
         }
         Err(failure) => {
             refusals::count(api, &failure, answers.is_exhausted());
@@ -131,6 +132,18 @@ pub(super) async fn call(
     };
     if let Some(counted) = &mut counted {
         counted.ends(code as i32);
+    }
+    response
+}
+
+/// Adds what Setstone's client needs to know, and etcd's messages have no field for.
+fn with_own_headers(
+    api: &Context,
+    method: Unary,
+    mut response: Response<AnswerBody>,
+) -> Response<AnswerBody> {
+    if method == Unary::Status && api.compact_near_quota {
+        response.headers_mut().insert(COMPACTS_HEADER, HeaderValue::from_static("true"));
     }
     response
 }

@@ -198,6 +198,7 @@ impl Api {
             probe,
             metrics,
             quota_bytes,
+            compact_near_quota: config.compact_near_quota,
             auth: authenticator,
             requests: config.requests,
             slow: SlowLog::new(config.slow_requests, clock, stopping.clone()),

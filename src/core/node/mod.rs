@@ -186,6 +186,7 @@ impl Instance {
             node: Some(Arc::new(services)),
             limits: limits::PerRequest { txn_operations, request_bytes },
             quota: self.config.tuning.maintenance.quota(),
+            compacts: self.config.compact_near_quota,
             calls: self.calls.clone(),
             refusing: self.refusing.clone(),
             audit: self.audit.clone(),

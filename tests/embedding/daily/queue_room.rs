@@ -81,14 +81,36 @@ async fn a_backlog_leaves_room_to_drain_it_and_its_history_stops_no_later_push()
 }
 
 #[tokio::test]
-async fn a_backlog_leaves_room_for_the_history_of_its_claims() {
-    let root = tempfile::tempdir().unwrap();
-    let node = small(&root, "false").await;
-    // Long keys make the claims larger than the pushes.
-    let store = node.client().keyspace("k".repeat(2_000));
-    let jobs = fill(&store, 1, NO_SPACE).await;
-    assert!(jobs > 200, "{jobs}");
-    work_off(&store, jobs).await;
+async fn a_backlog_leaves_room_for_the_history_of_its_claims_unless_the_member_compacts_it() {
+    for (compacts, is_remote, least) in [("false", true, 200), ("true", false, 250), ("true", true, 250)] {
+        let root = tempfile::tempdir().unwrap();
+        let node = small(&root, compacts).await;
+        if compacts == "true" {
+            // The rest has room for 450 jobs, or for 130 with their history.
+            for key in 0..80 {
+                node.client().put(key.to_string(), vec![0; LARGE]).await.unwrap();
+            }
+        }
+        let store =
+            if is_remote { as_user(node.addresses().client).await } else { node.client().keyspace("") };
+        // Long keys make the claims larger than the pushes.
+        let store = store.keyspace("k".repeat(2_000));
+        let jobs = fill(&store, 1, NO_SPACE).await;
+        assert!(jobs > least, "{jobs}");
+        work_off(&store, jobs).await;
+    }
+}
+
+#[tokio::test]
+async fn a_member_that_compacts_reports_only_its_records_as_in_use() {
+    let in_use = async |compacts| {
+        let root = tempfile::tempdir().unwrap();
+        let node = small(&root, compacts).await;
+        node.client().put("key", [0; 100]).await.unwrap();
+        client::Client::status(&node.client()).await.unwrap().value.db_size_in_use
+    };
+    let (records, occupied) = (in_use("true").await, in_use("false").await);
+    assert!((100..occupied).contains(&records), "{records} {occupied}");
 }
 
 #[tokio::test]

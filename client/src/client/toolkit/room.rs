@@ -100,11 +100,12 @@ impl Room {
             let mut admitted = self.admitted.lock();
             let (jobs, unseen) =
                 (jobs + admitted.jobs - includes.jobs, admitted.bytes - includes.bytes + lag);
-            let fits = |QuotaUse { quota, used }| {
+            let fits = |QuotaUse { quota, used, compacts }| {
                 let work = jobs.saturating_mul(WORK_RECORDS * self.record_bytes);
                 // For the writes of completions, for failures, and for the pushes of other handles.
                 let margin = (quota / 8).min(jobs.saturating_mul(bytes).saturating_add(work));
-                let needed = if is_follow_up { margin / 4 } else { work.saturating_add(margin) };
+                let history = if compacts { 0 } else { work };
+                let needed = if is_follow_up { margin / 4 } else { history.saturating_add(margin) };
                 // A store above its quota refuses by itself, unless it counts otherwise, as 0.4.0 may.
                 jobs == 0 || used >= quota || needed.saturating_add(unseen + bytes) <= quota - used
             };
@@ -159,8 +160,8 @@ async fn measure(workers: Arc<Workers>, includes: Amount, before: Option<Reading
             None => (0, Instant::now()),
         };
     let mut jobs = 0;
-    // No backlog in an eighth of the quota needs the rest.
-    if store.is_some_and(|store| store.used + lag > store.quota / 8) {
+    // No backlog in an eighth of the quota needs the rest. In a store that compacts, none needs more than the margin.
+    if store.is_some_and(|store| store.used + lag > store.quota / 8 * if store.compacts { 6 } else { 1 }) {
         let count = Range { count_only: true, ..workers.layout.list("jobs/") };
         jobs = Client::get(&workers.store, count, Consistency::Linearizable).await?.value.count.max(0) as u64;
     }
