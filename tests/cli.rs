@@ -35,6 +35,8 @@ mod etcdctl;
 mod expiry;
 #[path = "cli/folders.rs"]
 mod folders;
+#[path = "cli/gaps.rs"]
+mod gaps;
 #[path = "cli/inputs.rs"]
 mod inputs;
 #[path = "cli/large.rs"]

@@ -222,7 +222,7 @@ fn a_forced_promotion_states_what_it_has_and_uses_no_revision_twice() {
 }
 
 /// Unpacks 0.4.0, the last release that keeps a standby's findings in leases.
-fn release_with_notes(folder: &Path) -> std::path::PathBuf {
+pub(super) fn release_with_notes(folder: &Path) -> std::path::PathBuf {
     let releases = std::env::var("SETSTONE_RELEASES")
         .expect("SETSTONE_RELEASES must name the folder that .ci/releases prints");
     let (archive, program) =

@@ -94,6 +94,13 @@ impl std::fmt::Display for Hex<'_> {
     }
 }
 
+/// Whether revisions above the compacted one may be missing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Gaps {
+    Refused,
+    Allowed,
+}
+
 /// The content of one area.
 struct Loaded {
     /// The state. Its cluster state is empty.
@@ -107,7 +114,15 @@ struct Loaded {
 impl State {
     /// Rebuilds the state from the engine.
     pub fn load(history: &dyn History) -> Result<Self, LoadError> {
-        Self::load_with(history, None)
+        Self::load_with(history, None, Gaps::Refused)
+    }
+
+    /// Rebuilds a state at `revision` whose history skips revisions. Releases up to 0.4.0 could use up revisions for a
+    /// range that they did not delete. Lost records look the same, so the caller must compare the digest.
+    pub(crate) fn load_with_gaps(history: &dyn History, revision: i64) -> Result<Self, LoadError> {
+        let mut state = Self::load_with(history, None, Gaps::Allowed)?;
+        state.revision = state.revision.max(revision);
+        Ok(state)
     }
 
     /// Rebuilds the state from the engine and a copy of its key index.
@@ -115,10 +130,10 @@ impl State {
     /// # Errors
     /// Those of [`Self::load`], and [`LoadError::Copy`] if the copy cannot be used.
     pub fn load_after(history: &dyn History, copy: IndexCopy<'_>) -> Result<Self, LoadError> {
-        Self::load_with(history, Some(copy))
+        Self::load_with(history, Some(copy), Gaps::Refused)
     }
 
-    fn load_with(history: &dyn History, copy: Option<IndexCopy<'_>>) -> Result<Self, LoadError> {
+    fn load_with(history: &dyn History, copy: Option<IndexCopy<'_>>, gaps: Gaps) -> Result<Self, LoadError> {
         let mut first = Small::default();
         first.load(history)?;
         let member_ids = first.content.member_ids;
@@ -127,17 +142,18 @@ impl State {
         let (cluster, timeline) = (std::mem::take(cluster), first.content.timeline);
         let conditions = first.content.conditions.take();
         let Loaded { mut state, unleased, .. } = if area == Area::FIRST {
-            first.load_history(history, area, copy)?
+            first.load_history(history, area, copy, gaps)?
         } else {
             // What area 0 still has is not used.
-            Self::load_area(history, area, copy)?
+            Self::load_area(history, area, copy, gaps)?
         };
         if let Some(lease) = unleased.into_values().next() {
             let key = area.stored(&layout::lease_key(lease));
             return Err(LoadError::Damaged { key, reason: Reason::LeaseMissing });
         }
         if let Some(restoring) = restoring {
-            let Loaded { state: content, last, unleased } = Self::load_area(history, restoring.area, None)?;
+            let Loaded { state: content, last, unleased } =
+                Self::load_area(history, restoring.area, None, Gaps::Refused)?;
             state.staged = Some(Box::new(Staged { restoring, content, last, unleased }));
         }
         state.member_ids = member_ids;
@@ -151,10 +167,11 @@ impl State {
         history: &dyn History,
         area: Area,
         copy: Option<IndexCopy<'_>>,
+        gaps: Gaps,
     ) -> Result<Loaded, LoadError> {
         let mut small = Small::default();
         small.load(&area.of(history))?;
-        small.load_history(history, area, copy)
+        small.load_history(history, area, copy, gaps)
     }
 }
 
@@ -214,12 +231,13 @@ impl Small {
         history: &dyn History,
         area: Area,
         copy: Option<IndexCopy<'_>>,
+        gaps: Gaps,
     ) -> Result<Loaded, LoadError> {
         let damaged = |key: &[u8], reason| LoadError::Damaged { key: area.stored(key), reason };
         let mut state = State { area, ..self.content };
         state.auth = self.auth.finish().map_err(|(key, damage)| damaged(&key, damage.into()))?;
         state.auth_tally = state.auth.tally();
-        let mut loader = Loader { state, last: Revision::default(), key_leases: KeyLeases::default() };
+        let mut loader = Loader { state, gaps, last: Revision::default(), key_leases: KeyLeases::default() };
         let (mut from, mut copied_bytes) = (vec![layout::HISTORY], None);
         if let Some(copy) = copy {
             copied_bytes = Some(copy.history_bytes);
@@ -236,7 +254,7 @@ impl Small {
             records.read_stored(key, value, &mut |stored| loader.add(&stored))
         })?;
         records.finish().map_err(|(head, damage)| damaged(&layout::record_key(head), damage.into()))?;
-        let Loader { mut state, last, key_leases } = loader;
+        let Loader { mut state, last, key_leases, .. } = loader;
         state.history_bytes = copied_bytes.unwrap_or(state.history_bytes);
         let unleased = key_leases.attach_all(&mut state.leases);
         state.revision = last.main.max(state.compacted).max(Revision::EMPTY_STORE);
@@ -380,6 +398,7 @@ fn read_record(
 
 struct Loader {
     state: State,
+    gaps: Gaps,
     /// Revision of the last change that was read.
     last: Revision,
     key_leases: KeyLeases,
@@ -395,6 +414,9 @@ impl Loader {
         let last = std::mem::replace(&mut self.last, entry.revision);
         self.key_leases.set(&entry.key, entry.lease);
         self.state.history_tally += Tally::of_stored(stored);
+        if self.gaps == Gaps::Allowed && entry.revision > last && entry.revision.main > self.state.compacted {
+            return self.state.add_newer(entry, stored.value_length());
+        }
         self.state.learn(last, entry, stored.value_length())
     }
 }

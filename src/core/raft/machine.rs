@@ -240,7 +240,7 @@ impl Machine {
         let usable = copies.as_ref().filter(|_| is_complete);
         let state = match usable.and_then(|copies| copies.load(&history)) {
             Some(state) => state,
-            None => State::load(&history)?,
+            None => digest::load(&history)?,
         };
         let applied = read_applied(&history.0, &state)?;
         digest::check_loaded(&*history.0, &state)?;

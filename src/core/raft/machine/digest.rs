@@ -6,10 +6,10 @@ use std::path::Path;
 use bytes::Bytes;
 use prost::Message;
 
-use super::{APPLIED_KEY, Machine, MachineError, Pin, Visit, applied_record};
+use super::{APPLIED_KEY, EngineHistory, Machine, MachineError, Pin, Visit, applied_record};
 use crate::core::error::Error;
 use crate::core::limits;
-use crate::core::mvcc::{Digest, DigestReader, State, Verified};
+use crate::core::mvcc::{Digest, DigestReader, LoadError, Reason, State, Verified};
 use crate::core::proto::log;
 use crate::core::storage::engine::EngineError;
 use crate::core::storage::snapshot::{ContentCheck, SnapshotError};
@@ -35,6 +35,24 @@ pub(super) fn stored(engine: &dyn Engine) -> Result<Option<Digest>, MachineError
 pub(super) fn check_loaded(engine: &dyn Engine, state: &State) -> Result<(), MachineError> {
     let Some(stored) = stored(engine)? else { return Ok(()) };
     stored.check(&state.digest()).map_err(|mismatch| damaged(&mismatch))
+}
+
+/// Loads the state of an engine. Its history may skip revisions, if the digest proves that no record is lost.
+pub(super) fn load(history: &EngineHistory) -> Result<State, MachineError> {
+    let is_of_order =
+        |error: &LoadError| matches!(error, LoadError::Damaged { reason: Reason::Order { .. }, .. });
+    let loaded = State::load(history);
+    if let (Ok(Some(applied)), Ok(Some(digest))) = (applied_record(&history.0), stored(&*history.0))
+        && loaded.as_ref().map_or_else(is_of_order, |state| state.revision() < applied.revision)
+        && let Ok(state) = State::load_with_gaps(history, applied.revision)
+        && digest.check(&state.digest()).is_ok()
+    {
+        tracing::warn!(
+            "an older version has reported the deletion of a range that still exists; see docs/upgrading.md"
+        );
+        return Ok(state);
+    }
+    Ok(loaded?)
 }
 
 /// Compares the items of a snapshot with the digest among them.

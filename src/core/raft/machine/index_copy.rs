@@ -125,6 +125,7 @@ impl IndexCopies {
         state.resume_saved_bytes(applied.saved_bytes);
         // The copy may be what is wrong. The whole history is read then.
         super::digest::check_loaded(&*history.0, &state)?;
+        super::read_applied(&history.0, &state)?;
         Ok(state)
     }
 
@@ -242,6 +243,6 @@ impl Machine {
             *copies.next_sizes.lock() = None;
             loaded
         });
-        Ok(loaded.map_or_else(|| State::load(&self.history), Ok)?)
+        loaded.map_or_else(|| super::digest::load(&self.history), Ok)
     }
 }
