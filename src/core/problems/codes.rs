@@ -56,7 +56,7 @@ codes! {
     MemberDown "member_down" Warning Cluster "run `setstone status` at that member, or start it";
     DiskSick "disk_sick" Warning Member "check the volume and its node";
     MemoryShort "memory_short" Warning Member
-        "give it more memory, or compact the history (docs/operating.md, \"Memory for keys and history\")";
+        "give it more memory, or compact the history at the primary (docs/operating.md, \"Memory for keys and history\")";
     QuorumInOneLocation "quorum_in_one_location" Warning Cluster
         "bring the failed members back; no move helps before";
     StatefulSetUnreadable "stateful_set_unreadable" Warning Member
