@@ -61,8 +61,8 @@ mod tests {
             text: format!("a:1: {cause}"),
             outcome_unknown: false,
         };
-        let untrusted = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
-        let revoked = rustls::Error::AlertReceived(rustls::AlertDescription::CertificateRevoked);
+        let untrusted = "invalid peer certificate: UnknownIssuer";
+        let revoked = "received fatal alert: CertificateRevoked";
         for (mut contact, error, retries) in [
             (Contact::Up, Error::TimedOut, true),
             (Contact::Down, Error::NoLeader, true),
