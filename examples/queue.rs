@@ -56,6 +56,7 @@ pub async fn run() -> Result<(usize, usize), Failure> {
     }
 
     while hooks.counts().await.map(|counts| counts.total() > counts.failed)? {
+        // A queue does not announce that it is empty. A real service would keep running.
         tokio::time::sleep(SECOND / 10).await;
     }
     let failed = hooks.failed(None, 100).await?;

@@ -37,6 +37,7 @@ impl Contact {
             // The command goes on if nothing reads its messages.
             let _ = writeln!(std::io::stderr(), "setstone: {reason}; retrying until the cluster answers");
         }
+        // Some errors come at once, and nothing tells when the cluster is back.
         tokio::time::sleep(PAUSE).await;
         Ok(())
     }

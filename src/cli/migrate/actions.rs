@@ -134,6 +134,7 @@ impl Actions {
         };
         let caught_up = async {
             while !self.to.role().await.is_ok_and(is_near) {
+                // Another process may do the load, so only the cluster can tell.
                 sleep(PAUSE).await;
             }
         };

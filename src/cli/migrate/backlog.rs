@@ -11,6 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
 use super::local::Local;
+use crate::core::backups::folder::read_exactly;
 use crate::core::env::files::File;
 use crate::core::error::Error;
 use crate::core::limits;
@@ -127,15 +128,8 @@ impl Reader {
             Stored::Memory(bytes) => return Ok(bytes),
             Stored::File(file, place) => (file, place),
         };
-        let read = move || {
-            let mut bytes = vec![0; (place.end - place.start) as usize];
-            let count = file.read_at(&mut bytes, place.start).map_err(unusable)?;
-            if count == bytes.len() {
-                Ok(bytes.into())
-            } else {
-                Err(unusable("a temporary file was cut short"))
-            }
-        };
+        let read =
+            move || read_exactly(&*file, place.start, (place.end - place.start) as usize).map_err(unusable);
         self.local.blocking(read).await
     }
 }

@@ -51,6 +51,7 @@ pub(crate) use fetch::{FetchError, fetch};
 pub(crate) use ledger::Ledger;
 pub(crate) use line::Line;
 pub(crate) use lineage::Lineage;
+pub(crate) use replay::read_exactly;
 pub(crate) use requests::Folder;
 pub(crate) use saved::Saved;
 #[cfg(feature = "simulation")]

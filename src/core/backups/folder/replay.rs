@@ -196,7 +196,7 @@ struct Replayed {
 }
 
 /// Reads a part of a file. `File::read_at` returns fewer bytes only at its end.
-pub(super) fn read_exactly(file: &dyn File, offset: u64, length: usize) -> io::Result<Bytes> {
+pub(crate) fn read_exactly(file: &dyn File, offset: u64, length: usize) -> io::Result<Bytes> {
     let mut bytes = vec![0; length];
     if file.read_at(&mut bytes, offset)? < length {
         return Err(io::ErrorKind::UnexpectedEof.into());

@@ -94,6 +94,7 @@ impl Consensus {
     async fn wait_for_memory(&self) {
         let (_waiting, deadline) = (running::enter(Stage::Queue), Instant::now() + limits::MEMORY_WAIT);
         while self.awaits_memory() && Instant::now() < deadline {
+            // Polls, so that no step of compaction has to signal the size of the index.
             tokio::time::sleep(limits::QUOTA_CHECK_PAUSE).await;
         }
     }
