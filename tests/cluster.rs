@@ -15,7 +15,7 @@
 //! * `cluster/zones.rs`: a zone is down
 //! * `cluster/leases.rs`: leases survive changes of the leader
 //! * `cluster/backups.rs`: a backup is restored under load, or starts a cluster
-//! * `cluster/changes.rs`: every revision comes back from the uploaded changes
+//! * `cluster/life`: a primary and a standby with all features, through drawn events
 
 #![allow(clippy::pedantic, clippy::type_complexity)]
 #![allow(
@@ -32,6 +32,8 @@ mod backups;
 mod founding;
 #[path = "cluster/leases.rs"]
 mod leases;
+#[path = "cluster/life/mod.rs"]
+mod life;
 #[path = "cluster/listing.rs"]
 mod listing;
 #[path = "cluster/load.rs"]

@@ -16,28 +16,9 @@ mod quarantine;
 #[path = "disasters/restarts.rs"]
 mod restarts;
 
-use std::collections::BTreeMap;
-
+use harness::disasters::{blocks, sections};
 use harness::waiting::until;
 use member::{Member, SERVE, cluster, start_all};
-
-/// Returns the blocks of commands of each section of the page.
-fn sections() -> BTreeMap<&'static str, Vec<String>> {
-    let blocks = |text: &str| {
-        let fenced = text.split("```").skip(1).step_by(2);
-        fenced.map(|block| block.strip_prefix("sh\n").expect("a shell block").trim().to_owned()).collect()
-    };
-    let sections = include_str!("../docs/disasters.md").split("\n## ").skip(1);
-    sections
-        .map(|section| section.split_once('\n').unwrap())
-        .map(|(title, text)| (title, blocks(text)))
-        .collect()
-}
-
-/// Returns all blocks of a section, so that a test cannot miss a new one.
-fn blocks<const N: usize>(title: &str) -> [String; N] {
-    sections()[title].clone().try_into().expect("the page has other commands than the test")
-}
 
 #[test]
 fn every_section_has_a_test() {

@@ -9,6 +9,7 @@ pub mod blocking;
 pub mod certificates;
 pub mod command;
 mod dice;
+pub mod disasters;
 pub mod etcd;
 pub mod files;
 pub mod frames;
@@ -21,6 +22,7 @@ mod process;
 #[allow(missing_docs)]
 pub mod status;
 pub mod usage;
+mod volume;
 pub mod waiting;
 pub mod web;
 
@@ -28,3 +30,4 @@ pub use dice::{Dice, noise, prose};
 pub use member::Member;
 pub use process::{Process, signal_to};
 pub use rustix::process::Signal;
+pub use volume::Volume;

@@ -1,7 +1,7 @@
 //! Object stores on loopback: servers with the protocols of Amazon and Azure. There is none for Google's:
 //! fake-gcs-server 1.56 takes no uploads in parts, and does not find objects whose names are escaped.
 //!
-//! The unit tests of `backups::place` use this file too.
+//! The unit tests of `backups::place` and the life in `tests/cluster` use this file too.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -32,7 +32,9 @@ pub struct ObjectStore {
     pub cloud: Cloud,
     pub address: String,
     _process: Process,
-    _directory: tempfile::TempDir,
+    /// Has the files of the bucket in `buckets/backups`.
+    #[allow(dead_code)]
+    pub directory: tempfile::TempDir,
 }
 
 impl Cloud {
@@ -99,7 +101,7 @@ impl ObjectStore {
         let mut process =
             Process::start(Command::new(cloud.program()).args(cloud.arguments(port, directory.path())));
         block_on(process.until("it listens", |_| TcpStream::connect(&address).is_ok()));
-        let store = Self { cloud, address, _process: process, _directory: directory };
+        let store = Self { cloud, address, _process: process, directory };
         if cloud == Cloud::Azure {
             store.create_container();
         }

@@ -29,7 +29,7 @@ use crate::support::SETSTONE;
 
 /// A released version.
 #[derive(Clone, Copy)]
-struct Release {
+pub struct Release {
     commit: &'static str,
     reads: Level,
 }
@@ -38,7 +38,7 @@ const FIRST: Release = Release { commit: "ffebf6a", reads: Level::FIRST };
 const SECOND: Release = Release { commit: "d0b9095", reads: Level(2) };
 const THIRD: Release = Release { commit: "14cec6d", reads: Level(3) };
 const FOURTH: Release = Release { commit: "6e9ef0e", reads: Level(4) };
-const LATEST: Release = Release { commit: "d13297b", reads: Level(4) };
+pub const LATEST: Release = Release { commit: "d13297b", reads: Level(4) };
 
 impl Release {
     /// Returns part of the message with which it refuses a disk of the newest level, or `None` if it reads that level.
@@ -62,13 +62,13 @@ fn decompress(archive: &Path) -> Vec<u8> {
 
 /// The program that the pods run: a script that starts one of the two versions, and that the test can
 /// rewrite.
-struct Programs {
+pub struct Programs {
     folder: tempfile::TempDir,
-    released: PathBuf,
+    pub released: PathBuf,
 }
 
 impl Programs {
-    fn unpack(release: Release) -> Self {
+    pub fn unpack(release: Release) -> Self {
         let releases = std::env::var_os("SETSTONE_RELEASES")
             .expect("SETSTONE_RELEASES must name the folder that .ci/releases prints");
         let name = format!("setstone-{}-linux.xz", std::env::consts::ARCH);
@@ -108,7 +108,7 @@ fn write_program(path: &Path, bytes: &[u8]) {
 }
 
 /// Deletes a pod, and waits until its successor is ready.
-async fn replace(world: &World, ordinal: Ordinal) {
+pub async fn replace(world: &World, ordinal: Ordinal) {
     let before = world.pod(ordinal);
     world.playground.restart(ordinal).await.unwrap();
     let replaced = |pod: &setstone::playground::PodStatus| pod.ready && pod.uid != before.uid;

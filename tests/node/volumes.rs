@@ -1,13 +1,9 @@
 //! Volumes that are really full: small file systems, which the tests mount in namespaces of their own.
 
-use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use harness::Member;
-use harness::blocking::block_on;
 use harness::waiting::Looks;
+use harness::{Member, Volume};
 use setstone::Error;
 use setstone::client::{Client, Kv};
 use setstone::env::Files;
@@ -17,71 +13,12 @@ use crate::disks::{DISK, kept, tree};
 use crate::process::{self, refused_under};
 use crate::support::ClientPort as _;
 
-/// A small file system in a mount namespace that a process keeps open.
-struct Volume {
-    holder: harness::Process,
-    mount: tempfile::TempDir,
+async fn refused_on(volume: &Volume) -> (i32, String) {
+    refused_under(&volume.under(), &volume.inside(), ARGUMENTS).await
 }
 
-impl Volume {
-    /// Mounts the file system.
-    fn new(mebibytes: usize) -> Self {
-        Self::of_kind("tmpfs", mebibytes)
-    }
-
-    fn of_kind(kind: &str, mebibytes: usize) -> Self {
-        let mount = tempfile::tempdir().unwrap();
-        let script = r#"mount -t "$3" -o "size=$2m" none "$1" && echo mounted && exec cat"#;
-        let mut unshare = Command::new("unshare");
-        unshare.args(["-m", "sh", "-c", script, "sh"]).arg(mount.path()).args([&mebibytes.to_string(), kind]);
-        let mut holder = harness::Process::start_with(&mut unshare, |unshare| unshare.stdin(Stdio::piped()));
-        block_on(holder.until("the mount, which needs root", |holder| holder.stdout() == "mounted\n"));
-        Self { holder, mount }
-    }
-
-    /// Returns the command prefix under which a process sees the file system.
-    fn under(&self) -> [String; 2] {
-        ["nsenter".into(), format!("--mount=/proc/{}/ns/mnt", self.holder.id())]
-    }
-
-    /// Returns the data directory as processes in the namespace see it.
-    fn inside(&self) -> PathBuf {
-        self.mount.path().join("data")
-    }
-
-    /// Returns the path by which this process reaches the same directory.
-    fn outside(&self) -> PathBuf {
-        self.root().join("data")
-    }
-
-    fn root(&self) -> PathBuf {
-        let below = self.mount.path().strip_prefix("/").unwrap();
-        Path::new("/proc").join(self.holder.id().to_string()).join("root").join(below)
-    }
-
-    /// Fills the remaining space, or at most `most` bytes of it.
-    fn fill(&self, most: usize) {
-        let mut file = std::fs::File::create(self.root().join("filler")).unwrap();
-        let mut written = 0;
-        for size in [1 << 20, 4 << 10, 1] {
-            let block = vec![1; size];
-            while written < most && file.write_all(&block).is_ok() {
-                written += size;
-            }
-        }
-    }
-
-    fn free(&self) {
-        std::fs::remove_file(self.root().join("filler")).unwrap();
-    }
-
-    async fn refused(&self) -> (i32, String) {
-        refused_under(&self.under(), &self.inside(), ARGUMENTS).await
-    }
-
-    async fn start(&self, more: &[&str]) -> Member {
-        process::start_under(&self.under(), &self.inside(), &[ARGUMENTS, more].concat()).await
-    }
+async fn start_on(volume: &Volume, more: &[&str]) -> Member {
+    process::start_under(&volume.under(), &volume.inside(), &[ARGUMENTS, more].concat()).await
 }
 
 /// Smallest segments, so that a small volume is soon full.
@@ -104,7 +41,7 @@ fn says_full(text: &str) -> bool {
 async fn a_volume_that_reports_no_size_is_not_full() {
     // ramfs ignores the size.
     let volume = Volume::of_kind("ramfs", 48);
-    let member = volume.start(&[]).await;
+    let member = start_on(&volume, &[]).await;
     Kv::put(&member.remote(), "k", "v").await.unwrap();
     member.remote().defragment().await.unwrap();
     assert_eq!(member.remote().alarms().await.unwrap().value, []);
@@ -133,7 +70,7 @@ async fn a_full_volume_is_told_and_left_alone() {
     volume.fill(usize::MAX);
     let before = tree(&volume.outside());
     for _ in 0..2 {
-        let (code, text) = volume.refused().await;
+        let (code, text) = refused_on(&volume).await;
         assert_eq!(code, DISK, "{text}");
         assert!(says_full(&text), "{text}");
         let mut after = tree(&volume.outside());
@@ -142,7 +79,7 @@ async fn a_full_volume_is_told_and_left_alone() {
         assert!(after == before, "{:?} became {:?}", before.keys(), after.keys());
     }
     volume.free();
-    let member = volume.start(&[]).await;
+    let member = start_on(&volume, &[]).await;
     let pair = Kv::get(&member.remote(), "k").await.unwrap().unwrap();
     assert_eq!(&pair.value[..], b"acknowledged");
     assert_eq!(member.terminate().await, 0);
@@ -153,7 +90,7 @@ async fn a_full_volume_is_told_and_left_alone() {
 async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged() {
     let volume = Volume::new(64);
     volume.fill(24 << 20);
-    let mut member = volume.start(CARELESS).await;
+    let mut member = start_on(&volume, CARELESS).await;
     let store = member.remote();
     let value = |number: usize| [format!("{number:06}").into_bytes(), harness::noise(96_000)].concat();
     let mut acknowledged = 0;
@@ -178,14 +115,14 @@ async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged()
     let before = log_files();
     for _ in 0..2 {
         volume.fill(usize::MAX);
-        let (code, text) = volume.refused().await;
+        let (code, text) = refused_on(&volume).await;
         assert_eq!(code, DISK, "{text}");
         assert!(says_full(&text), "{text}");
         assert!(log_files() == before, "its log is another one");
     }
 
     volume.free();
-    let member = volume.start(CARELESS).await;
+    let member = start_on(&volume, CARELESS).await;
     let store = member.remote();
     for number in 0..acknowledged {
         let pair = Kv::get(&store, format!("k{number}")).await.unwrap();
@@ -200,7 +137,7 @@ async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged()
 async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_itself() {
     let volume = Volume::new(128);
     volume.fill(32 << 20);
-    let member = volume.start(&[]).await;
+    let member = start_on(&volume, &[]).await;
     let store = member.remote();
     let value = |number: usize| [format!("{number:06}").into_bytes(), harness::noise(240_000)].concat();
     let mut acknowledged = 0;
@@ -234,7 +171,7 @@ async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_it
         looks.next("the alarm goes").await;
     }
     assert_eq!(member.terminate().await, 0);
-    let member = volume.start(&[]).await;
+    let member = start_on(&volume, &[]).await;
     let pairs = member.remote().get_prefix("k").await.unwrap();
     assert_eq!(pairs.len(), acknowledged - 1);
     assert_eq!(member.terminate().await, 0);
@@ -244,7 +181,7 @@ async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_it
 #[ignore = "needs the right to mount"]
 async fn what_waits_when_a_volume_fills_up_is_refused_too() {
     let volume = Volume::new(160);
-    let member = volume.start(&[]).await;
+    let member = start_on(&volume, &[]).await;
     let store = member.remote();
     let value = harness::noise(1_000_000);
     // Keep more bytes in flight than the reserve. A connection limits its own, so each write uses a new one.

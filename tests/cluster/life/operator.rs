@@ -1,0 +1,71 @@
+//! Red ends: an operator who takes the steps that the problems name, and no others.
+
+use std::collections::BTreeSet;
+use std::time::SystemTime;
+
+use harness::status::{Problem, Severity};
+
+use super::site::Site;
+use super::{Life, SECOND, pass, say};
+
+const OVERWRITE: &str = r#"setstone migrate --from "$SOURCE" --overwrite"#;
+
+/// Attends a site for ever. A step is taken once two looks in a row have named it.
+pub async fn attend(life: &Life, site: &Site) {
+    let (mut named, mut known) = (None, BTreeSet::new());
+    loop {
+        pass(2 * SECOND).await;
+        let statuses = if site.green_since.get().is_some() { Vec::new() } else { site.statuses().await };
+        let problems = statuses.iter().flat_map(|status| &status.problems);
+        let problems = Vec::from_iter(problems.filter(|problem| problem.severity > Severity::Info));
+        let gist = |problem: &Problem| problem.text.replace(|one: char| one.is_ascii_digit(), "");
+        for problem in problems.iter().filter(|problem| known.insert(gist(problem))) {
+            let Problem { code, member, text, next_step, .. } = problem;
+            say(format!("{} {}: {code}: {text} => {next_step}", site.name, member.as_deref().unwrap_or("")));
+        }
+        known = problems.iter().map(|problem| gist(problem)).collect();
+        let step = problems.iter().find_map(|problem| step(life, site, problem));
+        if step != named {
+            named = step;
+        } else if let Some(step) = named.take() {
+            // Each of these steps gives up data.
+            assert!(
+                life.round().may_lose(),
+                "A STEP DOES HARM: nothing was lost, and {} asks for {step}",
+                site.name
+            );
+            if site.operate(&step).await.is_ok() && step == OVERWRITE {
+                site.overwritten.set(SystemTime::now());
+            }
+        }
+    }
+}
+
+/// Returns the command that a problem names for this site.
+fn step(life: &Life, site: &Site, problem: &Problem) -> Option<String> {
+    let is_primary = site.name == life.primary().name;
+    let advice = format!("{} {}", problem.text, problem.next_step);
+    if let Some((pod, command)) = recovery(&advice).filter(|_| !site.awaits_members.get()) {
+        let volume = site.volume(pod);
+        return Some(format!(
+            "{} --wd=. {command} --data-dir {}",
+            volume.under().join(" "),
+            volume.inside().display()
+        ));
+    }
+    let steps = [
+        (true, "--promote --force", r#"setstone migrate --from "$SOURCE" --promote --force"#),
+        (false, "--overwrite", OVERWRITE),
+        (false, "--demote", r#"setstone migrate --from "$SOURCE" --demote"#),
+    ];
+    let found =
+        steps.into_iter().find(|(at_primary, flags, _)| *at_primary == is_primary && advice.contains(flags));
+    found.map(|(_, _, command)| command.into())
+}
+
+/// Returns the pod and the command of a recovery.
+fn recovery(advice: &str) -> Option<(u16, &str)> {
+    let (pod, command) =
+        advice.split_once("`kubectl exec setstone-")?.1.split_once('`')?.0.split_once(" -- ")?;
+    command.starts_with("setstone recover").then_some((pod.parse().ok()?, command))
+}
