@@ -114,3 +114,16 @@ async fn the_seed_of_a_primary_founds_a_halted_standby_and_the_halt_outlives_a_t
     following(&[(&east, &west)], advance(5 * SECOND)).await;
     assert!(east.role() == Role::Halted && east.has("only").await);
 }
+
+#[apply(story!)]
+async fn a_seed_with_authentication_gets_its_role() {
+    let [folder, _] = folders();
+    let mut east = folder.start(&[]).await;
+    east.put("only", "").await;
+    east.remote().user_add("root", None).await.unwrap();
+    east.remote().user_grant_role("root", "root").await.unwrap();
+    east.remote().auth_enable().await.unwrap();
+    east.cluster.stop_all().await;
+    let east = folder.start(&[seeded, standby]).await;
+    assert!(east.role() == Role::Halted && east.look(|state| state.auth().is_enabled()));
+}

@@ -22,6 +22,7 @@ use crate::core::env::{Env, Tasks};
 use crate::core::identity::{ClusterId, Level, MEMBER_IDS_LEVEL, MemberIds, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::Frames;
+use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::command::{Command, Refusal, Rejection, Request};
 use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange};
@@ -316,7 +317,8 @@ impl Build {
             return Err(SeedError::Content(why.into()));
         }
         let id = types::log_id(storage::LogId { term: 0, index });
-        let replies = self.machine.apply_decoded(id, Request::anonymous(command), frames)?;
+        // The content may have enabled authentication by now.
+        let replies = self.machine.apply_decoded(id, Request::of(Principal::member(), command), frames)?;
         replies.into_iter().try_for_each(|reply| reply.map(drop)).map_err(|rejection| match rejection {
             Rejection::Refused(refusal) => SeedError::Refused(refusal),
             other @ (Rejection::OverLimit(_) | Rejection::Invalid(_) | Rejection::Unanswered) => {
