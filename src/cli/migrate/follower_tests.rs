@@ -216,3 +216,17 @@ async fn a_cluster_that_cannot_follow_reports_why_until_its_follower_stops() {
     advance(SECOND * (limits::STANDBY_REPORT_SECONDS as u32 + 1)).await;
     assert_eq!(east.problem("cannot_follow"), None);
 }
+
+#[apply(story!)]
+async fn a_primary_reports_nothing_while_its_standby_is_halted_or_down() {
+    let (lost, mut west) = pair(1, |_| ()).await;
+    following(&[(&west, &lost)], west.catches_up(&lost)).await;
+    let east = Region::start(1, |_| ()).await;
+    east.put("recovered", "").await;
+    following(&[(&west, &east)], west.reports("standby_halted")).await;
+    following(&[(&east, &west)], advance(30 * SECOND)).await;
+    assert_eq!(east.problem("cannot_follow"), None);
+    west.cluster.crash(0).await;
+    following(&[(&east, &west)], advance(30 * SECOND)).await;
+    assert_eq!(east.problem("cannot_follow"), None);
+}
