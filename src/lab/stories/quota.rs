@@ -7,6 +7,7 @@ use super::Cluster;
 use crate::client::{Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Range, Refusal};
 use crate::config::Data;
 use crate::config::MemberConfig;
+use crate::core::env::Files as _;
 use crate::core::env::simulated::noise;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Change, Head, Item, Repeat};
@@ -161,6 +162,20 @@ async fn without_the_setting_the_alarm_stays_and_a_restart_with_it_ends_the_alar
     restart(&mut cluster, MIB, true).await;
     wait_for_alarms(&cluster.node(0).client(), &[]).await;
     overwrite(&cluster.node(0).client(), 1, 20, 64 * KIB).await;
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn the_alarm_of_a_member_that_was_replaced_ends_with_its_cause() {
+    let mut cluster = start(3, 2 * MIB, true).await;
+    fill(&cluster.node(1).client(), |number| format!("k{number}")).await;
+    cluster.crash(1).await;
+    cluster.hosts[1].files.remove_dir_all("/data".as_ref()).unwrap();
+    cluster.start_again(1).await;
+    let store = cluster.node(0).client();
+    assert_eq!(alarms(&store).await.len(), 1);
+    until("a deletion", async || store.delete_prefix("k").await.ok()).await;
+    wait_for_alarms(&store, &[]).await;
     cluster.shutdown().await;
 }
 

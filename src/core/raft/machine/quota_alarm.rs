@@ -27,14 +27,14 @@ pub(in crate::core::raft) fn visible(mut raised: Vec<Alarm>) -> Vec<Alarm> {
 }
 
 /// Returns those of the raised alarms that only a quota holds. Disarming the alarm of a member in `full_volumes` would
-/// also end that of its volume.
+/// also end that of its volume. Each id in `members` also stands for the earlier disks of its ordinal.
 pub(in crate::core::raft) fn of_quota(
     raised: &[Alarm],
     full_volumes: &[NodeId],
     members: &BTreeSet<NodeId>,
 ) -> Vec<Alarm> {
     let is_of_quota = |alarm: &Alarm| {
-        members.contains(&alarm.member)
+        members.iter().any(|known| known.ordinal() == alarm.member.ordinal() && alarm.member <= *known)
             && !full_volumes.contains(&alarm.member)
             && guard_of(*alarm).is_some_and(|guard| !raised.contains(&guard))
     };
