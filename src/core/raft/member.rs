@@ -515,7 +515,10 @@ impl Store for Consensus {
             lease_keys: figures.lease_keys,
             is_learner,
             is_held_back,
-            failure: metrics.running_state.as_ref().err().map(ToString::to_string),
+            failure: match &metrics.running_state {
+                Ok(()) | Err(openraft::errors::Fatal::Stopped) => None,
+                Err(error) => Some(error.to_string()),
+            },
         }
     }
 

@@ -119,3 +119,11 @@ async fn one_member_or_two_crash() {
     let keep = |round| if round % 2 == 0 { Crash::LoseAll } else { Crash::Seeded(round) };
     rounds(14, of, keep).await;
 }
+
+#[apply(story!)]
+async fn an_orderly_stop_is_no_failure_of_the_storage() {
+    let cluster = Cluster::start(1).await;
+    let consensus = &cluster.members[cluster.leader().await].consensus;
+    consensus.shutdown().await;
+    assert_eq!(consensus.position().failure, None);
+}
