@@ -107,6 +107,8 @@ parts! {
         pub kind: String,
         /// Node id of its member.
         pub member: String,
+        /// Whether that member has reported a full volume.
+        pub full_volume: bool,
         pub text: String,
     }
 

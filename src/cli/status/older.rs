@@ -43,7 +43,7 @@ pub(super) async fn of_admin(mut status: MemberStatus, address: &str, limit: Dur
     status.folder_note = status.backup_failures.get(conditions.failures.len()).cloned();
     for text in &status.alarms {
         let kind = text.split(' ').next().unwrap_or_default().into();
-        status.raised_alarms.push(RaisedAlarm { kind, member: String::new(), text: text.clone() });
+        status.raised_alarms.push(RaisedAlarm { kind, text: text.clone(), ..RaisedAlarm::default() });
     }
     let metrics = async { admin::get(&admin::endpoint(address)?, "/metrics", limit).await };
     with_metrics(status, &metrics.await.unwrap_or_default().1)

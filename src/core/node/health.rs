@@ -431,6 +431,7 @@ impl Health {
         let raised = |alarm: Alarm| status::RaisedAlarm {
             kind: alarm.kind.name().into(),
             member: alarm.member.to_string(),
+            full_volume: machine.is_some_and(|machine| machine.full_volumes().contains(&alarm.member)),
             text: self.describe(alarm),
         };
         let raised_alarms: Vec<_> =

@@ -100,7 +100,14 @@ fn of_cluster(status: &MemberStatus) -> Vec<Problem> {
     let mut found = Vec::new();
     for alarm in &status.raised_alarms {
         let code = if alarm.kind == "NOSPACE" { Code::NoSpace } else { Code::Corrupt };
-        found.push(code.at(status.member(&alarm.member).map_or("", |member| &member.name), &alarm.text));
+        let mut problem =
+            code.at(status.member(&alarm.member).map_or("", |member| &member.name), &alarm.text);
+        if code == Code::NoSpace && alarm.full_volume {
+            problem.next_step =
+                "enlarge the volume of that member, or free space on it; the alarm then ends by itself"
+                    .into();
+        }
+        found.push(problem);
     }
     let FailingUploads { backups, changes, restore, retention } = &status.failing_uploads;
     for (code, failure) in [

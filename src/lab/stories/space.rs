@@ -42,7 +42,9 @@ async fn fill(cluster: &Cluster, prefix: &str) {
         let written = Kv::put(&node.client(), format!("{prefix}{number}"), noise(1, MIB)).await;
         if written.is_err() {
             assert_eq!(written, NO_SPACE);
-            return;
+            let names_the_volume =
+                || node.health().status["problems"].to_string().contains("enlarge the volume");
+            return wait_for("the next step", || names_the_volume().then_some(())).await;
         }
     }
     panic!("no write was refused");
