@@ -9,7 +9,7 @@ use tonic::{Code, Status as GrpcStatus};
 use super::connection::{attempt, timed};
 use super::credentials::{self, Credentials};
 use super::failure::Kind;
-use super::{Answer, Call, Connection, Remote, wire};
+use super::{Answer, Call, Connection, Refusal, Remote, wire};
 use crate::error::Error;
 pub use crate::mvcc::auth::{Access, Permission};
 use crate::proto::authpb;
@@ -73,6 +73,10 @@ impl Connection {
                 {
                     tracing::debug!(%error, user = credentials.user(), "token rejected; authenticating again");
                     again = false;
+                }
+                // The user of a certificate has no token, but users may still change between the call and its entry.
+                (Err(error), None) if again && error.is_remote_refusal(Refusal::AuthRevisionOld) => {
+                    again = false
                 }
                 (result, _) => return result,
             }
@@ -285,5 +289,27 @@ impl Remote {
         let request = pb::AuthRoleRevokePermissionRequest { role: role.into(), key, range_end };
         let value = |_: pb::AuthRoleRevokePermissionResponse| ();
         self.auth(Kind::Write, "/etcdserverpb.Auth/RoleRevokePermission", request, value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::Options;
+
+    #[tokio::test]
+    async fn a_call_without_a_token_is_repeated_once_if_users_have_changed() -> Result<(), Error> {
+        let text = "etcdserver: revision of auth store is old".into();
+        let old = Error::Remote { code: Code::InvalidArgument as i32, text, outcome_unknown: false };
+        let calls = std::cell::Cell::new(0);
+        let call = |_, _| {
+            calls.update(|calls| calls + 1);
+            std::future::ready(Err::<(), _>(old.clone()))
+        };
+        for connection in Remote::new("127.0.0.1:1", &Options::default())?.connections() {
+            assert_eq!(connection.with_token(Duration::from_secs(1), call).await, Err(old.clone()));
+        }
+        assert_eq!(calls.get(), 2);
+        Ok(())
     }
 }
