@@ -16,7 +16,10 @@ pub async fn attend(life: &Life, site: &Site) {
     loop {
         pass(2 * SECOND).await;
         let statuses = if site.green_since.get().is_some() { Vec::new() } else { site.statuses().await };
-        let problems = statuses.iter().flat_map(|status| &status.problems);
+        // As for `setstone status`, a member that catches up does not speak for the cluster.
+        let serves = statuses.iter().any(|status| status.serving);
+        let problems =
+            statuses.iter().filter(|status| status.serving == serves).flat_map(|status| &status.problems);
         let problems = Vec::from_iter(problems.filter(|problem| problem.severity > Severity::Info));
         let gist = |problem: &Problem| problem.text.replace(|one: char| one.is_ascii_digit(), "");
         for problem in problems.iter().filter(|problem| known.insert(gist(problem))) {
@@ -45,7 +48,7 @@ pub async fn attend(life: &Life, site: &Site) {
 fn step(life: &Life, site: &Site, problem: &Problem) -> Option<String> {
     let is_primary = site.name == life.primary().name;
     let advice = format!("{} {}", problem.text, problem.next_step);
-    if let Some((pod, command)) = recovery(&advice).filter(|_| !site.awaits_members.get()) {
+    if let Some((pod, command)) = in_pod(&advice).filter(|_| !site.awaits_members.get()) {
         let volume = site.volume(pod);
         return Some(format!(
             "{} --wd=. {command} --data-dir {}",
@@ -63,9 +66,9 @@ fn step(life: &Life, site: &Site, problem: &Problem) -> Option<String> {
     found.map(|(_, _, command)| command.into())
 }
 
-/// Returns the pod and the command of a recovery.
-fn recovery(advice: &str) -> Option<(u16, &str)> {
+/// Returns the pod and the command of `recover` or `bootstrap`.
+fn in_pod(advice: &str) -> Option<(u16, &str)> {
     let (pod, command) =
         advice.split_once("`kubectl exec setstone-")?.1.split_once('`')?.0.split_once(" -- ")?;
-    command.starts_with("setstone recover").then_some((pod.parse().ok()?, command))
+    Some((pod.parse().ok()?, command))
 }
