@@ -127,3 +127,22 @@ async fn a_seed_with_authentication_gets_its_role() {
     let east = folder.start(&[seeded, standby]).await;
     assert!(east.role() == Role::Halted && east.look(|state| state.auth().is_enabled()));
 }
+
+#[apply(story!)]
+async fn after_the_loss_of_a_primary_the_other_cluster_names_the_step_that_opens_one() {
+    let ([folder, _], west) = (folders(), Region::start(1, standby).await);
+    let mut east = folder.start(&[]).await;
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    east.cluster.stop_all().await;
+    let east = folder.start(&[seeded, standby]).await;
+    assert!(following(&[(&west, &east)], west.reports("cannot_follow")).await.contains("by force"));
+
+    // A successor that is lost before it has uploaded its role returns as a standby, with another id.
+    let (east, lost, west) =
+        (primary(&["a"]).await, Region::start(1, standby).await, Region::start(1, standby).await);
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    lost.migrate(&east, "--promote").await.unwrap();
+    assert!(following(&[(&east, &west)], east.reports("cannot_follow")).await.contains("--promote --force"));
+    east.migrate(&west, "--promote --force").await.unwrap();
+    assert!(east.role() == Role::Primary && east.has("a").await);
+}

@@ -24,8 +24,15 @@ pub(super) fn check_source(ours: &RoleState, theirs: &RoleState) -> Result<(), E
         theirs.is_demoted_for(ours.cluster) && ours.demotion.is_none() && ours.follows == theirs.cluster;
     Err(Error::Invalid(match &theirs.demotion {
         _ if theirs.corrupt => "the source has the alarm CORRUPT, so its members may differ".into(),
+        _ if theirs.follows == NO_SOURCE && theirs.is_halted() => {
+            "the source has started halted from the backup of a primary. Promote the cluster with the newer data by force".into()
+        }
         _ if theirs.follows == NO_SOURCE => "the source is a standby that has not loaded its own source. If both clusters are new, open one with --abort".into(),
         _ if is_handing_over => return Ok(()),
+        _ if theirs.follows == ours.cluster && ![0, NO_SOURCE, theirs.cluster].contains(&ours.follows) => format!(
+            "the source follows this cluster, so neither is the primary. If {} is lost, `setstone migrate --promote --force` opens this one",
+            describe(ours.follows, "")
+        ),
         _ if theirs.follows == ours.cluster => {
             "the source follows this cluster, so neither is the primary. If a promotion was interrupted, repeat it".into()
         }
