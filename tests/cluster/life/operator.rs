@@ -8,6 +8,7 @@ use harness::status::{Problem, Severity};
 use super::site::Site;
 use super::{Life, SECOND, pass, say};
 
+const FORCE: &str = r#"setstone migrate --from "$SOURCE" --promote --force"#;
 const OVERWRITE: &str = r#"setstone migrate --from "$SOURCE" --overwrite"#;
 
 /// Attends a site for ever. A step is taken once two looks in a row have named it.
@@ -37,8 +38,12 @@ pub async fn attend(life: &Life, site: &Site) {
                 "A STEP DOES HARM: nothing was lost, and {} asks for {step}",
                 site.name
             );
-            if site.operate(&step).await.is_ok() && step == OVERWRITE {
-                site.overwritten.set(SystemTime::now());
+            match (site.operate(&step).await, &*step) {
+                (Ok(()), OVERWRITE) => site.overwritten.set(SystemTime::now()),
+                (Ok(()), FORCE) => {
+                    drop(life.primary.send_replace(usize::from(site.name != life.sites[0].name)))
+                }
+                _ => {}
             }
         }
     }
@@ -57,7 +62,8 @@ fn step(life: &Life, site: &Site, problem: &Problem) -> Option<String> {
         ));
     }
     let steps = [
-        (true, "--promote --force", r#"setstone migrate --from "$SOURCE" --promote --force"#),
+        (true, "--promote --force", FORCE),
+        (false, "is lost, `setstone migrate --promote --force`", FORCE),
         (false, "--overwrite", OVERWRITE),
         (false, "--demote", r#"setstone migrate --from "$SOURCE" --demote"#),
     ];
