@@ -89,6 +89,8 @@ struct Entry {
     current: Option<SocketAddr>,
     /// Why the last connection attempt failed, or how the newest connection broke.
     trouble: Option<String>,
+    /// How the last connection attempt failed. Those that are held back after it fail in the same way.
+    failure: io::ErrorKind,
     /// Held while the name is resolved, so that concurrent callers share one query.
     asking: Arc<AsyncMutex<()>>,
     used: u64,
@@ -276,7 +278,8 @@ impl AddressBook {
 
     /// Opens a connection to one place of a peer.
     async fn dial_at(self: &Arc<Self>, peer: &Peer) -> io::Result<Guarded> {
-        let (addresses, cut) = self.addresses(peer).await.map_err(io::Error::other)?;
+        let held_back = |reason| io::Error::new(self.with(peer, |entry| entry.failure), reason);
+        let (addresses, cut) = self.addresses(peer).await.map_err(held_back)?;
         let mut last = io::Error::other(format!("{peer} has no address"));
         for address in addresses {
             let connected = tokio::select! {
@@ -288,7 +291,7 @@ impl AddressBook {
                     self.with(peer, |entry| {
                         entry.whereabouts.connected();
                         entry.current = Some(address);
-                        entry.trouble = None;
+                        (entry.trouble, entry.failure) = (None, io::ErrorKind::Other);
                     });
                     let (book, lost) = (Arc::clone(self), peer.clone());
                     return Ok(Guarded::new(stream, cut, move |error| book.lost(&lost, address, error)));
@@ -304,7 +307,7 @@ impl AddressBook {
         }
         self.with(peer, |entry| {
             entry.whereabouts.failed(Instant::now());
-            entry.trouble = Some(last.to_string());
+            (entry.trouble, entry.failure) = (Some(last.to_string()), last.kind());
         });
         Err(last)
     }
@@ -543,6 +546,7 @@ impl Entry {
             cut: CancellationToken::new(),
             current: None,
             trouble: None,
+            failure: io::ErrorKind::Other,
             asking: Arc::new(AsyncMutex::new(())),
             used: 0,
         }

@@ -204,6 +204,7 @@ async fn an_unreachable_peer_is_refused_at_once_and_dialled_rarely() {
     for _ in 0..100 {
         let status = call(channels.channel(&peer, Path::Data)).await.unwrap_err();
         assert_eq!(status.code(), tonic::Code::Unavailable, "{status}");
+        assert!(format!("{status:?}").contains("ConnectionRefused"), "{status:?}");
         held_back += usize::from(format!("{status:?}").contains("a moment ago"));
     }
     assert!(held_back >= 50, "dialled {} times", 100 - held_back);
