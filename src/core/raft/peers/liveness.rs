@@ -7,7 +7,7 @@ use std::time::Duration;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 
-use super::leader::LastContact;
+use super::leader::{LastContact, led_term};
 use super::peer_state::Delays;
 use crate::core::identity::NodeId;
 use crate::core::limits;
@@ -119,6 +119,19 @@ impl Liveness {
             }
             Some(leader) => self.last_contact.within(self.timeout(leader)),
         }
+    }
+
+    /// Waits until a majority has answered this member, if it has just been elected. Returns whether the leader is alive.
+    pub(in crate::core::raft) async fn wait_for_first_answers(&self) -> bool {
+        let mut metrics = self.raft.metrics();
+        while !self.leader_is_alive() {
+            let left = self.last_vote.left_of(self.election_step());
+            let is_new = !left.is_zero() && led_term(&self.raft, self.mine).is_some();
+            if !is_new || !matches!(tokio::time::timeout(left, metrics.changed()).await, Ok(Ok(()))) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Returns the time that an election gets after each of its steps.

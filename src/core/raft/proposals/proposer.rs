@@ -229,7 +229,9 @@ pub(crate) async fn run(
             continue;
         }
         // The entry could not be committed, and its outcome would stay unknown. openraft refuses it only much later.
-        if !liveness.leader_is_alive() {
+        if !liveness.leader_is_alive()
+            && cancel.run_until_cancelled(liveness.wait_for_first_answers()).await != Some(true)
+        {
             answer_all(batch, &Error::NoLeader);
             continue;
         }
