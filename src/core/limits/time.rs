@@ -60,3 +60,8 @@ pub(crate) const PROGRESS_FILE_BYTES: usize = 1 << 20;
 pub(crate) const REVISION_SAMPLES: u32 = 4_096;
 /// Maximum time between two checks whether periodic compaction is due, so that a short term of a leader has one.
 pub(crate) const AUTO_COMPACTION_CHECK: Duration = Duration::from_secs(10);
+/// First pause between the probes of a leader whose streams have ended. It doubles up to the default heartbeat interval.
+pub(crate) const PROBE_PAUSE: Duration = Duration::from_millis(1);
+/// Time for which a follower remembers a leader that seemed to have ended. Proxies that restart again and again cause at
+/// most one early election in this time.
+pub(crate) const SUSPECT_MEMORY: Duration = Duration::from_mins(1);

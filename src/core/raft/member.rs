@@ -23,7 +23,7 @@ use super::disk::mark_writer;
 use super::entry_times::EntryTimes;
 use super::handle::{Consensus, Inner, Parts, Queues, Waiter};
 use super::housekeeping;
-use super::leadership::{disk_watch, hand_over, reach, stall, timers};
+use super::leadership::{disk_watch, failover, hand_over, reach, stall, timers};
 use super::lease_timers::lease_book;
 use super::lease_timers::lease_queue::PendingQuestion;
 use super::leases::lease_keeper;
@@ -254,6 +254,7 @@ impl Consensus {
         self.spawn(housekeeping::watch_leader(self.clone(), self.inner.metrics.clone()));
         self.spawn(disk_watch::run(self.clone()));
         self.spawn(hand_over::while_unfit(self.clone()));
+        self.spawn(failover::run(self.clone()));
         self.spawn(mark_writer::run(self.clone()));
         self.spawn(reach::watch_leader(self.clone()));
         self.spawn(reach::watch_large_packets(self.clone()));

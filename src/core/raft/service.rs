@@ -25,6 +25,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::handle::Consensus;
 use super::messages::peer_levels;
 use super::messages::wire;
+use super::peers::evidence::OpenStream;
 use super::proposals::proposer::ReplyTo;
 use super::snapshot;
 use super::store::LeaseQuestion;
@@ -79,7 +80,7 @@ impl Service {
     }
 
     fn consensus(&self) -> Result<&Consensus, Status> {
-        self.consensus.get().ok_or_else(|| Status::unavailable("consensus does not run on this member yet"))
+        self.consensus.get().ok_or_else(wire::not_started)
     }
 
     /// Refuses a message for another member, or from a sender that does not match the certificate of the
@@ -93,6 +94,15 @@ impl Service {
         consensus.admit(envelope).map_err(|why| wire::refusal(&why, consensus.id()))?;
         contacts::note(from.0);
         Ok(consensus)
+    }
+
+    /// Counts the stream of `message` as a sign of its leader's life, for as long as `stream` is kept.
+    fn track(&self, stream: &mut Option<OpenStream>, speaker: &Speaker, message: &AppendRequest) {
+        if stream.is_none()
+            && let Ok(consensus) = self.admit(speaker, message.envelope.as_ref())
+        {
+            *stream = consensus.inner.peer_state.evidence.open(message);
+        }
     }
 }
 
@@ -140,9 +150,10 @@ impl Raft for Service {
         // Whether each request that openraft has taken, and not answered yet, is a notice.
         let notices: Arc<Mutex<VecDeque<bool>>> = Arc::default();
         let taken = notices.clone();
-        let requests = messages.scan((), move |(), message| {
+        let requests = messages.scan(None, move |stream, message| {
             let checked = message.and_then(|message| {
                 service.admit(&speaker, message.envelope.as_ref())?;
+                service.track(stream, &speaker, &message);
                 let from = message.envelope.map_or(0, |envelope| envelope.from);
                 let traffic = traffic.get_or_init(|| metrics.peer_traffic(from));
                 traffic.received.inc_by(message.encoded_len() as u64);
@@ -189,6 +200,7 @@ impl Raft for Service {
 
     async fn heartbeat(&self, request: Request<AppendRequest>) -> Result<Response<AppendResponse>, Status> {
         let (speaker, message) = split_request(request);
+        self.track(&mut None, &speaker, &message);
         self.clone().answer_heartbeat(speaker, message).await.map(Response::new)
     }
 
@@ -205,7 +217,12 @@ impl Raft for Service {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
         let request = wire::vote_request_from_wire(&message).map_err(|error| malformed(&error))?;
-        Ok(Response::new(wire::vote_response_to_wire(&consensus.answer_pre_vote(&request))))
+        let response = if message.has_evidence {
+            consensus.answer_early_pre_vote(&request).await
+        } else {
+            consensus.answer_pre_vote(&request)
+        };
+        Ok(Response::new(wire::vote_response_to_wire(&response)))
     }
 
     async fn transfer_leader(
@@ -330,7 +347,10 @@ impl Raft for Service {
         // A damaged member of an older version asks this before it stops.
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
         consensus.check_staying()?;
-        Ok(Response::new(ReachResponse { unix_millis: consensus.inner.clock.unix_millis() }))
+        Ok(Response::new(ReachResponse {
+            unix_millis: consensus.inner.clock.unix_millis(),
+            boot: consensus.boot().0,
+        }))
     }
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {

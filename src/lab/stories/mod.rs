@@ -5,6 +5,7 @@ mod cluster;
 mod damage;
 mod deadlines;
 mod disks;
+mod failover;
 mod founding;
 mod handles;
 mod leases;

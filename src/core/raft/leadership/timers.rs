@@ -201,7 +201,10 @@ impl Consensus {
     /// this member's timeout, and a request that is marked as a transfer from that leader passes it. No read relies on
     /// the lease.
     pub(in crate::core::raft) fn admit_vote(&self, request: &mut VoteRequest<TypeConfig>, is_transfer: bool) {
-        let has_no_leader = !self.leader_is_alive();
+        // Also if the suspect has returned since the pre-vote: the candidate's term deposes it anyway.
+        let suspect = self.inner.peer_state.evidence.facts().suspect(Instant::now());
+        let has_no_leader =
+            !self.leader_is_alive() || suspect.is_some_and(|leader| leader.term == self.witnessed_term());
         if has_no_leader {
             self.inner.liveness.last_vote.note();
         }

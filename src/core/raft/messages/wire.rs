@@ -155,6 +155,7 @@ pub(crate) fn vote_request_to_wire(
         vote: Some(vote_to_wire(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id_to_wire),
         leader_transfer: request.leadership_transfer_from.is_some(),
+        has_evidence: false,
     }
 }
 
@@ -421,6 +422,19 @@ pub(crate) fn refusal(why: &WrongMessage, mine: NodeId) -> Status {
         }
         _ => Status::failed_precondition(text),
     }
+}
+
+/// The details of [`not_started`].
+const NOT_STARTED: &[u8] = b"not-started";
+
+/// Returns the status that refuses every message before consensus runs.
+pub(crate) fn not_started() -> Status {
+    Status::with_details(Code::Unavailable, "consensus does not run on this member yet", NOT_STARTED.into())
+}
+
+/// Returns whether a status is that of [`not_started`].
+pub(crate) fn is_not_started(status: &Status) -> bool {
+    status.details() == NOT_STARTED
 }
 
 /// Returns the member that refused a message because it was for another one; `None` after any other failure.

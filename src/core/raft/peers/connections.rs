@@ -1,6 +1,8 @@
 //! Connections to other members, and the calls that openraft does not make: forwarded requests, read indexes,
 //! hashes.
 
+use std::error::Error as _;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use tonic::transport::Channel;
 
 use super::commits::ToldCommits;
 use super::dialogue::Dialogues;
+use super::evidence::{LeaderProcess, Probe};
 use super::peer_state::Delays;
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
@@ -77,6 +80,17 @@ async fn measured<T>(
 /// Returns whether a peer has answered `Reach`. Setstone 0.1 does not know the call, but its refusal is an answer.
 fn is_answer<T>(result: &Result<T, tonic::Status>) -> bool {
     result.as_ref().err().is_none_or(|status| status.code() == tonic::Code::Unimplemented)
+}
+
+/// Returns whether a call failed because its new connection was refused. A port that closes resets the connections that it
+/// has not accepted yet, which shows in the handshake of TLS.
+fn is_connection_refused(status: &tonic::Status) -> bool {
+    std::iter::successors(status.source(), |error| (*error).source())
+        .skip_while(|error| !error.is::<tonic::ConnectError>())
+        .filter_map(|error| error.downcast_ref::<io::Error>())
+        .any(|error| {
+            matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::ConnectionReset)
+        })
 }
 
 /// Connections to members by node id. The addresses come from the membership.
@@ -166,6 +180,21 @@ impl PeerChannels {
         is_answer(&measured(member, delays, call).await)
     }
 
+    /// Finds out what runs at the address of a leader.
+    pub(in crate::core::raft) async fn probe(&self, leader: LeaderProcess) -> Probe {
+        let Ok((mut client, envelope)) = self.connect(leader.id, Lane::Heartbeat) else {
+            return Probe::Inconclusive;
+        };
+        let call = client.reach(peer::ReachRequest { envelope: Some(envelope) });
+        match tokio::time::timeout(limits::PEER_ANSWER_TIMEOUT, call).await {
+            Ok(Ok(answer)) if answer.get_ref().boot > leader.boot => Probe::Restarted,
+            Ok(Err(status)) if is_connection_refused(&status) || wire::is_not_started(&status) => {
+                Probe::Refused
+            }
+            _ => Probe::Inconclusive,
+        }
+    }
+
     /// Returns the time of day of a member; `None` if it does not tell.
     pub(in crate::core::raft) async fn time_of(&self, member: NodeId) -> Option<u64> {
         let (mut client, envelope) = self.connect(member, Lane::Heartbeat).ok()?;
@@ -202,6 +231,24 @@ impl PeerChannels {
         let answer =
             measured(voter, delays, call).await.inspect_err(|status| self.note_refusal(voter, status));
         wire::vote_response_from_wire(answer.ok()?.get_ref()).ok()
+    }
+
+    /// The same on evidence of the leader's end. The voter may wait for its own, so the time says nothing of its delay.
+    pub(in crate::core::raft) async fn early_pre_vote(
+        &self,
+        voter: NodeId,
+        term: u64,
+        last: Option<LogId>,
+    ) -> Option<VoteResponse<TypeConfig>> {
+        let (mut client, envelope) = self.connect(voter, Lane::Heartbeat).ok()?;
+        let request =
+            wire::vote_request_to_wire(envelope, &VoteRequest::new(Vote::new(term, self.mine.node), last));
+        let call = client.pre_vote(peer::VoteRequest { has_evidence: true, ..request });
+        let answer = tokio::time::timeout(limits::PEER_ANSWER_TIMEOUT, call).await.ok()?;
+        wire::vote_response_from_wire(
+            answer.inspect_err(|status| self.note_refusal(voter, status)).ok()?.get_ref(),
+        )
+        .ok()
     }
 
     /// Asks a member for the hash of its store.

@@ -7,12 +7,14 @@
 //! * `pipeline`: the appends that are on their way to a peer
 //! * `peer_state`: what a leader learns from its peers' answers
 //! * `leader`: what a member knows about its leader
+//! * `evidence`: whether the leader's process has ended
 //! * `liveness`: whether leader and peers are alive, by timeouts that follow measurements
 //! * `majority`: whether some members are a majority of the voters
 
 pub(super) mod commits;
 pub(super) mod connections;
 pub(super) mod dialogue;
+pub(super) mod evidence;
 pub(super) mod leader;
 pub(super) mod liveness;
 pub(super) mod majority;

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::evidence::Evidence;
 use crate::core::identity::{NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::raft::messages::peer_levels::PeerLevels;
@@ -39,6 +40,8 @@ pub(crate) struct PeerState {
     pub(crate) refusals: Refusals,
     /// The highest level that each peer reads.
     pub(crate) levels: PeerLevels,
+    /// Whether the process of this follower's leader has ended.
+    pub(crate) evidence: Evidence,
 }
 
 /// The highest entry that a client of a follower waits for, and the commits that answers have carried. Shared.

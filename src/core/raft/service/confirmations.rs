@@ -104,7 +104,7 @@ impl Service {
     async fn answer_each<Q, A, F>(
         &self,
         request: Request<Streaming<Q>>,
-        answer: fn(Self, Speaker, Q) -> F,
+        mut answer: impl FnMut(Self, Speaker, Q) -> F + Send + 'static,
     ) -> Result<Response<ResponseStream<A>>, Status>
     where
         Q: Send + 'static,
@@ -128,7 +128,12 @@ impl Confirmations for Service {
         &self,
         request: Request<Streaming<AppendRequest>>,
     ) -> Result<Response<Self::HeartbeatsStream>, Status> {
-        self.answer_each(request, Self::answer_heartbeat).await
+        let mut stream = None;
+        let answer = move |service: Self, speaker, message| {
+            service.track(&mut stream, &speaker, &message);
+            service.answer_heartbeat(speaker, message)
+        };
+        self.answer_each(request, answer).await
     }
 
     async fn read_indexes(

@@ -301,7 +301,7 @@ async fn messages_for_others_and_impossible_ones_change_nothing() {
         assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{vote:?}: {refused}");
     }
     let election =
-        peer::VoteRequest { envelope: Some(good), vote: higher, last: None, leader_transfer: true };
+        peer::VoteRequest { envelope: Some(good), vote: higher, leader_transfer: true, ..Default::default() };
     assert_eq!(client.vote(election).await.unwrap_err().code(), tonic::Code::InvalidArgument);
     assert_eq!(target.consensus.position().term, term);
     target.consensus.propose(put("k", "v")).await.unwrap();

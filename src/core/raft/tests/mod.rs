@@ -13,6 +13,7 @@ mod crashes;
 mod dialogues;
 mod digests;
 mod disks;
+mod failover;
 mod harness;
 mod holds;
 mod index_copies;

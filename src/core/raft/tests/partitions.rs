@@ -6,7 +6,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::harness::*;
-use crate::core::env::simulated_files::Crash;
 use crate::core::limits::{ELECTION_MAX, ELECTION_MIN, SLACK_MAX};
 use crate::core::raft::leadership::timers::TURN;
 use crate::core::raft::store::Store;
@@ -176,22 +175,6 @@ async fn leader_after_write(cluster: &Cluster) -> usize {
 /// the second voter's lasts longer, it refuses the first one.
 fn turn_of(cluster: &Cluster, old: usize, new: usize) -> Duration {
     if cluster.others(old)[0] == new { Duration::ZERO } else { TURN }
-}
-
-#[apply(story!)]
-async fn a_leader_that_refuses_connections_is_replaced_after_its_timeout() {
-    let mut cluster = Cluster::start(3).await;
-    for _ in 0..2 {
-        let (old, begin) = (leader_after_write(&cluster).await, Instant::now());
-        cluster.members[old].crash(Crash::KeepAll).await;
-        let new = cluster.leader_among(&cluster.others(old)).await;
-        let due = ELECTION_MAX + turn_of(&cluster, old, new);
-        assert_took(begin, due..=due + MOMENT);
-        cluster.members[new].consensus.propose(put("k", "w")).await.unwrap();
-        cluster.members[old].restart().await;
-        cluster.converge().await;
-    }
-    cluster.stop().await;
 }
 
 #[apply(story!)]
