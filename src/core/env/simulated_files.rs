@@ -66,6 +66,7 @@ impl SimulatedFiles {
             syncs_before_failure: None,
             total: 1 << 40,
             free: 1 << 40,
+            fills_at_rename: None,
             read_only: false,
         };
         Self { disk: Arc::new(Mutex::new(disk)) }
@@ -130,7 +131,7 @@ impl SimulatedFiles {
     }
 
     /// Sets the size of an empty volume, in bytes.
-    #[cfg(all(test, feature = "clouds"))]
+    #[cfg(test)]
     pub(crate) fn set_size(&self, bytes: u64) {
         let mut disk = self.disk.lock();
         (disk.total, disk.free) = (bytes, bytes);
@@ -139,6 +140,13 @@ impl SimulatedFiles {
     /// Sets the free space, in bytes.
     pub fn set_free(&self, bytes: u64) {
         self.disk.lock().free = bytes;
+    }
+
+    /// Takes all free space, as another process would, when the next file in `directory` is renamed.
+    #[cfg(test)]
+    pub(crate) fn fill_at_rename_in(&self, directory: &Path) {
+        let mut disk = self.disk.lock();
+        disk.fills_at_rename = disk.find(directory).ok();
     }
 
     /// Makes the volume read-only, or writable again.
@@ -354,6 +362,9 @@ impl Files for SimulatedFiles {
         disk.directory_mut(from.0)?.names.remove(&from.1);
         if let Some(replaced) = replaced {
             disk.release(replaced);
+        }
+        if disk.fills_at_rename.take_if(|directory| *directory == to.0).is_some() {
+            disk.free = 0;
         }
         disk.changes.push(Change::Rename { from, to, node });
         Ok(())

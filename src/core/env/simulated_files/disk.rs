@@ -81,6 +81,8 @@ pub(super) struct Disk {
     pub(super) syncs_before_failure: Option<u64>,
     pub(super) total: u64,
     pub(super) free: u64,
+    /// The directory in which the next rename leaves no free space.
+    pub(super) fills_at_rename: Option<u64>,
     pub(super) read_only: bool,
 }
 

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::ops::ControlFlow;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -49,11 +48,12 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let was_defragmented = store.predates_defragmentation.swap(false, Ordering::Relaxed);
         // The job owns the pin, so compaction and the installation of another snapshot wait for the job.
         let made = run_blocking(&*self.store.tasks, move || {
+            // The log will be cut at this entry, and the engine's files must not be behind it. This comes first, because a
+            // snapshot that has its name counts at the next start.
+            pin.flush()?;
             // A damaged snapshot may share an old page with this one.
             let most = sizes().verified_bytes.unwrap_or(limits::SNAPSHOT_VERIFIED_BYTES);
             let file = make(&store, &pin, store.is_damaged() || pin.machine().file_bytes() <= most)?;
-            // The log will be cut at this entry, and the engine's files must not be behind it.
-            pin.flush()?;
             let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.membership.clone() };
             store.set_newest(meta, file)
         });
@@ -91,7 +91,8 @@ fn no_snapshot() -> Snapshot {
 }
 
 fn is_full(error: &MachineError) -> bool {
-    matches!(error, MachineError::Snapshot(SnapshotError::Io { source, .. }) if lacks_room(source))
+    matches!(error, MachineError::Snapshot(SnapshotError::Io { source, .. })
+        | MachineError::Engine(EngineError::Io(source)) if lacks_room(source))
 }
 
 pub(super) fn lacks_room(error: &io::Error) -> bool {
@@ -134,23 +135,13 @@ fn link(
         if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
     written?;
-    if !is_shared.map_err(|error| no_room(error, &directory))? {
+    if !is_shared? {
         return Ok(None);
     }
     for (key, value) in pin.small() {
         writer.pair(key, value)?;
     }
     Ok(Some(writer))
-}
-
-/// An engine that finds no room for a snapshot has not failed.
-fn no_room(error: MachineError, directory: &Path) -> MachineError {
-    match error {
-        MachineError::Engine(EngineError::Io(source)) if lacks_room(&source) => {
-            SnapshotError::Io { path: directory.to_owned(), source }.into()
-        }
-        error => error,
-    }
 }
 
 /// Writes the pinned state to a snapshot file, which the caller must finish. Blocks.

@@ -7,7 +7,9 @@ use tokio::time::Instant;
 use super::harness::*;
 use crate::core::identity::Level;
 use crate::core::limits;
+use crate::core::mvcc::command::Refusal;
 use crate::core::raft::store::Store;
+use crate::core::storage::engine::state::EngineKind;
 
 #[apply(story!)]
 async fn a_failed_sync_is_final_and_the_member_can_still_be_stopped() {
@@ -105,4 +107,46 @@ async fn writes_on_their_way_to_a_lost_leader_are_applied_once() {
     futures::future::join_all((0..8).map(writer)).await;
     assert_eq!(follower.range(get("k")).await.unwrap().result.kvs[0].version, 200);
     cluster.stop().await;
+}
+
+/// Starts a member with a write that only its log and its write buffer have. Its snapshots are copies, which leave that
+/// buffer as it is. A linked one has the same effect if clients write while it is made.
+async fn with_buffered_write() -> Cluster {
+    let engine = EngineKind::Disk { cache_bytes: 0 };
+    let cluster = Cluster::with(1, Setup { engine, newest_level: Level(1), ..Setup::default() }).await;
+    cluster.members[0].consensus.propose(put("k", "before")).await.unwrap();
+    cluster
+}
+
+/// Checks that the only member applies entries while its volume is full, and makes a snapshot when it has room again.
+async fn outlives_its_full_volume(cluster: Cluster) {
+    let Member { consensus, files, .. } = &cluster.members[0];
+    consensus.propose(put("k", "meanwhile")).await.unwrap();
+    files.set_free(1 << 30);
+    super::kept_log::next_snapshot(consensus).await;
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_volume_that_fills_during_a_snapshot_does_not_end_the_member() {
+    let cluster = with_buffered_write().await;
+    let Member { consensus, files, .. } = &cluster.members[0];
+    files.fill_at_rename_in(&root().join("snapshots"));
+    assert!(consensus.make_snapshot().await);
+    advance(MOMENT).await;
+    assert_eq!(crate::core::env::Files::space(files, root()).unwrap().free, 0);
+    outlives_its_full_volume(cluster).await;
+}
+
+#[apply(story!)]
+async fn upkeep_on_a_full_volume_fails_and_does_not_end_the_member() {
+    let cluster = with_buffered_write().await;
+    let Member { consensus, files, .. } = &cluster.members[0];
+    files.set_free(0);
+    assert_eq!(consensus.defragment_engine().await, Err(Refusal::NoSpace.into()));
+    // The last step of a copy of the key index.
+    assert!(consensus.machine().pin().flush().is_err());
+    assert!(consensus.make_snapshot().await);
+    wait_for("a failed snapshot", || consensus.snapshots().lacks_room().then_some(())).await;
+    outlives_its_full_volume(cluster).await;
 }

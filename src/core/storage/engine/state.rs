@@ -119,7 +119,7 @@ fn open_engine(
     let small = open_small(&**files, &small_files(directory))?;
     let engine = DividedEngine::open(files.clone(), &pages_of(directory), cache_bytes, small)?;
     let buffer_bytes = variation::sizes().buffer_bytes.unwrap_or(limits::ENGINE_WRITE_BYTES);
-    Ok(Arc::new(WriteBehind::new(Box::new(engine), buffer_bytes, tasks)))
+    Ok(Arc::new(WriteBehind::new(Box::new(engine), buffer_bytes, tasks).on_volume(files.clone(), directory)))
 }
 
 /// Opens the engine of the small state. sled cannot run in a simulation.

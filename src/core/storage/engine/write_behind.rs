@@ -14,12 +14,12 @@
 //! * There is at most one frozen table. A commit that finds the active table full meanwhile waits, so memory is
 //!   bounded by two tables and two batches. A caller that holds a lock asks [`Engine::has_room`] first.
 //! * A failed write is final. Its table stays readable, and every later commit, flush and close returns the
-//!   error.
+//!   error. So a flush, a defragmentation and a snapshot start no write for which the volume lacks room.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::{Bound, ControlFlow};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -28,7 +28,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::{Batch, Engine, EngineError, Note, Pairs, Result};
-use crate::core::env::{Tasks, Work, simulated, workers};
+use crate::core::env::{Files, Tasks, Work, simulated, workers};
 
 /// Estimated memory for each change besides its key and value: the map node and two allocations.
 const CHANGE_BYTES: usize = 128;
@@ -39,10 +39,17 @@ const SPARE_SHARE: usize = 8;
 /// lock of the tables meanwhile, and most scans are short.
 const SCAN_STEPS: (usize, usize) = (16, 256);
 
+/// Room that a write needs beside its table and the tree, in bytes: for the 2 MiB of pages that it may move, and for sled.
+const WRITE_ROOM: u64 = 4 << 20;
+/// A write may store the whole tree, which is less than this part of the engine's files.
+const TREE_SHARE: u64 = 64;
+
 /// An engine with a write buffer. See the module.
 #[derive(Debug)]
 pub struct WriteBehind {
     shared: Arc<Shared>,
+    /// A directory on the volume of the engine's files.
+    volume: Option<(Arc<dyn Files>, PathBuf)>,
 }
 
 #[derive(Debug)]
@@ -306,7 +313,26 @@ impl WriteBehind {
         // The future reports the end of the writer. Close need not wait for it, because the last write is
         // done by then.
         drop(tasks.drive("engine", Box::new(Writer(shared.clone()))));
-        Self { shared }
+        Self { shared, volume: None }
+    }
+
+    /// Names the volume of the engine's files.
+    pub(super) fn on_volume(mut self, files: Arc<dyn Files>, directory: &Path) -> Self {
+        self.volume = Some((files, directory.to_owned()));
+        self
+    }
+
+    /// Writes the buffered changes for a caller that can try again later. Without room for them, it fails and the engine
+    /// stays usable.
+    fn drain_if_room(&self) -> Result<()> {
+        let waiting = self.open_tables()?.active.bytes as u64;
+        if let Some((files, directory)) = self.volume.as_ref().filter(|_| waiting > 0) {
+            let (space, tree) = (files.space(directory)?, self.shared.engine.size_on_disk()? / TREE_SHARE);
+            if space.free < waiting + tree + WRITE_ROOM.min(space.total / 16) {
+                return Err(EngineError::Io(io::ErrorKind::StorageFull.into()));
+            }
+        }
+        self.shared.drain(&mut self.shared.tables.lock())
     }
 
     fn open_tables(&self) -> Result<MutexGuard<'_, Tables>> {
@@ -415,7 +441,7 @@ impl Engine for WriteBehind {
     }
 
     fn flush(&self) -> Result<()> {
-        self.shared.drain(&mut self.shared.tables.lock())?;
+        self.drain_if_room()?;
         self.shared.engine.flush()
     }
 
@@ -429,12 +455,12 @@ impl Engine for WriteBehind {
     }
 
     fn defragment(&self) -> Result<()> {
-        self.shared.drain(&mut self.shared.tables.lock())?;
+        self.drain_if_room()?;
         self.shared.engine.defragment()
     }
 
     fn share(&self, spans: &[(Bytes, Bytes)], directory: &Path, note: &mut Note<'_>) -> Result<bool> {
-        self.shared.drain(&mut self.shared.tables.lock())?;
+        self.drain_if_room()?;
         self.shared.engine.share(spans, directory, note)
     }
 
