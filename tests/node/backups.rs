@@ -1,7 +1,6 @@
 //! Backups and restores on a volume that is smaller than the raw store: they make no write fail.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use harness::waiting::{LOOK, eventually, until};
 use setstone::client::{Client, Compact, DeleteRange, Kv, Refusal, Snapshot};
@@ -53,13 +52,9 @@ async fn length_of(mut backup: Snapshot) -> Result<u64, Error> {
 
 /// Runs `work`, and writes meanwhile. Every write must succeed.
 async fn while_writing<T>(members: &Members, work: impl Future<Output = T>) -> T {
-    while_writing_every(LOOK, members, work).await
-}
-
-async fn while_writing_every<T>(period: Duration, members: &Members, work: impl Future<Output = T>) -> T {
     let store = members.store(0);
     let writes = async {
-        let mut ticks = tokio::time::interval(period);
+        let mut ticks = tokio::time::interval(LOOK);
         loop {
             ticks.tick().await;
             Kv::put(&store, "beside", "1").await.unwrap();
@@ -94,8 +89,7 @@ async fn a_restore_begins_no_segment_of_the_log_that_would_make_writes_fail() {
     members.snapshot(0).await;
     // Room for a copy of these 6 MiB, and half a segment more.
     leave_free(&members, FLOOR + 10 * MIB).await;
-    // The restore leaves as little as 500 KiB of the segment, and waits 10 s for room. Each write takes a sector of that rest.
-    while_writing_every(10 * LOOK, &members, restore_too_much(&members)).await;
+    while_writing(&members, restore_too_much(&members)).await;
     Kv::put(&members.store(0), "later", "1").await.unwrap();
     members.stop_all().await;
 }

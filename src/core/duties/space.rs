@@ -6,6 +6,9 @@
 //! snapshot, a defragmentation or a restore. The log and old snapshots may use the room of that copy until it gets
 //! scarce; then the member gives it back. The member disarms the alarm once there is space again.
 //!
+//! A restore yields to other writes: a member whose volume it exhausts abandons it. Until its space is back, writes may use
+//! half of the floor.
+//!
 //! If the member that raised the alarm is unreachable for long, the leader disarms the alarm. New writes do
 //! not reach that volume meanwhile, and the other members would otherwise refuse writes until an operator
 //! gives the pod a larger disk. A member that returns checks its volume as soon as it takes part again.
@@ -21,6 +24,7 @@ use crate::core::env::files::Space;
 use crate::core::env::{Files, Tasks, run_blocking};
 use crate::core::identity::NodeId;
 use crate::core::limits;
+use crate::core::mvcc::State;
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::raft::{Consensus, RoomForCopies, Spare};
 
@@ -72,6 +76,16 @@ impl Usage {
     /// Returns whether the member should reclaim space: more can be reclaimed than is free beside the copy's room.
     fn is_tight(self, free: u64, floor: u64) -> bool {
         free < floor.saturating_add(self.room_for_copy()).saturating_add(self.reclaimable())
+    }
+
+    /// Returns whether the log must yield even if a peer needs it: it takes the copy's room, or comes near the floor.
+    fn is_scarce(self, free: u64, floor: u64) -> bool {
+        free < floor.saturating_add(self.room_for_copy().max(floor))
+    }
+
+    /// Returns whether the volume lacks room even after the member has reclaimed all that it can.
+    fn is_exhausted(self, free: u64, floor: u64) -> bool {
+        free.saturating_add(self.reclaimable()) < floor.saturating_add(self.room_for_copy())
     }
 
     /// Returns the stored size of the largest content that can be restored. Each byte goes to the log and to the state.
@@ -139,6 +153,8 @@ pub(super) async fn monitor(consensus: Consensus, volume: Volume, reserve: u64, 
         segment,
         low: false,
         last_snapshot: None,
+        last_restore: None,
+        exhausted_checks: 0,
         unreachable: Unreachable::default(),
     };
     loop {
@@ -165,6 +181,10 @@ struct Monitor {
     low: bool,
     /// Time of the last snapshot that was made to free space.
     last_snapshot: Option<Instant>,
+    /// Time of the last check at which a restore took space.
+    last_restore: Option<Instant>,
+    /// Number of successive checks at which an open restore has exhausted the volume.
+    exhausted_checks: u64,
     unreachable: Unreachable,
 }
 
@@ -186,12 +206,14 @@ impl Monitor {
         };
         let floor = floor(space.total, self.reserve, self.segment);
         let needed = usage.needed(floor);
-        let low = space.free < enough(needed, self.low);
+        self.end_oversized_restore(usage.is_exhausted(space.free, floor));
+        let least = needed - self.lent_to_writes(floor);
+        let low = space.free < enough(least, self.low);
         // 0 stands for a volume whose free space is not known.
         let gauge =
             |bytes: u64| if space.free == u64::MAX { 0 } else { i64::try_from(bytes).unwrap_or(i64::MAX) };
         self.consensus.metrics().disk_free_bytes.set(gauge(space.free));
-        self.consensus.metrics().disk_needed_bytes.set(gauge(enough(needed, low)));
+        self.consensus.metrics().disk_needed_bytes.set(gauge(if low { enough(needed, true) } else { least }));
         if low != self.low {
             if low {
                 tracing::warn!(
@@ -215,17 +237,37 @@ impl Monitor {
         room.note_check(if low {
             u64::MAX
         } else {
-            proposed.saturating_add(bytes_until_check(space.free, needed))
+            proposed.saturating_add(bytes_until_check(space.free, least))
         });
         let snapshots = self.consensus.snapshots();
-        let is_wanted = room.take_wanted() || low || snapshots.wants_room();
+        let is_wanted = room.take_wanted() || low || space.free < needed || snapshots.wants_room();
         if is_wanted || space.free < floor.saturating_add(usage.room_for_copy()) {
             snapshots.release_for_room(self.segment).await;
         }
-        if is_wanted || usage.is_tight(space.free, floor) {
+        let may_cut = || usage.is_scarce(space.free, floor) || !self.consensus.keeps_log_for_peer();
+        if is_wanted || (usage.is_tight(space.free, floor) && may_cut()) {
             self.reclaim(usage).await;
         }
         check_interval(space.free, needed)
+    }
+
+    /// Abandons a restore that has exhausted the volume. A single check may count files that are being removed.
+    fn end_oversized_restore(&mut self, is_exhausted: bool) {
+        let open = is_exhausted.then(|| self.consensus.machine().with_state(State::restoring)).flatten();
+        self.exhausted_checks = if open.is_some() { self.exhausted_checks + 1 } else { 0 };
+        if let (Some((id, _)), 2) = (open, self.exhausted_checks) {
+            self.consensus.abandon_for_room(id);
+        }
+    }
+
+    /// Returns the part of the floor that writes may use, because a restore has taken space that will return. The other half
+    /// has room for a segment.
+    fn lent_to_writes(&mut self, floor: u64) -> u64 {
+        if self.consensus.machine().other_content_bytes() > 0 {
+            self.last_restore = Some(Instant::now());
+        }
+        let is_recent = self.last_restore.is_some_and(|at| at.elapsed() < limits::RESTORE_RECLAIM_PATIENCE);
+        if is_recent && !self.low { floor / 2 } else { 0 }
     }
 
     /// Measures again if the room for a copy has just become short. Files that are renamed or removed during a

@@ -68,6 +68,14 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
     }
 }
 
+/// A peer, and the first entry that it lacks.
+struct Lacking {
+    id: NodeId,
+    entry: u64,
+    is_voter: bool,
+    answers: bool,
+}
+
 impl Consensus {
     /// Returns the entry up to which the log should be cut.
     ///
@@ -79,7 +87,8 @@ impl Consensus {
     ///
     /// A leader also keeps what a peer lacks while that makes progress. Otherwise a peer that receives one snapshot while the leader makes the next
     /// would need that one too, and so on. For a learner, `duties::space` sets the bound. A voter is served better by a
-    /// snapshot once the log has twice its size; that is also the bound on a volume that is not watched.
+    /// snapshot once the log has twice its size, beyond what its last transfer made it miss. On a volume that is not watched,
+    /// twice the size is the bound for all peers.
     pub(super) fn last_needless_entry(&self, tuning: &Tuning) -> Option<u64> {
         let (log, newest) = (self.log(), self.snapshots().newest_index()?);
         let raw_bytes = log.bytes_from(0) + self.machine().saved_in_log();
@@ -89,17 +98,30 @@ impl Consensus {
         let most = tuning.log_bytes_before_snapshot.max(self.snapshots().worth_of_log());
         let old = newest.checked_sub(tuning.log_entries_kept).max(log.excess(newest, most));
         let bound = most.max(self.snapshots().bytes()).saturating_mul(2);
-        let too_large = log.last().and_then(|last| log.excess(last.index, bound));
         let is_watched = self.inner.room.for_copies().is_watched;
-        let needless = |(lacked, is_voter): (u64, bool)| {
-            lacked.checked_sub(1).max(too_large.filter(|_| is_voter || !is_watched))
+        let needless = |peer: Lacking| {
+            // A peer that keeps pace lacks what is on its way to it, however small the snapshots are.
+            let bound = bound.max(if peer.answers { limits::PEER_STREAM_WINDOW.into() } else { 0 });
+            let missed = self.snapshots().backlogs.note(peer.id, peer.entry, log.bytes_from(peer.entry));
+            let bound = match (is_watched, peer.is_voter) {
+                (false, _) => bound,
+                (true, true) => bound.saturating_add(missed),
+                (true, false) => u64::MAX,
+            };
+            peer.entry.checked_sub(1).max(log.last().and_then(|last| log.excess(last.index, bound)))
         };
         self.first_entries_that_peers_lack().into_iter().map(needless).fold(old, Ord::min)
     }
 
-    /// Returns that entry for each peer that will continue with it, and whether the peer votes; nothing if this member
-    /// does not lead. A silent peer counts for as long as it may need to load the snapshot.
-    fn first_entries_that_peers_lack(&self) -> Vec<(u64, bool)> {
+    /// Whether [`Self::cut_all_of_log`] would make a peer need a snapshot.
+    pub(crate) fn keeps_log_for_peer(&self) -> bool {
+        let peers = self.first_entries_that_peers_lack();
+        peers.iter().any(|peer| Some(peer.entry) <= self.snapshots().newest_index())
+    }
+
+    /// Returns that entry for each peer that will continue with it; nothing if this member does not lead. A silent peer
+    /// counts for as long as it may need to load the snapshot.
+    fn first_entries_that_peers_lack(&self) -> Vec<Lacking> {
         let pass = snapshot::slowest_pass(self.snapshots().bytes());
         // Read first: a transfer notes the position of its peer before it ends.
         let mut lacking = self.snapshots().receivers();
@@ -118,7 +140,10 @@ impl Consensus {
         let is_voter = |id| metrics.membership_config.voter_ids().any(|voter| voter == id);
         // The log is of no use to a peer that lacks an entry before its beginning.
         let served = lacking.into_iter().filter(|(id, lacked)| matched(*id).is_some() && Some(*lacked) > cut);
-        served.map(|(id, lacked)| (lacked, is_voter(id))).collect()
+        let answers = |id| self.inner.liveness.answers(&metrics, id);
+        served
+            .map(|(id, entry)| Lacking { id, entry, is_voter: is_voter(id), answers: answers(id) })
+            .collect()
     }
 
     /// Whether this member has applied an entry since its newest snapshot.

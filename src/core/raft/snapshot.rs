@@ -10,10 +10,12 @@
 //! * `holding`: keeps one for its readers
 //! * `transfer`: reads a held one for a peer
 //! * `sending`: sends one to a follower
+//! * `backlogs`: what a follower misses meanwhile
 //! * `receiving`: takes one from the leader
 //! * `fetching`: takes one from a peer, without a leader
 //! * `scrubbing`: reads one in steps
 
+mod backlogs;
 mod build;
 mod fetching;
 pub(crate) mod holding;
@@ -110,6 +112,7 @@ pub struct Store {
     can_link: AtomicBool,
     holds: holding::Holds,
     offers: fetching::Offers,
+    pub(super) backlogs: backlogs::Backlogs,
 }
 
 fn io_error(error: impl std::fmt::Display) -> io::Error {
@@ -145,6 +148,7 @@ impl Store {
             can_link: AtomicBool::new(false),
             holds,
             offers: fetching::Offers::default(),
+            backlogs: backlogs::Backlogs::default(),
         })
     }
 

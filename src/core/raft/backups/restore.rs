@@ -13,12 +13,12 @@ use crate::core::env::simulated;
 use crate::core::error::Error;
 use crate::core::identity::Level;
 use crate::core::limits;
-use crate::core::mvcc::State;
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::ClusterEvent;
 use crate::core::mvcc::command::{Command, Refusal, Reply, Request};
 use crate::core::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, digest};
 use crate::core::mvcc::role::RoleChange;
+use crate::core::mvcc::{Area, State};
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::codec;
 use crate::core::raft::handle::Consensus;
@@ -118,6 +118,25 @@ impl Consensus {
         )))
     }
 
+    /// Abandons a restore that is too large for this member's volume.
+    pub(crate) fn abandon_for_room(&self, id: u64) {
+        let text = "a restore is abandoned, because the volume of this member has no room for it";
+        tracing::warn!("{text}");
+        self.abandon_restore(id);
+        drop(self.tell(text));
+    }
+
+    /// Abandons a restore in the background. If this fails, the leader does so when the restore is idle.
+    fn abandon_restore(&self, id: u64) {
+        let consensus = self.clone();
+        self.spawn(async move {
+            let abandon = RestoreCommand::Abandon { id, pieces: u64::MAX };
+            if let Err(error) = consensus.propose_restore(&Principal::member(), &abandon).await {
+                tracing::debug!(%error, "an interrupted restore is still open");
+            }
+        });
+    }
+
     /// Proposes a step of a restore until its outcome is known.
     async fn propose_restore(&self, by: &Principal, command: &RestoreCommand) -> Result<(Reply, u64), Error> {
         let deadline = Instant::now() + limits::RESTORE_PATIENCE;
@@ -152,6 +171,8 @@ struct Restore<'a> {
     consensus: &'a Consensus,
     by: Principal,
     id: u64,
+    /// Area of the content that it replaces.
+    replaces: Area,
     /// Items of the next piece, and their size in bytes.
     items: Vec<RestoreItem>,
     bytes: usize,
@@ -176,10 +197,11 @@ impl<'a> Restore<'a> {
     ) -> Result<Self, Error> {
         // 0 stands for none.
         let id = consensus.inner.random.next_u64().max(1);
-        let restore = Self {
+        let mut restore = Self {
             consensus,
             by,
             id,
+            replaces: Area::default(),
             items: Vec::new(),
             bytes: 0,
             total: 0,
@@ -191,6 +213,7 @@ impl<'a> Restore<'a> {
         };
         let command = RestoreCommand::Begin { id, mode, head: codec::head_from_content(head) };
         consensus.propose_restore(&restore.by, &command).await?;
+        restore.replaces = consensus.machine().with_state(State::area);
         tracing::info!(revision = head.revision, bytes = head.bytes, "restoring a backup");
         Ok(restore)
     }
@@ -231,7 +254,7 @@ impl<'a> Restore<'a> {
             // A member that is short of space may be about to reclaim some.
             let since = first_refusal.get_or_insert_with(Instant::now);
             if error != Refusal::NoSpace.into() || since.elapsed() >= limits::RESTORE_RECLAIM_PATIENCE {
-                return Err(error);
+                return Err(self.explained(error).await);
             }
             // The refusal comes at once. The pause prevents a busy loop.
             tokio::time::sleep(limits::HEARTBEAT).await;
@@ -239,6 +262,22 @@ impl<'a> Restore<'a> {
         self.pieces += 1;
         self.bytes = 0;
         Ok(())
+    }
+
+    /// Tells a restore that a member has abandoned from one that another restore has replaced, after which callers carry on.
+    async fn explained(&self, error: Error) -> Error {
+        let is_abandoned = |state: &State| state.restoring().is_none() && state.area() == self.replaces;
+        if error != Refusal::RestoreUnknown.into()
+            || self.consensus.read_barrier().await.is_err()
+            || !self.consensus.machine().with_state(is_abandoned)
+        {
+            return error;
+        }
+        Error::Invalid(
+            "the restore was abandoned. A member does that if its volume has no room for the backup beside the present \
+             content; `setstone events` then names it"
+                .into(),
+        )
     }
 
     async fn end(mut self, head: &Head) -> Result<(Reply, u64), Error> {
@@ -249,7 +288,10 @@ impl<'a> Restore<'a> {
         let text = format!("the content was replaced by a backup of revision {}{follows}", head.revision);
         let event = self.consensus.content_event(&text);
         let command = RestoreCommand::End { id: self.id, pieces: self.pieces, digest: self.digest, event };
-        let ended = self.consensus.propose_restore(&self.by, &command).await?;
+        let ended = match self.consensus.propose_restore(&self.by, &command).await {
+            Ok(ended) => ended,
+            Err(error) => return Err(self.explained(error).await),
+        };
         self.has_ended = true;
         tracing::info!(revision = ended.0.revision, pieces = self.pieces, "the backup was restored");
         Ok(ended)
@@ -258,17 +300,9 @@ impl<'a> Restore<'a> {
 
 impl Drop for Restore<'_> {
     fn drop(&mut self) {
-        if self.has_ended {
-            return;
+        if !self.has_ended {
+            self.consensus.abandon_restore(self.id);
         }
-        // If this fails, the leader abandons the restore later.
-        let (consensus, id) = (self.consensus.clone(), self.id);
-        self.consensus.spawn(async move {
-            let abandon = RestoreCommand::Abandon { id, pieces: u64::MAX };
-            if let Err(error) = consensus.propose_restore(&Principal::member(), &abandon).await {
-                tracing::debug!(%error, "an interrupted restore is still open");
-            }
-        });
     }
 }
 

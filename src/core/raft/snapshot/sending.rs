@@ -30,7 +30,9 @@ impl Transfer {
     pub(crate) fn to_follower(store: &Store, peer: NodeId, snapshot: &Snapshot) -> Result<Self, Status> {
         let hold = store.hold_for(Some(peer));
         let hold = hold.filter(|hold| Some(hold.file()) == snapshot.snapshot.0.as_ref());
-        hold.map(Self::new).ok_or_else(|| unavailable("the snapshot is replaced, or is being made anew"))
+        let hold = hold.ok_or_else(|| unavailable("the snapshot is replaced, or is being made anew"))?;
+        store.backlogs.begin(peer, hold.file().id.index + 1);
+        Ok(Self::new(hold))
     }
 
     /// Returns whether another attempt should continue this transfer after `failure`. Otherwise the peer loses nothing
