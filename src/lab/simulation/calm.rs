@@ -4,11 +4,11 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::future::join_all;
+use futures::{FutureExt as _, StreamExt as _};
 use tokio::time::{sleep, timeout};
 
-use super::ground::Bounds;
+use super::ground::{Bounds, millis};
 use super::shared::Shared;
 use super::upkeep::Treatment;
 use super::workload::Caller;
@@ -34,6 +34,8 @@ const LOAD_FACTOR: u64 = 3;
 const LOAD_WRITE_BYTES: u64 = 100_000;
 const LOAD_WRITES: usize = 32;
 const LOAD_BYTES: u64 = 20_000_000;
+/// Size of the entries that may be on their way to a follower. The leader keeps them.
+const WINDOW: u64 = limits::PEER_STREAM_WINDOW as u64;
 /// Size of the largest value, in bytes. The rest of a request is for its key.
 const LARGEST_VALUE: u64 = limits::REQUEST_BYTES as u64 - 1_024;
 /// How many times its missing data a member may get: from the log, in a snapshot that overtakes it, and a repetition.
@@ -44,6 +46,7 @@ type Checked<T = ()> = Result<T, String>;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Phase {
+    MovingVote,
     Steady,
     DeadLeader,
     SlowFollower,
@@ -53,6 +56,7 @@ pub(super) enum Phase {
 impl Phase {
     fn name(self) -> &'static str {
         match self {
+            Self::MovingVote => "a vote that moves",
             Self::Steady => "a steady leader",
             Self::DeadLeader => "a dead leader",
             Self::SlowFollower => "a follower that cannot keep up",
@@ -64,7 +68,7 @@ impl Phase {
 /// Returns the phases of a seed: all of them, or none.
 pub(super) fn phases(seed: u64) -> &'static [Phase] {
     if Dice::new(mix(seed) ^ 0x7368_6172).chance(SHARE) {
-        &[Phase::Steady, Phase::DeadLeader, Phase::SlowFollower, Phase::CatchUp]
+        &[Phase::MovingVote, Phase::Steady, Phase::DeadLeader, Phase::SlowFollower, Phase::CatchUp]
     } else {
         &[]
     }
@@ -128,12 +132,8 @@ impl Calm<'_> {
             let standing = self.begin(phase.name()).await;
             // Most phases take a member away.
             let is_whole = standing.voters.iter().all(|voter| self.members.contains(voter));
-            // A spare will take the vote of a higher ordinal, and a leader hands over for that.
-            let is_spare = |member: &&u16| !standing.voters.contains(member);
-            let may_exchange =
-                self.members.iter().filter(is_spare).any(|spare| Some(spare) < standing.voters.iter().max());
             match phase {
-                _ if may_exchange => break,
+                Phase::MovingVote => self.moving_vote(&standing, is_whole).await?,
                 Phase::Steady => self.steady(&standing).await?,
                 _ if standing.voters.len() < 3 || !is_whole => break,
                 Phase::DeadLeader => self.dead_leader(&standing).await?,
@@ -220,8 +220,43 @@ impl Calm<'_> {
         self.within(&format!("{what}: ms until {members:?} took a write"), self.now() - begin, bound)
     }
 
-    /// Every call at every member succeeds in time, the leader stays, and a lease ends in time.
-    async fn steady(&self, before: &Standing) -> Checked {
+    /// Returns whether a spare is due to take the vote of a higher ordinal. The only voter keeps its vote.
+    fn is_vote_due(&self, standing: &Standing) -> bool {
+        let mut spares = self.members.iter().filter(|member| !standing.voters.contains(member));
+        standing.voters.len() > 1 && spares.any(|spare| Some(spare) < standing.voters.iter().max())
+    }
+
+    /// A spare takes the vote of a higher ordinal in time, and no call fails. Only a leader that loses its vote hands over.
+    async fn moving_vote(&self, before: &Standing, is_whole: bool) -> Checked {
+        // No such vote moves while a voter is missing.
+        if !is_whole || !self.is_vote_due(before) {
+            return Ok(());
+        }
+        let spares = self.shared.spares.borrow().clone();
+        let probation = spares.map_or(limits::MOVE_VOTE_AFTER, |spares| spares.move_vote_after);
+        // The spare may have been absent once. After a hand-over, the successor observes it anew.
+        let observed = probation + probation / limits::STEADY_FACTOR + 2 * limits::SURVEY_INTERVAL;
+        let (begin, bound) = (self.now(), millis(observed) + self.bounds.failover + 2 * self.bounds.call);
+        let moved = async {
+            while self.now() - begin <= bound && self.is_vote_due(&self.standing(&self.members).await) {
+                sleep(AGAIN).await;
+            }
+            self.now() - begin
+        };
+        let (took, longest) = self.beside_calls(moved).await;
+        let handovers = u64::from(before.voters.iter().max() == Some(&before.leader));
+        self.elections(before, &self.members, handovers).await?;
+        // A member with a sick disk refuses calls, and gets no vote.
+        if !self.shared.ground.has_unequal_disks() {
+            self.within("VOTE: ms until the lowest ordinals voted", took, bound)?;
+            self.within("SERVICE: ms of the longest call", longest?, (1 + handovers) * self.bounds.call)?;
+            self.shared.count("votes that moved beside calls");
+        }
+        Ok(())
+    }
+
+    /// Calls every member until `work` is done. Returns also the time of the longest call, unless one has failed.
+    async fn beside_calls<T>(&self, work: impl Future<Output = T>) -> (T, Checked<u64>) {
         let (is_over, longest, failure) = (Cell::new(false), Cell::new(0), RefCell::new(None));
         let call = async |member: &u16| {
             while !is_over.get() {
@@ -235,24 +270,22 @@ impl Calm<'_> {
                 sleep(AGAIN).await;
             }
         };
+        let work = work.inspect(|_| is_over.set(true));
+        let (done, _) = futures::join!(work, join_all(self.members.iter().map(call)));
+        (done, failure.take().map_or(Ok(longest.get()), Err))
+    }
+
+    /// Every call at every member succeeds in time, the leader stays, and a lease ends in time.
+    async fn steady(&self, before: &Standing) -> Checked {
         // The leader confirms its lead and commits the end; then a read shows it.
         let late = 2 * self.bounds.call;
-        let lease = async {
-            let lived = self
-                .lease(
-                    self.with_handovers(late) + self.shared.ground.slow_disks() * TTL.unsigned_abs() * 1_000,
-                )
-                .await;
-            is_over.set(true);
-            lived
-        };
-        let (overdue, _) = futures::join!(lease, join_all(self.members.iter().map(call)));
+        let latest = self.with_handovers(late) + self.shared.ground.slow_disks() * TTL.unsigned_abs() * 1_000;
+        let (overdue, longest) = self.beside_calls(self.lease(latest)).await;
         if self.elections(before, &self.members, 0).await? > 0 {
             // A new leader grants the full time again, and calls may fail while it takes over.
             return overdue.map(drop);
         }
-        failure.take().map_or(Ok(()), Err)?;
-        self.within("SERVICE: ms of the longest call", longest.get(), self.bounds.call)?;
+        self.within("SERVICE: ms of the longest call", longest?, self.bounds.call)?;
         self.within("LATE: ms that a lease was overdue under a steady leader", overdue?, late)?;
         self.shared.count("steady leaders");
         Ok(())
@@ -319,13 +352,17 @@ impl Calm<'_> {
         let cut = ground.cut(&self.shared.plan, leader);
         // The load must last for longer than the leader takes to cut its log.
         let is_outrun = |(rate, _): &(u64, u16)| LOAD_FACTOR * rate * cut / 1_000 < LOAD_BYTES;
-        let Some((rate, _)) =
+        let Some((rate, slow)) =
             self.narrowest(leader).filter(is_outrun).filter(|_| 2 * wide > before.voters.len())
         else {
             return Ok(());
         };
         let pause = LOAD_WRITE_BYTES * 1_000 / (LOAD_FACTOR * rate);
-        let writes = (LOAD_BYTES / LOAD_WRITE_BYTES).min(3 * cut / pause);
+        let writes = (LOAD_BYTES / LOAD_WRITE_BYTES).min(3 * cut / pause + WINDOW / LOAD_WRITE_BYTES);
+        // A leader that watches its volume also keeps what the follower misses during a transfer.
+        let snapshot = self.shared.reports.borrow().get(&leader).map_or(0, |report| report.snapshot_bytes);
+        let transfer = ground.transfer(leader, &[slow], snapshot + WINDOW) + self.bounds.failover;
+        let cut = cut + if self.shared.plan.tuning.maintenance.disk_reserve_bytes > 0 { transfer } else { 0 };
         // The time at which each write was acknowledged.
         let (sent, acknowledged) = (Cell::new(0), RefCell::new(Vec::new()));
         let (failure, excess) = (RefCell::new(None), Cell::new((0, 0)));
@@ -360,13 +397,14 @@ impl Calm<'_> {
         self.caller.member(usize::from(member))?.txn(Txn { failure, ..Txn::default() }).await.map(drop)
     }
 
-    /// Returns the size of a member's log, and its bound: twice the size that triggers a snapshot, and the `recent` bytes
+    /// Returns the size of a member's log, and its bound: twice the size that triggers a snapshot or the [`WINDOW`], and the `recent` bytes
     /// that it had no time to cut.
     fn log_size(&self, member: u16, recent: u64) -> (u64, u64) {
         let reports = self.shared.reports.borrow();
         let (log, snapshot) =
             reports.get(&member).map_or((0, 0), |report| (report.log_bytes, report.snapshot_bytes));
-        (log, 2 * snapshot.max(self.shared.plan.tuning.log_bytes_before_snapshot) + recent + LOAD_WRITE_BYTES)
+        let kept = WINDOW.max(2 * snapshot.max(self.shared.plan.tuning.log_bytes_before_snapshot));
+        (log, kept + recent + LOAD_WRITE_BYTES)
     }
 
     /// Large values pass narrow links, and a follower that has missed them gets them about once.

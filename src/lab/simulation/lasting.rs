@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::fault::Fault;
-use super::ground::Ground;
 use super::history::{Action, Outcome};
 use super::plan::Plan;
 use super::shared::Shared;
@@ -60,9 +59,6 @@ fn choose(seed: u64) -> (u16, Fault, Vec<u16>) {
 pub(super) fn plan(plan: Plan) -> Plan {
     let (size, fault, _) = choose(plan.seed);
     let plan = plan.undisturbed();
-    // This also limits the log that is kept. With less, a sound member on slow ground would get one snapshot after another.
-    let least = if Ground::of(plan.seed, size).is_fast() { 0 } else { 32 << 10 };
-    let log_bytes_before_snapshot = plan.tuning.log_bytes_before_snapshot.max(least);
     Plan {
         size,
         spec: Spec { replicas: size, management: PodManagement::Parallel, ..plan.spec },
@@ -71,7 +67,7 @@ pub(super) fn plan(plan: Plan) -> Plan {
         heal: BEGIN + LASTS,
         pause: plan.pause.max(100),
         // A member that gets a snapshot cannot learn what became of its writes.
-        tuning: Tuning { log_entries_kept: 100, log_bytes_before_snapshot, ..plan.tuning },
+        tuning: Tuning { log_entries_kept: 100, ..plan.tuning },
         ..plan
     }
 }

@@ -7,8 +7,9 @@ use tokio::time::Instant;
 
 use super::Cluster;
 use crate::client::{Client as _, Kv};
+use crate::core::limits::ELECTION_MIN;
 use crate::core::status::MemberStatus;
-use crate::lab::world::{advance, apply, story};
+use crate::lab::world::{advance, apply, assert_took, story};
 
 const MOVE_AFTER: Duration = Duration::from_secs(6);
 
@@ -100,5 +101,30 @@ async fn a_spare_with_a_hung_disk_gets_no_vote_until_it_is_well() {
     assert_eq!(exchanges(&cluster).await, [""; 0]);
     cluster.resume_disks();
     voters_are(&cluster, 0, [0, 1, 3]).await;
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn no_call_fails_while_a_leader_gives_its_vote_to_a_lower_ordinal() {
+    let mut cluster = start(["a"; 4]).await;
+    cluster.crash(0).await;
+    voters_are(&cluster, 1, [1, 2, 3]).await;
+    // The successor of a leader that stops is the highest voter.
+    while let leader @ 1..3 = cluster.leader().await {
+        cluster.stop(leader).await;
+        cluster.start_again(leader).await;
+    }
+    cluster.start_again(0).await;
+    let calls = async |member| {
+        let store = cluster.connection(member);
+        while !status(&cluster, member).members[3].learner {
+            let begin = Instant::now();
+            Kv::put(&store, "k", "v").await.unwrap();
+            Kv::get(&store, "k").await.unwrap();
+            assert_took(begin, Duration::ZERO..=ELECTION_MIN);
+        }
+    };
+    assert_eq!(cluster.leader().await, 3);
+    tokio::time::timeout(3 * MOVE_AFTER, futures::future::join_all((0..4).map(calls))).await.unwrap();
     cluster.shutdown().await;
 }

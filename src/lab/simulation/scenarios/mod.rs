@@ -192,6 +192,7 @@ scenarios! {
     zones::seven_pods_survive_four_deaths(zones::seven_pods) []
     zones::six_pods_survive_a_zone_and_one_more(zones::six_pods) []
     zones::drawn_pods_die_one_after_another(zones::drawn_pods) []
+    zones::a_leader_returns_its_vote(zones::distant_spare) []
     zones::a_better_spare_dies_with_a_voter(zones::one_zone) [
         Reverted(Cure::FitMajority) => "only 1 of them are there",
     ]

@@ -6,8 +6,9 @@ use super::stage::{Checked, MOMENT, Stage, advance};
 use crate::client::Client as _;
 use crate::core::env::simulated::mix;
 use crate::core::status::MemberStatus;
+use crate::lab::simulation::calm::Phase;
 use crate::lab::simulation::fault::Fault;
-use crate::lab::simulation::ground::millis;
+use crate::lab::simulation::ground::{Ground, Site, millis};
 use crate::lab::simulation::setup::{Setup, Spares};
 use crate::lab::simulation::world::Dice;
 
@@ -15,6 +16,8 @@ use crate::lab::simulation::world::Dice;
 const MOVE_AFTER: Duration = Duration::from_secs(3);
 /// The same where a script must act before a spare is steady.
 const MOVE_LATER: Duration = Duration::from_secs(9);
+/// The same where the probation of a spare must outlast the audit, so that its vote returns in a calm phase.
+const PROBATION: Duration = Duration::from_secs(24);
 
 /// Sets a pod for each of `zones`; `?` is an unknown zone.
 fn with_spares(setup: &mut Setup, voters: u16, zones: &str, move_vote_after: Duration) {
@@ -163,5 +166,28 @@ pub(super) async fn a_better_spare_dies_with_a_voter(stage: &mut Stage) -> Check
     stage.power_off(&[3, 1 - leader]).await;
     advance(millis(MOVE_LATER + MOVE_AFTER)).await;
     stage.write(leader).await;
+    Ok(())
+}
+
+pub(super) fn distant_spare(setup: &mut Setup) {
+    with_spares(setup, 3, "????", PROBATION);
+    setup.ground = Ground::with(&[Site { round_trip: 100, flush: 50, rate: None }; 4], 0);
+    setup.calm = &[Phase::MovingVote, Phase::Steady, Phase::DeadLeader];
+}
+
+/// The last pod takes the vote of the first one, and comes to lead. The calm phases do the rest.
+pub(super) async fn a_leader_returns_its_vote(stage: &mut Stage) -> Checked {
+    let mut living = Living::all(stage).await?;
+    living.until_voters(stage, |voters| !voters.contains(&3)).await?;
+    living.lose(stage, &[0]).await?;
+    loop {
+        let leader = stage.shared.invariants.borrow().leader();
+        let Some(pod) = leader.filter(|leader| *leader != 3) else { break };
+        stage.inject(Fault::DeletePod { pod }).await;
+        stage.until("another leader", || stage.shared.invariants.borrow().leader() != leader).await;
+        stage.write(pod).await;
+    }
+    // Only an absence that this leader has seen leads to a probation.
+    advance(millis(PROBATION + MOVE_AFTER)).await;
     Ok(())
 }
