@@ -26,6 +26,9 @@ fn row(cells: &[&str]) -> String {
 /// Describes where a setting differs from those that are the same everywhere.
 fn elsewhere(setting: &Setting) -> String {
     let in_etcd = match setting.in_etcd {
+        InEtcd::Instead(_) if etcd::reference().contains(&format!("\n| `--{}` |", setting.name)) => {
+            "[etcd's own flag](#setstone-etcd) in `etcd`".to_owned()
+        }
         InEtcd::Instead(_) => "not in `etcd`".to_owned(),
         InEtcd::Flag { name, .. } if name != setting.name => format!("`--{name}` in `etcd`"),
         InEtcd::Flag { default: "", .. } => String::new(),
