@@ -3,6 +3,7 @@
 # `docker build -t setstone:dev .`
 # or for both architectures, each without emulation, with
 # `docker buildx build --platform linux/amd64,linux/arm64 -t setstone:dev .`
+# `packages/publish` replaces the stage `build` with the files of the archives.
 FROM --platform=$BUILDPLATFORM rust:1.95 AS build
 ARG TARGETARCH
 # The version that `setstone --version` prints. Without it, that of Cargo.toml.
@@ -11,17 +12,19 @@ WORKDIR /setstone
 COPY . .
 RUN case ${TARGETARCH:-$(dpkg --print-architecture)} in amd64) arch=x86_64 ;; arm64) arch=aarch64 ;; esac \
  && if [ "$arch" != "$(uname -m)" ]; then apt-get update -q && apt-get install -qy "gcc-$(echo $arch | tr _ -)-linux-gnu"; fi \
- && cp "$(packages/binary "$arch")" /usr/local/bin/setstone
+ && install -D "$(packages/binary "$arch")" "/files/$TARGETARCH/usr/local/bin/setstone"
 
+FROM --platform=$BUILDPLATFORM rust:1.95 AS system
 # Every user may write to these folders, because a platform may assign the user id.
 RUN mkdir /writable && mkdir -m 1777 /writable/data /writable/tmp
 
 FROM scratch
-# This folder is on the default PATH, for `kubectl exec setstone-0 -- setstone status`.
-COPY --from=build /usr/local/bin/setstone /usr/local/bin/setstone
-COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
+ARG TARGETARCH
+# /usr/local/bin is on the default PATH, for `kubectl exec setstone-0 -- setstone status`.
+COPY --from=build /files/$TARGETARCH/ /
+COPY --from=system /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 # `setstone snapshot restore` keeps a copy of the backup in /tmp. The default data directory is in /data.
-COPY --from=build /writable/ /
+COPY --from=system /writable/ /
 WORKDIR /data
 USER 65532:65532
 EXPOSE 2379 2380 2381

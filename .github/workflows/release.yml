@@ -17,6 +17,7 @@ env:
   IMAGE: ${{ vars.IMAGE }}
   CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
   REGISTRY_USER: ${{ vars.REGISTRY_USER }}
+  REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
   RUST_VERSION: 1.95.0
   HELM_VERSION: v3.22.2
 
@@ -70,11 +71,17 @@ jobs:
   image:
     needs: [tests, packages]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages
+          path: target/packages
+      # To start the image for arm64.
+      - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3
       - run: packages/publish image
         env:
