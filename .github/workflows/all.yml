@@ -33,6 +33,7 @@ jobs:
           - upgrade
           - release tour in-use soak
           - monitoring large lag apiserver
+          - life life-planted
           - clients strangers
           - kubernetes
           - drill standby

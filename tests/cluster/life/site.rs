@@ -28,7 +28,7 @@ pub const PODS: Ordinal = 4;
 pub const MOST_PODS: Ordinal = 5;
 /// Largest stored size in MiB. A larger quota is for values that compress.
 const STORED: usize = 16;
-/// Size of a volume in MiB, by the rule of `docs/production.md`.
+/// Size of a volume in MiB, by the rule of `docs/operating.md`.
 pub const VOLUME: usize = 3 * STORED + 256;
 pub const RETENTION: Duration = Duration::from_mins(1);
 pub const BACKUPS_KEPT: u64 = 5;
