@@ -12,11 +12,9 @@ use super::old::{Kind, Old};
 use super::progress::Progress;
 use super::target::Target;
 use super::{follower, load, roles, verdict};
-use crate::client::Header;
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
-use crate::core::mvcc::Revision;
 use crate::core::mvcc::role::{NO_SOURCE, Obstacle, RoleChange, describe};
 use crate::core::proto::standby::RoleState;
 
@@ -97,7 +95,7 @@ async fn follow(
     if state.value.source.is_none() {
         let was_promoted =
             *opened == Some(cluster) || to.call(roles::read_if_any).await?.is_some_and(|ours| ours.turn > 0);
-        if let Some(rest) = of_primary(old, state.header, was_promoted).await? {
+        if let Some(rest) = of_primary(old, cluster.0, was_promoted).await? {
             return Ok(rest);
         }
         load::enlist(to, progress).await?;
@@ -117,17 +115,11 @@ async fn follow(
 }
 
 /// Looks at the source of a cluster that accepts writes. Returns `None` if the cluster is meant to become its standby.
-async fn of_primary(old: &Old, ours: Header, was_promoted: bool) -> Result<Option<Rest>, Error> {
-    let (cluster, has_data) = (ours.cluster.0, ours.revision > Revision::EMPTY_STORE);
+async fn of_primary(old: &Old, cluster: u64, was_promoted: bool) -> Result<Option<Rest>, Error> {
     let stays = || {
         Rest::Primary("the cluster is the primary; it stays open, and follows again after a demotion".into())
     };
-    let theirs = match old.probe().await {
-        Ok((_, theirs)) => theirs,
-        // An outage of its standby is no problem of a primary.
-        Err(error) if has_data && !was_promoted && may_pass(&error) => return Err(error),
-        Err(_) => return Ok(was_promoted.then(stays)),
-    };
+    let Ok((_, theirs)) = old.probe().await else { return Ok(was_promoted.then(stays)) };
     verdict::check_distinct(cluster, theirs.cluster)?;
     if theirs.is_writable() && (was_promoted || theirs.predecessor() == cluster) {
         let other = describe(theirs.cluster, &roles::address(old.remote()));
@@ -135,9 +127,7 @@ async fn of_primary(old: &Old, ours: Header, was_promoted: bool) -> Result<Optio
             "after a promotion, both this cluster and {other} accept writes"
         ))));
     }
-    // After a recovery or a seed, its standby still follows its former id.
-    let is_refused = has_data && theirs.found.is_some_and(|found| found.foreign || found.halted);
-    Ok((was_promoted || is_refused || [cluster, NO_SOURCE].contains(&theirs.follows)).then(stays))
+    Ok((was_promoted || [cluster, NO_SOURCE].contains(&theirs.follows)).then(stays))
 }
 
 /// Waits until both clusters have roles.

@@ -121,6 +121,16 @@ impl Keeper {
         self.note_able(term);
     }
 
+    /// Starts the timers of a term at its first confirmation, which may be that of a renewal.
+    fn begin(&self, Lead { term, .. }: Lead) {
+        let mut book = workers::lock(&self.book);
+        if book.as_ref().is_none_or(|(_, book)| book.term() < term) && self.consensus.leads(term) {
+            let begin = |leases: &Leases| LeaseBook::begin(term, leases, Instant::now());
+            *book =
+                Some(self.consensus.machine().with_state(|state| (Tenure::of(state), begin(state.leases()))));
+        }
+    }
+
     /// Keeps the leases whenever this member leads.
     async fn lead(self) {
         while self.consensus.wait_until_leader().await {
@@ -130,10 +140,7 @@ impl Keeper {
                 tokio::time::sleep(RETRY).await;
                 continue;
             };
-            let begin = |leases: &Leases| LeaseBook::begin(lead.term, leases, Instant::now());
-            let book =
-                self.consensus.machine().with_state(|state| (Tenure::of(state), begin(state.leases())));
-            *workers::lock(&self.book) = Some(book);
+            self.begin(lead);
             tokio::select! {
                 () = self.keep(lead.term) => {}
                 () = self.consensus.wait_until_deposed(lead.term) => {}
@@ -246,6 +253,7 @@ impl Keeper {
     }
 
     fn answer_all(&self, lead: Lead, waiting: impl Iterator<Item = PendingQuestion>) {
+        self.begin(lead);
         self.note_able(lead.term);
         let mut pending = Vec::new();
         let mut waiting = waiting;
@@ -269,7 +277,7 @@ impl Keeper {
                 }
             }
         });
-        // The timers of this term do not exist yet, or do not exist any more. The callers retry.
+        // The timers of this term do not exist any more. The callers retry.
         for asked in waiting {
             asked.refuse(Error::NoLeader);
         }

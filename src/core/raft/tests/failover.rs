@@ -66,7 +66,7 @@ async fn spread(cluster: &Cluster) {
             assert!(peers.reach_with_large(target.id).await && peers.term(target.id).await.is_some());
         }
         cluster.links_to(to, &PEER_PORTS, |link| {
-            (link.requests.delay, link.answers.delay) = (ROUND_TRIP / 2, ROUND_TRIP / 2)
+            (link.requests.delay, link.answers.delay) = (ROUND_TRIP / 2, ROUND_TRIP / 2);
         });
     }
     advance(REST).await;
