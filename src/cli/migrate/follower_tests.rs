@@ -218,15 +218,19 @@ async fn a_cluster_that_cannot_follow_reports_why_until_its_follower_stops() {
 }
 
 #[apply(story!)]
-async fn a_primary_reports_nothing_while_its_standby_is_halted_or_down() {
-    let (lost, mut west) = pair(1, |_| ()).await;
-    following(&[(&west, &lost)], west.catches_up(&lost)).await;
-    let east = Region::start(1, |_| ()).await;
-    east.put("recovered", "").await;
-    following(&[(&west, &east)], west.reports("standby_halted")).await;
-    following(&[(&east, &west)], advance(30 * SECOND)).await;
-    assert_eq!(east.problem("cannot_follow"), None);
-    west.cluster.crash(0).await;
-    following(&[(&east, &west)], advance(30 * SECOND)).await;
-    assert_eq!(east.problem("cannot_follow"), None);
+async fn a_cluster_that_is_known_as_the_primary_reports_nothing_while_its_standby_is_down() {
+    let (east, mut west) = pair(1, |_| ()).await;
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    let follower = east.migrate(&west, "--standby");
+    let outage = async {
+        advance(SECOND).await;
+        west.cluster.crash(0).await;
+        advance(60 * SECOND).await;
+    };
+    tokio::select! {
+        ended = follower => panic!("{ended:?}"),
+        () = outage => assert_eq!(east.problem("cannot_follow"), None),
+    }
+    // A new follower cannot tell it from a standby to which a client has written.
+    following(&[(&east, &west)], east.reports("cannot_follow")).await;
 }

@@ -45,13 +45,22 @@ enum Rest {
     Upgraded,
 }
 
+/// What only this process knows.
+#[derive(Default)]
+struct Seen {
+    /// The cluster that it has seen promoted. Below level 5, nothing else remembers that.
+    opened: Option<ClusterId>,
+    /// The last id under which the source has followed the cluster. A recovery or a seed gives the cluster another one.
+    followed: Option<u64>,
+}
+
 /// Follows, and starts again after every error. It also outlives a promotion, and follows again after a demotion.
 pub(super) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infallible {
-    let (mut said, mut pause, mut opened, mut has_reported) = (String::new(), PAUSE, None, false);
+    let (mut said, mut pause, mut seen, mut has_reported) = (String::new(), PAUSE, Seen::default(), false);
     loop {
         let started = Instant::now();
         let before = to.role().await.ok();
-        let (text, two_primaries) = match Box::pin(follow(old, to, &mut opened, progress)).await {
+        let (text, two_primaries) = match Box::pin(follow(old, to, &mut seen, progress)).await {
             Ok(Rest::Upgraded) => continue,
             Ok(Rest::Primary(text)) => (text, None),
             Ok(Rest::TwoPrimaries(text)) => (text, Some(true)),
@@ -83,19 +92,13 @@ async fn next_turn(to: &mut Target, known: Option<RoleState>) {
     }
 }
 
-/// `opened` is the cluster that this process has seen promoted. Below level 5, nothing else remembers that.
-async fn follow(
-    old: &Old,
-    to: &mut Target,
-    opened: &mut Option<ClusterId>,
-    progress: &Progress,
-) -> Result<Rest, Error> {
+async fn follow(old: &Old, to: &mut Target, seen: &mut Seen, progress: &Progress) -> Result<Rest, Error> {
     let state = to.state().await?;
     let cluster = state.header.cluster;
     if state.value.source.is_none() {
-        let was_promoted =
-            *opened == Some(cluster) || to.call(roles::read_if_any).await?.is_some_and(|ours| ours.turn > 0);
-        if let Some(rest) = of_primary(old, cluster.0, was_promoted).await? {
+        let was_promoted = seen.opened == Some(cluster)
+            || to.call(roles::read_if_any).await?.is_some_and(|ours| ours.turn > 0);
+        if let Some(rest) = of_primary(old, cluster.0, was_promoted, seen).await? {
             return Ok(rest);
         }
         load::enlist(to, progress).await?;
@@ -110,16 +113,23 @@ async fn follow(
             () = upgrade(old, to), if kind == Kind::WithoutRole => return Ok(Rest::Upgraded),
         }
     };
-    *opened = Some(cluster);
+    seen.opened = Some(cluster);
     Ok(Rest::Primary(format!("the cluster was opened for writes at revision {revision}")))
 }
 
 /// Looks at the source of a cluster that accepts writes. Returns `None` if the cluster is meant to become its standby.
-async fn of_primary(old: &Old, cluster: u64, was_promoted: bool) -> Result<Option<Rest>, Error> {
+async fn of_primary(
+    old: &Old,
+    cluster: u64,
+    was_promoted: bool,
+    seen: &mut Seen,
+) -> Result<Option<Rest>, Error> {
     let stays = || {
         Rest::Primary("the cluster is the primary; it stays open, and follows again after a demotion".into())
     };
-    let Ok((_, theirs)) = old.probe().await else { return Ok(was_promoted.then(stays)) };
+    let Ok((_, theirs)) = old.probe().await else {
+        return Ok((was_promoted || seen.followed.is_some()).then(stays));
+    };
     verdict::check_distinct(cluster, theirs.cluster)?;
     if theirs.is_writable() && (was_promoted || theirs.predecessor() == cluster) {
         let other = describe(theirs.cluster, &roles::address(old.remote()));
@@ -127,7 +137,8 @@ async fn of_primary(old: &Old, cluster: u64, was_promoted: bool) -> Result<Optio
             "after a promotion, both this cluster and {other} accept writes"
         ))));
     }
-    Ok((was_promoted || [cluster, NO_SOURCE].contains(&theirs.follows)).then(stays))
+    seen.followed = Some(theirs.follows).filter(|id| *id == cluster || seen.followed == Some(*id));
+    Ok((was_promoted || seen.followed.is_some() || theirs.follows == NO_SOURCE).then(stays))
 }
 
 /// Waits until both clusters have roles.
