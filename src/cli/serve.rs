@@ -166,9 +166,14 @@ const FOR_EVER: Duration = Duration::from_hours(24 * 365);
 /// it warns about every lost heartbeat: hundreds of lines a second while a member is down. The module `raft`
 /// logs once what an operator needs to know.
 const QUIET: &str = "openraft=error";
+/// This module logs each refused change of members as an error, although its caller gets the refusal and plans anew.
+const HANDLED: &str = "openraft::raft::api::management=off,";
 
 pub(super) fn log_filter(text: &str) -> Result<Targets, String> {
-    format!("{QUIET},{}", values::log_filter(text)?).parse::<Targets>().map_err(|error| error.to_string())
+    let handled = if text.contains("openraft") { "" } else { HANDLED };
+    format!("{handled}{QUIET},{}", values::log_filter(text)?)
+        .parse::<Targets>()
+        .map_err(|error| error.to_string())
 }
 
 /// Starts the log: writes every event that passes the filter to `writer`, as text or as JSON. `filter` is the
@@ -463,8 +468,8 @@ mod tests {
     #[test]
     fn consensus_is_quiet_unless_it_is_named() {
         let shown = |text: &str| log_filter(text).unwrap().to_string();
-        assert_eq!(shown("info"), "openraft=error,info");
-        assert_eq!(shown("setstone=debug,warn"), "setstone=debug,openraft=error,warn");
+        assert_eq!(shown("info"), "openraft::raft::api::management=off,openraft=error,info");
+        assert_eq!(shown("setstone=debug,warn"), format!("{HANDLED}setstone=debug,openraft=error,warn"));
         assert_eq!(shown("info,openraft=debug"), "openraft=debug,info");
         assert!(log_filter("setstone=loud").is_err());
     }
