@@ -7,7 +7,7 @@
 //! scarce; then the member gives it back. The member disarms the alarm once there is space again.
 //!
 //! A restore yields to other writes: a member whose volume it exhausts abandons it. Until its space is back, writes may use
-//! half of the floor.
+//! all but half of the floor.
 //!
 //! If the member that raised the alarm is unreachable for long, the leader disarms the alarm. New writes do
 //! not reach that volume meanwhile, and the other members would otherwise refuse writes until an operator
@@ -154,7 +154,7 @@ pub(super) async fn monitor(consensus: Consensus, volume: Volume, reserve: u64, 
         low: false,
         last_snapshot: None,
         last_restore: None,
-        exhausted_checks: 0,
+        exhausted: None,
         unreachable: Unreachable::default(),
     };
     loop {
@@ -183,8 +183,8 @@ struct Monitor {
     last_snapshot: Option<Instant>,
     /// Time of the last check at which a restore took space.
     last_restore: Option<Instant>,
-    /// Number of successive checks at which an open restore has exhausted the volume.
-    exhausted_checks: u64,
+    /// The open restore that has exhausted the volume, and the number of successive checks at which it has.
+    exhausted: Option<(u64, u64)>,
     unreachable: Unreachable,
 }
 
@@ -207,7 +207,8 @@ impl Monitor {
         let floor = floor(space.total, self.reserve, self.segment);
         let needed = usage.needed(floor);
         self.end_oversized_restore(usage.is_exhausted(space.free, floor));
-        let least = needed - self.lent_to_writes(floor);
+        // Half of the floor has room for a segment.
+        let least = if self.lends_to_writes() { floor / 2 } else { needed };
         let low = space.free < enough(least, self.low);
         // 0 stands for a volume whose free space is not known.
         let gauge =
@@ -254,20 +255,20 @@ impl Monitor {
     /// Abandons a restore that has exhausted the volume. A single check may count files that are being removed.
     fn end_oversized_restore(&mut self, is_exhausted: bool) {
         let open = is_exhausted.then(|| self.consensus.machine().with_state(State::restoring)).flatten();
-        self.exhausted_checks = if open.is_some() { self.exhausted_checks + 1 } else { 0 };
-        if let (Some((id, _)), 2) = (open, self.exhausted_checks) {
+        let (known, checks) = self.exhausted.unwrap_or_default();
+        self.exhausted = open.map(|(id, _)| (id, if id == known { checks + 1 } else { 1 }));
+        if let Some((id, 2)) = self.exhausted {
             self.consensus.abandon_for_room(id);
         }
     }
 
-    /// Returns the part of the floor that writes may use, because a restore has taken space that will return. The other half
-    /// has room for a segment.
-    fn lent_to_writes(&mut self, floor: u64) -> u64 {
+    /// Returns whether writes may use reserved space, because a restore has taken space that will return.
+    fn lends_to_writes(&mut self) -> bool {
         if self.consensus.machine().other_content_bytes() > 0 {
             self.last_restore = Some(Instant::now());
         }
         let is_recent = self.last_restore.is_some_and(|at| at.elapsed() < limits::RESTORE_RECLAIM_PATIENCE);
-        if is_recent && !self.low { floor / 2 } else { 0 }
+        is_recent && !self.low
     }
 
     /// Measures again if the room for a copy has just become short. Files that are renamed or removed during a
