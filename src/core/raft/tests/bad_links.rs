@@ -43,14 +43,15 @@ async fn an_entry_that_takes_long_on_its_way_is_sent_once() {
 #[apply(story!)]
 async fn the_log_is_bounded_although_a_stream_of_entries_cannot_keep_up() {
     let (cluster, leader, [slow, _]) = start(small_logs()).await;
-    let (leader, value) = (&cluster.members[leader].consensus, "x".repeat(10_000));
+    let (leader, value) = (&cluster.members[leader].consensus, "x".repeat(100_000));
     cluster.links_to(slow, &[DATA], |link| link.requests.is_held = true);
     for _ in 0..100 {
         leader.propose(put("k", &value)).await.unwrap();
         leader.propose(compact_all(leader)).await.unwrap();
     }
-    let most = || 2 * leader.snapshots().bytes().max(small_logs().tuning.log_bytes_before_snapshot);
-    wait_for("the log to be cut", || (leader.log().bytes_from(0) <= most()).then_some(())).await;
+    // The leader keeps what may be on its way to a peer that answers.
+    let most = u64::from(crate::core::limits::PEER_STREAM_WINDOW);
+    wait_for("the log to be cut", || (leader.log().bytes_from(0) <= most).then_some(())).await;
     cluster.links_to(slow, &[DATA], |link| link.requests.is_held = false);
     cluster.converge().await;
     cluster.stop().await;
