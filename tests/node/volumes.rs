@@ -1,5 +1,6 @@
 //! Volumes that are really full: small file systems, which the tests mount in namespaces of their own.
 
+use std::path::Path;
 use std::time::Duration;
 
 use harness::waiting::Looks;

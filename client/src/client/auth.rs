@@ -76,7 +76,7 @@ impl Connection {
                 }
                 // The user of a certificate has no token, but users may still change between the call and its entry.
                 (Err(error), None) if again && error.is_remote_refusal(Refusal::AuthRevisionOld) => {
-                    again = false
+                    again = false;
                 }
                 (result, _) => return result,
             }

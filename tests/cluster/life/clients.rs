@@ -19,6 +19,8 @@ const KEPT: &str = "/app/kept/";
 pub const FIXED: &str = "/app/kept/fixed/";
 /// Number of the others. Each one is written again after minutes, so that a later write hides no loss.
 const SLOTS: u64 = 1_999;
+/// The clients beside that of the ledger. Their calls may fail, but each must succeed after every round.
+pub const NAMES: [&str; 4] = ["churn", "login", "watch", "lock"];
 const REWRITTEN: &str = "/app/rewritten";
 
 /// Creates the application's user, limit and data.
@@ -50,7 +52,7 @@ pub async fn run(life: &Life) {
     let (holder, token) = (RefCell::new(Weak::new()), Cell::new(0));
     tokio::join!(
         keep_ledger(life, primary),
-        churn(primary),
+        churn(life, primary),
         log_in(life),
         watch(life, primary),
         hold_lock(life, primary, &holder, &token),
@@ -77,14 +79,16 @@ async fn keep_ledger(life: &Life, primary: impl Fn() -> Remote) {
     }
 }
 
-/// Rewrites one key, and creates and deletes short-lived ones. Calls may fail; the ledger's client judges that.
-async fn churn(primary: impl Fn() -> Remote) {
+/// Rewrites one key, and creates and deletes short-lived ones.
+async fn churn(life: &Life, primary: impl Fn() -> Remote) {
     for number in 0.. {
         pass(SECOND / 2).await;
         let rewrite = always().then(put(REWRITTEN, harness::prose(number, 8 << 10)));
         let all = (0..32).fold(rewrite, |all, at| all.then(put(format!("/app/short/{number}/{at}"), "")));
         let _ = all.run(&primary()).await;
-        let _ = primary().delete_prefix("/app/short/").await;
+        if primary().delete_prefix("/app/short/").await.is_ok_and(|deleted| deleted > 0) {
+            life.note_success("churn");
+        }
     }
 }
 
@@ -94,7 +98,9 @@ async fn log_in(life: &Life) {
         pass(2 * SECOND).await;
         let site = life.primary();
         let client = site.client_at(&site.endpoints(), "app", Some(life.password.get()));
-        let _ = client.put_with_ttl(format!("/app/sessions/{number}"), "", 5 * SECOND).await;
+        if client.put_with_ttl(format!("/app/sessions/{number}"), "", 5 * SECOND).await.is_ok() {
+            life.note_success("login");
+        }
     }
 }
 
@@ -112,6 +118,7 @@ async fn watch(life: &Life, primary: impl Fn() -> Remote) {
         {
             match item {
                 Watched::Events(events) => {
+                    life.note_success("watch");
                     for event in events {
                         let (version, revision) = (event.kv.version, event.kv.mod_revision);
                         let expected = last.replace(event.kv).map_or(version, |last| last.version + 1);
@@ -148,6 +155,7 @@ async fn hold_lock(
         );
         let before = token.replace(lock.token());
         assert!(before < lock.token(), "LOST: the fencing token {} follows {before}", lock.token());
+        life.note_success("lock");
         pass(3 * SECOND).await;
     }
 }

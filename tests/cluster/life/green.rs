@@ -40,6 +40,12 @@ pub async fn monitor(life: &Life, site: &Site) {
             continue;
         }
         assert!(asked < written + GREEN, "GREEN IS FALSE: {} accepts no write", site.name);
+        assert_eq!(
+            status.lag.is_some(),
+            status.follows.is_some(),
+            "GREEN IS FALSE: the lag of {}",
+            site.name
+        );
         // The lag is rounded to seconds.
         let lag = status.lag.map(|lag| (lag.seconds.unwrap() as u32 + 2) * SECOND);
         let due = |age: Duration| life.ledger.borrow().revision_at(asked - age);
@@ -84,9 +90,18 @@ async fn once_green<T>(life: &Life, what: &str, attempt: impl AsyncFn() -> Resul
 /// Waits for green after a round. Then compares the ledger with the primary, the standby, and a seed from each folder.
 pub async fn verify(life: &Life) {
     life.sites.iter().for_each(|site| site.green_since.set(None));
-    let write = async || Ok(life.primary().client("app").put("/app/probe", "").await?);
-    once_green(life, "a write", write).await;
+    life.idle.replace(clients::NAMES.into());
+    let newest = || life.ledger.borrow().revision_at(Instant::now());
+    let before = newest();
+    let all_work = async || {
+        ensure(
+            life.idle.borrow().is_empty() && newest() > before,
+            &format!("{:?} are idle", life.idle.borrow()),
+        )
+    };
+    once_green(life, "all clients work", all_work).await;
     let _pen = life.pen.lock().await;
+    let write = async || Ok(life.primary().client("app").put("/app/probe", "").await?);
     let revision = once_green(life, "a write", write).await;
     let found =
         once_green(life, "a read", async || Ok(clients::content(&life.primary().client("app")).await?)).await;

@@ -23,8 +23,9 @@ const fn measure(name: &'static str, limit: u64, slack: u64) -> Measure {
     Measure { name, limit, slack }
 }
 
-/// The limits of these two are the formulas of `docs/production.md`.
+/// The limit is the formula of `docs/production.md`.
 const MEMORY: Measure = measure("MiB of memory", 256, 32);
+/// `operator` checks that the members find their volumes large enough.
 const SPACE: Measure = measure("MiB of volume", VOLUME as u64, 32);
 const FILES: Measure = measure("files", 200, 20);
 const DESCRIPTORS: Measure = measure("descriptors", 200, 20);
@@ -35,7 +36,7 @@ const PEERS: Measure = measure("peers with series", PODS as u64, 1);
 const LEASES: Measure = measure("leases", 50, 10);
 /// A backup out of turn displaces no other one.
 const BACKUPS: Measure = measure("backups", 4 * BACKUPS_KEPT, 2 * BACKUPS_KEPT);
-/// Pieces are removed in parts of 1,000.
+/// Pieces are removed in parts of 1,000, so a life is too short for a trend.
 const PIECES: Measure = measure("pieces", 1_000 + 120 * BACKUPS_KEPT, 1_500);
 /// Processor time, so that a busy machine does not count.
 const START: Measure = measure("ms for a start", u64::MAX, 200);

@@ -27,6 +27,7 @@ mod site;
 mod store_servers;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -55,6 +56,8 @@ struct Life {
     /// Number of the application's password.
     password: Cell<u32>,
     round: RefCell<Round>,
+    /// The clients that have not succeeded since the last round.
+    idle: RefCell<BTreeSet<&'static str>>,
     ledger: RefCell<Ledger>,
     /// Held for each write of the ledger, and while a check compares it with the stores.
     pen: Mutex<()>,
@@ -101,6 +104,10 @@ impl Life {
         &self.sites[1 - *self.primary.borrow()]
     }
 
+    fn note_success(&self, client: &str) {
+        self.idle.borrow_mut().remove(client);
+    }
+
     fn round(&self) -> Round {
         self.round.borrow().clone()
     }
@@ -122,6 +129,7 @@ impl Life {
             primary: watch::Sender::new(0),
             password: Cell::new(0),
             round: RefCell::default(),
+            idle: RefCell::default(),
             ledger: RefCell::default(),
             pen: Mutex::new(()),
             checked: RefCell::default(),

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 
 use harness::status::{Problem, Severity};
 
+use super::schedule::Event;
 use super::site::Site;
 use super::{Life, SECOND, pass, say};
 
@@ -17,6 +18,16 @@ pub async fn attend(life: &Life, site: &Site) {
     loop {
         pass(2 * SECOND).await;
         let statuses = if site.green_since.get().is_some() { Vec::new() } else { site.statuses().await };
+        let is_full = statuses
+            .iter()
+            .filter(|status| status.serving)
+            .flat_map(|status| &status.raised_alarms)
+            .any(|alarm| alarm.full_volume);
+        assert!(
+            !is_full || life.round().events.contains(&Event::FullVolume),
+            "GROWS: a volume of {} is full",
+            site.name
+        );
         // As for `setstone status`, a member that catches up does not speak for the cluster.
         let serves = statuses.iter().any(|status| status.serving);
         let problems =
@@ -41,7 +52,7 @@ pub async fn attend(life: &Life, site: &Site) {
             match (site.operate(&step).await, &*step) {
                 (Ok(()), OVERWRITE) => site.overwritten.set(SystemTime::now()),
                 (Ok(()), FORCE) => {
-                    drop(life.primary.send_replace(usize::from(site.name != life.sites[0].name)))
+                    life.primary.send_replace(usize::from(site.name != life.sites[0].name));
                 }
                 _ => {}
             }
