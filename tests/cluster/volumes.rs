@@ -126,6 +126,7 @@ async fn rolled_back(world: &World, load: &Load, ordinal: Ordinal) {
     let log = world.log_of(ordinal);
     let noticed = log.lines().rfind(|line| line.contains("the disk is lost"));
     println!("pod {ordinal}: {}", noticed.expect("it says that its disk was set back"));
+    assert!(!log.contains("ERROR setstone::membership::start_state: the disk is lost"), "it needs no person");
     load.more(200).await;
 }
 

@@ -111,8 +111,9 @@ pub(super) fn describe(step: &Step, action: &Action, own: u16) -> (String, Optio
 /// Logs a new state, once per change of its text.
 pub(super) fn log_state(step: &Step, text: &str, hint: Option<&str>) {
     match step {
-        Step::Refuse | Step::BecomeLost => tracing::error!(hint, "{text}"),
-        Step::Stop => tracing::warn!(hint, "{text}"),
+        Step::Refuse => tracing::error!(hint, "{text}"),
+        // A disk that was removed or rolled back needs no person. Scaling down removes disks, too.
+        Step::Stop | Step::BecomeLost => tracing::warn!(hint, "{text}"),
         _ => tracing::info!(hint, "{text}"),
     }
 }
