@@ -12,7 +12,7 @@ use setstone::config::Data;
 use setstone::env::real_files::RealFiles;
 use setstone::identity::{IdentityFile, Level, Ordinal};
 use setstone::mvcc::command::Put;
-use setstone::playground::PodManagement;
+use setstone::playground::{PodManagement, WhenScaled};
 use tokio::time::Instant;
 
 use super::load::Load;
@@ -66,6 +66,28 @@ async fn an_embedded_member_starts_at_the_newest_level_with_or_without_a_seed() 
         std::fs::write(&backup, bytes).unwrap();
         node.shutdown().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn founders_do_not_wait_for_a_blank_pod_that_was_scaled_away() {
+    let folder = tempfile::tempdir().unwrap();
+    // The missing seed holds the founders back after they have found each other.
+    let seed = folder.path().join("backups");
+    let world = World::begin(&["--seed", seed.to_str().unwrap(), "--seed-may-be-empty"], |options| {
+        (options.replicas, options.management, options.when_scaled) =
+            (4, PodManagement::Parallel, WhenScaled::Delete);
+        options.environment.push(("SETSTONE_EXPECTED".into(), "3".into()));
+    })
+    .await;
+    until("pod 0 lacks only the seed", async || {
+        world.log_of(0).contains("cannot start the cluster from").then_some(())
+    })
+    .await;
+    world.playground.scale(3).await.unwrap();
+    world.playground.wait_until(DEADLINE, |status| status.pods.len() == 3).await.unwrap();
+    std::fs::create_dir(seed).unwrap();
+    settled(&world, 3, 3).await;
+    world.playground.stop().await;
 }
 
 /// The first of three pods is alone, because the set was scaled down to one meanwhile. It founds no cluster

@@ -41,6 +41,8 @@ struct Pod {
     answer: Answer,
     /// When the question was sent to which `answer` belongs.
     answer_from: Instant,
+    /// Whether the last disk that it has described was blank or prepared.
+    was_fresh: bool,
 }
 
 /// The pods that the starter asks.
@@ -112,6 +114,7 @@ impl Asking {
                 asked_at: now,
                 answer: Answer::NotAsked,
                 answer_from: now,
+                was_fresh: false,
             });
             pod.peer = peer;
         }
@@ -210,6 +213,15 @@ impl Asking {
                     if is_described(&pod.answer) && !is_described(&answer) {
                         // Its silence begins now, however long it has answered before.
                         pod.since = now;
+                    }
+                    if let Answer::Described(described) = &answer {
+                        pod.was_fresh = described.disk.is_fresh();
+                    }
+                    // A pod that was scaled away never answers again. If it had no data, the service is listed anew.
+                    let has_left = matches!(answer, Answer::Absent | Answer::Unlisted) && pod.was_fresh;
+                    if has_left && self.found.iter().any(|peer| peer.ordinal == pod.peer.ordinal) {
+                        self.found.retain(|peer| peer.ordinal != pod.peer.ordinal);
+                        self.service = Service::NotAsked;
                     }
                     (pod.answer, pod.answer_from) = (answer, pod.asked_at);
                 }
