@@ -29,6 +29,7 @@ use crate::core::error::{Error, StartError};
 use crate::core::identity::{DiskState, IdentityFile};
 use crate::core::limits;
 use crate::core::node::Node;
+use crate::core::raft::HANDLED_ERRORS;
 use crate::core::settings::variables::{self, Runner};
 use crate::core::settings::{self, Process, Resolved, values};
 use crate::core::storage::etcd_files;
@@ -166,11 +167,9 @@ const FOR_EVER: Duration = Duration::from_hours(24 * 365);
 /// it warns about every lost heartbeat: hundreds of lines a second while a member is down. The module `raft`
 /// logs once what an operator needs to know.
 const QUIET: &str = "openraft=error";
-/// This module logs each refused change of members as an error, although its caller gets the refusal and plans anew.
-const HANDLED: &str = "openraft::raft::api::management=off,";
 
 pub(super) fn log_filter(text: &str) -> Result<Targets, String> {
-    let handled = if text.contains("openraft") { "" } else { HANDLED };
+    let handled = if text.contains("openraft") { "" } else { HANDLED_ERRORS };
     format!("{handled}{QUIET},{}", values::log_filter(text)?)
         .parse::<Targets>()
         .map_err(|error| error.to_string())
@@ -468,8 +467,11 @@ mod tests {
     #[test]
     fn consensus_is_quiet_unless_it_is_named() {
         let shown = |text: &str| log_filter(text).unwrap().to_string();
-        assert_eq!(shown("info"), "openraft::raft::api::management=off,openraft=error,info");
-        assert_eq!(shown("setstone=debug,warn"), format!("{HANDLED}setstone=debug,openraft=error,warn"));
+        assert_eq!(shown("info"), format!("{HANDLED_ERRORS}openraft=error,info"));
+        assert_eq!(
+            shown("setstone=debug,warn"),
+            format!("{HANDLED_ERRORS}setstone=debug,openraft=error,warn")
+        );
         assert_eq!(shown("info,openraft=debug"), "openraft=debug,info");
         assert!(log_filter("setstone=loud").is_err());
     }

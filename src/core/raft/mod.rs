@@ -84,3 +84,8 @@ pub use service::Service;
 pub(crate) use space::room::{RoomForCopies, Spare};
 pub(crate) use store::{backup, partial};
 pub use types::{PeerNode, peer_node};
+
+/// Start of a log filter. It silences the module of openraft that logs each refused change of members as an error, although
+/// the caller gets the refusal and plans anew.
+#[cfg(feature = "cli")]
+pub(crate) const HANDLED_ERRORS: &str = "openraft::raft::api::management=off,";
