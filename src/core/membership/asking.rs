@@ -382,6 +382,7 @@ mod tests {
         let peer = Peer { ordinal: 1, fqdn: "b".into(), port: 1 };
         let answer = Answer::NotAsked;
         let pod = Pod {
+            was_fresh: false,
             peer,
             since: began,
             due: began,
