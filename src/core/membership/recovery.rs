@@ -215,6 +215,13 @@ pub(super) fn advice(disk: &Disk, answers: &Answers, facts: &Facts, site: &Site)
     if membership.has_quorum(|id| !missing.contains_key(&id)) {
         return None;
     }
+    // A blank pod does not ask a member that was scaled away, but the survivor demands its name too.
+    for member in &membership.members {
+        let ordinal = member.node_id.ordinal();
+        if ordinal != facts.ordinal && answers.of(ordinal).is_none() {
+            missing.insert(member.node_id, Missing::Silent(member.node_id.to_string()));
+        }
+    }
     let address = membership.member(survivor.node_id).map(|member| member.peer_address.as_str());
     let shown = address.filter(|address| *site != Site::Pod && !address.is_empty()).unwrap_or(pod_name(name));
     let survivor = Survivor { name: shown, is_own: name == facts.name, last: survivor.held.last };
