@@ -219,7 +219,7 @@ pub(super) fn advice(disk: &Disk, answers: &Answers, facts: &Facts, site: &Site)
     for member in &membership.members {
         let ordinal = member.node_id.ordinal();
         if ordinal != facts.ordinal && answers.of(ordinal).is_none() {
-            missing.insert(member.node_id, Missing::Silent(member.node_id.to_string()));
+            missing.insert(member.node_id, Missing::Silent(format!("{:x}", member.node_id.0)));
         }
     }
     let address = membership.member(survivor.node_id).map(|member| member.peer_address.as_str());
