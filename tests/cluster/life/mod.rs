@@ -78,7 +78,8 @@ fn say(what: impl Display) {
     println!("{} {what}", humantime::format_rfc3339_millis(SystemTime::now()));
 }
 
-/// Lets time pass: the length of an outage, or the pace of a client. No check waits for an outcome this way.
+/// Lets time pass: the length of an outage or of a step of a rotation, or the pause between two attempts. The pods run on the
+/// real clock, so only a sleep does that.
 async fn pass(time: Duration) {
     tokio::time::sleep(time).await;
 }
