@@ -45,7 +45,7 @@ jobs:
   packages:
     needs: settings
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 240
     steps:
       # All history, because cargo fetches from this checkout, and the binary takes its version from the tag.
       - uses: actions/checkout@v4
@@ -56,12 +56,13 @@ jobs:
         with:
           go-version: "1.26.8"
           cache: false
-      - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
+      - run: rustup toolchain install "$RUST_VERSION" --profile minimal --component llvm-tools && rustup default "$RUST_VERSION"
       # As root, because the checks install packages and create namespaces.
-      - name: Build the archives, install the crates, and use both
+      - name: Record a profile, build the archives, install the crates, and use both
         run: |
           sudo apt-get update -q
-          sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/all packages cargo-install
+          profile=$(sudo env "PATH=$PATH" "HOME=$HOME" packages/profile)
+          sudo env "PATH=$PATH" "HOME=$HOME" CI=true "PGO=$profile" .ci/all packages cargo-install
       - uses: actions/upload-artifact@v4
         with:
           name: packages

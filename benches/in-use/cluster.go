@@ -334,8 +334,13 @@ func (c *cluster) close() {
 	if c.admin != nil {
 		c.admin.Close()
 	}
+	signal := syscall.SIGKILL
+	// A member writes its profile for `packages/profile` only when it exits in order.
+	if os.Getenv("LLVM_PROFILE_FILE") != "" {
+		signal = syscall.SIGTERM
+	}
 	for _, m := range c.members {
-		m.end(syscall.SIGKILL)
+		m.end(signal)
 	}
 	for _, listener := range c.relays {
 		listener.Close()
