@@ -150,3 +150,19 @@ async fn upkeep_on_a_full_volume_fails_and_does_not_end_the_member() {
     wait_for("a failed snapshot", || consensus.snapshots().lacks_room().then_some(())).await;
     outlives_its_full_volume(cluster).await;
 }
+
+#[apply(story!)]
+async fn a_snapshot_is_installed_with_less_room_than_upkeep_demands() {
+    let cluster = with_buffered_write().await;
+    let Member { consensus, files, .. } = &cluster.members[0];
+    let (machine, mut items) = (consensus.machine(), Vec::new());
+    let mut add = |key: &bytes::Bytes, value: &bytes::Bytes| {
+        items.push(Ok((key.clone(), value.clone())));
+        Ok(())
+    };
+    machine.pin().visit(&mut add).unwrap();
+    files.set_free(1 << 20);
+    assert!(machine.pin().flush().is_err());
+    machine.install(&mut items.into_iter()).unwrap();
+    outlives_its_full_volume(cluster).await;
+}
