@@ -17,6 +17,11 @@ pub struct Member {
     pub client_urls: Vec<String>,
 }
 
+/// Returns whether `id` is the disk `newer`, or an earlier disk of the same pod.
+pub(crate) fn is_same_or_older(id: NodeId, newer: NodeId) -> bool {
+    id.ordinal() == newer.ordinal() && id <= newer
+}
+
 /// Returns whether a text names a member: by its pod, by its id as `1#1` or in hexadecimal, or by one of its addresses,
 /// with or without scheme and port.
 pub(crate) fn is_name_of<'a>(

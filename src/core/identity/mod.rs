@@ -25,7 +25,7 @@ pub(crate) use file::{MAGIC as IDENTITY_MAGIC, SPARE_NAME as SPARE_IDENTITY};
 pub use lineage::Lineage;
 pub(crate) use member_ids::{MEMBER_IDS_LEVEL, MemberIds};
 pub use members::{Member, Membership};
-pub(crate) use members::{is_address_of, is_name_of};
+pub(crate) use members::{is_address_of, is_name_of, is_same_or_older};
 pub use pod::{CLIENT_PORT, PEER_PORT, PodError, PodFacts};
 pub use range::OrdinalRange;
 pub use request::{REQUEST_FILE, Recovery, Request};

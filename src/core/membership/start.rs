@@ -13,7 +13,7 @@ use super::evidence::all_are_fresh;
 use super::facts::{Desired, Facts};
 use super::recovery::may_recover;
 use super::{below_mark, resume, wait};
-use crate::core::identity::{ClusterId, NodeId, Ordinal};
+use crate::core::identity::{ClusterId, NodeId, Ordinal, is_same_or_older};
 use crate::core::limits;
 
 /// Applies the start table to this pod's `disk`.
@@ -93,8 +93,7 @@ fn removal_evidence(disk: &Disk, name: &str, described: &Described) -> Option<St
     // The state keeps the newest admitted id of each ordinal. A lower id that is not a member was removed
     // with it.
     let consensus = described.consensus.as_ref()?;
-    let newest =
-        consensus.removed.iter().find(|id| id.ordinal() == disk.node_id.ordinal() && **id >= disk.node_id)?;
+    let newest = consensus.removed.iter().find(|id| is_same_or_older(disk.node_id, **id))?;
     Some(format!("{name} has applied that {newest} was removed from cluster {}", disk.cluster))
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::{Admission, ByHand, Cluster, ClusterCommand, ClusterEvent, Mark, Standing, Touched};
 use super::reply::Outcome;
-use crate::core::identity::{NodeId, Ordinal};
+use crate::core::identity::{NodeId, Ordinal, is_same_or_older};
 
 impl Cluster {
     /// Applies `command` of the log entry at `index`. Changed items are added to `touched`.
@@ -127,8 +127,7 @@ impl Cluster {
         self.note_promoted(members, touched);
         let removed = self.removed(&members.keys().copied().collect());
         let is_removed = |id: &NodeId| {
-            !members.contains_key(id)
-                && removed.iter().any(|gone| gone.ordinal() == id.ordinal() && id <= gone)
+            !members.contains_key(id) && removed.iter().any(|gone| is_same_or_older(*id, *gone))
         };
         let useless: Vec<_> = self.marks.keys().copied().filter(is_removed).collect();
         for id in useless {

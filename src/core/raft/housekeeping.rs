@@ -13,7 +13,7 @@ use super::membership::change::heard_within;
 use super::snapshot;
 use crate::config::Tuning;
 use crate::core::env::run_blocking;
-use crate::core::identity::NodeId;
+use crate::core::identity::{NodeId, is_same_or_older};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 
@@ -293,8 +293,7 @@ pub(super) async fn forget_former_peers(consensus: Consensus) {
         // A peer that is merely unknown may have joined while this member lagged.
         consensus.metrics().forget_peers(|id| {
             let peer = NodeId(id);
-            !members.contains(&peer)
-                && members.union(&removed).any(|other| other.ordinal() == peer.ordinal() && *other >= peer)
+            !members.contains(&peer) && members.union(&removed).any(|other| is_same_or_older(peer, *other))
         });
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::identity::NodeId;
+use crate::core::identity::{NodeId, is_same_or_older};
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 
 /// The highest bit of the incarnation in a node id. Incarnations are log indexes, and never reach it.
@@ -34,7 +34,7 @@ pub(in crate::core::raft) fn of_quota(
     members: &BTreeSet<NodeId>,
 ) -> Vec<Alarm> {
     let is_of_quota = |alarm: &Alarm| {
-        members.iter().any(|known| known.ordinal() == alarm.member.ordinal() && alarm.member <= *known)
+        members.iter().any(|known| is_same_or_older(alarm.member, *known))
             && !full_volumes.contains(&alarm.member)
             && guard_of(*alarm).is_some_and(|guard| !raised.contains(&guard))
     };
