@@ -18,7 +18,7 @@ use super::timers::TURN;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::peers::evidence::{Facts, LeaderProcess, Probe, shows_end};
+use crate::core::raft::peers::evidence::{LeaderFacts, LeaderProcess, Probe, shows_end};
 use crate::core::raft::peers::majority::is_majority;
 use crate::core::raft::types::{self, TypeConfig};
 
@@ -67,7 +67,7 @@ pub(in crate::core::raft) async fn run(consensus: Consensus) {
 impl Consensus {
     /// Probes a leader without streams, until it returns, is replaced or times out. Returns it if it seems to have ended,
     /// and whether that counts as evidence.
-    async fn investigate(&self, changes: &mut watch::Receiver<Facts>) -> Option<(LeaderProcess, bool)> {
+    async fn investigate(&self, changes: &mut watch::Receiver<LeaderFacts>) -> Option<(LeaderProcess, bool)> {
         let (peers, mut pause) = (&self.inner.peers, limits::PROBE_PAUSE);
         loop {
             let facts = *changes.borrow_and_update();

@@ -40,7 +40,7 @@ pub(crate) fn shows_end(probe: Probe, earlier: Option<Probe>) -> bool {
 
 /// What a member knows about the process of its newest leader. Pure.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Facts {
+pub(crate) struct LeaderFacts {
     leader: Option<LeaderProcess>,
     /// Number of its open streams of entries and heartbeats.
     streams: usize,
@@ -49,7 +49,7 @@ pub(crate) struct Facts {
     suspect: Option<(LeaderProcess, Instant)>,
 }
 
-impl Facts {
+impl LeaderFacts {
     /// Returns the leader of `term`, if all its streams have ended.
     pub(crate) fn disconnected(&self, term: u64) -> Option<LeaderProcess> {
         self.leader.filter(|leader| leader.term == term && self.streams == 0)
@@ -66,16 +66,16 @@ impl Facts {
     }
 }
 
-/// The current [`Facts`]. Shared.
+/// The current [`LeaderFacts`]. Shared.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Evidence(watch::Sender<Facts>);
+pub(crate) struct Evidence(watch::Sender<LeaderFacts>);
 
 impl Evidence {
-    pub(crate) fn facts(&self) -> Facts {
+    pub(crate) fn facts(&self) -> LeaderFacts {
         *self.0.borrow()
     }
 
-    pub(crate) fn subscribe(&self) -> watch::Receiver<Facts> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<LeaderFacts> {
         self.0.subscribe()
     }
 
