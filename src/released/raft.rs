@@ -13,7 +13,7 @@ use crate::core::metrics::Metrics;
 use crate::core::mvcc::command::{Range, RangeResult, Refusal, Txn, TxnResult};
 use crate::core::proto::peer;
 use crate::core::raft;
-use crate::core::raft::types::Entry;
+use crate::core::raft::types::{self, CommittedLeaderId, RequestBatch};
 pub use crate::core::raft::{
     Consensus, Dial, Gate, Lane, MembersSeen, OpenError, Opened, PeerNode, Recovered, Sender, Service,
     peer_node, recovery_entries,
@@ -148,9 +148,28 @@ impl boots::Boots {
     }
 }
 
+type Payload = openraft::EntryPayload<RequestBatch, openraft::Membership<NodeId, PeerNode>>;
+type Entry = openraft::Entry<CommittedLeaderId, Payload>;
+
+fn core_entry(entry: &Entry) -> Result<types::Entry, codec::CodecError> {
+    let payload = match &entry.payload {
+        Payload::Blank => types::EntryPayload::Blank,
+        Payload::Normal(batch) => types::EntryPayload::Normal(batch.clone()),
+        Payload::Membership(all) => {
+            let nodes = types::nodes(all.nodes().map(|(id, node)| (*id, node.clone())));
+            let all = types::Membership::new(all.get_joint_config().clone(), nodes);
+            types::EntryPayload::Membership(
+                all.map_err(|error| codec::CodecError::Membership(error.to_string()))?,
+            )
+        }
+    };
+    Ok(types::Entry { log_id: entry.log_id, payload })
+}
+
 impl machine::Machine {
     pub fn apply(&self, entry: &Entry) -> Result<Vec<Result<Reply, Refusal>>, machine::MachineError> {
-        self.apply_whole(entry).map(released_replies)
+        let entry = core_entry(entry).map_err(|error| machine::MachineError::Record("entry", error))?;
+        self.apply_whole(&entry).map(released_replies)
     }
 
     pub async fn range(&self, range: &Range) -> Result<(RangeResult, i64), Error> {

@@ -115,7 +115,7 @@ pub(crate) fn membership_from_log(membership: log::Membership) -> Result<Members
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
     }
-    Membership::new(configs, nodes).map_err(|error| CodecError::Membership(error.to_string()))
+    Membership::new(configs, types::nodes(nodes)).map_err(|error| CodecError::Membership(error.to_string()))
 }
 
 fn request_to_log(request: Request) -> log::Request {

@@ -45,7 +45,7 @@ use super::store::partial::{Lists, Partial, Written};
 use super::store::{
     DiskUse, EventInfo, Items, LeaseQuestion, MemberInfo, Origin, Position, Store, StoreHash,
 };
-use super::types::{PeerNode, Raft};
+use super::types::{PeerNode, Raft, nodes};
 use super::writes::write::Sent;
 use crate::config::Tuning;
 use crate::core::budget::Share;
@@ -271,7 +271,7 @@ impl Consensus {
     pub async fn initialise(&self, members: BTreeMap<NodeId, PeerNode>) -> Result<(), Error> {
         self.inner
             .raft
-            .initialize(members)
+            .initialize(nodes(members))
             .await
             .map_err(|error| Error::Start(format!("the cluster could not be initialised: {error}")))
     }

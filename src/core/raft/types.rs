@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::alias::CommittedLeaderIdOf;
@@ -21,13 +22,14 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type D = RequestBatch;
     type R = Replies;
     type NodeId = NodeId;
-    type Node = PeerNode;
+    // A follower clones its leader's node in each round of openraft's loop (`forward_to_leader`).
+    type Node = Arc<PeerNode>;
     type Term = u64;
     // At most one leader per term, as in the Raft paper.
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
     type Membership = Membership;
-    type MembershipEdit = openraft::ChangeMembers<NodeId, PeerNode>;
+    type MembershipEdit = openraft::ChangeMembers<NodeId, Arc<PeerNode>>;
     type Payload = EntryPayload;
     type Entry = openraft::Entry<CommittedLeaderIdOf<Self>, Self::Payload>;
     type AsyncRuntime = consensus::Runtime;
@@ -51,7 +53,7 @@ pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub(crate) type LeaderId = openraft::alias::LeaderIdOf<TypeConfig>;
 pub(crate) type CommittedLeaderId = openraft::alias::CommittedLeaderIdOf<TypeConfig>;
 pub(crate) type EntryPayload = openraft::EntryPayload<RequestBatch, Membership>;
-pub(crate) type Membership = openraft::Membership<NodeId, PeerNode>;
+pub(crate) type Membership = openraft::Membership<NodeId, Arc<PeerNode>>;
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type ClientWriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
@@ -165,6 +167,11 @@ pub(crate) fn voting(membership: &Membership) -> BTreeMap<NodeId, bool> {
 /// Returns a member in the form that openraft stores.
 pub fn peer_node(member: Member) -> PeerNode {
     PeerNode { name: member.name, peer_address: member.peer_address, client_urls: member.client_urls }
+}
+
+/// Returns the nodes of a membership.
+pub(crate) fn nodes(all: impl IntoIterator<Item = (NodeId, PeerNode)>) -> BTreeMap<NodeId, Arc<PeerNode>> {
+    all.into_iter().map(|(id, node)| (id, Arc::new(node))).collect()
 }
 
 /// Returns a membership in the form that the rest of the crate uses.

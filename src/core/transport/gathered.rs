@@ -127,6 +127,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
                 let room = MOST - gathering.waiting.len();
                 gathering.waiting.reserve_exact(room);
             }
+            gathering.waiting.reserve(length);
             for part in parts {
                 gathering.waiting.extend_from_slice(part);
             }

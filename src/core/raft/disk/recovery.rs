@@ -2,7 +2,7 @@
 //! (`docs/design/scale.md`). There is no majority to commit them. The caller that appends them treats them,
 //! and all entries before them, as committed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
@@ -10,7 +10,7 @@ use crate::core::identity::{Member, NodeId};
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Request};
 use crate::core::raft::codec;
-use crate::core::raft::types::{EntryPayload, Membership, peer_node};
+use crate::core::raft::types::{EntryPayload, Membership, nodes, peer_node};
 
 /// Returns the payloads of the entries, in order: a membership with `node` as the only voter, and a command
 /// that raises the revision by `revisions`.
@@ -18,7 +18,7 @@ use crate::core::raft::types::{EntryPayload, Membership, peer_node};
 /// # Errors
 /// If openraft rejects the membership.
 pub fn recovery_entries(node: NodeId, own: Member, revisions: u32) -> Result<Vec<Bytes>, codec::CodecError> {
-    let membership = Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, peer_node(own))]))
+    let membership = Membership::new(vec![BTreeSet::from([node])], nodes([(node, peer_node(own))]))
         .map_err(|error| codec::CodecError::Membership(error.to_string()))?;
     let raise = Request::anonymous(Command::Cluster(ClusterCommand::RaiseRevision(revisions)));
     let batch = codec::encode_batch(&[codec::encode_request(raise)]);

@@ -80,7 +80,7 @@ impl Founders {
     /// Returns the payloads of the first entries.
     fn payloads(self) -> Result<[EntryPayload; 2], SeedError> {
         let Self { members, level, event, member_ids } = self;
-        let membership = Membership::new(vec![members.keys().copied().collect()], members)
+        let membership = Membership::new(vec![members.keys().copied().collect()], types::nodes(members))
             .map_err(|error| SeedError::Content(format!("the founders are no membership: {error}")))?;
         let mut commands = vec![ClusterCommand::RaiseLevel { level, event }];
         if level >= CONDITIONS_LEVEL {

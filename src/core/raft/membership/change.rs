@@ -15,7 +15,7 @@ use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::raft::handle::Consensus;
-use crate::core::raft::types::{EntryPayload, LogId, Membership, Metrics, PeerNode, TypeConfig};
+use crate::core::raft::types::{EntryPayload, LogId, Membership, Metrics, PeerNode, TypeConfig, nodes};
 
 /// What the leader knows about the members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,7 +85,7 @@ impl Consensus {
         if seen.members.contains(&id) {
             return Ok(());
         }
-        self.change(ChangeMembers::AddNodes([(id, node)].into()), false, seen).await
+        self.change(ChangeMembers::AddNodes(nodes([(id, node)])), false, seen).await
     }
 
     /// Makes `voters` the only voters, by a joint change. Removes the previous voters that are not among
@@ -129,12 +129,12 @@ impl Consensus {
         if !seen.members.contains(&id) {
             return Err(Error::Invalid(format!("{id} is not a member")));
         }
-        self.change(ChangeMembers::SetNodes([(id, node)].into()), false, seen).await
+        self.change(ChangeMembers::SetNodes(nodes([(id, node)])), false, seen).await
     }
 
     async fn change(
         &self,
-        change: ChangeMembers<NodeId, PeerNode>,
+        change: ChangeMembers<NodeId, Arc<PeerNode>>,
         retain: bool,
         seen: &MembersSeen,
     ) -> Result<(), Error> {

@@ -76,8 +76,8 @@ impl Liveness {
     /// Returns the delay of the slowest voter.
     pub(in crate::core::raft) fn longest_delay(&self) -> Duration {
         let membership = self.raft.server_metrics().borrow_watched().membership_config.clone();
-        let others = membership.voter_ids().filter(|id| *id != self.mine);
-        others.map(|id| self.delays.of(id)).max().unwrap_or_default()
+        let others = membership.get_joint_config().iter().flatten().filter(|id| **id != self.mine);
+        others.map(|id| self.delays.of(*id)).max().unwrap_or_default()
     }
 
     /// Returns the slack for a step that may need any voter.

@@ -4,11 +4,11 @@
 //! Every message has an envelope with its sender and addressee ([`Sender`]), and every call has a deadline.
 
 use std::future::Future;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::OptionFuture;
 use futures::{FutureExt as _, Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
@@ -107,15 +107,15 @@ impl Factory {
 impl RaftNetworkFactory<TypeConfig> for Factory {
     type Network = Peer;
 
-    async fn new_client(&mut self, target: NodeId, node: &PeerNode) -> Peer {
+    async fn new_client(&mut self, target: NodeId, node: &Arc<PeerNode>) -> Peer {
         self.peer(target, node, Lane::Data)
     }
 
-    async fn new_heartbeat_client(&mut self, target: NodeId, node: &PeerNode) -> Peer {
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Arc<PeerNode>) -> Peer {
         self.peer(target, node, Lane::Heartbeat)
     }
 
-    async fn new_snapshot_client(&mut self, target: NodeId, node: &PeerNode) -> Peer {
+    async fn new_snapshot_client(&mut self, target: NodeId, node: &Arc<PeerNode>) -> Peer {
         self.peer(target, node, Lane::Snapshot)
     }
 }
@@ -299,6 +299,8 @@ struct Appends<'a, S> {
     cut: watch::Receiver<Option<u64>>,
     /// The level that the peer has named, until the first answer shows which of its processes did so.
     reads: Option<Level>,
+    /// One timer for all requests: to postpone a timer needs no lock, but to start one does.
+    hang: Pin<Box<tokio::time::Sleep>>,
 }
 
 impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> {
@@ -322,6 +324,9 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> 
         // openraft waits for the end of a stream that it no longer needs, so that end must not depend on the peer.
         while !self.pipeline.is_done() {
             let (deadline, reported) = (self.pipeline.deadline(), self.reported);
+            if let Some(deadline) = deadline {
+                self.hang.as_mut().reset(deadline);
+            }
             tokio::select! {
                 biased;
                 true = self.cut.wait_for(|cut| is_behind(reported, *cut)).map(|cut| cut.is_ok()) => {
@@ -339,7 +344,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'_, S> 
                     None => self.outgoing = None,
                 },
                 // A peer that hangs sends nothing. Without an unanswered request there is no deadline.
-                Some(()) = OptionFuture::from(deadline.map(tokio::time::sleep_until)) => {
+                () = &mut self.hang, if deadline.is_some() => {
                     return Some(Err(self.peer.timeout(RPCTypes::AppendEntries, limits::TRANSFER_PATIENCE)));
                 }
             }
@@ -406,8 +411,15 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             let (sender, mut outgoing) = mpsc::unbounded_channel();
             let deadline = option.soft_ttl();
             let (reported, cut) = (first.request.prev_log_id, self.state.cut.subscribe());
-            let mut appends =
-                Appends { peer: self, pipeline, outgoing: Some(sender), reported, cut, reads: None };
+            let mut appends = Appends {
+                peer: self,
+                pipeline,
+                outgoing: Some(sender),
+                reported,
+                cut,
+                reads: None,
+                hang: Box::pin(tokio::time::sleep(limits::TRANSFER_PATIENCE)),
+            };
             appends.send(&first);
             // Every level reads a new leader's blank entry, so that saves a round trip.
             let is_blank =

@@ -40,7 +40,7 @@ async fn a_peer_behind_the_cut_is_not_called_and_a_stop_ends_the_stream() {
     );
     let node =
         PeerNode { name: String::new(), peer_address: follower.address.to_string(), client_urls: Vec::new() };
-    let mut peer = factory.new_client(follower.id, &node).await;
+    let mut peer = factory.new_client(follower.id, &node.into()).await;
     let without_entries = |end: u64| AppendEntriesRequest::<TypeConfig> {
         vote: types::Vote::new_committed(term, leader.id),
         prev_log_id: Some(types::log_id(LogId { term, index: end })),
