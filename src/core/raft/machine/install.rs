@@ -1,5 +1,6 @@
 //! Replacing the applied state with the contents of a snapshot.
 
+use std::io::ErrorKind;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -61,7 +62,11 @@ impl Machine {
         }
         let deletes = vec![Bytes::from_static(APPLIED_KEY)];
         self.history.0.commit(storage::Batch { puts: Vec::new(), deletes })?;
-        Ok(self.history.0.flush()?)
+        match self.history.0.flush() {
+            // The write buffer's estimate is cautious. It keeps the order of commits, and a real failure fails the next one.
+            Err(storage::engine::EngineError::Io(error)) if error.kind() == ErrorKind::StorageFull => Ok(()),
+            flushed => Ok(flushed?),
+        }
     }
 
     /// Replaces the items from the key `from` on with `contents`, and loads the state.

@@ -154,7 +154,7 @@ impl Machine {
 impl Pin {
     /// Writes what the engine holds at this entry to its files.
     pub fn flush(&self) -> Result<(), MachineError> {
-        Ok(self.machine.engine().flush_if_room()?)
+        Ok(self.machine.engine().flush()?)
     }
 
     fn new(

@@ -122,11 +122,6 @@ pub trait Engine: Send + Sync + Debug {
     }
     /// Passes buffered data to the operating system. The data may still be lost in a power failure.
     fn flush(&self) -> Result<()>;
-    /// Like [`Engine::flush`], for a caller that can try again later. If the volume may lack room, it fails and the engine
-    /// stays usable.
-    fn flush_if_room(&self) -> Result<()> {
-        self.flush()
-    }
     /// Returns the size on disk in bytes, or in memory for an engine without files.
     fn size_on_disk(&self) -> Result<u64>;
     /// Returns how many bytes on disk records of `live` bytes occupy at most, before the engine reuses the

@@ -14,7 +14,7 @@
 //! * There is at most one frozen table. A commit that finds the active table full meanwhile waits, so memory is
 //!   bounded by two tables and two batches. A caller that holds a lock asks [`Engine::has_room`] first.
 //! * A failed write is final. Its table stays readable, and every later commit, flush and close returns the
-//!   error. So upkeep that can wait starts no write for which the volume lacks room.
+//!   error. So a flush, a defragmentation and a snapshot start no write for which the volume lacks room.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -441,11 +441,6 @@ impl Engine for WriteBehind {
     }
 
     fn flush(&self) -> Result<()> {
-        self.shared.drain(&mut self.shared.tables.lock())?;
-        self.shared.engine.flush()
-    }
-
-    fn flush_if_room(&self) -> Result<()> {
         self.drain_if_room()?;
         self.shared.engine.flush()
     }
@@ -471,6 +466,8 @@ impl Engine for WriteBehind {
 
     fn adopt(&self, directory: &Path, pages: &mut Pairs<'_>) -> Result<bool> {
         self.shared.drain(&mut self.shared.tables.lock())?;
+        // A crash must not leave the new records beside an earlier commit.
+        self.shared.engine.flush()?;
         self.shared.engine.adopt(directory, pages)
     }
 
