@@ -232,5 +232,6 @@ async fn a_cluster_that_is_known_as_the_primary_reports_nothing_while_its_standb
         () = outage => assert_eq!(east.problem("cannot_follow"), None),
     }
     // A new follower cannot tell it from a standby to which a client has written.
-    following(&[(&east, &west)], east.reports("cannot_follow")).await;
+    let text = following(&[(&east, &west)], east.reports("cannot_follow")).await;
+    assert!(text.contains("cannot confirm that it is its standby"), "{text}");
 }

@@ -15,6 +15,7 @@ use super::{follower, load, roles, verdict};
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
 use crate::core::limits;
+use crate::core::mvcc::Revision;
 use crate::core::mvcc::role::{NO_SOURCE, Obstacle, RoleChange, describe};
 use crate::core::proto::standby::RoleState;
 
@@ -52,6 +53,20 @@ struct Seen {
     opened: Option<ClusterId>,
     /// The last id under which the source has followed the cluster. A recovery or a seed gives the cluster another one.
     followed: Option<u64>,
+    /// The cluster's last revision under that id.
+    revision: i64,
+}
+
+impl Seen {
+    /// Notes the cluster's id and revision. A recovery and a seed raise the revision. Any other new cluster has lost the
+    /// data, and is no primary.
+    fn note(&mut self, cluster: u64, revision: i64) {
+        if self.followed.is_none_or(|id| id == cluster) {
+            self.revision = revision;
+        } else if revision <= self.revision {
+            self.followed = None;
+        }
+    }
 }
 
 /// Follows, and starts again after every error. It also outlives a promotion, and follows again after a demotion.
@@ -98,7 +113,7 @@ async fn follow(old: &Old, to: &mut Target, seen: &mut Seen, progress: &Progress
     if state.value.source.is_none() {
         let was_promoted = seen.opened == Some(cluster)
             || to.call(roles::read_if_any).await?.is_some_and(|ours| ours.turn > 0);
-        if let Some(rest) = of_primary(old, cluster.0, was_promoted, seen).await? {
+        if let Some(rest) = of_primary(old, (cluster.0, state.header.revision), was_promoted, seen).await? {
             return Ok(rest);
         }
         load::enlist(to, progress).await?;
@@ -120,15 +135,23 @@ async fn follow(old: &Old, to: &mut Target, seen: &mut Seen, progress: &Progress
 /// Looks at the source of a cluster that accepts writes. Returns `None` if the cluster is meant to become its standby.
 async fn of_primary(
     old: &Old,
-    cluster: u64,
+    (cluster, revision): (u64, i64),
     was_promoted: bool,
     seen: &mut Seen,
 ) -> Result<Option<Rest>, Error> {
     let stays = || {
         Rest::Primary("the cluster is the primary; it stays open, and follows again after a demotion".into())
     };
-    let Ok((_, theirs)) = old.probe().await else {
-        return Ok((was_promoted || seen.followed.is_some()).then(stays));
+    seen.note(cluster, revision);
+    let theirs = match old.probe().await {
+        Ok((_, theirs)) => theirs,
+        Err(_) if was_promoted || seen.followed.is_some() => return Ok(Some(stays())),
+        Err(_) if revision == Revision::EMPTY_STORE => return Ok(None),
+        Err(error) => {
+            return Err(Error::Invalid(format!(
+                "the cluster has data and accepts writes, and --from cannot confirm that it is its standby: {error}"
+            )));
+        }
     };
     verdict::check_distinct(cluster, theirs.cluster)?;
     if theirs.is_writable() && (was_promoted || theirs.predecessor() == cluster) {
@@ -145,5 +168,21 @@ async fn of_primary(
 async fn upgrade(old: &Old, to: &mut Target) {
     while to.role().await.is_err() || old.role().await.is_err() {
         sleep(limits::STANDBY_PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_cluster_stays_the_primary_only_if_it_continues_the_revisions() {
+        for (before, after, stays) in [(50, 1, false), (1, 1, false), (50, 2, false), (50, 1_000_050, true)] {
+            let mut seen = Seen { followed: Some(7), ..Seen::default() };
+            seen.note(7, before);
+            seen.note(8, after);
+            seen.note(8, after);
+            assert_eq!(seen.followed.is_some(), stays, "{before} {after}");
+        }
     }
 }
