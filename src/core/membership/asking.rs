@@ -28,7 +28,14 @@ pub(super) enum Outcome {
     /// Outcome for a pod, with the names of other pods whose addresses it reported.
     Pod { name: String, answer: Answer, reported: Vec<String> },
     /// Outcome for the headless service: the pods behind it, or the reason why not all of them are known.
-    Service(Result<Vec<Peer>, String>),
+    Service(Result<Vec<Found>, String>),
+}
+
+/// A pod behind the headless service.
+pub(super) struct Found {
+    peer: Peer,
+    /// Whether its disk was blank or prepared when it was asked by its address.
+    was_fresh: bool,
 }
 
 struct Pod {
@@ -41,8 +48,8 @@ struct Pod {
     answer: Answer,
     /// When the question was sent to which `answer` belongs.
     answer_from: Instant,
-    /// Whether the last disk that it has described was blank or prepared.
-    was_fresh: bool,
+    /// Whether the last disk that it has described was blank or prepared; `None` before the first.
+    was_fresh: Option<bool>,
 }
 
 /// The pods that the starter asks.
@@ -54,7 +61,7 @@ pub(super) struct Asking {
     /// Ordinals in the newest known membership.
     members: BTreeSet<Ordinal>,
     /// Pods found behind the headless service.
-    found: Vec<Peer>,
+    found: Vec<Found>,
     service: Service,
     service_wanted: bool,
     service_in_flight: bool,
@@ -99,7 +106,7 @@ impl Asking {
                 channels.book().moved(peer);
             }
         }
-        peers.extend(self.found.iter().cloned());
+        peers.extend(self.found.iter().map(|found| found.peer.clone()));
         let mut names = BTreeSet::new();
         for peer in peers.into_iter().take(limits::PEERS) {
             let name = directory.name_of(&peer);
@@ -114,7 +121,7 @@ impl Asking {
                 asked_at: now,
                 answer: Answer::NotAsked,
                 answer_from: now,
-                was_fresh: false,
+                was_fresh: None,
             });
             pod.peer = peer;
         }
@@ -215,12 +222,15 @@ impl Asking {
                         pod.since = now;
                     }
                     if let Answer::Described(described) = &answer {
-                        pod.was_fresh = described.disk.is_fresh();
+                        pod.was_fresh = Some(described.disk.is_fresh());
                     }
                     // A pod that was scaled away never answers again. If it had no data, the service is listed anew.
-                    let has_left = matches!(answer, Answer::Absent | Answer::Unlisted) && pod.was_fresh;
-                    if has_left && self.found.iter().any(|peer| peer.ordinal == pod.peer.ordinal) {
-                        self.found.retain(|peer| peer.ordinal != pod.peer.ordinal);
+                    let has_left = |found: &Found| {
+                        found.peer.ordinal == pod.peer.ordinal && pod.was_fresh.unwrap_or(found.was_fresh)
+                    };
+                    if matches!(answer, Answer::Absent | Answer::Unlisted) && self.found.iter().any(has_left)
+                    {
+                        self.found.retain(|found| !has_left(found));
                         self.service = Service::NotAsked;
                     }
                     (pod.answer, pod.answer_from) = (answer, pod.asked_at);
@@ -335,7 +345,7 @@ async fn hello(
 }
 
 /// Asks every address behind the headless service for its pod. Succeeds only if all are pods of the set.
-async fn survey(own: Arc<Own>, local: Arc<dyn Local>, channels: PeerChannels) -> Result<Vec<Peer>, String> {
+async fn survey(own: Arc<Own>, local: Arc<dyn Local>, channels: PeerChannels) -> Result<Vec<Found>, String> {
     let addresses = match channels.book().service().await {
         ServiceAnswer::Listed(addresses) => {
             one_for_each_pod(addresses, own.reachable_at.is_some_and(|at| at.is_ipv6()))
@@ -349,12 +359,17 @@ async fn survey(own: Arc<Own>, local: Arc<dyn Local>, channels: PeerChannels) ->
         let peer = Peer { ordinal: own.ordinal, fqdn: address.to_string(), port };
         let answer = hello(own, local, channels, &peer, String::new()).await;
         channels.forget(&peer);
-        let pod = answer.map_err(|_| format!("{address} does not answer"))?.pod;
-        channels
+        let answer = answer.map_err(|_| format!("{address} does not answer"))?;
+        let pod = &answer.pod;
+        let peer = channels
             .book()
             .directory()
-            .find(&pod)
-            .ok_or_else(|| format!("{address} is {pod}, which does not belong to this set"))
+            .find(pod)
+            .ok_or_else(|| format!("{address} is {pod}, which does not belong to this set"))?;
+        Ok(Found {
+            peer,
+            was_fresh: wire::described(answer).is_ok_and(|described| described.disk.is_fresh()),
+        })
     });
     join_all(asked).await.into_iter().collect()
 }
@@ -382,7 +397,7 @@ mod tests {
         let peer = Peer { ordinal: 1, fqdn: "b".into(), port: 1 };
         let answer = Answer::NotAsked;
         let pod = Pod {
-            was_fresh: false,
+            was_fresh: None,
             peer,
             since: began,
             due: began,
@@ -404,6 +419,18 @@ mod tests {
         let answer = Answer::Described(Box::new(Described { consensus, ..Described::default() }));
         asking.take(Outcome::Pod { name: "b".into(), answer, reported: Vec::new() }, later);
         assert!(asking.has_seen_leader(began) && !asking.has_seen_leader(later));
+    }
+
+    #[tokio::test]
+    async fn a_pod_that_leaves_before_its_first_answer_is_forgotten_unless_it_had_data() {
+        for was_fresh in [true, false] {
+            let now = Instant::now();
+            let mut asking = asking_b(now);
+            let peer = asking.pods["b"].peer.clone();
+            asking.take(Outcome::Service(Ok(vec![Found { peer, was_fresh }])), now);
+            asking.take(Outcome::Pod { name: "b".into(), answer: Answer::Absent, reported: Vec::new() }, now);
+            assert_eq!(asking.found.is_empty(), was_fresh);
+        }
     }
 
     #[test]
