@@ -167,6 +167,10 @@ fn core_entry(entry: &Entry) -> Result<types::Entry, codec::CodecError> {
 }
 
 impl machine::Machine {
+    pub fn membership(&self) -> types::PlainMembership {
+        types::plain_membership(&self.applied_membership())
+    }
+
     pub fn apply(&self, entry: &Entry) -> Result<Vec<Result<Reply, Refusal>>, machine::MachineError> {
         let entry = core_entry(entry).map_err(|error| machine::MachineError::Record("entry", error))?;
         self.apply_whole(&entry).map(released_replies)

@@ -78,3 +78,17 @@ async fn it_works_through_a_queue() {
     assert_eq!(queue.remove_unreadable(&id).await.unwrap(), None);
     node.shutdown().await;
 }
+
+#[test]
+fn a_membership_holds_plain_nodes() {
+    use std::sync::Arc;
+
+    use setstone::raft::PeerNode;
+    use setstone::raft::machine::Machine;
+
+    let machine = Arc::new(Machine::load(Arc::new(setstone::storage::MemoryEngine::new())).unwrap());
+    for membership in [&machine.membership(), &machine.pin().membership] {
+        let nodes: Vec<PeerNode> = membership.nodes().map(|(_, node)| node.clone()).collect();
+        assert_eq!(nodes, []);
+    }
+}

@@ -357,7 +357,7 @@ impl Machine {
     }
 
     /// The newest applied membership.
-    pub fn membership(&self) -> StoredMembership {
+    pub(crate) fn applied_membership(&self) -> StoredMembership {
         self.membership.read().clone()
     }
 

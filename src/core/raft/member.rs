@@ -537,7 +537,7 @@ impl Store for Consensus {
     }
 
     fn members(&self) -> Vec<MemberInfo> {
-        let membership = self.inner.machine.membership();
+        let membership = self.inner.machine.applied_membership();
         let membership = membership.membership();
         let started = membership.nodes().map(|(id, node)| MemberInfo {
             id: *id,

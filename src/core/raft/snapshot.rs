@@ -436,7 +436,7 @@ pub(super) fn save_content(
         pin.add(crate::core::mvcc::State::restored_item(parent.0));
     }
     let file = build::make(store, &pin, true)?;
-    let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.membership.clone() };
+    let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.stored_membership.clone() };
     store.set_newest(meta, file)
 }
 

@@ -55,6 +55,9 @@ pub(crate) type CommittedLeaderId = openraft::alias::CommittedLeaderIdOf<TypeCon
 pub(crate) type EntryPayload = openraft::EntryPayload<RequestBatch, Membership>;
 pub(crate) type Membership = openraft::Membership<NodeId, Arc<PeerNode>>;
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
+/// The form that released functions return.
+pub(crate) type PlainMembership =
+    openraft::StoredMembership<CommittedLeaderId, openraft::Membership<NodeId, PeerNode>>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type ClientWriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
 
@@ -172,6 +175,13 @@ pub fn peer_node(member: Member) -> PeerNode {
 /// Returns the nodes of a membership.
 pub(crate) fn nodes(all: impl IntoIterator<Item = (NodeId, PeerNode)>) -> BTreeMap<NodeId, Arc<PeerNode>> {
     all.into_iter().map(|(id, node)| (id, Arc::new(node))).collect()
+}
+
+pub(crate) fn plain_membership(stored: &StoredMembership) -> PlainMembership {
+    let nodes: BTreeMap<_, _> = stored.nodes().map(|(id, node)| (*id, PeerNode::clone(node))).collect();
+    // Fails only if a voter has no node, which openraft has checked for `stored`.
+    let plain = openraft::Membership::new(stored.get_joint_config().clone(), nodes).unwrap_or_default();
+    PlainMembership::new(*stored.log_id(), plain)
 }
 
 /// Returns a membership in the form that the rest of the crate uses.

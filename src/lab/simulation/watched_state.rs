@@ -278,7 +278,7 @@ fn stored(machine: &Machine, index: u64) -> Seen {
 
 /// Returns the digest of the whole state. Members that have applied the same entries have the same digest.
 fn digest_of(machine: &Machine) -> Option<u64> {
-    let membership = machine.membership();
+    let membership = machine.applied_membership();
     machine.with_state(|state| {
         let hash = state.hash(&EngineHistory(machine.engine().clone()), 0).ok()?;
         assert_eq!(super::recount::miscounted(state, &EngineHistory(machine.engine().clone())), None);

@@ -103,7 +103,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        Ok((self.machine.applied(), self.machine.membership()))
+        Ok((self.machine.applied(), self.machine.applied_membership()))
     }
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>

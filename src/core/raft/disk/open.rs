@@ -257,7 +257,7 @@ impl Parts {
         state::note_whole(&*env.files, &path, self.engine).map_err(refused_at(&path))?;
         let cluster = machine.with_state(|state| (state.cluster().marks.clone(), state.cluster().level));
         let applied = machine.applied().map(|id| id.index);
-        let recovered = recover(&self.log, applied, &machine.membership(), cluster)
+        let recovered = recover(&self.log, applied, &machine.applied_membership(), cluster)
             .inspect_err(|_| drop(machine.engine().close()))?;
         let (machine, snapshots) = (Arc::new(machine), Arc::new(self.store(env).map_err(refused)?));
         let Self { log, committed, engine, .. } = self;

@@ -19,6 +19,7 @@ use crate::core::error::Error;
 use crate::core::identity::Level;
 use crate::core::mvcc::{Area, State, ToLoad};
 use crate::core::raft::codec;
+use crate::core::raft::types::{PlainMembership, plain_membership};
 use crate::core::storage::engine::Note;
 
 /// Number of records that [`Pin::items`] reads at a time. They have at most 2 MiB.
@@ -69,7 +70,9 @@ pub struct Pin {
     /// The entry.
     pub applied: Option<LogId>,
     /// The membership at that entry.
-    pub membership: StoredMembership,
+    pub(crate) stored_membership: StoredMembership,
+    /// The same, as it was released.
+    pub membership: PlainMembership,
     /// The revision at that entry.
     pub revision: i64,
     /// Size of all items as they are stored, in bytes.
@@ -86,7 +89,7 @@ impl Machine {
     pub fn pin(self: &Arc<Self>) -> Pin {
         let installs = self.installs.load(Ordering::Acquire);
         let state = self.read_state();
-        Pin::new(self, Kind::Snapshot, &state, installs, (self.applied(), self.membership()))
+        Pin::new(self, Kind::Snapshot, &state, installs, (self.applied(), self.applied_membership()))
     }
 
     /// Pins the state for a backup or a hash, at any time.
@@ -191,7 +194,8 @@ impl Pin {
             content,
             uncopied,
             applied,
-            membership,
+            membership: plain_membership(&membership),
+            stored_membership: membership,
             revision,
             bytes,
             spans,

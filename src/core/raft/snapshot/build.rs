@@ -54,7 +54,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             // A damaged snapshot may share an old page with this one.
             let most = sizes().verified_bytes.unwrap_or(limits::SNAPSHOT_VERIFIED_BYTES);
             let file = make(&store, &pin, store.is_damaged() || pin.machine().file_bytes() <= most)?;
-            let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.membership.clone() };
+            let meta =
+                SnapshotMeta { last_log_id: pin.applied, last_membership: pin.stored_membership.clone() };
             store.set_newest(meta, file)
         });
         let made = made.await?;
@@ -159,7 +160,7 @@ fn header(cluster: ClusterId, pin: &Pin) -> Result<SnapshotHeader, SnapshotError
         cluster,
         last: types::stored_log_id(pin.applied.as_ref().ok_or_else(invalid)?),
         revision: pin.revision,
-        membership: codec::encode_stored_membership(&pin.membership),
-        membership_id: pin.membership.log_id().as_ref().map(types::stored_log_id),
+        membership: codec::encode_stored_membership(&pin.stored_membership),
+        membership_id: pin.stored_membership.log_id().as_ref().map(types::stored_log_id),
     })
 }

@@ -338,7 +338,7 @@ async fn a_joint_change_looks_abandoned_only_when_its_caller_has_gone() {
     // The future is polled once, so it proposes the first step and never the second.
     let mut change = Box::pin(leader.set_voters(voters, &seen));
     assert!(futures::poll!(&mut change).is_pending());
-    let is_joint = || leader.machine().membership().membership().get_joint_config().len() == 2;
+    let is_joint = || leader.machine().applied_membership().membership().get_joint_config().len() == 2;
     wait_for("the first step to be applied", || is_joint().then_some(())).await;
     leader.propose(put("k", "v")).await.unwrap();
     assert!(!wait_for("the leader's view", || leader.members_seen()).await.committed);

@@ -349,7 +349,7 @@ pub(super) fn write_snapshot(env: &crate::core::env::Env, cluster: ClusterId, la
         cluster,
         last,
         revision: pin.revision,
-        membership: codec::encode_stored_membership(&pin.membership),
+        membership: codec::encode_stored_membership(&pin.stored_membership),
         membership_id: None,
     };
     let mut writer = snapshots.write(&header).unwrap();

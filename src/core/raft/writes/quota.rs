@@ -175,7 +175,7 @@ impl Consensus {
             return Vec::new();
         }
         let mut members = machine.removed();
-        members.extend(machine.membership().membership().nodes().map(|(id, _)| *id));
+        members.extend(machine.applied_membership().membership().nodes().map(|(id, _)| *id));
         let alarms = &machine.cluster().alarms;
         quota_alarm::of_quota(&alarms.list(), &alarms.full_volumes(), &members)
     }
