@@ -76,6 +76,7 @@ impl Liveness {
     /// Returns the delay of the slowest voter.
     pub(in crate::core::raft) fn longest_delay(&self) -> Duration {
         let membership = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        // `voter_ids` would allocate. A voter that comes twice does not change the maximum.
         let others = membership.get_joint_config().iter().flatten().filter(|id| **id != self.mine);
         others.map(|id| self.delays.of(*id)).max().unwrap_or_default()
     }

@@ -418,6 +418,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 reported,
                 cut,
                 reads: None,
+                // A deadline, not a pause: `next_answer` resets it, and races it against the answers.
                 hang: Box::pin(tokio::time::sleep(limits::TRANSFER_PATIENCE)),
             };
             appends.send(&first);
