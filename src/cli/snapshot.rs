@@ -128,7 +128,7 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         }
         Command::List { folder } => list::list(&folder, global, out).await,
         Command::Abandon { folder, history } => list::abandon(&folder, history, global, out).await,
-        Command::Restore(arguments) => restore::run(&arguments, global, out).await,
+        Command::Restore(arguments) => Box::pin(restore::run(&arguments, global, out)).await,
     }
 }
 

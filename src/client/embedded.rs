@@ -65,7 +65,8 @@ pub(super) enum Effect {
 impl Embedded {
     /// Creates the client of a node.
     pub(crate) fn linked(link: watch::Receiver<Link>, executor: Executor, tasks: SingleTasks) -> Self {
-        Self { link, executor, queues: KeyQueues::of_member(tasks) }
+        let source = Self { link, executor, queues: KeyQueues::of_member(tasks) };
+        Self { queues: source.queues.with_quota(source.clone()), ..source }
     }
 
     /// Makes a call at the instance that runs.
@@ -192,7 +193,7 @@ impl Client for Embedded {
     }
 
     fn layer(&self) -> Layer<'_> {
-        Layer::Store(&self.queues, self)
+        Layer::Store(&self.queues)
     }
 }
 

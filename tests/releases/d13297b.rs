@@ -92,3 +92,12 @@ fn a_membership_holds_plain_nodes() {
         assert_eq!(nodes, []);
     }
 }
+
+#[tokio::test]
+async fn the_layer_of_a_store_has_one_field() {
+    use setstone_client::internal::Layer;
+
+    let (node, _) = start().await;
+    assert!(matches!(setstone::client::Client::layer(&node.client()), Layer::Store(_)));
+    node.shutdown().await;
+}

@@ -33,7 +33,7 @@ impl Connection {
 
 impl Client for Connection {
     fn layer(&self) -> Layer<'_> {
-        Layer::Store(&self.queues, self)
+        Layer::Store(&self.queues)
     }
     fn get(&self, range: Range, consistency: Consistency) -> Call<'_, RangeResult> {
         Box::pin(self.in_order(move |on, limit| on.get_within(range.clone(), consistency, limit)))
@@ -107,7 +107,7 @@ impl Client for Connection {
 
 impl Client for Remote {
     fn layer(&self) -> Layer<'_> {
-        Layer::Store(self.queues(), self)
+        Layer::Store(self.queues())
     }
     fn get(&self, range: Range, consistency: Consistency) -> Call<'_, RangeResult> {
         Box::pin(

@@ -196,6 +196,14 @@ impl Connection {
             lock: LockClient::new(channel.clone()),
             own: MembersClient::new(channel),
         }
+        .with_own_quota()
+    }
+
+    /// Makes a copy of this client, with its current timeout, the source of the quota.
+    fn with_own_quota(mut self) -> Self {
+        // Otherwise each copy would keep the one before it alive.
+        self.queues.quota = None;
+        Self { queues: self.queues.with_quota(self.clone()), ..self }
     }
 
     /// Opens a stream of watchers. `requests` are the messages to send.
@@ -226,7 +234,7 @@ impl Connection {
     /// Returns the same connection with another timeout for each call.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
-        Self { timeout, ..self }
+        Self { timeout, ..self }.with_own_quota()
     }
 
     /// Returns the endpoint.

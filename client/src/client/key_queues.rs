@@ -33,9 +33,15 @@ const RUN_TIME: Duration = Duration::from_millis(20);
 /// Interval and length of the gaps for clients that are much farther from the leader than this one.
 const LONG_GAPS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(80));
 
-/// The queues of one client, and its single tasks. Clones share them.
+/// The queues of one client, its single tasks and the source of its quota. Clones share them.
+///
+/// They are in one type because the released [`Layer::Store`] has one field.
 #[derive(Clone, Debug, Default)]
-pub struct KeyQueues(Arc<Mutex<Table>>, pub(super) SingleTasks);
+pub struct KeyQueues {
+    table: Arc<Mutex<Table>>,
+    pub(super) tasks: SingleTasks,
+    pub(super) quota: Option<Arc<dyn QuotaSource>>,
+}
 
 #[derive(Debug, Default)]
 struct Table {
@@ -55,11 +61,17 @@ struct Queue {
 impl KeyQueues {
     /// Returns the queues of a member's own client, whose single tasks end with that member.
     pub fn of_member(tasks: SingleTasks) -> Self {
-        Self(Arc::default(), tasks)
+        Self { table: Arc::default(), tasks, quota: None }
+    }
+
+    /// Returns the same queues with a source of the quota, which is a copy of their client.
+    #[must_use]
+    pub fn with_quota(&self, source: impl QuotaSource + 'static) -> Self {
+        Self { quota: Some(Arc::new(source)), ..self.clone() }
     }
 
     fn queue(&self, key: &[u8]) -> Arc<Queue> {
-        let mut table = self.0.lock();
+        let mut table = self.table.lock();
         if let Some(queue) = table.queues.get(key) {
             return queue.clone();
         }
@@ -76,8 +88,8 @@ impl KeyQueues {
 
 /// What a client is made of. [`Client::layer`] returns it.
 pub enum Layer<'a> {
-    /// A client of a whole store, with its queues and its quota.
-    Store(&'a KeyQueues, &'a dyn QuotaSource),
+    /// A client of a whole store, with its queues.
+    Store(&'a KeyQueues),
     /// The keys of another client that have this prefix.
     Keyspace(&'a Arc<dyn Client>, &'a [u8]),
     /// A client that a program has implemented.
@@ -88,7 +100,7 @@ fn queue_of<C: Client + ?Sized>(store: &C, key: &[u8]) -> Arc<Queue> {
     /// The queues of the clients that programs implement, told apart by their addresses.
     static OF_OTHERS: LazyLock<KeyQueues> = LazyLock::new(KeyQueues::default);
     match store.layer() {
-        Layer::Store(queues, _) => queues.queue(key),
+        Layer::Store(queues) => queues.queue(key),
         Layer::Keyspace(inner, prefix) => queue_of(&**inner, &[prefix, key].concat()),
         Layer::Other => OF_OTHERS.queue(&[&std::ptr::from_ref(store).addr().to_le_bytes(), key].concat()),
     }
@@ -227,7 +239,7 @@ mod tests {
         for number in 0..10_000u32 {
             queues.queue(&number.to_be_bytes());
         }
-        assert!(queues.0.lock().queues.len() <= IDLE_QUEUES);
+        assert!(queues.table.lock().queues.len() <= IDLE_QUEUES);
         assert!(Arc::ptr_eq(&busy, &queues.queue(b"busy")));
     }
 }

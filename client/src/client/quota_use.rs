@@ -6,7 +6,7 @@ use super::Short;
 pub const COMPACTS_HEADER: &str = "setstone-compact-near-quota";
 
 /// A client that can ask for the quota. The released [`Status`](super::Status) has no field for it.
-pub trait QuotaSource: Sync {
+pub trait QuotaSource: std::fmt::Debug + Send + Sync {
     /// Returns the quota of the answering member, and its use.
     fn quota_use(&self) -> Short<'_, Option<QuotaUse>>;
 }

@@ -46,7 +46,7 @@ const LAST_ATTEMPT_SHARE: u32 = 20;
 /// # }
 /// ```
 #[derive(Clone)]
-pub struct Remote(Arc<Shared>);
+pub struct Remote(Arc<Shared>, KeyQueues);
 
 struct Shared {
     connections: Vec<Connection>,
@@ -58,7 +58,6 @@ struct Shared {
     random: Arc<dyn Random>,
     /// The watches that have not begun yet. All connections share them.
     starting: Starting,
-    queues: KeyQueues,
 }
 
 impl fmt::Debug for Remote {
@@ -102,26 +101,27 @@ impl Remote {
             timeout: options.timeout,
             random,
             starting,
-            queues: KeyQueues::default(),
         };
-        Ok(Self(Arc::new(shared)))
+        let source = Self(Arc::new(shared), KeyQueues::default());
+        Ok(Self(source.0.clone(), source.1.with_quota(source.clone())))
     }
 
     pub(super) fn queues(&self) -> &KeyQueues {
-        &self.0.queues
+        &self.1
     }
 
     /// Creates a client of a single endpoint.
     pub(super) fn of(connection: Connection, timeout: Duration) -> Self {
-        Self(Arc::new(Shared {
+        let queues = connection.queues.clone();
+        let shared = Shared {
             starting: connection.starting().clone(),
-            queues: connection.queues.clone(),
             random: Arc::clone(&connection.random),
             connections: vec![connection],
             blamed_until: Mutex::new(vec![None]),
             next: AtomicUsize::new(0),
             timeout,
-        }))
+        };
+        Self(Arc::new(shared), queues)
     }
 
     /// Returns one connection per endpoint, in the order of the list.

@@ -54,7 +54,7 @@ impl Fence {
 /// Returns the tasks of the member of `store`. Those of a remote client never end.
 pub(super) fn tasks_of(store: &Keyspace) -> SingleTasks {
     match keyspace::bare(&store.store).layer() {
-        Layer::Store(queues, _) => queues.1.clone(),
+        Layer::Store(queues) => queues.tasks.clone(),
         _ => SingleTasks::default(),
     }
 }

@@ -102,6 +102,22 @@ async fn a_backlog_leaves_room_for_the_history_of_its_claims_unless_the_member_c
 }
 
 #[tokio::test]
+async fn a_backlog_through_a_single_connection_leaves_room_and_has_its_timeout() {
+    for (first, later) in [(LONG, None), (Duration::ZERO, Some(LONG))] {
+        let root = tempfile::tempdir().unwrap();
+        let node = small(&root, "false").await;
+        let options = Options { timeout: first, ..Options::default() };
+        let remote = Remote::new(&node.addresses().client.to_string(), &options).unwrap();
+        let mut connection = remote.connections().first().unwrap().clone();
+        if let Some(timeout) = later {
+            connection = connection.with_timeout(timeout);
+        }
+        let store = Keyspace::new(connection, "k".repeat(2_000));
+        work_off(&store, fill(&store, LARGE, NO_SPACE).await).await;
+    }
+}
+
+#[tokio::test]
 async fn a_member_that_compacts_reports_only_its_records_as_in_use() {
     let in_use = async |compacts| {
         let root = tempfile::tempdir().unwrap();

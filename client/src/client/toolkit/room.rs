@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::worker::Workers;
-use crate::client::key_queues::Layer;
+use crate::client::key_queues::{KeyQueues, Layer};
 use crate::client::keyspace::{bare, whole_prefix};
 use crate::client::quota_use::QuotaUse;
 use crate::client::{Client, Consistency, Range, Refusal, Short};
@@ -144,8 +144,8 @@ impl Reading {
 
 async fn measure(workers: Arc<Workers>, includes: Amount, before: Option<Reading>) -> Result<Reading, Error> {
     let answer = match bare(&workers.store.store).layer() {
-        Layer::Store(_, source) => source.quota_use().await,
-        Layer::Keyspace(..) | Layer::Other => Ok(None),
+        Layer::Store(KeyQueues { quota: Some(source), .. }) => source.quota_use().await,
+        Layer::Store(_) | Layer::Keyspace(..) | Layer::Other => Ok(None),
     };
     let store = match answer {
         Err(error) if !error.is_retryable() => {
