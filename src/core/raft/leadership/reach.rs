@@ -11,6 +11,7 @@
 //! another one.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -21,16 +22,27 @@ use crate::core::limits;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::peers::majority::is_majority;
 
+/// Returns whether one of two attempts succeeds within `limit`. The first may fail only because its connection breaks.
+///
+/// A late failure is final. A large packet that is lost blocks its connection until the pings end that, and a second one
+/// would block the next connection too.
+async fn in_two_attempts<F: Future<Output = bool>>(limit: Duration, attempt: impl Fn() -> F) -> bool {
+    let late = Instant::now() + limits::PEER_ANSWER_TIMEOUT;
+    let attempts = async { attempt().await || (Instant::now() < late && attempt().await) };
+    tokio::time::timeout(limit, attempts).await.unwrap_or(false)
+}
+
 /// Tries to reach the leader, again and again, while this member follows one.
 pub(in crate::core::raft) async fn watch_leader(consensus: Consensus) {
     let mut ticks = tokio::time::interval(limits::REACH_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let delays = &consensus.inner.liveness.delays;
+    let (peers, delays) = (&consensus.inner.peers, &consensus.inner.liveness.delays);
+    let reach = |leader| in_two_attempts(limits::PEER_ANSWER_TIMEOUT, move || peers.reach(leader, delays));
     loop {
         ticks.tick().await;
         let leader = consensus.leader().filter(|leader| *leader != consensus.id());
         let unreached = match leader {
-            Some(leader) if consensus.inner.peers.reach(leader, delays).await => None,
+            Some(leader) if reach(leader).await => None,
             leader => leader,
         };
         consensus.inner.cut_off.set(unreached);
@@ -39,11 +51,13 @@ pub(in crate::core::raft) async fn watch_leader(consensus: Consensus) {
 
 /// Tries to reach the leader with a large packet, again and again, while this member follows one.
 pub(in crate::core::raft) async fn watch_large_packets(consensus: Consensus) {
+    let peers = &consensus.inner.peers;
+    let reach = |leader| in_two_attempts(limits::REQUEST_TIMEOUT, move || peers.reach_with_large(leader));
     loop {
         // The packets that are lost show no error, so nothing announces the fault.
         tokio::time::sleep(limits::LARGE_REACH_INTERVAL).await;
         let unreached = match consensus.leader().filter(|leader| *leader != consensus.id()) {
-            Some(leader) if consensus.inner.peers.reach_with_large(leader).await => None,
+            Some(leader) if reach(leader).await => None,
             Some(leader) if would_do_better(&consensus, leader).await => Some(leader),
             _ => None,
         };
@@ -81,6 +95,27 @@ pub(in crate::core::raft) async fn hand_over_if_cut_off(consensus: Consensus) {
         }
         if complaints.changed().await.is_err() {
             return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_check_is_not_repeated_if_pings_have_ended_its_connection() {
+        for (time, expected) in [(limits::REACH_INTERVAL, 2), (limits::PEER_PING_TIMEOUT, 1)] {
+            let attempts = Cell::new(0);
+            let fail = || async {
+                attempts.set(attempts.get() + 1);
+                tokio::time::advance(time).await;
+                false
+            };
+            assert!(!in_two_attempts(limits::REQUEST_TIMEOUT, fail).await);
+            assert_eq!(attempts.get(), expected);
         }
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::harness::*;
 use crate::core::env::simulated_files::Crash;
 use crate::core::identity::Level;
-use crate::core::limits::{ELECTION_MAX, HEARTBEAT, SUSPECT_MEMORY};
+use crate::core::limits::{ELECTION_MAX, HEARTBEAT, LARGE_REACH_INTERVAL, REACH_INTERVAL, SUSPECT_MEMORY};
 use crate::core::mvcc::auth::Principal;
 use crate::core::proto::peer::{AppendRequest, Vote};
 use crate::core::raft::Service;
@@ -215,6 +215,33 @@ async fn broken_connections_depose_no_leader() {
         cluster.members[followers[0]].consensus.propose(put("k", "v")).await.unwrap();
     }
     assert_eq!(term(&cluster), before);
+}
+
+/// Breaks the connections to a port of the leader while each follower waits there for the answer to its check.
+async fn break_during_checks(port: u16, interval: Duration) {
+    let (cluster, leader, followers) = start(3).await;
+    let (before, begin) = (term(&cluster), Instant::now());
+    while begin.elapsed() < 2 * interval {
+        cluster.links_to(leader, &[port], |link| link.answers.is_held = true);
+        advance(2 * REACH_INTERVAL).await;
+        for follower in &followers {
+            cluster.reset(*follower, leader, port);
+        }
+        cluster.links_to(leader, &[port], |link| link.answers.is_held = false);
+        advance(MOMENT).await;
+    }
+    advance(REST).await;
+    assert_eq!(term(&cluster), before);
+}
+
+#[apply(story!)]
+async fn connections_that_break_during_a_check_depose_no_leader() {
+    break_during_checks(HEARTBEATS, REACH_INTERVAL).await;
+}
+
+#[apply(story!)]
+async fn connections_that_break_during_a_check_with_large_packets_depose_no_leader() {
+    break_during_checks(DATA, LARGE_REACH_INTERVAL).await;
 }
 
 #[apply(story!)]
