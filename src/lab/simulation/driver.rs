@@ -352,7 +352,7 @@ impl<'a> Driver<'a> {
     fn tamper(&mut self, now: u64, pod: u16, fault: &Fault) {
         for ordinal in fault.tampers_with() {
             let down = self.dice.within(100, 3_000);
-            self.shared.invariants.borrow_mut().tamper(ordinal);
+            volumes::note_tampering(&self.shared, ordinal);
             self.kubelet.power_loss(&mut self.sim, ordinal, now + down);
         }
         match *fault {

@@ -129,6 +129,18 @@ pub(super) fn replace(shared: &Simulation, ordinal: u16, volume: Volume, dice: &
     note(shared, pod);
 }
 
+/// Notes that a volume is about to be damaged or replaced. If its pod has joined anew since the last such fault, that
+/// one is healed, and demands no further id.
+pub(super) fn note_tampering(shared: &Simulation, ordinal: u16) {
+    if let Some(pod) = shared.pods.get(usize::from(ordinal))
+        && shared.must_wait.borrow().contains(&ordinal)
+        && identity(&pod.files).is_some_and(|found| shared.invariants.borrow().is_successor(found.node_id))
+    {
+        note(shared, pod);
+    }
+    shared.invariants.borrow_mut().tamper(ordinal);
+}
+
 /// Notes whether a pod must not serve with its present volume.
 fn note(shared: &Simulation, pod: &Pod) {
     let member = shared.invariants.borrow().has_applied(pod.ordinal);

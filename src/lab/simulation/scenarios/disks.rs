@@ -7,7 +7,7 @@ use super::stage::{Checked, MOMENT, Stage, advance};
 use crate::config::AutoCompaction;
 use crate::core::env::simulated_files::{Crash, SimulatedFiles};
 use crate::lab::simulation::audit::{FIND_OUT, MARKED};
-use crate::lab::simulation::fault::{EngineBack, Fault, Volume};
+use crate::lab::simulation::fault::{EngineBack, Fault, Part, Volume};
 use crate::lab::simulation::ground::millis;
 use crate::lab::simulation::invariants::Invariants;
 use crate::lab::simulation::later::Backup;
@@ -103,6 +103,15 @@ pub(super) async fn a_volume_is_rolled_back(stage: &mut Stage) -> Checked {
 pub(super) async fn two_volumes_are_exchanged(stage: &mut Stage) -> Checked {
     let [.., pod, other] = stage.roles::<5>().await?;
     stage.inject(Fault::Replace { pod, volume: Volume::Of(other) }).await;
+    Ok(())
+}
+
+/// The log still has all entries, so the member may keep the id that it got for its empty volume.
+pub(super) async fn a_replaced_volume_gets_a_harmless_fault(stage: &mut Stage) -> Checked {
+    let [_, pod, _] = stage.roles().await?;
+    stage.inject(Fault::Replace { pod, volume: Volume::Nothing }).await;
+    stage.write_many(pod, 8).await;
+    stage.inject(Fault::BitFlip { pod, part: Part::Snapshot }).await;
     Ok(())
 }
 

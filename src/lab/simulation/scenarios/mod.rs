@@ -168,6 +168,7 @@ scenarios! {
     disks::two_volumes_are_exchanged(five_pods) [
         Planted(Bug::IgnoreOrdinal) => "a disk that is not its own",
     ]
+    disks::a_replaced_volume_gets_a_harmless_fault(three_pods) []
     disks::every_member_is_late_for_the_audit(one_pod) []
     disks::power_fails_at_each_step_of_a_first_bootstrap(disks::lone_founder) [
         Reverted(Cure::IdentityFirst) => "does not recognise its disk",
