@@ -4,8 +4,8 @@
 //! port's tracker, so that the port can wait for it. This saves wakes between tasks.
 //!
 //! Calls that waited often end together: when a log entry is applied, when a quorum has confirmed the leader, or when
-//! the messages arrive after the headers. So while several calls wait, the connection runs after the tasks that are
-//! ready, and all that has ended by then leaves in one write ([`Gathered`](super::gathered::Gathered)).
+//! the messages arrive after the headers. So while calls wait, the connection runs after the tasks that are ready, and
+//! all that has ended by then leaves in one write ([`Gathered`](super::gathered::Gathered)).
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -77,8 +77,7 @@ pub(super) struct ConnectionTurn {
     waiting: Arc<AtomicUsize>,
     once: Arc<Once>,
     waker: Waker,
-    /// Whether several calls waited after its last run, and it has not yielded since.
-    may_yield: bool,
+    has_yielded: bool,
 }
 
 /// Wakes the task once until it runs again: each call that ends wakes the connection.
@@ -100,24 +99,26 @@ impl ConnectionTurn {
     pub(super) fn of(calls: &Calls) -> Self {
         let once = Arc::new(Once::default());
         let waker = Waker::from(Arc::clone(&once));
-        Self { waiting: Arc::clone(&calls.waiting), once, waker, may_yield: false }
+        Self { waiting: Arc::clone(&calls.waiting), once, waker, has_yielded: false }
     }
 
-    /// Polls the connection. While several calls wait, the tasks that are ready run first.
+    /// Polls the connection. While calls wait, the tasks that are ready run first.
+    ///
+    /// That also holds for a single call. A long list and its connection wake each other, and would delay other clients.
     pub(super) fn poll<C: Future>(
         &mut self,
         connection: Pin<&mut C>,
         cx: &mut Context<'_>,
     ) -> Poll<C::Output> {
-        if std::mem::take(&mut self.may_yield) && self.waiting.load(Ordering::Relaxed) > 0 {
+        if !self.has_yielded && self.waiting.load(Ordering::Relaxed) > 0 {
+            self.has_yielded = true;
             // Only the first poll counts: it wakes the task after the others.
             let _ = pin!(tokio::task::yield_now()).poll(cx);
             return Poll::Pending;
         }
+        self.has_yielded = false;
         self.once.0.register(cx.waker());
-        let polled = connection.poll(&mut Context::from_waker(&self.waker));
-        self.may_yield = self.waiting.load(Ordering::Relaxed) > 1;
-        polled
+        connection.poll(&mut Context::from_waker(&self.waker))
     }
 }
 
@@ -133,13 +134,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_connection_with_one_call_runs_whenever_it_is_woken() {
+    async fn a_connection_with_one_long_call_yields_before_each_run() {
         let calls = Calls::new(&TaskTracker::new(), crate::core::budget::Budget::default().share());
-        calls.execute(std::future::pending::<()>());
         let (mut turn, mut cx) = (ConnectionTurn::of(&calls), Context::from_waker(Waker::noop()));
-        for _ in 0..3 {
-            assert!(turn.poll(pin!(async {}), &mut cx).is_ready());
-        }
+        let mut runs = || [(); 4].map(|()| turn.poll(pin!(async {}), &mut cx).is_ready());
+        assert_eq!(runs(), [true; 4]);
+        calls.execute(std::future::pending::<()>());
+        assert_eq!(runs(), [false, true, false, true]);
     }
 
     #[tokio::test]
