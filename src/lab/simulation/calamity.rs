@@ -65,7 +65,7 @@ impl Driver<'_> {
         self.shared.trace.add(&format!("FAULT the volumes of {:?} are gone", self.shared.plan.lost));
         for ordinal in 0..self.shared.plan.size {
             let down = self.dice.within(100, 3_000);
-            self.shared.invariants.borrow_mut().tamper(ordinal);
+            volumes::note_tampering(&self.shared, ordinal);
             self.kubelet.power_loss(&mut self.sim, ordinal, now + down);
         }
         for ordinal in self.shared.plan.lost.clone() {
@@ -112,7 +112,7 @@ impl Driver<'_> {
         // before the rest resumes (docs/design/start.md).
         let until = now + self.dice.within(100, 2_000);
         for (ordinal, copy) in std::mem::take(&mut self.copies) {
-            self.shared.invariants.borrow_mut().tamper(ordinal);
+            volumes::note_tampering(&self.shared, ordinal);
             self.kubelet.power_loss(&mut self.sim, ordinal, until);
             self.with(ordinal, |pod| {
                 pod.files.replace(&copy);
@@ -137,7 +137,7 @@ impl Driver<'_> {
         if let Some((ordinal, made, copy)) = self.old_volume.take() {
             self.shared.trace.add(&format!("FAULT the volume of {ordinal} is what it was at {made}"));
             self.shared.count(if young { "volume rolled back, young" } else { "volume rolled back" });
-            self.shared.invariants.borrow_mut().tamper(ordinal);
+            volumes::note_tampering(&self.shared, ordinal);
             self.kubelet.power_loss(&mut self.sim, ordinal, now + 500);
             self.with(ordinal, |pod| pod.files.replace(&copy));
             let who = if young { &self.shared.may_wait } else { &self.shared.must_wait };

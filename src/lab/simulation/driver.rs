@@ -402,7 +402,7 @@ impl<'a> Driver<'a> {
                 Treatment::Replace(pod) => {
                     simulated::spoil(None);
                     self.shared.invariants.borrow_mut().spoil(None);
-                    self.shared.invariants.borrow_mut().tamper(pod);
+                    volumes::note_tampering(&self.shared, pod);
                     self.kubelet.power_loss(&mut self.sim, pod, now + 500);
                     volumes::replace(&self.shared, pod, Volume::Nothing, &self.dice);
                 }
