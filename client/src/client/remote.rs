@@ -46,7 +46,7 @@ const LAST_ATTEMPT_SHARE: u32 = 20;
 /// # }
 /// ```
 #[derive(Clone)]
-pub struct Remote(Arc<Shared>, KeyQueues);
+pub struct Remote(Arc<Shared>, Arc<KeyQueues>);
 
 struct Shared {
     connections: Vec<Connection>,
@@ -102,8 +102,8 @@ impl Remote {
             random,
             starting,
         };
-        let source = Self(Arc::new(shared), KeyQueues::default());
-        Ok(Self(source.0.clone(), source.1.with_quota(source.clone())))
+        let source = Self(Arc::new(shared), Arc::default());
+        Ok(Self(source.0.clone(), Arc::new(source.1.with_quota(source.clone()))))
     }
 
     pub(super) fn queues(&self) -> &KeyQueues {
@@ -112,7 +112,7 @@ impl Remote {
 
     /// Creates a client of a single endpoint.
     pub(super) fn of(connection: Connection, timeout: Duration) -> Self {
-        let queues = connection.queues.clone();
+        let queues = Arc::new(connection.queues.clone());
         let shared = Shared {
             starting: connection.starting().clone(),
             random: Arc::clone(&connection.random),
