@@ -284,7 +284,7 @@ impl AddressBook {
         for address in addresses {
             let connected = tokio::select! {
                 () = cut.cancelled() => return Err(io::Error::other(format!("{peer} moved"))),
-                connected = self.connect(peer, address) => connected,
+                connected = again_if_broken(|| self.connect(peer, address)) => connected,
             };
             match connected {
                 Ok(stream) => {
@@ -565,6 +565,16 @@ impl Entry {
     fn cut(&mut self) {
         std::mem::replace(&mut self.cut, CancellationToken::new()).cancel();
         self.current = None;
+    }
+}
+
+/// Connects a second time if the connection breaks in its handshake. The network can cause that, and so does a port that
+/// closes. Only the second attempt tells them apart: it succeeds, or is refused.
+async fn again_if_broken<T, F: Future<Output = io::Result<T>>>(connect: impl Fn() -> F) -> io::Result<T> {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    match connect().await {
+        Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) => connect().await,
+        connected => connected,
     }
 }
 

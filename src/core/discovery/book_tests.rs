@@ -4,7 +4,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::core::env::network::Tcp;
+use crate::core::env::network::{Listener, Tcp};
 use crate::core::identity::PodFacts;
 
 /// A name server with answers set by the test. It records the queries.
@@ -348,4 +348,40 @@ async fn the_address_of_a_hello_counts_only_if_the_member_is_not_at_that_of_the_
     assert_eq!(book.connected(), [(new.fqdn.clone(), announced.local_addr().unwrap())]);
     book.misdirected(&old);
     assert_eq!(book.places(&old), (old, Some(new)));
+}
+
+/// A network whose first connections fail.
+#[derive(Debug)]
+struct Failing(Mutex<std::vec::IntoIter<io::ErrorKind>>);
+
+impl Network for Failing {
+    fn connect(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(async {
+            match self.0.lock().next() {
+                Some(kind) => Err(kind.into()),
+                None => Ok(Box::new(tokio::io::duplex(1).0) as _),
+            }
+        })
+    }
+
+    fn bind(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
+        unreachable!("the address book only dials")
+    }
+}
+
+#[tokio::test]
+async fn a_connection_that_breaks_in_its_handshake_is_dialled_once_more() {
+    use io::ErrorKind::{ConnectionRefused, ConnectionReset, UnexpectedEof};
+    for (failures, expected) in [
+        (vec![ConnectionReset], None),
+        (vec![UnexpectedEof, ConnectionRefused], Some(ConnectionRefused)),
+        (vec![ConnectionReset, ConnectionReset], Some(ConnectionReset)),
+        (vec![ConnectionRefused], Some(ConnectionRefused)),
+    ] {
+        let directory = Directory::fixed(0, &["127.0.0.1:1".into(), "127.0.0.1:2".into()]).unwrap();
+        let peer = directory.peer(1).unwrap();
+        let network = Arc::new(Failing(Mutex::new(failures.into_iter())));
+        let book = AddressBook::born(Instant::now(), Arc::new(Zone::default()), network, directory, None);
+        assert_eq!(book.dial(&peer).await.err().map(|error| error.kind()), expected);
+    }
 }

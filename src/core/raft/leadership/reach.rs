@@ -32,6 +32,11 @@ async fn in_two_attempts<F: Future<Output = bool>>(limit: Duration, attempt: imp
     tokio::time::timeout(limit, attempts).await.unwrap_or(false)
 }
 
+/// Returns the leader that this member follows. A new member learns its address only with the first entries.
+fn leader_to_check(consensus: &Consensus) -> Option<NodeId> {
+    consensus.leader().filter(|id| *id != consensus.id() && consensus.inner.peers.address(*id).is_some())
+}
+
 /// Tries to reach the leader, again and again, while this member follows one.
 pub(in crate::core::raft) async fn watch_leader(consensus: Consensus) {
     let mut ticks = tokio::time::interval(limits::REACH_INTERVAL);
@@ -40,8 +45,7 @@ pub(in crate::core::raft) async fn watch_leader(consensus: Consensus) {
     let reach = |leader| in_two_attempts(limits::PEER_ANSWER_TIMEOUT, move || peers.reach(leader, delays));
     loop {
         ticks.tick().await;
-        let leader = consensus.leader().filter(|leader| *leader != consensus.id());
-        let unreached = match leader {
+        let unreached = match leader_to_check(&consensus) {
             Some(leader) if reach(leader).await => None,
             leader => leader,
         };
@@ -56,7 +60,7 @@ pub(in crate::core::raft) async fn watch_large_packets(consensus: Consensus) {
     loop {
         // The packets that are lost show no error, so nothing announces the fault.
         tokio::time::sleep(limits::LARGE_REACH_INTERVAL).await;
-        let unreached = match consensus.leader().filter(|leader| *leader != consensus.id()) {
+        let unreached = match leader_to_check(&consensus) {
             Some(leader) if reach(leader).await => None,
             Some(leader) if would_do_better(&consensus, leader).await => Some(leader),
             _ => None,

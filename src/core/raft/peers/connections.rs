@@ -82,15 +82,12 @@ fn is_answer<T>(result: &Result<T, tonic::Status>) -> bool {
     result.as_ref().err().is_none_or(|status| status.code() == tonic::Code::Unimplemented)
 }
 
-/// Returns whether a call failed because its new connection was refused. A port that closes resets the connections that it
-/// has not accepted yet, which shows in the handshake of TLS.
+/// Returns whether a call failed because its new connection was refused.
 fn is_connection_refused(status: &tonic::Status) -> bool {
     std::iter::successors(status.source(), |error| (*error).source())
         .skip_while(|error| !error.is::<tonic::ConnectError>())
         .filter_map(|error| error.downcast_ref::<io::Error>())
-        .any(|error| {
-            matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::ConnectionReset)
-        })
+        .any(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
 /// Connections to members by node id. The addresses come from the membership.
@@ -159,7 +156,8 @@ impl PeerChannels {
         Ok((self.dial.channel(to, &address, lane), self.mine.envelope(to)))
     }
 
-    fn address(&self, of: NodeId) -> Option<String> {
+    /// Returns the address of a member, if the log of this one names it yet.
+    pub(in crate::core::raft) fn address(&self, of: NodeId) -> Option<String> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.membership().get_node(&of).map(|node| node.peer_address.clone())
@@ -311,5 +309,18 @@ impl PeerChannels {
 
     fn heartbeat_channel(&self, to: NodeId) -> Option<Channel> {
         Some(self.dial.channel(to, &self.address(to)?, Lane::Heartbeat))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reset_of_a_new_connection_is_no_refusal() {
+        let failed =
+            |kind| tonic::Status::from_error(tonic::ConnectError(io::Error::from(kind).into()).into());
+        assert!(is_connection_refused(&failed(io::ErrorKind::ConnectionRefused)));
+        assert!(!is_connection_refused(&failed(io::ErrorKind::ConnectionReset)));
     }
 }

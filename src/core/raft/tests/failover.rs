@@ -245,6 +245,22 @@ async fn connections_that_break_during_a_check_with_large_packets_depose_no_lead
 }
 
 #[apply(story!)]
+async fn followers_that_wait_for_their_first_entries_depose_no_leader() {
+    let cluster = Cluster::found(3, Setup::default()).await;
+    let hold_entries = |is_held| {
+        for member in 0..3 {
+            cluster.links_to(member, &[DATA], |link| link.requests.is_held = is_held);
+        }
+    };
+    hold_entries(true);
+    let (leader, before) = (cluster.leader().await, term(&cluster));
+    advance(2 * REACH_INTERVAL).await;
+    hold_entries(false);
+    advance(REST).await;
+    assert_eq!((cluster.leader().await, term(&cluster)), (leader, before));
+}
+
+#[apply(story!)]
 async fn a_firewall_that_rejects_a_minority_deposes_no_leader() {
     for size in [3, 5] {
         let (cluster, leader, followers) = start(size).await;

@@ -253,7 +253,8 @@ impl Cluster {
         Self::with(size, Setup::default()).await
     }
 
-    pub async fn with(size: u16, setup: Setup) -> Self {
+    /// Returns before the first election.
+    pub async fn found(size: u16, setup: Setup) -> Self {
         let world = World::new(size, &dice());
         let (mut members, mut nodes) = (Vec::new(), BTreeMap::new());
         for (ordinal, host) in (0..).zip(&world.hosts) {
@@ -265,7 +266,11 @@ impl Cluster {
             members.push(Box::pin(Member::start(id, host.clone(), 1, setup.clone())).await);
         }
         dice().pick(&members).unwrap().consensus.initialise(nodes).await.unwrap();
-        let cluster = Self { members, world };
+        Self { members, world }
+    }
+
+    pub async fn with(size: u16, setup: Setup) -> Self {
+        let cluster = Self::found(size, setup).await;
         cluster.leader().await;
         // A majority is enough for a leader. But a member without the first entries does not even know that it votes.
         let has_entries = |member: &Member| member.consensus.position().applied_index > 0;
