@@ -123,11 +123,19 @@ func (c *cluster) empty(ctx context.Context, m *member) (flags []string, err err
 	if _, err := leader.MemberRemove(ctx, status.Header.MemberId); err != nil {
 		return nil, err
 	}
-	if _, err := leader.MemberAdd(ctx, []string{c.url(m.peer)}); err != nil {
+	if err := addAgain(ctx, leader, c.url(m.peer)); err != nil {
 		return nil, err
 	}
 	// The new member may ask the other follower for the members. A linearizable read makes sure that it knows them.
 	return []string{"--initial-cluster-state", "existing"}, c.awaitServing(ctx, c.memberAt(c.access.Endpoints[2]))
+}
+
+// addAgain adds a member of etcd at the URL of a removed one. etcd derives the ID from the URL and the current second
+// (computeMemberID in its package membership), and refuses the ID of a removed member with "member not found".
+func addAgain(ctx context.Context, leader clientv3.Cluster, url string) error {
+	return await(ctx, stepTimeout, pollInterval, func(ctx context.Context) error {
+		return errorOf(leader.MemberAdd(ctx, []string{url}))
+	})
 }
 
 func (c *cluster) memberAt(endpoint string) *member {
