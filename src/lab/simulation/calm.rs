@@ -155,7 +155,8 @@ impl Calm<'_> {
             .waiting_for
             .replace(format!("a write through every member, before the phase with {phase}"));
         for member in self.members.iter().map(|member| usize::from(*member)) {
-            while self.caller.touch(member).await.is_err() {
+            // A member that is far behind may acknowledge a write before it has applied it. A read waits for that.
+            while self.caller.touch(member).await.is_err() || self.caller.newest(member).await.is_err() {
                 self.caller.forget(member);
                 sleep(AGAIN).await;
             }
