@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness::waiting::{eventually, until};
+use harness::waiting::{eventually, soon, until};
 use setstone::client::{Client, Compact, Embedded, Kv};
 use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item};
@@ -219,6 +219,24 @@ async fn a_restore_heals_the_last_copy() {
     members.start_all().await;
     let keys: Vec<_> = members.content(0).await.into_iter().map(|pair| pair.key).collect();
     assert_eq!(keys, ["saved"], "the new snapshot rebuilds the state");
+    members.stop_all().await;
+}
+
+/// The damaged page is the engine's first, and lies behind the empty area of a store that was never restored.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_restore_removes_a_damaged_first_page() {
+    let mut members = Members::new(1).started().await;
+    restore_one_key(&members).await;
+    members.fill(0, "k", 1_000, 4_000).await;
+    members.fill(0, "l", 500, 4_000).await;
+    members.snapshot(0).await;
+    members.flip(0, "k000000");
+    restore_one_key(&members).await;
+
+    // A physical compaction ends only after the replaced content is removed.
+    let revision = Kv::put(&members.store(0), "saved", "again").await.unwrap();
+    soon(members.store(0).compact(Compact { revision, physical: true })).await.unwrap();
+    assert!(members.failure(0).is_none(), "{:?}", members.failure(0));
     members.stop_all().await;
 }
 

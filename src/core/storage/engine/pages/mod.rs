@@ -365,14 +365,16 @@ impl Engine for PageStore {
         visit: &mut dyn FnMut(Bytes, Bytes) -> ControlFlow<()>,
     ) -> Result<()> {
         let mut from = from.to_vec();
-        while to.is_empty() || &from[..] < to {
+        let is_before_end = |key: &[u8]| to.is_empty() || key < to;
+        while is_before_end(&from) {
             let found = self.page(|tree| {
-                let (first, place) = tree.holding(&from)?;
+                // The first page may lie behind the span. Its damage must not fail the scan.
+                let (first, place) = tree.holding(&from).filter(|(first, _)| is_before_end(first))?;
                 Some(((first, place), tree.after(first).map(|(next, _)| next.to_vec())))
             })?;
             let Some((page, next)) = found else { break };
             for (key, value) in page.records().skip_while(|(key, _)| *key < &from[..]) {
-                if !to.is_empty() && key >= to {
+                if !is_before_end(key) {
                     return Ok(());
                 }
                 let (key, value) = page::copy(key, value);

@@ -315,6 +315,23 @@ fn a_damaged_page_stays_damaged_and_stops_no_other_change() {
 }
 
 #[test]
+fn a_scan_fails_exactly_if_its_span_has_a_damaged_page() {
+    let ends: Vec<_> = [Bytes::new(), Bytes::from_static(b"\0")].into_iter().chain((0..5).map(key)).collect();
+    for damaged in 0..4 {
+        let files = SimulatedFiles::new(1);
+        let (store, _) = with_pages(&files, 4);
+        damage_page(&files, &store, damaged);
+        for from in &ends {
+            for to in ends.iter().filter(|to| to.is_empty() || from < *to) {
+                let scanned = store.scan(from, to, &mut |_, _| ControlFlow::Continue(()));
+                let found = store.first_damaged(from, to).unwrap();
+                assert_eq!(scanned.is_err(), found.is_some(), "page {damaged}, {from:?}..{to:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn the_removal_of_a_damaged_page_belongs_to_the_next_commit() {
     for is_committed in [false, true] {
         let files = SimulatedFiles::new(1);
