@@ -89,12 +89,12 @@ impl EntryRun<'_> {
             if delete.prev_kv { self.previous(&delete.key, &delete.range_end)?.kvs } else { Vec::new() };
         let span = Span::new(&delete.key, &delete.range_end);
         // The keys share buffers, and the entries are made in place: there may be millions.
-        let deleted = self.state.index.count(span);
+        let capacity = self.state.index.count(span);
         let (mut buffer, mut next) = (BytesMut::new(), Revision::new(self.state.revision + 1, self.subs));
-        self.pending.reserve(deleted);
+        self.pending.reserve(capacity);
         self.state.index.delete_all(span, |key| {
             if buffer.capacity() < key.len() {
-                buffer = BytesMut::with_capacity((key.len() * deleted).min(KEY_BUFFER_BYTES));
+                buffer = BytesMut::with_capacity((key.len() * capacity).min(KEY_BUFFER_BYTES));
             }
             buffer.extend_from_slice(key);
             self.state.leases.attach(key, 0);
@@ -108,8 +108,9 @@ impl EntryRun<'_> {
             });
             revision
         });
-        self.subs += deleted as i64;
-        Ok(Deleted { deleted: deleted as i64, previous, revision: self.newest() })
+        let deleted = next.sub - self.subs;
+        self.subs = next.sub;
+        Ok(Deleted { deleted, previous, revision: self.newest() })
     }
 
     /// Deletes an existing key by writing a tombstone.
