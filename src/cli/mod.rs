@@ -55,7 +55,7 @@ mod lock_guard;
 mod log_level;
 mod man;
 mod members;
-mod migrate;
+pub(crate) mod migrate;
 mod named;
 mod outage;
 mod output;

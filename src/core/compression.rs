@@ -6,9 +6,8 @@ use std::io::Cursor;
 use bytes::Bytes;
 use zstd::bulk::{Compressor, Decompressor};
 
-use crate::core::env::simulated::variation::sizes;
 use crate::core::identity::Level;
-use crate::core::limits;
+use crate::core::limits::Threshold;
 
 /// The first level at which members read compressed values.
 pub(crate) const COMPRESSION_LEVEL: Level = Level(4);
@@ -25,7 +24,7 @@ thread_local! {
 
 /// Returns whether bytes of this length are worth an attempt to compress them.
 pub(crate) fn is_worthwhile(length: usize) -> bool {
-    length >= sizes().compressed_bytes.unwrap_or(limits::COMPRESSED_LEAST_BYTES)
+    Threshold::CompressedLeastBytes.is_reached_by(length)
 }
 
 /// Returns a frame with `raw`; `None` if the bytes are few, or do not shrink enough.
@@ -85,7 +84,7 @@ pub(crate) mod tests {
 
     #[test]
     fn only_large_values_that_shrink_are_compressed() {
-        let least = limits::COMPRESSED_LEAST_BYTES;
+        let least = Threshold::CompressedLeastBytes.real();
         assert_eq!(compress(&vec![0; least - 1]), None);
         assert_eq!(compress(&noise(1, 12_000)), None);
         assert_eq!(

@@ -21,6 +21,7 @@
 //! * `digest`: verification and comparison of the content
 //! * `sharing`: usage, load, limits of prefixes, the audit log
 //! * `isolation`: the memory budget, steps of reads, fair queues and sick disks
+//! * `thresholds`: sizes at which the code takes another path, and which tests make tiny
 
 mod admin;
 mod backups;
@@ -45,6 +46,7 @@ mod sharing;
 mod slow;
 mod standby;
 mod storage;
+mod thresholds;
 mod time;
 mod traces;
 mod transactions;
@@ -77,6 +79,9 @@ pub(crate) use sharing::*;
 pub use slow::*;
 pub(crate) use standby::*;
 pub(crate) use storage::*;
+pub(crate) use thresholds::Threshold;
+#[cfg(any(test, feature = "simulation"))]
+pub(crate) use thresholds::varied::Thresholds;
 pub(crate) use time::*;
 pub use traces::*;
 pub(crate) use transactions::*;

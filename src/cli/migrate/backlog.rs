@@ -14,7 +14,7 @@ use super::local::Local;
 use crate::core::backups::folder::read_exactly;
 use crate::core::env::files::File;
 use crate::core::error::Error;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::restore::Portion;
 use crate::core::proto::standby::FeedResponse;
 use crate::core::raft::codec;
@@ -68,11 +68,11 @@ impl Writer {
         let bytes = message.encode_to_vec();
         let waiting = limits::STANDBY_QUEUE_BYTES - self.room.available_permits() as u64;
         let room = self.room.clone().acquire_many_owned(bytes.len() as u32).await.map_err(unusable)?;
-        let stored = if waiting < limits::STANDBY_QUEUE_MEMORY {
+        let stored = if Threshold::StandbyQueueMemory.is_reached_by(waiting as usize) {
+            self.append(bytes).await?
+        } else {
             self.file = None;
             Stored::Memory(bytes.into())
-        } else {
-            self.append(bytes).await?
         };
         self.queue.send((stored, room)).await.map_err(unusable)
     }
@@ -88,7 +88,8 @@ impl Writer {
             Ok((file, start..start + bytes.len() as u64))
         };
         let (file, place) = self.local.blocking(write).await?;
-        self.file = (place.end < limits::STANDBY_QUEUE_FILE).then(|| (file.clone(), place.end));
+        let is_full = Threshold::StandbyQueueFile.is_reached_by(place.end as usize);
+        self.file = (!is_full).then(|| (file.clone(), place.end));
         Ok(Stored::File(file, place))
     }
 }
@@ -115,8 +116,8 @@ impl Reader {
                 &mut ended,
                 codec::portion_from_wire(message.portion.unwrap_or_default()).map_err(unusable)?,
             );
-            let has_room =
-                bytes < limits::RESTORE_PIECE_BYTES && all.repeat.changes.len() < limits::RESTORE_PIECE_ITEMS;
+            let has_room = bytes < limits::RESTORE_PIECE_BYTES
+                && all.repeat.changes.len() < Threshold::RestorePieceItems.get();
             next = has_room.then(|| self.queue.try_recv().ok()).flatten();
         }
         all.repeat.ended_leases = ended.into_iter().collect();

@@ -133,10 +133,10 @@ async fn a_first_load_finishes_although_the_source_keeps_no_history() {
             let revision = east.put("busy", harness::noise(600_000)).await;
             east.store().compact(Compact { revision, physical: true }).await.unwrap();
             bytes += 600_000;
-            assert!(bytes < 4 * limits::STANDBY_QUEUE_MEMORY, "the load does not end");
+            assert!(bytes < 4 * limits::Threshold::StandbyQueueMemory.real(), "the load does not end");
             advance(SECOND / 4).await;
         }
-        assert!(bytes > limits::STANDBY_QUEUE_MEMORY, "the backlog has needed no file");
+        assert!(bytes > limits::Threshold::StandbyQueueMemory.real(), "the backlog has needed no file");
         let content = west.look(State::restored);
         west.link(|link| link.requests.bytes_per_second = None);
         west.catches_up(&east).await;

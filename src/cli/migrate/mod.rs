@@ -50,9 +50,9 @@ mod old;
 mod preflight;
 mod progress;
 #[cfg(test)]
-mod region_tests;
+pub(crate) mod region_tests;
 mod renewals;
-mod roles;
+pub(crate) mod roles;
 mod samples;
 mod snapshot;
 mod standby;

@@ -26,13 +26,13 @@ use crate::lab::world::{Link, PATIENCE, advance, wait_for};
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
-pub(super) struct Region {
+pub(crate) struct Region {
     pub cluster: Cluster,
     /// The password with which commands log in as `root`.
     pub password: Option<&'static str>,
 }
 
-pub(super) fn standby(config: &mut MemberConfig) {
+pub(crate) fn standby(config: &mut MemberConfig) {
     config.seeding.is_standby = true;
 }
 
@@ -48,7 +48,7 @@ pub(super) async fn pair(size: u16, change: impl Fn(&mut MemberConfig)) -> (Regi
 }
 
 /// Runs `story` beside a follower for each pair of a cluster and its source.
-pub(super) fn following<'a, T>(
+pub(crate) fn following<'a, T>(
     pairs: &[(&Region, &Region)],
     story: impl Future<Output = T> + 'a,
 ) -> LocalBoxFuture<'a, T> {
@@ -65,7 +65,7 @@ pub(super) fn following<'a, T>(
 pub(super) type Run = LocalBoxFuture<'static, Result<Done, Failure>>;
 
 impl Region {
-    pub(super) async fn start(size: u16, change: impl Fn(&mut MemberConfig)) -> Self {
+    pub(crate) async fn start(size: u16, change: impl Fn(&mut MemberConfig)) -> Self {
         Self { cluster: Cluster::with(size, change).await, password: None }
     }
 
@@ -114,7 +114,7 @@ impl Region {
     }
 
     /// Changes the links of commands to this cluster.
-    pub(super) fn link(&self, change: impl Fn(&mut Link)) {
+    pub(crate) fn link(&self, change: impl Fn(&mut Link)) {
         for config in &self.cluster.configs {
             self.cluster.client_link(config.listen_client, &change);
         }
@@ -133,7 +133,7 @@ impl Region {
         self.cluster.node(0).client()
     }
 
-    pub(super) fn look<T>(&self, look: impl FnOnce(&State) -> T) -> T {
+    pub(crate) fn look<T>(&self, look: impl FnOnce(&State) -> T) -> T {
         self.cluster.node(0).state().upgrade().unwrap().downcast_ref::<Machine>().unwrap().with_state(look)
     }
 

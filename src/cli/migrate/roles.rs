@@ -47,7 +47,7 @@ async fn call(cluster: &Remote, request: RoleRequest) -> Result<RoleState, Error
     Box::pin(internal::call(cluster, "/setstone.standby.v1.Standby/Role", false, request)).await
 }
 
-pub(super) async fn read(cluster: &Remote) -> Result<RoleState, Error> {
+pub(crate) async fn read(cluster: &Remote) -> Result<RoleState, Error> {
     call(cluster, RoleRequest::default()).await
 }
 
@@ -72,12 +72,12 @@ pub(super) async fn change(
     .await
 }
 
-pub(super) async fn apply(cluster: &Remote, portion: Portion) -> Result<Nothing, Error> {
+pub(crate) async fn apply(cluster: &Remote, portion: Portion) -> Result<Nothing, Error> {
     Box::pin(internal::call(cluster, "/setstone.standby.v1.Standby/Apply", false, portion)).await
 }
 
 /// An open feed.
-pub(super) struct Feed {
+pub(crate) struct Feed {
     /// The state of its cluster when it began.
     pub state: RoleState,
     /// That of the keys at the requested revision. With `None`, the feed begins after the revision of `state` instead.
@@ -86,7 +86,7 @@ pub(super) struct Feed {
 }
 
 /// Opens the feed after a revision. Without the id of a standby, it has no messages.
-pub(super) async fn feed(cluster: &Remote, after: i64, standby: Option<u64>) -> Result<Feed, Error> {
+pub(crate) async fn feed(cluster: &Remote, after: i64, standby: Option<u64>) -> Result<Feed, Error> {
     let open = internal::stream(cluster, "/setstone.standby.v1.Standby/Feed", FeedRequest { after, standby });
     let (FeedResponse { state, fingerprint, .. }, messages) = Box::pin(open).await?;
     let state = state

@@ -7,7 +7,7 @@ use super::permission::{self, Caller, Permit};
 use super::response::{self, Answer, Operation, RANGE_KVS, wait_for_memory};
 use super::{convert, texts};
 use crate::core::audit;
-use crate::core::limits;
+use crate::core::limits::Threshold;
 use crate::core::metrics::RequestKind;
 use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc;
@@ -217,7 +217,7 @@ async fn complete(
     measured.map_err(|error| response::unread(&error, written.is_some()))?;
     let answers = answers.in_window(lists.window());
     let bytes: usize = lists.each().iter().map(|list| list.bytes).sum();
-    let is_short = lists.is_kept() && bytes <= limits::SHORT_ANSWER_BYTES;
+    let is_short = lists.is_kept() && !Threshold::ShortAnswerBytes.is_exceeded_by(bytes);
     lists.complete(&mut outcome, is_short);
     if is_short {
         return encode(header(&outcome)?, outcome, &answers);

@@ -19,7 +19,7 @@ use super::response::turn_with_memory;
 use super::{convert, follow, kv, refusals, texts};
 use crate::core::audit::Subject;
 use crate::core::env::workers;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::metrics::Call;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::By;
@@ -116,7 +116,7 @@ async fn list(
     make: impl FnOnce() -> Result<Bytes, Failure>,
 ) -> Result<Bytes, Failure> {
     let _turn = turn_with_memory(answers, items).await?;
-    workers::may_block_if(items > limits::STEP_KEYS, make).map(|answer| answers.count(answer))
+    workers::may_block_if(items > Threshold::StepKeys.get(), make).map(|answer| answers.count(answer))
 }
 
 /// Lists all leases, except the notes of a standby.

@@ -14,7 +14,7 @@ use tonic::Code;
 use super::{convert, texts};
 use crate::core::budget::{Turn, Use, Window};
 use crate::core::error::Error;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::KeyValue;
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::partial::{self, List, Lists};
@@ -274,7 +274,9 @@ impl Long {
     /// Returns the next bytes of the message, or `None` at its end.
     async fn piece(&mut self) -> Result<Option<Bytes>, Failure> {
         let mut piece = BytesMut::new();
-        while let Some(part) = self.parts.get(self.next).filter(|_| piece.len() < limits::STEP_BYTES / 4) {
+        while let Some(part) =
+            self.parts.get(self.next).filter(|_| piece.len() < Threshold::StepBytes.get() / 4)
+        {
             let is_done = match part {
                 Part::Fields(fields) => {
                     piece.extend_from_slice(fields);

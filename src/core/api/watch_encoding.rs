@@ -11,7 +11,7 @@ use prost::encoding::encode_varint;
 
 use crate::core::budget::Share;
 use crate::core::env::workers;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::metrics::Call;
 use crate::core::mvcc::{Event, EventKind, KeyValue};
 use crate::core::proto::{etcdserverpb as pb, mvccpb};
@@ -172,8 +172,10 @@ impl Sending {
             }
         }
         let mut bytes = 0;
-        for _ in 0..limits::STEP_PAIRS {
-            let Some(outgoing) = self.events.pop_front_if(|_| bytes < limits::STEP_BYTES) else { break };
+        for _ in 0..Threshold::StepPairs.get() {
+            let Some(outgoing) = self.events.pop_front_if(|_| bytes < Threshold::StepBytes.get()) else {
+                break;
+            };
             bytes += outgoing.bytes();
             self.chunk.put_u8(EVENTS_TAG);
             encode_varint(outgoing.bytes() as u64, &mut self.chunk);

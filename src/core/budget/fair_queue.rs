@@ -85,6 +85,12 @@ impl FairQueue {
         Self(Arc::new(Mutex::new(Queue { capacity, ..Queue::default() })))
     }
 
+    /// Returns whether the next turn must wait.
+    pub(super) fn is_full(&self) -> bool {
+        let queue = self.0.lock();
+        queue.held >= queue.capacity
+    }
+
     /// Waits for a turn. Dropping the future leaves the queue. If no turn is granted for `patience`, those that are held
     /// stop counting: their tasks may wait for a disk, or for a client.
     pub(crate) async fn take(&self, asker: Asker, cost: usize, patience: Duration) -> Turn {

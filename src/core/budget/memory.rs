@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use super::users::{ACCOUNTS, User};
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 
 /// What a client holds memory for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,12 +24,12 @@ pub(crate) enum Use {
 
 impl Use {
     /// Returns the most that one connection holds, however much is free, in bytes.
-    fn window_bytes(self) -> usize {
+    fn window_bytes(self) -> Option<Threshold> {
         match self {
-            Self::Lasting | Self::Passing(Window::Calls) => usize::MAX,
-            Self::Passing(Window::Writes) => limits::WAITING_WRITE_BYTES,
-            Self::Passing(Window::Reads) => limits::READ_BYTES_PER_CONNECTION,
-            Self::Passing(Window::Answers) => limits::UNREAD_ANSWER_BYTES,
+            Self::Lasting | Self::Passing(Window::Calls) => None,
+            Self::Passing(Window::Writes) => Some(Threshold::WaitingWriteBytes),
+            Self::Passing(Window::Reads) => Some(Threshold::ReadBytesPerConnection),
+            Self::Passing(Window::Answers) => Some(Threshold::UnreadAnswerBytes),
         }
     }
 
@@ -66,7 +66,7 @@ fn is_fair(usage: Use, held: usize, bytes: usize, [capacity, used, lasting]: [us
     // Watchers exceed their cap after the budget has shrunk. They may stay for ever, so that must not stop calls.
     let excess = lasting.saturating_sub(capacity / 2);
     let free = capacity.saturating_sub(used.saturating_sub(excess));
-    let ordinary = free.max(limits::SHARE_MIN_BYTES);
+    let ordinary = free.max(Threshold::ShareMinBytes.get());
     let most = match usage {
         Use::Lasting => ordinary.min((capacity / 2).saturating_sub(lasting).max(limits::LASTING_MIN_BYTES)),
         Use::Passing(Window::Calls | Window::Writes | Window::Answers) => ordinary,
@@ -166,7 +166,8 @@ impl Accounts {
     }
 
     pub(super) fn admits(&self, usage: Use, bytes: usize) -> bool {
-        self.held(usage).saturating_add(bytes) <= usage.window_bytes() && self.is_fair(usage, bytes)
+        let wanted = self.held(usage).saturating_add(bytes);
+        usage.window_bytes().is_none_or(|most| !most.is_exceeded_by(wanted)) && self.is_fair(usage, bytes)
     }
 
     fn is_fair(&self, usage: Use, bytes: usize) -> bool {
@@ -196,7 +197,7 @@ impl Accounts {
             return true;
         }
         let seconds = full_since.get_or_insert_with(Instant::now).elapsed().as_secs() as usize;
-        let excess = self.held(reads).saturating_sub(reads.window_bytes());
+        let excess = self.held(reads).saturating_sub(Threshold::ReadBytesPerConnection.get());
         excess / limits::READ_WINDOW_GROWTH_BYTES < seconds && self.is_fair(reads, 1)
     }
 

@@ -21,7 +21,7 @@ pub(crate) use self::memory::{Charge, Read, Use, Window};
 pub(crate) use self::pool::{Pool, Slot};
 pub(crate) use self::users::User;
 use self::users::Users;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 
 /// The resources of one member. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -61,7 +61,7 @@ impl Budget {
         let budget = Self(Arc::new(Resources {
             memory: Arc::default(),
             steps: FairQueue::new(workers * limits::STEPS_PER_WORKER * limits::STEP_PAIRS),
-            writes: FairQueue::new(limits::WRITE_WINDOW_BYTES),
+            writes: FairQueue::new(Threshold::WriteWindowBytes.get()),
             users: Users::default(),
             clients: AtomicU64::new(0),
             index_room: AtomicU64::new(0),
@@ -218,7 +218,8 @@ impl Share {
 
     /// Waits for this client's turn to send a write of this cost, in bytes, to the log.
     pub(crate) async fn write(&self, cost: usize) -> Turn {
-        let cost = cost.clamp(limits::WRITE_COST_MIN_BYTES, limits::WRITE_WINDOW_BYTES);
+        let cost = cost.clamp(limits::WRITE_COST_MIN_BYTES, Threshold::WriteWindowBytes.get());
+        Threshold::WriteWindowBytes.note_crossed_if(|| self.budget.0.writes.is_full());
         self.budget.0.writes.take(self.asker(), cost, 2 * limits::REQUEST_TIMEOUT).await
     }
 }

@@ -13,7 +13,7 @@ use crate::core::backups::folder::piece::{self, Piece};
 use crate::core::backups::folder::{Batch, Catalog, Expected, Line, Lineage, Tip};
 use crate::core::env::run_blocking;
 use crate::core::error::Error;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::State;
 use crate::core::mvcc::command::Refusal;
 use crate::core::raft::machine::Machine;
@@ -31,7 +31,7 @@ struct Read {
 fn read(machine: &Machine, tip: Tip, to: i64, compresses: bool) -> Result<Option<Read>, Error> {
     let mut read =
         Read { encoder: piece::Encoder::new(), to: tip.revision, mark: tip.mark, leases: BTreeSet::new() };
-    while read.to < to && read.encoder.bytes() < limits::PIECE_BYTES {
+    while read.to < to && !Threshold::PieceBytes.is_reached_by(read.encoder.bytes()) {
         let step = match machine.changes_after(tip.content, read.to, to) {
             Err(Error::Refused(Refusal::Compacted)) => return Ok(None),
             step => step?,

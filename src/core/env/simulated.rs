@@ -7,7 +7,9 @@ mod bugs;
 pub(crate) mod contacts;
 #[cfg(feature = "simulation")]
 pub mod stopping;
+#[cfg(feature = "simulation")]
 pub(crate) mod variation;
+pub(crate) mod withheld;
 
 pub use bugs::Bug;
 
@@ -241,7 +243,7 @@ mod on {
             SEED.set(None);
             BUG.set(None);
             SPOILED.set(None);
-            super::variation::Variation::default().set();
+            super::variation::REVERTED.set(None);
         }
     }
 }

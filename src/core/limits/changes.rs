@@ -4,10 +4,6 @@ use std::time::Duration;
 
 /// Interval between two uploads. With an election and the upload itself, it must stay below 5 s.
 pub(crate) const PIECE_INTERVAL: Duration = Duration::from_secs(1);
-/// Size at which a piece ends with the next revision, in bytes. One piece is in memory.
-pub(crate) const PIECE_BYTES: usize = 8 << 20;
-/// Size at which a portion of changes that is compressed together ends, in bytes.
-pub(crate) const PIECE_PORTION_BYTES: usize = 256 << 10;
 /// Maximum size of one change, portion, role or user in a piece that is read, in bytes: the largest entry of a store. A whole piece
 /// has no limit, because a revision is never split, and one may delete every key.
 pub(crate) const PIECE_FIELD_BYTES: usize = super::LARGEST_ENTRY_BYTES;

@@ -9,9 +9,6 @@ pub(crate) const MEMORY_BUDGET_BYTES: usize = 1 << 30;
 pub(crate) const MEMORY_LIMIT_PER_BUDGET: usize = 4;
 /// Minimum memory budget, in bytes. One connection can then receive several requests of etcd's maximum size at once.
 pub(crate) const MEMORY_BUDGET_MIN_BYTES: usize = 16 << 20;
-/// Memory that a connection may take in each window even if the budget is exhausted, in bytes. It is enough for some
-/// ordinary calls.
-pub(crate) const SHARE_MIN_BYTES: usize = 256 << 10;
 /// Memory that a client may take for watchers even if those of all clients are at their cap, in bytes: about 140
 /// watchers. kube-apiserver has a connection for each kind of object, with one watcher for its cache.
 pub(crate) const LASTING_MIN_BYTES: usize = 64 << 10;
@@ -24,11 +21,6 @@ pub(crate) const MEMORY_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) const MEMORY_LIMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// Memory that an open call counts for beside its messages, in bytes: its future, its task, and its HTTP/2 stream.
 pub(crate) const CALL_BYTES: usize = 4 << 10;
-/// Size of the received writes of one connection, in bytes, above which the member reads no further ones.
-pub(crate) const WAITING_WRITE_BYTES: usize = 16 << 20;
-/// Memory of the lists and events of one connection, in bytes, above which further lists wait, and watchers read the
-/// history.
-pub(crate) const READ_BYTES_PER_CONNECTION: usize = 64 << 20;
 /// Growth of that window for each second in which it stays full, in bytes. A list that is not read then holds up the
 /// others of its connection once, for a quarter of a second, or two seconds with values of 1 MiB.
 pub(crate) const READ_WINDOW_GROWTH_BYTES: usize = 2 << 20;
@@ -38,9 +30,6 @@ pub(crate) const LIST_BYTES: usize = 512 << 10;
 /// Size up to which the JSON gateway assembles a message of a stream without asking for room, in bytes. A step of history
 /// and a part of a range fit, and were admitted already.
 pub(crate) const ADMITTED_MESSAGE_BYTES: usize = 5 << 20;
-/// Size up to which an answer is read once and kept in memory, in bytes. A larger one is read twice: for its length,
-/// and while it is sent. 10,000 objects of 3 KB fit, if the budget has room.
-pub(crate) const KEPT_ANSWER_BYTES: usize = 48 << 20;
 /// Size up to which an answer is encoded at once, in bytes. That takes less than a millisecond.
 pub(crate) const SHORT_ANSWER_BYTES: usize = 1 << 20;
 /// Size up to which an answer is compressed, or converted to JSON, at once, in bytes. That takes about a millisecond.
@@ -51,47 +40,21 @@ pub(crate) const BUDGET_PER_PAIR_CACHE: usize = 8;
 pub(crate) const PAIR_CACHE_IDLE: Duration = Duration::from_secs(10);
 /// Maximum size of a cached pair, in bytes. A larger one is cheap to read for its size.
 pub(crate) const CACHED_PAIR_BYTES: usize = 16 << 10;
-/// Maximum number of pairs of a range that uses the cache: the largest page that an API server asks for. A longer list
-/// would only replace the pairs of others.
-pub(crate) const CACHED_RANGE_PAIRS: usize = 10_000;
 
-/// Maximum number of keys of the index that one step of a read visits.
-pub(crate) const STEP_KEYS: usize = 4_096;
 /// Maximum number of pairs that one step reads. It is also the cost of a full step.
 pub(crate) const STEP_PAIRS: usize = 256;
-/// Size of the pairs at which a step ends, in bytes.
-pub(crate) const STEP_BYTES: usize = 128 << 10;
 /// Number of full steps that each worker runs before its other tasks.
 pub(crate) const STEPS_PER_WORKER: usize = 2;
 /// Time without any step after which those that were begun no longer hold up others.
 pub(crate) const STEP_PATIENCE: Duration = Duration::from_millis(100);
 /// Maximum size of an answer, in bytes. It is that of etcd.
 pub(crate) const ANSWER_BYTES: usize = i32::MAX as usize;
-/// Number of events from which on a delivery is prepared on a thread that may block, and encoded while it is sent.
-pub(crate) const LONG_DELIVERY_EVENTS: usize = 8_192;
-/// Number of pairs that are read in the order of the files when the order does not matter. Each takes 24 bytes.
-pub(crate) const FILE_ORDER_PAIRS: usize = 65_536;
-/// Maximum number of keys of the index that one step of a lagging watcher visits. With more, it reads the history.
-pub(crate) const WATCH_INDEX_KEYS: usize = 65_536;
-/// Size of the previous pairs of one revision, in bytes, above which they are read while they are sent.
-pub(crate) const WATCH_PREVIOUS_BYTES: usize = 4 << 20;
 /// Time for which a read may delay compaction. A slower one fails if a compaction passes its revision.
 pub(crate) const VIEW_TIME: Duration = Duration::from_mins(2);
 
-/// Maximum number of keys of a range that apply reads for an answer.
-pub(crate) const APPLY_READ_KEYS: usize = 64;
-/// Size of the pairs that apply reads for the answers of one entry, in bytes. The rest is read afterwards.
-pub(crate) const APPLY_READ_BYTES: usize = 1 << 20;
-/// Number of keys from which on an entry is applied on a thread that may block. Fewer take a few milliseconds.
-pub(crate) const LONG_APPLY_KEYS: usize = 4_096;
-/// Size from which on an entry is applied on such a thread, in bytes.
-pub(crate) const LONG_APPLY_BYTES: usize = 4 << 20;
 /// Time for which a worker waits for a lock before it passes its other tasks to another thread.
 pub(crate) const LOCK_PATIENCE: Duration = Duration::from_millis(5);
 
-/// Cost of the writes that one member has on their way to the log, in bytes. It keeps the next entry full, and is
-/// what a modest client's write may wait behind, for each member.
-pub(crate) const WRITE_WINDOW_BYTES: usize = 2 << 20;
 /// Minimum cost of a write, in bytes. The windows of seven members then fit the queue of the proposer.
 pub(crate) const WRITE_COST_MIN_BYTES: usize = 2 << 10;
 /// Cost of each key that a write deletes or compares, in bytes. Applying it takes as long as writing this much.

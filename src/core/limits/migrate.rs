@@ -47,10 +47,6 @@ pub(crate) const STANDBY_TAKE_OVER: Duration = Duration::from_secs(3);
 pub(crate) const STANDBY_TAKE_OVER_LOAD: Duration = Duration::from_secs(30);
 /// Interval at which a promotion asks whether the standby has the last change. It adds to the pause of writes.
 pub(crate) const STANDBY_POLL: Duration = Duration::from_millis(20);
-/// Bytes of changes that wait in a follower's memory. Further ones wait in temporary files.
-pub(crate) const STANDBY_QUEUE_MEMORY: u64 = 8 << 20;
-/// Size of one such file in bytes. It is freed as a whole.
-pub(crate) const STANDBY_QUEUE_FILE: u64 = 64 << 20;
 /// Bytes of changes that wait at most: those of an hour at 2 MiB a second.
 pub(crate) const STANDBY_QUEUE_BYTES: u64 = 8 << 30;
 /// Number of portions that wait at most. A feed sends fewer in an hour, and each takes 48 bytes of memory.

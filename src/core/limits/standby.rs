@@ -16,5 +16,3 @@ pub(crate) const FEED_PAUSE: Duration = Duration::from_millis(5);
 pub(crate) const FEED_PAUSE_PER_LEASE: Duration = Duration::from_nanos(500);
 /// Time without a log entry after which a feed checks that its member is not cut off.
 pub(crate) const FEED_IDLE: Duration = Duration::from_secs(1);
-/// Number of keys that a fingerprint reads at most while it holds the lock of the state.
-pub(crate) const FINGERPRINT_STEP_KEYS: usize = 256;

@@ -1,13 +1,8 @@
 //! Limits of compression, and of the cost of snapshots.
 
-/// Size of the smallest value that is compressed, in bytes. Smaller ones shrink little, and share their records.
-pub(crate) const COMPRESSED_LEAST_BYTES: usize = super::RECORD_GATHER_BYTES;
 /// Size of the values from which on a worker passes its other tasks on while it compresses or decompresses them, in
 /// bytes. Compressing them takes about 5 ms.
 pub(crate) const LONG_COMPRESSION_BYTES: usize = 1 << 20;
-/// Size of the largest store whose linked snapshots are compared with the digest of the content, in bytes. That reads
-/// every page, so of a larger store only the new pages are read.
-pub(crate) const SNAPSHOT_VERIFIED_BYTES: u64 = super::LOG_BYTES_BEFORE_SNAPSHOT;
 /// The log between two linked snapshots is at least this many times as large as the list of pages that each one writes.
 /// The list has a hundredth of the store's size, so the log stays near a twenty-fifth of it.
 pub(crate) const LOG_PER_PAGE_LIST: u64 = 4;

@@ -27,7 +27,7 @@ use super::tally::Tally;
 use super::treatment::{Answering, Deferred, Treatment};
 use super::{Changes, Event, State, layout, small};
 use crate::core::identity::NodeId;
-use crate::core::limits;
+use crate::core::limits::Threshold;
 
 /// Result of one log entry.
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ impl State {
         treatments: &[Treatment],
         frames: &Frames,
     ) -> EntryResult {
-        let allowance = limits::APPLY_READ_BYTES;
+        let allowance = Threshold::ApplyReadBytes.get();
         let mut batch = EntryRun {
             engine: history,
             frames,

@@ -4,10 +4,10 @@
 //! A block therefore has a tag for each key, one byte of its hash, and a lookup compares only the keys with its tag.
 
 use super::key::Key;
+use crate::core::limits::Threshold;
 
-/// Number of entries in a full block. With entries of 40 bytes, a block is exactly one size class of the
-/// allocator.
-pub(super) const FULL: usize = 64;
+/// Maximum number of entries in a block.
+const FULL: usize = Threshold::BlockKeys.real();
 
 /// A value that may count or not. Each block knows how many of its values do.
 pub(super) trait Counted {

@@ -13,12 +13,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 
-use super::block::{Block, Counted, FULL};
+use super::block::{Block, Counted};
 use super::key::BlockBound;
 use super::sections::{Section, Sections};
-
-/// A block with fewer entries is merged into the one before it, if both fit.
-const FEW: usize = 16;
+use crate::core::limits::Threshold;
 
 /// A map from keys to `V`, ordered by key.
 pub(super) struct Blocks<V> {
@@ -89,12 +87,12 @@ impl<V: Counted> Blocks<V> {
             return self.update(key, |old| std::mem::replace(old, value));
         }
         let (before, place) = (block.counted(), block.below(key));
-        if block.len() < FULL {
+        if !Threshold::BlockKeys.is_reached_by(block.len()) {
             block.insert(place, key, value);
             self.sections.change(bound, before, block.counted());
             return None;
         }
-        let mut upper = block.split_off(if place == FULL { FULL } else { FULL / 2 });
+        let mut upper = block.split_off(if place == block.len() { place } else { block.len() / 2 });
         match place.checked_sub(block.len()) {
             Some(place) => upper.insert(place, key, value),
             None => block.insert(place, key, value),
@@ -127,7 +125,7 @@ impl<V: Counted> Blocks<V> {
             if block.entries().last().is_some_and(|(last, _)| last.as_slice() >= key) {
                 return false;
             }
-            if block.len() < FULL {
+            if !Threshold::BlockKeys.is_reached_by(block.len()) {
                 let before = block.counted();
                 block.insert(block.len(), key, value);
                 let now = block.counted();
@@ -146,7 +144,7 @@ impl<V: Counted> Blocks<V> {
         let before = block.counted();
         let value = block.remove(key)?;
         self.sections.change(bound, before, block.counted());
-        if block.len() < FEW {
+        if block.len() < Threshold::FewBlockKeys.get() {
             let bound = bound.clone();
             self.join(&bound);
         }
@@ -157,7 +155,9 @@ impl<V: Counted> Blocks<V> {
     fn join(&mut self, bound: &BlockBound) {
         let few = self.blocks.get(bound).map_or(0, Block::len);
         let before = self.blocks.range::<BlockBound, _>(..bound).next_back();
-        if few == 0 || before.is_some_and(|(_, before)| before.len() + few <= FULL - FEW) {
+        let most = Threshold::BlockKeys.get().saturating_sub(Threshold::FewBlockKeys.get());
+        if few == 0 || before.is_some_and(|(_, before)| before.len() + few <= most) {
+            Threshold::FewBlockKeys.note_crossed_if(|| few > 0);
             let Some(moved) = self.blocks.remove(bound) else { return };
             let next = self.blocks.range::<BlockBound, _>(bound..).next().map(|(next, _)| next);
             self.sections.remove(bound, moved.counted(), next);
@@ -229,6 +229,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::core::limits::Thresholds;
 
     /// Every third value does not count.
     impl Counted for usize {
@@ -264,6 +265,8 @@ mod tests {
     }
 
     fn bytes(key: u16) -> Vec<u8> {
+        // Blocks of any size get as many keys as fill about twenty of them.
+        let key = usize::from(key) / (32 / Threshold::BlockKeys.get()).max(1);
         // The first key is the empty one, which is also the bound of the first block.
         if key == 0 { Vec::new() } else { format!("{key:05}").into_bytes() }
     }
@@ -272,7 +275,7 @@ mod tests {
         let bounds: Vec<_> = blocks.blocks.keys().cloned().collect();
         for (at, (bound, block)) in blocks.blocks.iter().enumerate() {
             let entries = block.entries();
-            assert!(!entries.is_empty() && entries.len() <= FULL);
+            assert!(!entries.is_empty() && entries.len() <= Threshold::BlockKeys.get());
             assert!(entries.first().unwrap().0.as_slice() >= bound.as_slice());
             let last = entries.last().unwrap().0.as_slice();
             assert!(bounds.get(at + 1).is_none_or(|next| last < next.as_slice()));
@@ -294,7 +297,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_sorted_map(steps in steps()) {
+        fn it_is_a_sorted_map(thresholds in Thresholds::any(), steps in steps()) {
+            let _entered = thresholds.enter();
             let (mut blocks, mut model) = (Blocks::default(), BTreeMap::new());
             for (value, step) in steps.into_iter().enumerate() {
                 match step {
@@ -340,7 +344,7 @@ mod tests {
         assert_eq!(appended, blocks);
         for blocks in [blocks, appended] {
             well_formed(&blocks);
-            assert!(blocks.blocks.values().all(|block| block.len() == FULL));
+            assert!(blocks.blocks.values().all(|block| block.len() == Threshold::BlockKeys.get()));
         }
     }
 }

@@ -15,27 +15,24 @@ use super::refusal::Refusal;
 use super::reply::{Deleted, OperationResult, Outcome, RangeResult, TxnResult};
 use super::treatment::{Deferred, Treatment};
 use super::{KeyValue, State};
-use crate::core::limits;
+use crate::core::limits::Threshold;
 
 impl EntryRun<'_> {
     /// Returns the result of a range for the answer. It may lack its pairs; see [`Treatment`].
     pub(super) fn answer(&mut self, range: &Range) -> Result<RangeResult, Refusal> {
         let without_pairs = RangeResult { revision: self.newest(), ..RangeResult::default() };
-        let span = Span::new(&range.key, &range.range_end);
+        let (span, most) = (Span::new(&range.key, &range.range_end), Threshold::ApplyReadKeys);
         let mut allowance = match self.answering.treatment {
             Treatment::Silent | Treatment::Void => return Ok(without_pairs),
             Treatment::Whole => usize::MAX,
-            Treatment::Bounded
-                if self.state.visits(span, limits::APPLY_READ_KEYS + 1) > limits::APPLY_READ_KEYS =>
-            {
-                0
-            }
+            Treatment::Bounded if most.is_exceeded_by(self.state.visits(span, most.get() + 1)) => 0,
             Treatment::Bounded => self.answering.allowance,
         };
         let before = allowance;
         let result = self.view().range_within(range, &mut allowance)?;
         self.answering.allowance = self.answering.allowance.saturating_sub(before - allowance);
         if result.is_none() {
+            Threshold::ApplyReadBytes.note_crossed_if(|| before > 0);
             let scan = self.state.scan_after(range.clone(), self.subs);
             let (request, place) = (self.position as usize, self.answering.place);
             self.answering.deferred.push(Deferred { request, place, scan });

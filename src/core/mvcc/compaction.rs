@@ -21,6 +21,7 @@ use super::sealed::{self, Kind};
 use super::state::Progress;
 use super::tally::Tally;
 use super::{Changes, Revision, State, layout, record_reader, small};
+use crate::core::limits::Threshold;
 
 impl State {
     /// Returns the revision up to which compaction has been carried out on disk. [`State::compacted`] may be
@@ -122,6 +123,7 @@ impl State {
             self.compact_record(&history, *base, value, changes)?;
             self.progress.cursor = record_reader::after(*base);
         }
+        Threshold::CompactionStepRecords.note_crossed_if(|| found.len() == count);
         Ok(found.len())
     }
 

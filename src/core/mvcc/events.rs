@@ -10,6 +10,7 @@ use super::record_reader::{self, Reader};
 use super::refusal::Refusal;
 use super::sealed::{self, Damage, Kind};
 use super::{Event, EventKind, KeyValue, Revision, State, layout};
+use crate::core::limits::Threshold;
 
 /// Result of one step of reading.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,7 +57,9 @@ pub fn read_events(
             looked_at += if last >= from { value.len() } else { 0 };
             return ControlFlow::Continue(());
         };
-        if looked_at >= bytes && base.main > last {
+        // After a jump of the revision, the first record may end before `from`. A step must still advance.
+        if looked_at >= bytes && last >= from && base.main > last {
+            Threshold::WatchStepBytes.note_crossed();
             cut = true;
             return ControlFlow::Break(());
         }

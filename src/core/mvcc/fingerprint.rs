@@ -1,12 +1,12 @@
 //! The fingerprint of the keys that exist at a revision. Unlike etcd's hash, it is the same wherever a store is compacted.
 
-use super::State;
 use super::history::History;
 use super::index::Span;
 use super::record_reader::Reader;
 use super::refusal::Refusal;
 use super::tally::Tally;
-use crate::core::limits;
+use super::{KeyValue, State};
+use crate::core::limits::Threshold;
 
 /// A fingerprint that is being computed.
 #[derive(Debug, Default)]
@@ -14,6 +14,16 @@ pub(crate) struct Fingerprint {
     /// The last key that was read.
     last: Vec<u8>,
     tally: Tally,
+}
+
+fn tally(pair: &KeyValue) -> Tally {
+    Tally::of(&[pair.create_revision, pair.mod_revision, pair.version, pair.lease], &[&pair.key, &pair.value])
+}
+
+/// Returns the fingerprint of a store that has these pairs.
+#[cfg(any(test, feature = "simulation"))]
+pub(crate) fn of_pairs<'a>(pairs: impl IntoIterator<Item = &'a KeyValue>) -> u64 {
+    pairs.into_iter().map(tally).sum::<Tally>().sum
 }
 
 impl State {
@@ -28,10 +38,10 @@ impl State {
         let (mut reader, mut bytes) = (Reader::new(&history), 0);
         for (count, (key, found)) in (1..).zip(self.index.range(Span::new(&from, b"\0"), revision)) {
             let pair = reader.read(found.modified)?.into_kv();
-            let numbers = [pair.create_revision, pair.mod_revision, pair.version, pair.lease];
-            print.tally += Tally::of(&numbers, &[key, &pair.value]);
+            print.tally += tally(&pair);
             bytes += pair.value.len();
-            if count >= limits::FINGERPRINT_STEP_KEYS || bytes >= limits::WATCH_STEP_BYTES {
+            if Threshold::FingerprintStepKeys.is_reached_by(count) || bytes >= Threshold::WatchStepBytes.get()
+            {
                 print.last = key.to_vec();
                 return Ok(None);
             }

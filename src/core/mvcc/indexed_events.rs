@@ -7,7 +7,7 @@ use super::index::Span;
 use super::record_reader::Reader;
 use super::refusal::Refusal;
 use super::{Revision, State, WatchedKeys};
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 
 /// Number of bytes of the history whose reading takes as long as a visit to one key of the index.
 const BYTES_PER_KEY: u64 = 64;
@@ -29,7 +29,7 @@ impl State {
         let history = bytes_per_revision.saturating_mul((to - from + 1).unsigned_abs());
         // The history is read in the order of the files, which is better if a large part of it is wanted.
         let selective = (self.keys() / 4).max(limits::STEP_PAIRS);
-        let most = limits::WATCH_INDEX_KEYS.min((history / BYTES_PER_KEY) as usize);
+        let most = Threshold::WatchIndexKeys.get().min((history / BYTES_PER_KEY) as usize);
         let spans = || keys.iter().map(|keys| keys.as_range()).map(|(key, end)| Span::new(key, end));
         if keys.len() > most
             || spans().map(|span| self.index.count(span)).sum::<usize>() > selective.min(most)
@@ -37,9 +37,10 @@ impl State {
             return None;
         }
         let mut plan = EventsPlan { area: self.area, revisions: Vec::new(), up_to: to };
-        let mut cut_at = 2 * limits::STEP_PAIRS;
+        let mut cut_at = 2 * Threshold::WatchPlanChanges.get();
         for (visited, (_, versions)) in spans().flat_map(|span| self.index.entries(span)).enumerate() {
             if visited == most {
+                Threshold::WatchIndexKeys.note_crossed_if(|| most == Threshold::WatchIndexKeys.get());
                 return None;
             }
             for revision in versions.revisions_from(from) {
@@ -63,7 +64,8 @@ impl EventsPlan {
     fn cut(&mut self) {
         self.revisions.sort_unstable();
         self.revisions.dedup();
-        if let Some(last) = self.revisions.get(limits::STEP_PAIRS) {
+        if let Some(last) = self.revisions.get(Threshold::WatchPlanChanges.get()) {
+            Threshold::WatchPlanChanges.note_crossed();
             self.up_to = last.main;
             self.revisions.truncate(self.revisions.partition_point(|revision| revision.main <= self.up_to));
         }

@@ -19,6 +19,7 @@ use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
 use super::frames::Frames;
 use super::sealed::{Damage, HEADER, Kind, open_unchecked, seal, unsealed};
 use super::{Event, EventKind, KeyValue, Revision, layout};
+use crate::core::limits::Threshold;
 use crate::core::{compression, limits};
 
 /// Length of the total-length field in the head of a large entry, in bytes.
@@ -249,8 +250,7 @@ pub(super) fn encode(
         for entry in rest.iter().take_while(|entry| frame_of(entry).is_none()) {
             let length = entry.length(base.main);
             let next = bytes + encoded_len_varint(length as u64) + length;
-            let room = if count == 0 { limits::RECORD_BYTES } else { limits::RECORD_GATHER_BYTES };
-            if next > room {
+            if next > limits::RECORD_BYTES || count > 0 && Threshold::RecordGatherBytes.is_exceeded_by(next) {
                 break;
             }
             bytes = next;
@@ -286,6 +286,7 @@ fn encode_compressed(
         out.put_slice(&whole);
         puts.push((Bytes::copy_from_slice(&key), seal(&key, out)));
     } else {
+        Threshold::CompressedRecordBytes.note_crossed();
         split(entry.revision, &whole, puts);
     }
     // A slice would keep all of the log entry in memory.

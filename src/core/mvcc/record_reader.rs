@@ -9,11 +9,7 @@ use super::record::{self, Entry, Raw, Stored, Walk};
 use super::refusal::Refusal;
 use super::sealed::{self, Damage, Kind};
 use super::{Revision, layout};
-use crate::core::limits;
-
-/// Maximum distance, in main revisions, between the start of the last record and a revision that is searched
-/// in it before the engine is asked.
-const NEAR: i64 = 1_024;
+use crate::core::limits::{self, Threshold};
 
 /// Reads revisions. Ascending revisions in the same record cost one engine lookup.
 pub(super) struct Reader<'a> {
@@ -42,7 +38,7 @@ impl<'a> Reader<'a> {
     pub(super) fn read(&mut self, revision: Revision) -> Result<Entry, Refusal> {
         if let Some(near) = &mut self.near
             && near.after < revision
-            && revision.main - near.base.main < NEAR
+            && !Threshold::NearRevisions.is_reached_by((revision.main - near.base.main) as usize)
             && let Some(entry) = near.find(revision)?
         {
             return Ok(entry);

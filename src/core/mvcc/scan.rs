@@ -21,7 +21,7 @@ use super::refusal::Refusal;
 use super::reply::RangeResult;
 use super::versions::Found;
 use super::{KeyValue, Revision, State};
-use crate::core::limits;
+use crate::core::limits::Threshold;
 
 /// Pairs that were read before, by the revisions that wrote them.
 pub(crate) trait RecentPairs {
@@ -161,7 +161,7 @@ impl Scan {
     /// Returns whether the scan reads so few pairs that they are worth a cache.
     pub(crate) fn is_cacheable(&self) -> bool {
         let reads_all = self.range.sort_target == SortTarget::Value;
-        let is_short = self.most_pairs() <= limits::CACHED_RANGE_PAIRS;
+        let is_short = !Threshold::CachedRangePairs.is_exceeded_by(self.most_pairs());
         is_short && !reads_all && !self.range.keys_only && !self.range.count_only
     }
 
@@ -206,7 +206,7 @@ impl Scan {
             if self.walk.matched >= self.enough && self.is_counted {
                 break;
             }
-            if visited == limits::STEP_KEYS || bytes >= limits::STEP_BYTES {
+            if Threshold::StepKeys.is_reached_by(visited) || Threshold::StepBytes.is_reached_by(bytes) {
                 self.walk.next = Some(Bytes::copy_from_slice(key));
                 return;
             }
@@ -255,15 +255,15 @@ impl Scan {
             self.queue_sorted();
         }
         if !self.is_reading && !self.is_second_pass {
-            if !has_walked && self.queue.len() < limits::FILE_ORDER_PAIRS {
+            if !has_walked && !Threshold::FileOrderPairs.is_reached_by(self.queue.len()) {
                 return Ok(pairs);
             }
             self.queue.make_contiguous().sort_unstable();
         }
         let history = self.area.of(history);
         let (mut reader, mut bytes) = (Reader::new(&history), 0);
-        pairs.reserve(self.queue.len().min(limits::STEP_PAIRS));
-        for _ in 0..limits::STEP_PAIRS {
+        pairs.reserve(self.queue.len().min(Threshold::StepPairs.get()));
+        for count in 1.. {
             let Some((revision, position)) = self.queue.pop_front() else { break };
             let pair = match recent {
                 Some(recent) => read_through(recent, &mut reader, revision, &mut bytes)?,
@@ -274,7 +274,7 @@ impl Scan {
                 Some(ranking) => ranking.add_value(position, revision, &pair.value),
                 None => pairs.push((position, rules::shown(&self.range, pair))),
             }
-            if bytes >= limits::STEP_BYTES {
+            if Threshold::StepPairs.is_reached_by(count) || Threshold::StepBytes.is_reached_by(bytes) {
                 break;
             }
         }
@@ -287,14 +287,14 @@ impl Scan {
         let (sorted, queued) = &mut self.sorted;
         if let Some(ranking) = &mut self.ranking {
             let before = sorted.len();
-            sorted.extend(std::iter::from_fn(|| ranking.pop_last()).take(limits::STEP_KEYS));
-            if sorted.len() - before == limits::STEP_KEYS {
+            sorted.extend(std::iter::from_fn(|| ranking.pop_last()).take(Threshold::StepKeys.get()));
+            if sorted.len() - before == Threshold::StepKeys.get() {
                 return;
             }
             self.ranking = None;
         }
-        let most = if self.is_second_pass { limits::STEP_KEYS } else { limits::FILE_ORDER_PAIRS };
-        self.queue.extend(sorted.iter().rev().skip(*queued).copied().zip(*queued..).take(most));
+        let most = if self.is_second_pass { Threshold::StepKeys } else { Threshold::FileOrderPairs };
+        self.queue.extend(sorted.iter().rev().skip(*queued).copied().zip(*queued..).take(most.get()));
         *queued += self.queue.len();
     }
 }

@@ -6,9 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use super::key::BlockBound;
-
-/// Number of blocks in a section, about. Small in tests, so that they see many.
-const BLOCKS: usize = if cfg!(test) { 4 } else { 256 };
+use crate::core::limits::Threshold;
 
 /// The sections.
 #[derive(Default)]
@@ -46,7 +44,9 @@ impl Sections {
         };
         section.blocks += 1;
         section.counted += counted;
-        (section.blocks > 2 * BLOCKS).then(|| (first.clone(), BLOCKS, section.blocks - BLOCKS))
+        let stay = Threshold::SectionBlocks.get();
+        let rest = section.blocks.saturating_sub(stay);
+        Threshold::SectionBlocks.is_exceeded_by(rest).then(|| (first.clone(), stay, rest))
     }
 
     /// Makes the last blocks of a section, from `bound` on, one of their own.
@@ -65,7 +65,7 @@ impl Sections {
         section.counted -= counted;
         let (first, section) = (first.clone(), *section);
         let before = self.0.range_mut::<BlockBound, _>(..&first).next_back().map(|(_, before)| before);
-        let joined = before.filter(|before| before.blocks + section.blocks <= BLOCKS);
+        let joined = before.filter(|before| before.blocks + section.blocks <= Threshold::SectionBlocks.get());
         if let Some(before) = joined {
             before.blocks += section.blocks;
             before.counted += section.counted;

@@ -10,6 +10,7 @@ mod memory;
 
 use super::Revision;
 use super::block::Counted;
+use crate::core::limits::Threshold;
 
 /// Version of a key at some revision, as known to the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,8 +132,10 @@ impl Versions {
 
     /// Returns the short form of a key with one revision, if it has one.
     fn once(Slot { main, sub, size }: Slot, create: i64, version: i64) -> Option<Self> {
-        let [size @ .., 0] = size.to_le_bytes() else { return None };
-        ((create, version) == (main, 1)).then_some(Self::Once { main, sub, size })
+        let is_short =
+            (create, version) == (main, 1) && !Threshold::ShortFormBytes.is_reached_by(size as usize);
+        let [size @ .., _] = size.to_le_bytes();
+        is_short.then_some(Self::Once { main, sub, size })
     }
 
     /// Returns the versions of a key of which only the deletion is known.

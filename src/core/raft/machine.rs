@@ -57,7 +57,7 @@ use crate::core::budget::{Budget, Share};
 use crate::core::env::workers;
 use crate::core::error::Error;
 use crate::core::identity::Level;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::{self, Area, History, HistoryError, State, layout};
 use crate::core::proto::log;
 use crate::core::storage::engine::SMALL_STATE;
@@ -399,7 +399,9 @@ impl Machine {
         }
         let needed = self.views.oldest().unwrap_or(i64::MAX);
         let step = match state.sweep_step(&self.history, limits::SWEEP_STEP_ITEMS) {
-            Ok(None) => state.compaction_step_up_to(&self.history, limits::COMPACTION_STEP_RECORDS, needed),
+            Ok(None) => {
+                state.compaction_step_up_to(&self.history, Threshold::CompactionStepRecords.get(), needed)
+            }
             step => {
                 self.summary.note_other_content();
                 step

@@ -139,7 +139,7 @@ mod tests {
             std::iter::from_fn(|| (!answers.is_exhausted()).then(|| answers.count(answer.clone()))).collect()
         };
         let unread: Vec<_> = (0..100).map(|_| lazy(Answers::of(all.share()))).collect();
-        assert!(all.used_bytes() <= (16 << 20) + 100 * limits::SHARE_MIN_BYTES);
+        assert!(all.used_bytes() <= (16 << 20) + 100 * limits::Threshold::ShareMinBytes.real());
         assert!(!Answers::of(all.share()).is_exhausted());
         drop(unread);
         assert_eq!(all.used_bytes(), 0);
@@ -149,7 +149,7 @@ mod tests {
     async fn a_list_waits_until_the_client_has_read_and_single_keys_do_not() {
         let answers = Answers::of(crate::core::budget::Budget::default().share());
         let lists = answers.in_window(Window::Reads);
-        let unread = lists.count(Bytes::from(vec![1; limits::READ_BYTES_PER_CONNECTION]));
+        let unread = lists.count(Bytes::from(vec![1; limits::Threshold::ReadBytesPerConnection.real()]));
         assert_eq!(answers.wait_for_memory().now_or_never(), Some(true));
         assert!(!lists.wait_for_memory().await, "the wait has a deadline");
         let mut waiting = Box::pin(lists.wait_for_memory());

@@ -13,7 +13,7 @@ use super::source::{Earlier, ReadFailure};
 use super::table::Feed;
 use crate::core::budget::{Read::HistoryStep, Use, Window};
 use crate::core::env::workers;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::WatchOptions;
 
 /// Interval at which a reader checks whether a snapshot is installed, or memory is free, if the hub does not wake it.
@@ -93,9 +93,12 @@ impl Session {
         })?;
         drop(turn);
         let bytes = events.iter().map(|event| event.encoded().len() + EVENT_BYTES).sum::<usize>();
-        let held = held.or_else(|| match bytes {
-            ..=limits::SHARE_MIN_BYTES => Some(self.share.charge(Use::Passing(Window::Reads), bytes)),
-            _ => self.share.try_read(HistoryStep, bytes),
+        let held = held.or_else(|| {
+            if Threshold::ShareMinBytes.is_exceeded_by(bytes) {
+                self.share.try_read(HistoryStep, bytes)
+            } else {
+                Some(self.share.charge(Use::Passing(Window::Reads), bytes))
+            }
         });
         self.lacks = held.is_none().then_some(bytes);
         let Some(mut held) = held else { return Ok(None) };
@@ -141,7 +144,7 @@ impl Session {
             if bytes > limits::WATCH_REVISION_BYTES && self.table.wants_previous() {
                 return Ok(Prepared { events: first_revision(events), earlier: None, too_large: true });
             }
-            let is_much = bytes > limits::WATCH_PREVIOUS_BYTES && outgoing.previous.is_some();
+            let is_much = outgoing.previous.is_some() && Threshold::WatchPreviousBytes.is_exceeded_by(bytes);
             if is_much && self.leaves_unread && prepared.earlier.is_none() {
                 prepared.earlier = self.source.hold(event.revision - 1);
             }

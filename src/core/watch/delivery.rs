@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::event::SharedEvent;
 use super::source::Earlier;
 use crate::core::budget::Charge;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::WatchOptions;
 
 /// An event, with its previous pair if a receiver wants it.
@@ -98,8 +98,8 @@ impl Delivery {
     pub(crate) fn is_long(&self) -> bool {
         let bytes = || self.events.iter().map(Outgoing::bytes).sum::<usize>();
         self.earlier.is_some()
-            || self.events.len() > limits::LONG_DELIVERY_EVENTS
-            || bytes() > limits::WATCH_PREVIOUS_BYTES
+            || Threshold::LongDeliveryEvents.is_exceeded_by(self.events.len())
+            || bytes() > Threshold::WatchPreviousBytes.get()
     }
 
     /// Returns the state that has the previous pairs which were left unread.

@@ -20,7 +20,7 @@ use super::source::{ReadFailure, Source};
 use super::table::{Feed, Table, WATCHER_BYTES, Watcher};
 use crate::core::budget::{Charge, Share, Use};
 use crate::core::env::workers;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::{EmptyRange, WatchOptions, WatchedKeys};
 
 /// Request for a new watcher.
@@ -406,7 +406,7 @@ impl Session {
             }
         }
         let revision = self.header_revision(newest);
-        let is_long = events.len() > limits::LONG_DELIVERY_EVENTS;
+        let is_long = events.len() > Threshold::LongDeliveryEvents.get();
         let mut delivery = workers::may_block_if(is_long, || self.table.deliver(events, feed, revision));
         delivery.earlier = earlier;
         self.handle.metrics().watch_events_sent.inc_by(delivery.count());

@@ -13,6 +13,7 @@ use tracing_subscriber::prelude::*;
 use crate::cli::exit::{Exit, Failure};
 use crate::core::env::simulated::Bug;
 use crate::core::env::simulated::variation::Cure;
+use crate::core::limits::Threshold;
 use crate::lab::simulation::scenarios::{self, Flaw, Scenario};
 use crate::lab::simulation::{self, Changes, Options, Report, planting};
 
@@ -193,10 +194,23 @@ impl Totals {
         }
     }
 
+    /// Returns the names of the thresholds that no seed has crossed, without those of `setstone migrate`.
+    fn uncrossed(&self) -> Vec<&'static str> {
+        let of_command = [Threshold::StandbyQueueMemory, Threshold::StandbyQueueFile];
+        let names = Threshold::all().filter(|one| !of_command.contains(one)).map(Threshold::name);
+        names.filter(|name| !self.counts.contains_key(*name)).collect()
+    }
+
     fn write(&self, out: &mut dyn Write) -> Result<(), Failure> {
         for (what, count) in &self.counts {
             writeln!(out, "{count:>9}  {what}")?;
         }
+        let left = self.uncrossed();
+        writeln!(
+            out,
+            "thresholds of members that no seed crossed: {}",
+            if left.is_empty() { "none".into() } else { left.join(", ") }
+        )?;
         writeln!(
             out,
             "{} seeds, {:.1} simulated hours, {} calls answered; {} seeds found something wrong",
@@ -352,6 +366,13 @@ mod tests {
         assert!(
             parse_bug("None").is_err_and(|text| text.contains("ForgetVote") && !text.contains("ReuseId"))
         );
+    }
+
+    #[test]
+    fn a_sweep_names_the_thresholds_that_it_has_not_crossed() {
+        let mut totals = Totals::default();
+        totals.add("seed 3 counts StepKeys=1 ok");
+        assert_eq!(["StepKeys", "StepPairs"].map(|name| totals.uncrossed().contains(&name)), [false, true]);
     }
 
     #[test]

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::history::{Action, Answer, Operation, Outcome, State};
-use super::{lock_check, permission_check};
+use super::{lock_check, permission_check, row_check};
 
 /// Revision of an empty store.
 const FIRST: i64 = 1;
@@ -75,7 +75,7 @@ pub fn check(
             _ => check_answer(operation, state, states.get(&(revision - 1)), &mut wrong),
         }
     }
-    let others = [lock_check::PREFIX, permission_check::PREFIX];
+    let others = [lock_check::PREFIX, permission_check::PREFIX, row_check::PREFIX];
     let is_of_others = |key: &Bytes| others.iter().any(|prefix| key.starts_with(prefix.as_bytes()));
     let of_others = |changes: &Changes| changes.iter().all(|(key, _)| is_of_others(key));
     let rest = changes.iter().filter(|(revision, changes)| {

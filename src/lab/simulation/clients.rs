@@ -10,7 +10,9 @@ use super::shared::Shared;
 use super::watching::Observer;
 use super::workload::{self, Caller, patience};
 use super::world::Pod;
-use super::{AUDIT, anonymous, audit, calm, exchange, lasting, locking, moving, permissions, total_loss};
+use super::{
+    AUDIT, anonymous, audit, calm, exchange, lasting, locking, moving, permissions, rows, total_loss,
+};
 use crate::core::error::Error;
 
 /// Interval at which clients look whether they may begin.
@@ -87,6 +89,7 @@ fn callers(shared: &Shared) -> Vec<Client> {
         }),
         client(shared, 3, async |shared, place| workload::tenants(&shared, &place).map(Ok).await),
         client(shared, 4, async |shared, place| locking::lockers(&shared, &place).await),
+        client(shared, 7, async |shared, place| rows::run(&shared, &place).map(Ok).await),
     ];
     if plan.has_users {
         all.push(client(shared, 5, async |shared, place| permissions::users(&shared, &place).await));

@@ -1,4 +1,4 @@
-//! The sizes of the state engine that a seed chooses, and the bits that it flips in its files.
+//! The bits that a seed flips in the files of the state engine.
 //!
 //! The tree of pages is a cache, so any member may lose it. A page may be shared with the snapshot, and then only a peer
 //! has its records. So one member gets damaged pages, in plans that leave all other disks alone. Neither damage may
@@ -15,22 +15,6 @@ use super::world::{Dice, Pod};
 use crate::core::env::Files as _;
 use crate::core::env::files::Open;
 use crate::core::env::simulated::mix;
-use crate::core::env::simulated::variation::Sizes;
-
-/// Returns the sizes of a seed.
-pub(super) fn sizes(seed: u64) -> Sizes {
-    let dice = Dice::new(mix(seed) ^ 0x7369_7a65);
-    let of = |small: [u64; 3]| dice.pick(&small).copied().filter(|_| dice.chance(80));
-    Sizes {
-        page_bytes: of([128, 300, 1_000]).map(|bytes| bytes as usize),
-        frame_pages: of([1, 2, 5]).map(|pages| pages as usize),
-        changes_bytes: of([0, 500, 8_000]),
-        file_bytes: of([2_000, 8_000, 32_000]),
-        buffer_bytes: of([1, 2_000, 16_000]).map(|bytes| bytes as usize),
-        compressed_bytes: of([50, 700, 1_400]).map(|bytes| bytes as usize),
-        verified_bytes: of([0, 10_000, 50_000]),
-    }
-}
 
 /// Returns additional restarts, because bits are flipped while a process is down.
 pub(super) fn restarts(of: &Basics) -> Vec<(u64, Fault)> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::env::simulated::{self, Seen};
+use crate::core::env::simulated::{self, Seen, withheld};
 use crate::core::mvcc::State;
 use crate::core::mvcc::command::{Command, LogPosition, Request};
 use crate::core::mvcc::lease::{Granted, LeaseCommand};
@@ -25,8 +25,11 @@ impl Before {
     pub(super) fn tell_ended(self, state: &State, at: LogPosition, requests: &[Request], replies: &Replies) {
         let Some(mut leases) = self.leases else { return };
         let mut last = self.revision;
-        for (request, reply) in requests.iter().zip(replies) {
-            let Ok(reply) = reply else { continue };
+        for (position, (request, reply)) in requests.iter().zip(replies).enumerate() {
+            let Ok(reply) = reply else {
+                last = withheld::take((at.term, at.index), position).unwrap_or(last);
+                continue;
+            };
             let (revision, moved) = (reply.revision, reply.revision > last);
             last = revision;
             let (ids, expired) = match &request.command {

@@ -3,7 +3,7 @@
 //!
 //! Only the command line and tests import this module. It runs `Node::start_in`, unchanged, over turmoil.
 //! Four things differ from production: the implementations of `env`, the engine of small state (a journal replaces sled,
-//! and a crash may leave it in any state), the sizes of the state engine, and openraft's source of randomness.
+//! and a crash may leave it in any state), the thresholds, and openraft's source of randomness.
 //!
 //! * `plan`, `later`, `fault`: the cluster, the settings and the faults that a seed chooses in advance (pure)
 //! * `scenarios`: scripts that take the place of a plan; `planting`: the flaws that this build can have
@@ -13,10 +13,11 @@
 //! * `driver`, `calamity`: advance time, inject faults and heal them
 //! * `kubelet`, `process`: run pods as the playground's StatefulSet controller demands
 //! * `volumes`: damages and replaces the disks of machines without power
-//! * `damage`: the sizes of the state engine, and flipped bits in its tree and pages
+//! * `damage`: flipped bits in the tree and the pages of the state engine
 //! * `clients`: starts the clients, the audit and the final tests
 //! * `workload`: clients that read and write, the tenants, which take leases, and the archivist, which keeps
 //!   the state at every revision and compacts the store
+//! * `rows`, `row_check`: a client that writes, lists and deletes ranges, and the check of its calls (pure)
 //! * `watching`, `locking`: clients that watch, and clients that take locks
 //! * `lasting`: a fault on a minority that lasts, and the check that the other members serve meanwhile
 //! * `audit`: checks every member once the faults are healed
@@ -78,6 +79,8 @@ mod process;
 mod queue_jumper;
 mod recount;
 mod restoring;
+mod row_check;
+mod rows;
 mod runtime;
 pub(crate) mod scenarios;
 mod seeded;
@@ -102,8 +105,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::core::env::simulated::variation::{Cure, Variation};
+use crate::core::env::simulated::variation::{Cure, REVERTED};
 use crate::core::env::simulated::{Bug, Seen, Simulating, mix};
+use crate::core::limits::Threshold;
 pub use crate::lab::world::os_clock;
 use damage::Damage;
 use driver::Driver;
@@ -186,7 +190,7 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
     let now = Now::default();
     let trace = Rc::new(Trace::new(now.clone(), options.echo));
     let scenario = changes.scenario.or_else(|| scenarios::drawn(seed));
-    let Setup { plan, ground, sizes, crash, calm, spares } = scenario
+    let Setup { plan, ground, thresholds, crash, calm, spares } = scenario
         .map_or_else(|| Setup::drawn(seed, changes.fast_ground), |scenario| Setup::of(scenario, seed));
     let voters = if plan.follows { 1 } else { spares.as_ref().map_or(plan.size, |spares| spares.voters) };
     let invariants = Rc::new(RefCell::new(Invariants::of(voters).on(&ground)));
@@ -194,7 +198,8 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
     let book = Rc::new(RefCell::new(Book::default()));
     let sink = sink(trace.clone(), invariants.clone(), leases.clone(), book.clone(), now.clone());
     let _simulating = Simulating::begin(mix(seed), options.bug, sink);
-    Variation { sizes, reverted: changes.reverted }.set();
+    REVERTED.set(changes.reverted);
+    let _thresholds = thresholds.enter();
     let zone = Zone::new(now.clone(), plan.names_cached);
     let links = Arc::new(Links::new(ground.clone(), now.clone()));
     let pods = (0..plan.size).map(|ordinal| Pod::new(ordinal, seed).on(&ground, &links)).collect();
@@ -222,6 +227,7 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
         damage: Damage::of(&plan),
         uploads: total_loss::Uploads::of(&plan).filter(|_| scenario.is_none()),
         rounds: RefCell::default(),
+        row_calls: RefCell::default(),
         phase: Cell::new(Phase::Running),
         watchings: RefCell::default(),
         watching: Cell::new(if scenario.is_some() { 0 } else { plan.watchers }),
@@ -241,7 +247,7 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
         scenario,
         links,
     });
-    trace.add(&format!("plan {:?} {sizes:?}", shared.plan));
+    trace.add(&format!("plan {:?} {thresholds:?}", shared.plan));
     drive(&shared);
     report(seed, &shared)
 }
@@ -315,6 +321,7 @@ fn report(seed: u64, shared: &Shared) -> Report {
         operations.extend(shared.book.borrow().compactions());
         wrong.extend(leases.check(&states));
         wrong.extend(check::check(&operations, &states, &leases.revisions()));
+        wrong.extend(row_check::check(&shared.row_calls.borrow(), &states));
         wrong.extend(lock_check::check(&shared.holdings.borrow(), &states));
         wrong.extend(permission_check::check(&shared.rounds.borrow(), &states));
         wrong.extend(watch_check::check(&shared.watchings.borrow(), &operations, &states));
@@ -323,6 +330,7 @@ fn report(seed: u64, shared: &Shared) -> Report {
     counts.extend(invariants.counts());
     counts.extend(shared.leases.borrow().counts());
     counts.extend(shared.book.borrow().counts());
+    counts.extend(Threshold::all().filter(|one| one.was_crossed()).map(|one| (one.name(), 1)));
     counts.insert("watches", shared.watchings.borrow().len() as u64);
     let count = |wanted: fn(&Outcome) -> bool| {
         shared.operations.borrow().iter().filter(|operation| wanted(&operation.outcome)).count()

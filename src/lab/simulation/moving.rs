@@ -1,6 +1,6 @@
 //! Some clusters begin by following another store, as `setstone migrate` has them do. They load its content and repeat
-//! its changes, while the usual clients read, try to write, and the usual faults happen. Then they are opened, and the
-//! clients go on.
+//! its changes, some as the portions of a standby, while the usual clients read, try to write, and the usual faults
+//! happen. Then they are opened, and the clients go on.
 //!
 //! The writes of the followed store are calls in the history. So the usual checks compare every revision with them.
 
@@ -18,10 +18,14 @@ use super::shared::Shared;
 use super::watching::Observer;
 use super::workload::{Caller, patience};
 use super::world::{Dice, Pod};
-use crate::client::{Answer, Client as _, Refusal, Remote};
+use crate::cli::migrate::roles;
+use crate::client::{Client as _, Refusal, Remote};
 use crate::core::env::simulated::mix;
 use crate::core::error::Error;
+use crate::core::proto::changes::Piece;
+use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Head, Repeat};
+use crate::core::proto::standby::Portion;
 
 /// Pause between two attempts.
 const AGAIN: Duration = Duration::from_millis(100);
@@ -41,6 +45,8 @@ struct Move<'a> {
     sent: RefCell<BTreeSet<i64>>,
     /// Revision that the cluster certainly has.
     reached: Cell<i64>,
+    /// The cursors that a portion has continued.
+    continued: RefCell<BTreeSet<u64>>,
     progress: Cell<Progress>,
 }
 
@@ -100,6 +106,7 @@ impl<'a> Move<'a> {
             origin: RefCell::new(Origin::new(dice(0x6f72_6967), shared.plan.keys)),
             sent: RefCell::default(),
             reached: Cell::new(0),
+            continued: RefCell::default(),
             progress: Cell::new(Progress::Following),
         }
     }
@@ -199,10 +206,15 @@ impl<'a> Move<'a> {
         let reached = self.reached.get();
         self.sent.borrow_mut().extend(first..=last);
         let repeat = self.origin.borrow().after(first - 1, last + 1 - first);
-        let answer = to.repeat(repeat).await;
-        self.shared.trace.add(&format!("the cluster repeats {first} to {last}: {}", outcome(&answer)));
+        let answer = if self.dice.chance(50) {
+            self.send_portion(to, repeat).await
+        } else {
+            to.repeat(repeat).await.map(drop)
+        };
+        let outcome = answer.as_ref().map_or_else(ToString::to_string, |()| "done".into());
+        self.shared.trace.add(&format!("the cluster repeats {first} to {last}: {outcome}"));
         match answer {
-            Ok(_) => {
+            Ok(()) => {
                 let missing = (1..first).find(|revision| !self.sent.borrow().contains(revision));
                 if let Some(missing) = missing {
                     self.complain_of_clients();
@@ -221,6 +233,45 @@ impl<'a> Move<'a> {
                 self.complain_of_refusal("to follow", reached);
             }
             Err(_) => {}
+        }
+    }
+
+    /// Sends changes as the follower of a standby does. Of two portions with one cursor, only one may be taken.
+    async fn send_portion(&self, to: &Remote, repeat: Repeat) -> Result<(), Error> {
+        let mut piece = Piece::default();
+        for item in repeat.items.into_iter().filter_map(|item| item.item) {
+            match item {
+                Kind::Lease(lease) => piece.named.push(lease),
+                Kind::Change(change) => piece.changes.push(change),
+                Kind::User(_) | Kind::Role(_) => {}
+            }
+        }
+        let (cursor, next) = (roles::read(to).await?.cursor, self.dice.next());
+        let portion = Portion { cursor, next, source: SOURCE, piece: Some(piece), ..Portion::default() };
+        if let Err(error) = roles::apply(to, portion).await {
+            let is_overtaken =
+                error.is_remote_refusal(Refusal::NotFollowing) && roles::read(to).await?.cursor != cursor;
+            return Err(if is_overtaken {
+                Error::NotServing("another portion came first".into())
+            } else {
+                error
+            });
+        }
+        self.shared.count("portions");
+        if !self.continued.borrow_mut().insert(cursor) {
+            self.shared.complain(format!("FOLLOW: two portions have continued the cursor {cursor}"));
+        }
+        Ok(())
+    }
+
+    /// Compares the keys as a follower does, if the cluster answers.
+    async fn compare_fingerprints(&self, to: &Remote, newest: i64) {
+        let feed = timeout(self.shared.ground.stretched(LONGEST), roles::feed(to, newest, None)).await;
+        let Ok(Ok(feed)) = feed else { return };
+        self.shared.count("fingerprints");
+        if feed.fingerprint != Some(self.origin.borrow().fingerprint()) {
+            self.shared
+                .complain(format!("FOLLOW: the fingerprint at revision {newest} is not that of {CALLER}"));
         }
     }
 
@@ -244,6 +295,7 @@ impl<'a> Move<'a> {
         while self.reached.get() < newest {
             sleep(AGAIN).await;
         }
+        self.compare_fingerprints(to, newest).await;
         self.compare_leases(to).await;
         self.compact(to).await;
         self.complain_of_clients();
@@ -300,8 +352,4 @@ impl<'a> Move<'a> {
             sleep(AGAIN).await;
         }
     }
-}
-
-fn outcome(answer: &Result<Answer<()>, Error>) -> String {
-    answer.as_ref().map_or_else(ToString::to_string, |answer| format!("at {}", answer.header.revision))
 }

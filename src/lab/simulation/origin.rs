@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::history::{Action, Answer, Operation, Outcome, State};
 use super::world::Dice;
-use crate::core::mvcc::KeyValue;
+use crate::core::mvcc::{KeyValue, fingerprint};
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Change, Item, Lease, Repeat};
 
@@ -44,6 +44,11 @@ impl Origin {
     /// Returns the newest revision.
     pub fn revision(&self) -> i64 {
         self.revision
+    }
+
+    /// Returns the fingerprint of the keys at the newest revision.
+    pub(super) fn fingerprint(&self) -> u64 {
+        fingerprint::of_pairs(self.state.values())
     }
 
     /// Returns the leases that exist, with their times to live in seconds.

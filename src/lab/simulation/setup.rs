@@ -3,20 +3,19 @@
 use std::time::Duration;
 
 use super::calm::{self, Phase};
-use super::damage;
 use super::ground::Ground;
 use super::plan::{Mode, Plan};
 use super::scenarios::Scenario;
 use crate::config::{Maintenance, Tuning};
-use crate::core::env::simulated::variation::Sizes;
 use crate::core::env::simulated_files::Crash;
+use crate::core::limits::{Threshold, Thresholds};
 use crate::lab::playground::controller::{PodManagement, Spec, WhenScaled};
-use crate::lab::playground::pod::{BackOff, Thresholds};
+use crate::lab::playground::pod::{self, BackOff};
 
 pub(super) struct Setup {
     pub(super) plan: Plan,
     pub(super) ground: Ground,
-    pub(super) sizes: Sizes,
+    pub(super) thresholds: Thresholds,
     /// What every power loss does to unsynced data; `None` if the seed draws that each time.
     pub(super) crash: Option<Crash>,
     /// The phases that end the run.
@@ -40,7 +39,14 @@ impl Setup {
         let plan = Plan::of(seed);
         let ground = if fast_ground { Ground::default() } else { Ground::of(seed, plan.size) };
         let calm = if fast_ground { &[] } else { calm::phases(seed) };
-        Self { plan: ground.fit(plan), ground, sizes: damage::sizes(seed), crash: None, calm, spares: None }
+        Self {
+            plan: ground.fit(plan),
+            ground,
+            thresholds: Thresholds::drawn(seed),
+            crash: None,
+            calm,
+            spares: None,
+        }
     }
 
     /// Returns what a scenario states. The seed decides only small differences in timing.
@@ -48,11 +54,13 @@ impl Setup {
         let mut setup = Self {
             plan: quiet_plan(seed),
             ground: Ground::default(),
-            sizes: Sizes::default(),
+            thresholds: Thresholds::REAL,
             crash: Some(Crash::LoseAll),
             calm: &[],
             spares: None,
         };
+        setup.thresholds.set(Threshold::RestorePieceItems, 4);
+        setup.thresholds.set(Threshold::IndexCopyChanges, 8);
         (scenario.setup)(&mut setup);
         setup.plan.spec.replicas = setup.plan.size;
         Self { plan: setup.ground.fit(setup.plan), ..setup }
@@ -73,7 +81,7 @@ fn quiet_plan(seed: u64) -> Plan {
             when_scaled: WhenScaled::Retain,
             grace: Duration::from_secs(8),
             back_off: BackOff { initial: back_off, max: back_off, reset_after: Duration::from_secs(4) },
-            thresholds: Thresholds::default(),
+            thresholds: pod::Thresholds::default(),
         },
         probe: 200,
         names_cached: 0,

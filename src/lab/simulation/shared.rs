@@ -22,6 +22,7 @@ use super::lock_check::Holding;
 use super::network::Zone;
 use super::permission_check::Round;
 use super::plan::{Mode, Plan};
+use super::row_check::RowCall;
 use super::scenarios::Scenario;
 use super::setup::Spares;
 use super::trace::Trace;
@@ -142,6 +143,8 @@ pub(super) struct Simulation {
     pub(super) uploads: Option<super::total_loss::Uploads>,
     /// Rights and calls of the users.
     pub(super) rounds: RefCell<Vec<Round>>,
+    /// Calls of the client that writes and deletes rows.
+    pub(super) row_calls: RefCell<Vec<RowCall>>,
     /// Progress of the audit.
     pub(super) phase: Cell<Phase>,
     /// Finished watches.

@@ -19,6 +19,8 @@ mod restarts;
 mod restores;
 mod space;
 mod stateful_sets;
+#[cfg(all(feature = "cli", feature = "clouds"))]
+mod thresholds;
 mod tokens;
 mod transfers;
 #[cfg(feature = "clouds")]

@@ -81,9 +81,9 @@ fn items(mut content: Box<dyn Content>) -> Vec<Item> {
 
 /// What an export of a folder holds.
 #[derive(Debug, Default)]
-struct Exported {
+pub(super) struct Exported {
     /// In the order of their keys.
-    pairs: Vec<KeyValue>,
+    pub(super) pairs: Vec<KeyValue>,
     leases: Vec<Lease>,
     users: Vec<String>,
 }
@@ -95,7 +95,7 @@ impl Exported {
 }
 
 /// A folder of backups. The methods of [`Objects`] give it faults.
-struct Folder {
+pub(super) struct Folder {
     objects: Objects,
     /// The access of the story's checks.
     direct: folder::Folder,
@@ -111,7 +111,7 @@ impl std::ops::Deref for Folder {
 }
 
 impl Folder {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let (objects, operator) = (Objects::new(dice()), World::new(0, &dice()).outside);
         let places = objects.observer(&operator.files, Arc::new(operator.tasks.clone()));
         let place: Place = "s3://backups/production".parse().unwrap();
@@ -138,7 +138,7 @@ impl Folder {
     }
 
     /// Starts the first cluster of the folder, and waits for its first backup.
-    async fn found(&self, size: u16, change: impl Fn(&mut MemberConfig)) -> Cluster {
+    pub(super) async fn found(&self, size: u16, change: impl Fn(&mut MemberConfig)) -> Cluster {
         let cluster = self.start(size, change).await;
         self.reaches(1, limits::BACKUP_LOOK_INTERVAL + BACKUP).await;
         advance(UPLOAD).await;
@@ -152,7 +152,7 @@ impl Folder {
     }
 
     /// Waits until a revision can be restored.
-    async fn reaches(&self, revision: i64, bound: Duration) {
+    pub(super) async fn reaches(&self, revision: i64, bound: Duration) {
         let has = |reach: &Reach| (reach.revisions.0..=reach.revisions.1).contains(&revision);
         let look = async || self.reachable().await.iter().any(has).then_some(());
         within(bound, &format!("revision {revision} is uploaded"), look).await;
@@ -194,7 +194,7 @@ impl Folder {
         found
     }
 
-    async fn newest(&self) -> Exported {
+    pub(super) async fn newest(&self) -> Exported {
         self.export(Wanted::default()).await
     }
 

@@ -44,7 +44,7 @@ pub(crate) use {
     harness::waiting::soon,
     hosts::{Host, PEER_PORTS, World},
     macro_rules_attribute::apply,
-    stage::{MOMENT, PATIENCE, advance, assert_took, dice, run, story, wait_for},
+    stage::{MOMENT, PATIENCE, advance, assert_took, dice, run, run_seed, seeds, story, wait_for},
 };
 
 /// Wall-clock time at which every simulation begins: 2026-01-01, in milliseconds since the Unix epoch.

@@ -48,16 +48,21 @@ pub(super) fn parse_seeds(text: &str) -> Option<Range<u64>> {
     (!seeds.is_empty()).then_some(seeds)
 }
 
-/// Runs a story with each seed of `STORY_SEEDS`, or with seed 0.
-pub(crate) fn run(story: fn() -> LocalBoxFuture<'static, ()>) {
+/// Returns the seeds of `STORY_SEEDS`, or seed 0.
+pub(crate) fn seeds() -> Range<u64> {
     let seeds = std::env::var("STORY_SEEDS").unwrap_or_else(|_| "0".into());
-    for seed in parse_seeds(&seeds).expect("STORY_SEEDS must be a seed, or a range such as 0..50") {
+    parse_seeds(&seeds).expect("STORY_SEEDS must be a seed, or a range such as 0..50")
+}
+
+/// Runs a story with each of the [`seeds`].
+pub(crate) fn run(story: fn() -> LocalBoxFuture<'static, ()>) {
+    for seed in seeds() {
         run_seed(seed, story);
     }
 }
 
 /// Runs a story on a new thread, because crates keep values for each thread.
-pub(super) fn run_seed<T: Send + 'static>(seed: u64, story: fn() -> LocalBoxFuture<'static, T>) -> T {
+pub(crate) fn run_seed<T: Send + 'static>(seed: u64, story: fn() -> LocalBoxFuture<'static, T>) -> T {
     let name = std::thread::current().name().unwrap_or_default().to_owned();
     let (sender, result) = mpsc::channel();
     let thread = std::thread::Builder::new().name(name.clone()).stack_size(STACK_BYTES);

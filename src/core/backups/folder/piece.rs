@@ -5,10 +5,11 @@ use prost::Message as _;
 
 use super::decoder::{Decoder, MAGIC, add_to_mark};
 use super::names::PieceName;
+use crate::core::compression;
+use crate::core::limits::Threshold;
 use crate::core::mvcc::{Event, EventKind};
 pub(crate) use crate::core::proto::changes::Piece;
 use crate::core::proto::content::Change;
-use crate::core::{compression, limits};
 
 /// A piece that is being written. Its changes are kept only as bytes.
 pub(crate) struct Encoder {
@@ -33,7 +34,7 @@ impl Encoder {
             (Self { bytes: Vec::new(), saved: 0 }, changes.into_iter().peekable());
         while let Some(change) = changes.next() {
             portion.add(&Piece { changes: vec![change], ..Piece::default() });
-            if changes.peek().is_some() && portion.bytes.len() < limits::PIECE_PORTION_BYTES {
+            if changes.peek().is_some() && !Threshold::PiecePortionBytes.is_reached_by(portion.bytes.len()) {
                 continue;
             }
             if let Some(frame) = compression::compress(&portion.bytes) {

@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::digests::verify;
-use super::random::command;
+use super::generators::command;
 use super::*;
 use crate::core::mvcc::restore::RestoreMode;
 use crate::core::mvcc::{KeyValue, Revision, Salvage, layout, record_reader};

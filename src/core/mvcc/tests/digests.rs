@@ -3,8 +3,9 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::random::command;
+use super::generators::command;
 use super::*;
+use crate::core::limits::Thresholds;
 use crate::core::mvcc::auth::AuthCommand;
 use crate::core::mvcc::digest::Mismatch;
 use crate::core::mvcc::lease::LeaseCommand;
@@ -30,8 +31,10 @@ proptest! {
 
     #[test]
     fn writes_and_compaction_never_fail_a_verification(
+        thresholds in Thresholds::any(),
         rounds in vec((vec(command(), 1..5), 0..4_usize, 0..4_usize), 1..25),
     ) {
+        let _entered = thresholds.enter();
         let mut store = Store::default();
         for (commands, compactions, verifications) in rounds {
             store.apply(commands);
@@ -48,8 +51,10 @@ proptest! {
 
     #[test]
     fn the_logical_digest_depends_on_the_commands_alone(
+        thresholds in Thresholds::any(),
         commands in vec((command(), 0..3_usize, any::<bool>()), 1..40),
     ) {
+        let _entered = thresholds.enter();
         let (mut busy, mut lazy) = (Store::default(), Store::default());
         // A decision about a lease names the entry of its grant, which differs between the two.
         let is_decision = |command: &Command| matches!(command, Command::Lease(LeaseCommand::Expire { .. }));

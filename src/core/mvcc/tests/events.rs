@@ -2,7 +2,9 @@
 //! every kind.
 
 use super::*;
-use crate::core::mvcc::{EventKind, read_events};
+use crate::core::limits::Threshold;
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::{EventKind, WatchedKeys, read_events};
 
 /// Reads revisions `from` to `to` in steps of `bytes` bytes.
 fn read_all(store: &Store, from: i64, to: i64, bytes: usize) -> Vec<Event> {
@@ -15,6 +17,34 @@ fn read_all(store: &Store, from: i64, to: i64, bytes: usize) -> Vec<Event> {
         next = read.up_to + 1;
     }
     events
+}
+
+/// Reads the events of some keys from a revision on, in the steps of a watcher that catches up.
+pub(super) fn catch_up(store: &Store, mut from: i64, keys: &[WatchedKeys], uses_index: bool) -> Vec<Event> {
+    let (to, bytes) = (store.state.revision(), Threshold::WatchStepBytes.get());
+    let (keys, mut events): (Vec<_>, _) = (keys.iter().collect(), Vec::new());
+    while from <= to {
+        let read = match store.state.plan_events((from, to), &keys).filter(|_| uses_index) {
+            Some(plan) => plan.read(&store.engine, bytes),
+            None => read_events(&store.engine, from, to, bytes, &mut |key| {
+                keys.iter().any(|keys| keys.contains(key))
+            }),
+        };
+        let read = read.unwrap();
+        assert!(read.up_to >= from, "no progress at {from}");
+        events.extend(read.events);
+        from = read.up_to + 1;
+    }
+    events
+}
+
+#[test]
+fn a_step_from_a_jump_passes_the_large_value_before_it() {
+    let (mut store, step) = (Store { compresses: true, ..Store::default() }, Threshold::WatchStepBytes.get());
+    store.put("flags", &"x".repeat(2 * step));
+    let jumped = store.one(Command::Cluster(ClusterCommand::RaiseRevision(1_000))).unwrap().revision;
+    let later = store.apply([put("new", "v")]).events;
+    assert_eq!(read_all(&store, jumped, jumped + 1, step), later);
 }
 
 #[test]

@@ -3,14 +3,18 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::random::command;
+use super::generators::command;
+use super::model::{self, Model};
 use super::restores::{hash, restore_all};
 use super::*;
 use crate::core::identity::Level;
+use crate::core::limits::Thresholds;
 use crate::core::mvcc::auth::{AuthCommand, ROOT};
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
+use crate::core::mvcc::conditions::ConditionChange;
 use crate::core::mvcc::lease::{LeaseCommand, MAX_TTL};
-use crate::core::mvcc::restore::{Change, Repeat, RestoreCommand, RestoreMode};
+use crate::core::mvcc::restore::{Change, Portion, Repeat, RestoreCommand, RestoreMode};
+use crate::core::mvcc::role::{Role, RoleChange};
 use crate::core::mvcc::{KvHash, Revision, record_reader};
 
 pub(super) const SOURCE: u64 = 77;
@@ -64,14 +68,67 @@ pub(super) fn follower(source: &Store) -> Store {
     store
 }
 
+/// Gives a store the record of its role, as level 5 does.
+fn with_role(mut store: Store) -> Store {
+    store.one(Command::Cluster(ClusterCommand::Condition(ConditionChange::Adopt.into(), None))).unwrap();
+    store
+}
+
+/// Returns a store that takes portions of `source` from its present content on.
+pub(super) fn standby(source: &Store) -> Store {
+    with_role(Store { compresses: source.compresses, ..follower(source) })
+}
+
+/// Sends a standby the changes of its source up to a revision, twice. The first revision is one that it has.
+pub(super) fn send_portion(standby: &mut Store, source: &Model, to: i64) {
+    let change = |model::Change { sub, kv }| Change {
+        revision: Revision::new(kv.mod_revision, sub as i64),
+        tombstone: kv.version == 0,
+        create: kv.create_revision,
+        version: kv.version,
+        lease: kv.lease,
+        key: kv.key,
+        value: kv.value,
+    };
+    let is_due = |change: &&model::Change| (standby.state.revision()..=to).contains(&change.kv.mod_revision);
+    let changes: Vec<_> = source.changes.iter().filter(is_due).cloned().map(change).collect();
+    let leases = changes.iter().filter(|change| change.lease != 0).map(|change| (change.lease, 1)).collect();
+    let (cursor, compacted) = (standby.state.succession().unwrap().cursor, source.compacted.min(to));
+    let repeat = Repeat { source: SOURCE, leases, changes, ended_leases: Vec::new(), compacted };
+    let mut portion = Portion { cursor, next: cursor + 1, repeat, ..Portion::default() };
+    if to == source.revision {
+        portion.granted = source.leases.iter().map(|(id, (ttl, ..))| (*id, *ttl)).collect();
+        portion.has_all_leases = true;
+    }
+    for _ in 0..2 {
+        standby.one(Command::Restore(RestoreCommand::Portion(portion.clone().into()))).unwrap();
+        assert_eq!((standby.state.revision(), standby.state.compacted().max(0)), (to, compacted.max(0)));
+    }
+}
+
+#[test]
+fn only_the_first_new_change_of_its_successor_ends_the_turn_of_a_demoted_store() {
+    let (mut store, mut successor) = (with_role(Store::default()), Store::default());
+    let change = RoleChange::Demote { primary: SOURCE, address: String::new(), halts: false }.into();
+    store.one(Command::Restore(RestoreCommand::Role { turn: 0, change, event: None })).unwrap();
+    for expected in [(Role::Demoted, 1), (Role::Standby, 2), (Role::Standby, 2)] {
+        let next = missing(&successor, &store);
+        repeat(&mut store, next).unwrap();
+        assert_eq!((store.state.role(), store.state.turn()), expected);
+        successor.put("k", "v");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn a_follower_equals_its_source_after_every_step(
+        thresholds in Thresholds::any(),
         before in vec(vec(command(), 1..6), 0..8),
         after in vec(vec(command(), 1..6), 1..12),
     ) {
+        let _entered = thresholds.enter();
         let mut source = Store::default();
         for commands in before {
             source.apply(commands);

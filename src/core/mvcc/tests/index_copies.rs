@@ -3,16 +3,17 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::random::command;
+use super::generators::command;
 use super::{Memory, Store, delete, put};
+use crate::core::limits::Thresholds;
 use crate::core::mvcc::command::Command;
 use crate::core::mvcc::load::LoadError;
 use crate::core::mvcc::{Area, IndexCopy, State, ToLoad};
 
-type Items = Vec<(bytes::Bytes, bytes::Bytes)>;
+pub(super) type Items = Vec<(bytes::Bytes, bytes::Bytes)>;
 
 /// Copies the index, and applies one entry after each step of the copy. Returns the revision and the items.
-fn copy(store: &mut Store, meanwhile: Vec<Vec<Command>>) -> (i64, Items) {
+pub(super) fn copy(store: &mut Store, meanwhile: Vec<Vec<Command>>) -> (i64, Items) {
     let revision = store.state.revision();
     let (mut meanwhile, mut items, mut next) =
         (meanwhile.into_iter(), Items::new(), Some(bytes::Bytes::new()));
@@ -27,7 +28,7 @@ fn copy(store: &mut Store, meanwhile: Vec<Vec<Command>>) -> (i64, Items) {
     (revision, items)
 }
 
-fn load_after(store: &Store, revision: i64, items: &Items) -> Result<State, LoadError> {
+pub(super) fn load_after(store: &Store, revision: i64, items: &Items) -> Result<State, LoadError> {
     let history_bytes = store.state.history_bytes();
     State::load_after(&store.engine, IndexCopy { revision, history_bytes, items: &mut items.iter().cloned() })
 }
@@ -37,10 +38,12 @@ proptest! {
 
     #[test]
     fn a_copy_leads_to_the_same_state(
+        thresholds in Thresholds::any(),
         before in vec(vec(command(), 1..6), 1..12),
         meanwhile in vec(vec(command(), 1..4), 0..4),
         after in vec((vec(command(), 1..6), 0..6_usize), 0..8),
     ) {
+        let _entered = thresholds.enter();
         let mut store = Store::default();
         for commands in before {
             store.apply(commands);

@@ -8,11 +8,12 @@ mod damage;
 mod digests;
 mod events;
 mod follows;
+mod generators;
 mod hashes;
 mod index_copies;
 mod leases;
 mod loading;
-mod model;
+pub(crate) mod model;
 mod queues;
 mod random;
 mod reads;
@@ -31,9 +32,11 @@ use bytes::Bytes;
 
 use super::command::{
     Command, Compact, DeleteRange, LogPosition, Outcome, Put, Range, RangeResult, Refusal, Rejection, Reply,
-    Request,
+    Request, TxnOp,
 };
-use super::{Changes, EntryResult, Event, History, HistoryError, State};
+use super::restore::RestoreCommand;
+use super::{Changes, EntryResult, Event, Frames, History, HistoryError, State};
+use crate::core::compression::compress;
 
 /// Log position of all entries in these tests, unless it matters.
 pub(super) const AT: LogPosition = LogPosition { term: 1, index: 1 };
@@ -110,6 +113,8 @@ pub(crate) struct Store {
     pub engine: Memory,
     /// Number of applied entries, which is also the index of the last one.
     pub entries: u64,
+    /// Whether values arrive compressed, as far as a member would compress them.
+    pub compresses: bool,
 }
 
 impl Store {
@@ -117,8 +122,8 @@ impl Store {
         let requests: Vec<_> = commands.into_iter().map(Request::anonymous).collect();
         self.entries += 1;
         let at = LogPosition { index: self.entries, ..AT };
-        let applied =
-            self.state.apply_entry(&self.engine, at, &requests, &[], &crate::core::mvcc::Frames::default());
+        let frames = if self.compresses { frames_of(&requests) } else { Frames::default() };
+        let applied = self.state.apply_entry(&self.engine, at, &requests, &[], &frames);
         self.engine.write(&applied.changes);
         applied
     }
@@ -171,6 +176,26 @@ impl Store {
         self.state = State::load(&self.engine).unwrap();
         assert_eq!(self.state.digest(), kept_up);
     }
+}
+
+/// Compresses the values of puts, of portions, and of the first level of transactions.
+fn frames_of(requests: &[Request]) -> Frames {
+    let of_operation = |op: &TxnOp| if let TxnOp::Put(put) = op { Some(put.value.clone()) } else { None };
+    let values = requests.iter().flat_map(|request| match &request.command {
+        Command::Put(put) => vec![put.value.clone()],
+        Command::Txn(txn) => txn.success.iter().chain(&txn.failure).filter_map(of_operation).collect(),
+        Command::Restore(RestoreCommand::Portion(portion)) => {
+            portion.repeat.changes.iter().map(|change| change.value.clone()).collect()
+        }
+        _ => Vec::new(),
+    });
+    let mut frames = Frames::default();
+    for value in values {
+        if let Some(frame) = compress(&value) {
+            frames.add(value, frame);
+        }
+    }
+    frames
 }
 
 /// Returns the reason of a request that was refused.

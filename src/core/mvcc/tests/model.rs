@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{
     Command, Compare, CompareResult, DeleteRange, Deleted, Operand, OperationResult, Outcome, Put, Range,
     RangeResult, Refusal, Reply, SortOrder, SortTarget, Txn, TxnOp, TxnResult,
@@ -16,6 +17,13 @@ use crate::core::mvcc::{Event, EventKind, KeyValue};
 pub struct Change {
     pub sub: usize,
     pub kv: KeyValue,
+}
+
+impl Change {
+    fn event(&self) -> Event {
+        let kind = if self.kv.version == 0 { EventKind::Delete } else { EventKind::Put };
+        Event { kind, kv: self.kv.clone() }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -32,27 +40,33 @@ impl Model {
         Self { changes: Vec::new(), revision: 1, compacted: -1, leases: BTreeMap::new() }
     }
 
-    fn keys(&self, key: &[u8], range_end: &[u8]) -> BTreeSet<Bytes> {
+    /// Returns the pairs of a range at a revision, in the order of their keys.
+    pub fn pairs(&self, key: &[u8], range_end: &[u8], at: i64) -> Vec<KeyValue> {
         let within = |k: &[u8]| match range_end {
             b"" => k == key,
             b"\0" => k >= key,
             end => k >= key && k < end,
         };
-        self.changes.iter().map(|change| change.kv.key.clone()).filter(|k| within(k)).collect()
-    }
-
-    fn get(&self, key: &[u8], at: i64) -> Option<KeyValue> {
-        let mut last = None;
-        for change in &self.changes {
-            if change.kv.key == key && change.kv.mod_revision <= at {
-                last = Some(change.kv.clone());
+        let mut last = BTreeMap::new();
+        for Change { kv, .. } in &self.changes {
+            if kv.mod_revision <= at && within(&kv.key) {
+                last.insert(&kv.key[..], kv);
             }
         }
-        last.filter(|kv| kv.version > 0)
+        last.into_values().filter(|kv| kv.version > 0).cloned().collect()
+    }
+
+    pub fn get(&self, key: &[u8], at: i64) -> Option<KeyValue> {
+        self.pairs(key, b"", at).pop()
     }
 
     pub fn live(&self) -> usize {
-        self.keys(b"", b"\0").iter().filter(|key| self.get(key, i64::MAX).is_some()).count()
+        self.pairs(b"", b"\0", i64::MAX).len()
+    }
+
+    /// Returns the events from a revision on.
+    pub fn events(&self, from: i64) -> Vec<Event> {
+        self.changes.iter().filter(|change| change.kv.mod_revision >= from).map(Change::event).collect()
     }
 
     /// Returns the changes that compaction keeps.
@@ -79,8 +93,7 @@ impl Model {
         if at < self.compacted {
             return Err(Refusal::Compacted);
         }
-        let keys = self.keys(&range.key, &range.range_end);
-        let mut kvs: Vec<KeyValue> = keys.iter().filter_map(|key| self.get(key, at)).collect();
+        let mut kvs = self.pairs(&range.key, &range.range_end, at);
         let count = kvs.len() as i64;
         if range.count_only {
             return Ok(RangeResult { count, revision: newest, ..RangeResult::default() });
@@ -138,8 +151,8 @@ impl Model {
 
     /// Returns the keys that are attached to a lease.
     pub fn hanging(&self, id: i64) -> Vec<Bytes> {
-        let everything = self.keys(b"", b"\0").into_iter();
-        everything.filter(|key| self.get(key, i64::MAX).is_some_and(|kv| kv.lease == id)).collect()
+        let everything = self.pairs(b"", b"\0", i64::MAX).into_iter();
+        everything.filter(|kv| kv.lease == id).map(|kv| kv.key).collect()
     }
 
     /// Applies a command at the log position `at`. All entries are of term 1.
@@ -156,6 +169,11 @@ impl Model {
                 self.compacted = compact.revision;
                 Ok(Outcome::Compact)
             }
+            Command::Cluster(ClusterCommand::RaiseRevision(by)) => {
+                self.revision += i64::from(*by);
+                self.compacted = self.revision;
+                Ok(Outcome::Cluster)
+            }
             Command::Cluster(_) => Ok(Outcome::Cluster),
             Command::Auth(_) => Ok(Outcome::Auth),
             Command::Restore(_) | Command::Limit(_) => panic!("restores and limits have tests of their own"),
@@ -163,11 +181,10 @@ impl Model {
         };
         let new = &self.changes[before..];
         self.revision += i64::from(!new.is_empty());
-        let event = |change: &Change| {
-            let kind = if change.kv.version == 0 { EventKind::Delete } else { EventKind::Put };
-            Event { kind, kv: change.kv.clone() }
-        };
-        (outcome.map(|outcome| Reply { revision: self.revision, outcome }), new.iter().map(event).collect())
+        (
+            outcome.map(|outcome| Reply { revision: self.revision, outcome }),
+            new.iter().map(Change::event).collect(),
+        )
     }
 
     fn lease(&mut self, command: &LeaseCommand, at: Granted) -> Result<Outcome, Refusal> {
@@ -247,8 +264,8 @@ impl Model {
 
     fn delete(&mut self, delete: &DeleteRange, begin: i64) -> Deleted {
         let mut deleted = Deleted::default();
-        for key in self.keys(&delete.key, &delete.range_end) {
-            let Some(kv) = self.get(&key, i64::MAX) else { continue };
+        for kv in self.pairs(&delete.key, &delete.range_end, i64::MAX) {
+            let key = kv.key.clone();
             deleted.deleted += 1;
             if delete.prev_kv {
                 deleted.previous.push(kv);
@@ -306,8 +323,7 @@ impl Model {
     }
 
     fn compare(&self, compare: &Compare) -> bool {
-        let keys = self.keys(&compare.key, &compare.range_end);
-        let kvs: Vec<KeyValue> = keys.iter().filter_map(|key| self.get(key, i64::MAX)).collect();
+        let kvs = self.pairs(&compare.key, &compare.range_end, i64::MAX);
         let one = |kv: &KeyValue| {
             let ordering = match &compare.operand {
                 Operand::Version(operand) => kv.version.cmp(operand),

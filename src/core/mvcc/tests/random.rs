@@ -4,15 +4,16 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use super::generators::{command, compare, key, range, range_end};
+use super::index_copies::{self, Items};
 use super::model::Model;
-use super::{Memory, Store};
-use crate::core::mvcc::command::{
-    Command, Compact, Compare, CompareResult, DeleteRange, LogPosition, Operand, Put, Range, Request,
-    SortOrder, SortTarget, Txn, TxnOp,
-};
-use crate::core::mvcc::lease::{Granted, LeaseCommand, MAX_TTL};
-use crate::core::mvcc::record_reader;
-use crate::core::mvcc::{HashForm, KvHash, Revision, State};
+use super::{Memory, Store, events, follows, scans};
+use crate::core::limits::Thresholds;
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::{Command, Compact, LogPosition, Range, Request, Txn, TxnOp};
+use crate::core::mvcc::fingerprint::{self, Fingerprint};
+use crate::core::mvcc::lease::Granted;
+use crate::core::mvcc::{Event, HashForm, KvHash, LoadError, Revision, State, WatchedKeys, record_reader};
 
 /// One step of a random sequence.
 #[derive(Clone, Debug)]
@@ -21,154 +22,24 @@ enum Action {
     Apply(Vec<Command>),
     /// Runs some steps of physical compaction over `records` records each.
     Compact { steps: usize, records: usize },
-    /// Discards the state and rebuilds it from the engine.
+    /// Compacts so many revisions before the newest one, and may complete that physically.
+    CompactNear { back: i64, is_complete: bool },
+    /// Raises the revision, as a recovery does.
+    Jump(u32),
+    /// Copies the key index.
+    CopyIndex,
+    /// Discards the state and rebuilds it from the engine, with the last copy of the index if that is usable.
     Reload,
-    /// Reads a range.
+    /// Runs some steps of the scrub.
+    Verify(usize),
+    /// Reads a range at once, and in steps.
     Read(Range),
+    /// Reads the events of some ranges, from so many revisions before the newest one.
+    CatchUp { back: i64, ranges: Vec<(Bytes, Bytes)> },
+    /// Sends the standby what it lacks, in portions of so many revisions.
+    Feed(i64),
     /// Runs a transaction without the log, if it only reads.
     ReadTxn(Txn),
-}
-
-/// Small revisions, so that they hit existing ones. Those of compaction and reads are relative to the current
-/// one.
-const REVISIONS: std::ops::Range<i64> = -2..40;
-
-fn key() -> impl Strategy<Value = Bytes> {
-    let long = Bytes::from(vec![b'b'; 9_000]);
-    prop_oneof![
-        8 => "[a-c]{1,2}".prop_map(Bytes::from),
-        2 => Just(Bytes::from_static(b"\0")),
-        1 => Just(Bytes::from_static(b"b-is-longer-than-the-inline-keys-are")),
-        1 => Just(long),
-    ]
-}
-
-fn range_end() -> impl Strategy<Value = Bytes> {
-    prop_oneof![3 => Just(Bytes::new()), 2 => Just(Bytes::from_static(b"\0")), 2 => key()]
-}
-
-fn value() -> impl Strategy<Value = Bytes> {
-    prop_oneof![
-        4 => "[x-z]{0,3}".prop_map(Bytes::from),
-        2 => (any::<u8>(), 100..2_000_usize).prop_map(|(byte, length)| Bytes::from(vec![byte; length])),
-        1 => (any::<u8>(), 8_100..30_000_usize).prop_map(|(byte, length)| Bytes::from(vec![byte; length])),
-    ]
-}
-
-fn put() -> impl Strategy<Value = Put> {
-    let lease = prop_oneof![6 => Just(0), 3 => LEASES];
-    let often = || prop::bool::weighted(0.25);
-    (key(), value(), lease, often(), often(), often()).prop_map(
-        |(key, value, lease, prev_kv, ignore_value, ignore_lease)| Put {
-            key,
-            value,
-            lease,
-            prev_kv,
-            ignore_value,
-            ignore_lease,
-        },
-    )
-}
-
-/// Few ids, so that commands meet. One is negative, and one is 0, which no lease has.
-const LEASES: std::ops::Range<i64> = -1..3;
-
-fn lease() -> impl Strategy<Value = LeaseCommand> {
-    // Entries are counted from 1, and the commands in them from 0, so some of these positions are real
-    // grants.
-    let granted =
-        || (LEASES, 1..12_u64, 0..4_u32).prop_map(|(id, index, position)| (id, Granted { index, position }));
-    let term = || prop_oneof![4 => Just(1_u64), 1 => Just(2)];
-    prop_oneof![
-        6 => (LEASES, prop_oneof![9 => 1..90_i64, 1 => Just(MAX_TTL + 1)])
-            .prop_map(|(id, ttl)| LeaseCommand::Grant { id, ttl }),
-        2 => LEASES.prop_map(|id| LeaseCommand::Revoke { id }),
-        3 => (term(), vec(granted(), 0..20)).prop_map(|(term, leases)| LeaseCommand::Expire { term, leases }),
-        2 => (term(), vec((granted(), 0..50_i64), 0..20)).prop_map(|(term, leases)| {
-            let remaining = leases.into_iter().map(|((id, granted), left)| (id, granted, left)).collect();
-            LeaseCommand::Checkpoint { term, remaining }
-        }),
-    ]
-}
-
-fn delete() -> impl Strategy<Value = DeleteRange> {
-    (key(), range_end(), any::<bool>()).prop_map(|(key, range_end, prev_kv)| DeleteRange {
-        key,
-        range_end,
-        prev_kv,
-    })
-}
-
-fn filter() -> impl Strategy<Value = i64> {
-    prop_oneof![6 => Just(0), 1 => REVISIONS]
-}
-
-prop_compose! {
-    pub(super) fn range()(
-        key in key(),
-        range_end in range_end(),
-        limit in prop_oneof![2 => Just(0), 3 => -1..5_i64],
-        revision in prop_oneof![2 => Just(0), 2 => REVISIONS],
-        sort_order in prop::sample::select(vec![SortOrder::None, SortOrder::Ascend, SortOrder::Descend]),
-        sort_target in prop::sample::select(vec![
-            SortTarget::Key, SortTarget::Version, SortTarget::Create, SortTarget::Mod, SortTarget::Value,
-        ]),
-        keys_only in prop::bool::weighted(0.2),
-        count_only in prop::bool::weighted(0.2),
-        filters in (filter(), filter(), filter(), filter()),
-    ) -> Range {
-        let (min_mod_revision, max_mod_revision, min_create_revision, max_create_revision) = filters;
-        Range {
-            key, range_end, limit, revision, sort_order, sort_target, keys_only, count_only,
-            min_mod_revision, max_mod_revision, min_create_revision, max_create_revision,
-        }
-    }
-}
-
-fn compare() -> impl Strategy<Value = Compare> {
-    let result = prop::sample::select(vec![
-        CompareResult::Equal,
-        CompareResult::NotEqual,
-        CompareResult::Greater,
-        CompareResult::Less,
-    ]);
-    let operand = prop_oneof![
-        (0..4_i64).prop_map(Operand::Version),
-        REVISIONS.prop_map(Operand::Create),
-        REVISIONS.prop_map(Operand::Mod),
-        value().prop_map(Operand::Value),
-        (0..2_i64).prop_map(Operand::Lease),
-    ];
-    (key(), range_end(), result, operand).prop_map(|(key, range_end, result, operand)| Compare {
-        key,
-        range_end,
-        result,
-        operand,
-    })
-}
-
-fn txn() -> impl Strategy<Value = Txn> {
-    let leaf = prop_oneof![
-        2 => range().prop_map(TxnOp::Range),
-        3 => put().prop_map(TxnOp::Put),
-        2 => delete().prop_map(TxnOp::DeleteRange),
-    ];
-    let op = leaf.prop_recursive(3, 12, 3, |op| {
-        (vec(compare(), 0..2), vec(op.clone(), 0..3), vec(op, 0..3))
-            .prop_map(|(compares, success, failure)| TxnOp::Txn(Txn { compares, success, failure }))
-    });
-    (vec(compare(), 0..3), vec(op.clone(), 0..4), vec(op, 0..4))
-        .prop_map(|(compares, success, failure)| Txn { compares, success, failure })
-}
-
-pub(super) fn command() -> impl Strategy<Value = Command> {
-    prop_oneof![
-        6 => put().prop_map(Command::Put),
-        2 => delete().prop_map(Command::DeleteRange),
-        3 => txn().prop_map(Command::Txn),
-        4 => lease().prop_map(Command::Lease),
-        1 => REVISIONS.prop_map(|revision| Command::Compact(Compact { revision, physical: false })),
-    ]
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -180,11 +51,17 @@ fn action() -> impl Strategy<Value = Action> {
         },
     );
     prop_oneof![
-        6 => vec(command(), 1..8).prop_map(Action::Apply),
-        2 => (1..4_usize, 1..4_usize).prop_map(|(steps, records)| Action::Compact { steps, records }),
-        1 => Just(Action::Reload),
-        3 => range().prop_map(Action::Read),
-        1 => reads.prop_map(Action::ReadTxn),
+        12 => vec(command(), 1..8).prop_map(Action::Apply),
+        4 => (0..4_i64, prop::bool::weighted(0.7)).prop_map(|(back, is_complete)| Action::CompactNear { back, is_complete }),
+        1 => (1..5_u32).prop_map(Action::Jump),
+        1 => Just(Action::CopyIndex),
+        3 => (1..6_usize).prop_map(Action::Verify),
+        3 => (0..20_i64, vec((key(), range_end()), 1..3)).prop_map(|(back, ranges)| Action::CatchUp { back, ranges }),
+        2 => (1..5_i64).prop_map(Action::Feed),
+        3 => (1..4_usize, 1..4_usize).prop_map(|(steps, records)| Action::Compact { steps, records }),
+        2 => Just(Action::Reload),
+        5 => range().prop_map(Action::Read),
+        2 => reads.prop_map(Action::ReadTxn),
     ]
 }
 
@@ -194,9 +71,18 @@ struct Trio {
     store: Store,
     lazy: Store,
     model: Model,
+    /// The revision and the items of the last copy of the index.
+    index_copy: Option<(i64, Items)>,
+    /// `None` until it has loaded the store, which it must do again after a jump.
+    standby: Option<Store>,
 }
 
 impl Trio {
+    fn new(compresses: bool) -> Self {
+        let store = || Store { compresses, ..Store::default() };
+        Self { store: store(), lazy: store(), model: Model::new(), index_copy: None, standby: None }
+    }
+
     fn run(&mut self, action: &Action) -> Result<(), TestCaseError> {
         match action {
             Action::Apply(commands) => self.apply(commands)?,
@@ -205,10 +91,32 @@ impl Trio {
                     self.store.step(*records);
                 }
             }
-            Action::Reload => self.store.reload(),
+            Action::CompactNear { back, is_complete } => {
+                self.apply(&[Command::Compact(Compact {
+                    revision: self.model.revision - back,
+                    physical: false,
+                })])?;
+                if *is_complete {
+                    self.store.clean();
+                }
+            }
+            Action::Jump(by) => {
+                self.apply(&[Command::Cluster(ClusterCommand::RaiseRevision(*by))])?;
+                self.standby = None;
+            }
+            Action::CopyIndex => self.index_copy = Some(index_copies::copy(&mut self.store, Vec::new())),
+            Action::Reload => self.reload(),
+            Action::Verify(steps) => {
+                for _ in 0..*steps {
+                    prop_assert_eq!(self.store.state.verify_step(&self.store.engine, 1).err(), None);
+                }
+            }
+            Action::CatchUp { back, ranges } => self.catch_up(self.model.revision - back, ranges)?,
+            Action::Feed(revisions) => self.feed(*revisions)?,
             Action::Read(range) => {
                 let expected = self.model.range(range, self.model.revision);
                 prop_assert_eq!(self.store.range(range), expected);
+                scans::check(&mut self.store, range, |_| ());
             }
             Action::ReadTxn(txn) => {
                 let read = self.store.state.read_txn_within(&self.store.engine, txn, usize::MAX);
@@ -223,6 +131,62 @@ impl Trio {
         prop_assert_eq!(self.store.state.compacted(), self.model.compacted);
         prop_assert_eq!(self.store.state.keys(), self.model.live());
         self.check_leases()
+    }
+
+    fn reload(&mut self) {
+        let (digest, saved_bytes) = (self.store.state.digest(), self.store.state.saved_bytes);
+        let copy = self.index_copy.as_ref();
+        match copy.map(|(revision, items)| index_copies::load_after(&self.store, *revision, items)) {
+            None | Some(Err(LoadError::Copy)) => self.store.reload(),
+            Some(loaded) => {
+                self.store.state = loaded.unwrap();
+                self.store.state.resume_digest(&digest);
+                self.store.state.resume_saved_bytes(saved_bytes);
+            }
+        }
+    }
+
+    fn catch_up(&self, from: i64, ranges: &[(Bytes, Bytes)]) -> Result<(), TestCaseError> {
+        let from = from.max(self.model.compacted).max(1);
+        let keys: Vec<_> = ranges.iter().filter_map(|(key, end)| WatchedKeys::new(key, end).ok()).collect();
+        let mut expected = self.model.events(from);
+        expected.retain(|event| keys.iter().any(|keys| keys.contains(&event.kv.key)));
+        let expected = self.lasting(&expected);
+        for uses_index in [false, true] {
+            prop_assert_eq!(
+                &self.lasting(&events::catch_up(&self.store, from, &keys, uses_index)),
+                &expected
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the events that compaction keeps. At the compacted revision, that is only the last one of each key.
+    fn lasting(&self, events: &[Event]) -> Vec<Event> {
+        let is_old = |event: &Event| event.kv.mod_revision == self.model.compacted;
+        let is_replaced = |at: usize| {
+            events[at + 1..]
+                .iter()
+                .take_while(|later| is_old(later))
+                .any(|later| later.kv.key == events[at].kv.key)
+        };
+        (0..events.len()).filter(|at| !is_replaced(*at)).map(|at| events[at].clone()).collect()
+    }
+
+    fn feed(&mut self, revisions: i64) -> Result<(), TestCaseError> {
+        let standby = self.standby.get_or_insert_with(|| follows::standby(&self.store));
+        loop {
+            let to = self.model.revision.min(standby.state.revision() + revisions);
+            follows::send_portion(standby, &self.model, to);
+            standby.step(3);
+            let expected = self.model.pairs(b"\0", b"\0", to);
+            prop_assert_eq!(&standby.range(&super::range("\0", "\0")).unwrap().kvs, &expected);
+            if to == self.model.revision {
+                prop_assert_eq!(follows::leases(standby), follows::leases(&self.store));
+                prop_assert_eq!(fingerprint_of(standby), fingerprint::of_pairs(&expected));
+                return Ok(());
+            }
+        }
     }
 
     fn check_leases(&self) -> Result<(), TestCaseError> {
@@ -285,6 +249,12 @@ impl Trio {
     }
 }
 
+fn fingerprint_of(Store { state, engine, .. }: &Store) -> u64 {
+    let mut print = Fingerprint::default();
+    let step = || state.fingerprint_step(engine, state.revision(), &mut print).unwrap();
+    std::iter::repeat_with(step).flatten().next().unwrap()
+}
+
 fn hash_for_members(store: &Store, revision: i64) -> KvHash {
     let mut plan = store.state.plan_hash(revision, HashForm::Members).unwrap();
     while !store.state.hash_step(&store.engine, &mut plan, 3).unwrap() {}
@@ -312,13 +282,20 @@ proptest! {
     #![proptest_config(cases())]
 
     #[test]
-    fn state_is_what_the_model_says(actions in vec(action(), 1..25)) {
-        let mut trio = Trio { store: Store::default(), lazy: Store::default(), model: Model::new() };
+    fn state_is_what_the_model_says(
+        thresholds in Thresholds::any(),
+        compresses in any::<bool>(),
+        actions in vec(action(), 1..40),
+    ) {
+        let _entered = thresholds.enter();
+        let mut trio = Trio::new(compresses);
         for action in &actions {
             trio.run(action)?;
         }
+        trio.catch_up(0, &[("\0".into(), "\0".into())])?;
         trio.check_all()?;
         trio.store.clean();
+        prop_assert_eq!(super::digests::verify(&mut trio.store), Ok(()));
         trio.check_all()?;
         prop_assert_eq!(physical(&trio.store.engine), trio.model.kept());
         prop_assert_eq!(trio.store.state.physically_compacted(), trio.model.compacted.max(0));
@@ -341,9 +318,11 @@ proptest! {
     /// of that revision.
     #[test]
     fn a_snapshot_is_history_and_small_state(
+        thresholds in Thresholds::any(),
         before in vec(vec(command(), 1..6), 1..8),
         after in vec(vec(command(), 1..6), 1..4),
     ) {
+        let _entered = thresholds.enter();
         let mut store = Store::default();
         for commands in before {
             store.apply(commands);

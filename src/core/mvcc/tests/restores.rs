@@ -3,9 +3,10 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::random::command;
+use super::generators::command;
 use super::*;
 use crate::core::limits::RECOVERY_REVISIONS;
+use crate::core::limits::Thresholds;
 use crate::core::mvcc::auth::{AuthCommand, Principal, ROOT, User};
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::lease::LeaseCommand;
@@ -88,7 +89,7 @@ pub(super) fn copied(store: &Store) -> Store {
         engine.0.extend(span.map(|(key, value)| (key.clone(), value.clone())));
     }
     assert_eq!(super::digests::read_as_snapshot(&engine, &store.state.digest()), Ok(()));
-    Store { state: State::load(&engine).unwrap(), engine, entries: store.entries }
+    Store { state: State::load(&engine).unwrap(), engine, ..*store }
 }
 
 /// Restores the content of `source` into `store`.
@@ -152,12 +153,14 @@ proptest! {
 
     #[test]
     fn all_members_change_from_the_old_content_to_the_new_at_one_entry(
+        thresholds in Thresholds::any(),
         backed_up in vec(vec(command(), 1..6), 0..12),
         before in vec(vec(command(), 1..6), 0..6),
         meanwhile in vec(vec(command(), 0..4), 1..8),
         after in vec(vec(command(), 1..6), 0..4),
         (size, late_from) in (1..9_usize, 0..6_usize),
     ) {
+        let _entered = thresholds.enter();
         let mut source = Store::default();
         for commands in backed_up {
             source.apply(commands);
@@ -214,10 +217,12 @@ proptest! {
 
     #[test]
     fn a_new_cluster_goes_on_where_the_old_one_was(
+        thresholds in Thresholds::any(),
         backed_up in vec(vec(command(), 1..6), 0..12),
         after in vec(vec(command(), 1..6), 0..4),
         size in 1..9_usize,
     ) {
+        let _entered = thresholds.enter();
         let mut source = Store::default();
         for commands in backed_up {
             source.apply(commands);

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::random::{command, range as any_range};
+use super::generators::{command, range as any_range};
 use super::*;
-use crate::core::limits;
+use crate::core::limits::{Threshold, Thresholds};
 use crate::core::mvcc::Fill as _;
 use crate::core::mvcc::command::{SortOrder, SortTarget, Txn, TxnOp};
 use crate::core::mvcc::{KeyValue, RecentPairs, Revision, Scan, Treatment, WatchedKeys, read_events};
@@ -33,45 +33,57 @@ impl RecentPairs for AllPairs {
 
 /// Runs a scan to its end, and `between` after each step.
 fn scanned(store: &mut Store, scan: &mut Scan, between: impl FnMut(&mut Store)) -> RangeResult {
-    scanned_with(store, scan, None, between)
+    let pairs = pass(store, scan, None, between);
+    result_of(scan, pairs)
 }
 
-fn scanned_with(
-    store: &mut Store,
-    scan: &mut Scan,
-    recent: Option<&dyn RecentPairs>,
-    mut between: impl FnMut(&mut Store),
-) -> RangeResult {
-    let mut pairs: Vec<(usize, KeyValue)> = Vec::new();
-    while !scan.is_done() {
-        scan.pick(&store.state);
-        let step = scan.read(&store.engine, recent).unwrap();
-        assert!(step.len() <= limits::STEP_PAIRS);
-        pairs.extend(step);
-        between(store);
-    }
+fn result_of(scan: &Scan, mut pairs: Vec<(usize, KeyValue)>) -> RangeResult {
     pairs.sort_by_key(|(position, _)| *position);
     RangeResult { kvs: pairs.into_iter().map(|(_, pair)| pair).collect(), ..scan.head().clone() }
 }
 
+/// Returns the pairs of one pass as they arrive, each with its position.
+fn pass(
+    store: &mut Store,
+    scan: &mut Scan,
+    recent: Option<&dyn RecentPairs>,
+    mut between: impl FnMut(&mut Store),
+) -> Vec<(usize, KeyValue)> {
+    let mut pairs = Vec::new();
+    while !scan.is_done() {
+        scan.pick(&store.state);
+        let step = scan.read(&store.engine, recent).unwrap();
+        // Keys without values come from the index, in its steps.
+        let is_of_index =
+            step.iter().all(|(_, pair)| pair.value.is_empty()) && step.len() <= Threshold::StepKeys.get();
+        assert!(is_of_index || step.len() <= Threshold::StepPairs.get());
+        pairs.extend(step);
+        between(store);
+    }
+    pairs
+}
+
 /// Checks a scan, and its repetition, while other writes arrive.
-fn check(store: &mut Store, range: &Range, mut between: impl FnMut(&mut Store)) {
+pub(super) fn check(store: &mut Store, range: &Range, mut between: impl FnMut(&mut Store)) {
     let expected = store.range(range);
     let Ok(mut scan) = store.state.scan(range.clone()) else {
         return assert!(expected.is_err(), "{range:?}");
     };
     let expected = expected.unwrap();
     let cache = AllPairs::default();
-    assert!(scanned_with(store, &mut scan, Some(&cache), &mut between) == expected, "{range:?}");
+    let pairs = pass(store, &mut scan, Some(&cache), &mut between);
+    assert!(result_of(&scan, pairs) == expected, "{range:?}");
     for recent in [None, Some(&cache as &dyn RecentPairs)] {
         scan.rewind();
-        assert!(scanned_with(store, &mut scan, recent, &mut between) == expected, "again: {range:?}");
+        let pairs = pass(store, &mut scan, recent, &mut between);
+        assert!(pairs.is_sorted_by_key(|(position, _)| *position), "out of order: {range:?}");
+        assert!(result_of(&scan, pairs) == expected, "again: {range:?}");
     }
 }
 
 /// Returns a store with more keys than one step visits, which were written out of order, overwritten and deleted.
 fn lived() -> Store {
-    let (mut store, keys) = (Store::default(), limits::STEP_KEYS + 1_500);
+    let (mut store, keys) = (Store::default(), Threshold::StepKeys.get() + 1_500);
     let key = |number: usize| format!("k{:05}", number * 7_919 % keys);
     store.apply((0..keys + 900).map(|number| put(&key(number), &(number % 97).to_string())));
     store.apply((0..300).map(|number| delete(&key(5 * number), "")));
@@ -82,7 +94,11 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_scan_is_a_range(commands in vec(command(), 0..30), ranges in vec(any_range(), 8)) {
+    fn a_scan_is_a_range(
+        thresholds in Thresholds::any(),
+        commands in vec(command(), 0..30), ranges in vec(any_range(), 8),
+    ) {
+        let _entered = thresholds.enter();
         let mut store = Store::default();
         store.apply(commands);
         for range in &ranges {

@@ -3,10 +3,11 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use super::generators::{command, row, row_deletion};
 use super::model::Model;
-use super::random::command;
 use super::restores::{copied, restore_all};
 use super::*;
+use crate::core::limits::Thresholds;
 use crate::core::mvcc::command::{Txn, TxnOp};
 use crate::core::mvcc::lease::Granted;
 use crate::core::mvcc::prefix_limits::{Amount, Limit, LimitCommand};
@@ -160,7 +161,27 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn usage_and_limits_equal_a_recount(entries in vec((vec(command_or_limit(), 1..6), 0..4_u8), 1..14)) {
+    fn a_limit_counts_each_key_once_that_a_transaction_deletes_or_writes(
+        thresholds in Thresholds::any(),
+        most in 2..8_u64,
+        txns in vec((vec(row_deletion(), 0..4), row()), 2..8),
+    ) {
+        let _entered = thresholds.enter();
+        let mut pair = Pair { store: Store::default(), model: Model::new(), limits: BTreeMap::new() };
+        pair.apply(&[limit("a", most, 0)]);
+        for (deletions, puts) in txns {
+            let success = deletions.into_iter().map(TxnOp::DeleteRange).chain(puts).collect();
+            pair.apply(&[Command::Txn(Txn { success, ..Txn::default() })]);
+            pair.check_limits(&pair.store);
+        }
+    }
+
+    #[test]
+    fn usage_and_limits_equal_a_recount(
+        thresholds in Thresholds::any(),
+        entries in vec((vec(command_or_limit(), 1..6), 0..4_u8), 1..14),
+    ) {
+        let _entered = thresholds.enter();
         let mut pair = Pair { store: Store::default(), model: Model::new(), limits: BTreeMap::new() };
         for (commands, then) in entries {
             pair.apply(&commands);

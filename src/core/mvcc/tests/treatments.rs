@@ -4,11 +4,11 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
+use super::generators::command;
 use super::model::Model;
-use super::random::command;
 use super::scans::complete;
 use super::{AT, Store, delete, put};
-use crate::core::limits;
+use crate::core::limits::{Threshold, Thresholds};
 use crate::core::mvcc::command::{Command, LogPosition, Rejection, Request};
 use crate::core::mvcc::lease::Granted;
 use crate::core::mvcc::{EntryResult, Treatment};
@@ -18,7 +18,7 @@ const RUNNING: [Treatment; 3] = [Treatment::Whole, Treatment::Bounded, Treatment
 
 /// Returns more keys than a bounded answer reads, between those of the random commands.
 fn crowd() -> Vec<Command> {
-    (0..=limits::APPLY_READ_KEYS).map(|number| put(&format!("b{number}"), "v")).collect()
+    (0..=Threshold::ApplyReadKeys.get()).map(|number| put(&format!("b{number}"), "v")).collect()
 }
 
 fn apply(store: &mut Store, commands: &[Command], treatments: &[Treatment]) -> EntryResult {
@@ -51,8 +51,10 @@ proptest! {
 
     #[test]
     fn every_treatment_gives_the_state_of_the_model(
+        thresholds in Thresholds::any(),
         entries in vec(vec((command(), select(&RUNNING[..])), 1..8), 1..8),
     ) {
+        let _entered = thresholds.enter();
         let (mut model, mut members) = (Model::new(), <[Store; 4]>::default());
         let first = crowd().into_iter().map(|command| (command, Treatment::Whole)).collect();
         for (entry, index) in std::iter::once(first).chain(entries).zip(1..) {
@@ -77,7 +79,11 @@ proptest! {
     }
 
     #[test]
-    fn a_void_command_is_as_if_it_were_left_out(entries in vec(vec((command(), any::<bool>()), 1..8), 1..8)) {
+    fn a_void_command_is_as_if_it_were_left_out(
+        thresholds in Thresholds::any(),
+        entries in vec(vec((command(), any::<bool>()), 1..8), 1..8),
+    ) {
+        let _entered = thresholds.enter();
         let (mut voiding, mut without) = (Store::default(), Store::default());
         for entry in entries {
             let (commands, are_void): (Vec<_>, Vec<_>) = entry.iter().cloned().unzip();

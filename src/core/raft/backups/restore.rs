@@ -9,10 +9,9 @@ use prost::Message as _;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::core::backups;
-use crate::core::env::simulated;
 use crate::core::error::Error;
 use crate::core::identity::Level;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::ClusterEvent;
 use crate::core::mvcc::command::{Command, Refusal, Reply, Request};
@@ -154,11 +153,6 @@ impl Consensus {
     }
 }
 
-/// Returns the maximum number of items in a piece. A simulated store is small, and comes in several pieces too.
-pub(in crate::core::raft) fn piece_items() -> usize {
-    if simulated::is_running() { 4 } else { limits::RESTORE_PIECE_ITEMS }
-}
-
 /// Whether the same step may succeed later.
 fn may_pass(error: &Error) -> bool {
     let waits =
@@ -220,7 +214,8 @@ impl<'a> Restore<'a> {
 
     async fn add(&mut self, item: Item) -> Result<(), Error> {
         let bytes = item.encoded_len();
-        let is_full = self.bytes + bytes > limits::RESTORE_PIECE_BYTES || self.items.len() >= piece_items();
+        let is_full = self.bytes + bytes > limits::RESTORE_PIECE_BYTES
+            || Threshold::RestorePieceItems.is_reached_by(self.items.len());
         if is_full && !self.items.is_empty() {
             self.send().await?;
         }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::error::CodecError;
 use crate::core::compression::{self, COMPRESSION_LEVEL};
 use crate::core::env::workers::may_block_if;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::Frames;
 use crate::core::proto::content::item::Item;
 use crate::core::proto::{content, log};
@@ -46,7 +46,7 @@ pub(super) fn decompress(request: &mut log::Request, frames: &mut Frames) -> Res
     if positions.next().is_some() || request.level < COMPRESSION_LEVEL.0 {
         return Err(UNSOUND);
     }
-    may_block_if(bytes >= limits::LONG_APPLY_BYTES, || {
+    may_block_if(bytes >= Threshold::LongApplyBytes.get(), || {
         for value in compressed {
             let raw = compression::decompress(value, bytes).ok_or(UNSOUND)?;
             frames.add(raw.clone(), std::mem::replace(value, raw));

@@ -20,7 +20,7 @@ use crate::core::compression::{self, COMPRESSION_LEVEL};
 use crate::core::env::tasks::start_blocking;
 use crate::core::env::{Env, Tasks};
 use crate::core::identity::{ClusterId, Level, MEMBER_IDS_LEVEL, MemberIds, NodeId};
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::Frames;
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
@@ -30,7 +30,6 @@ use crate::core::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, diges
 use crate::core::mvcc::role::RoleChange;
 use crate::core::proto::content::{Head, Item};
 use crate::core::raft::adapters::log_store::{LogStore, durable};
-use crate::core::raft::backups::restore::piece_items;
 use crate::core::raft::codec;
 use crate::core::raft::machine::{Machine, MachineError};
 use crate::core::raft::snapshot;
@@ -244,7 +243,9 @@ impl Piece {
     /// Reads the piece after the one with this digest. It is empty at the end. Blocks.
     fn read(items: &mut Items, before: u32) -> Result<Self, SeedError> {
         let (mut piece, mut bytes) = (Self { digest: before, ..Self::default() }, 0);
-        while bytes < limits::RESTORE_PIECE_BYTES && piece.items.len() < piece_items() {
+        while bytes < limits::RESTORE_PIECE_BYTES
+            && !Threshold::RestorePieceItems.is_reached_by(piece.items.len())
+        {
             let Some(item) = items.next().transpose().map_err(SeedError::Content)? else { break };
             bytes += item.encoded_len();
             let item =

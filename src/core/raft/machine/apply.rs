@@ -10,8 +10,9 @@ use tokio::time::Instant;
 use super::long_read::LongRead;
 use super::own_writes::Fate;
 use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
+use crate::core::env::simulated::withheld;
 use crate::core::env::{Tasks, run_blocking};
-use crate::core::limits;
+use crate::core::limits::Threshold;
 use crate::core::mvcc::command::{LogPosition, Rejection, Request};
 use crate::core::mvcc::{Deferred, Frames, Treatment};
 use crate::core::raft::codec::{self, Stamp};
@@ -94,7 +95,7 @@ impl Machine {
         let EntryPayload::Normal(batch) = &entry.payload else { return Ok(self.apply_whole(entry)?) };
         let prepared = self.prepare(entry.log_id, batch, has_proposed)?;
         let raw_bytes = batch.encoded.len() + prepared.frames.saved_bytes();
-        if raw_bytes < limits::LONG_APPLY_BYTES && !self.visits_many_keys(&prepared) {
+        if !Threshold::LongApplyBytes.is_reached_by(raw_bytes) && !self.visits_many_keys(&prepared) {
             return Ok(self.apply_requests(&prepared)?);
         }
         self.is_busy.send_replace(true);
@@ -158,9 +159,10 @@ impl Machine {
         if spans.peek().is_none() {
             return false;
         }
-        let (state, mut left) = (self.read_state(), limits::LONG_APPLY_KEYS);
+        let (state, mut left) = (self.read_state(), Threshold::LongApplyKeys.get());
         spans.any(|(request, treatment)| {
             left -= state.keys_visited(&request.command, *treatment == Treatment::Whole, left);
+            Threshold::LongApplyKeys.note_crossed_if(|| left == 0);
             left == 0
         })
     }
@@ -280,8 +282,10 @@ impl Machine {
             self.own_writes.settle(*id, fate);
         }
         for position in incomplete {
-            if let Some(reply) = replies.get_mut(position) {
-                *reply = Err(Rejection::Unanswered);
+            if let Some(reply) = replies.get_mut(position)
+                && let Ok(lacking) = std::mem::replace(reply, Err(Rejection::Unanswered))
+            {
+                withheld::note((at.term, at.index), position, lacking.revision);
             }
         }
     }

@@ -9,21 +9,18 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::{EngineHistory, Machine, MachineError, Pin, applied_record};
-use crate::core::env::{Files, Tasks, run_blocking, simulated};
+use crate::core::env::{Files, Tasks, run_blocking};
 use crate::core::identity::ClusterId;
+use crate::core::limits::Threshold;
 use crate::core::mvcc::{Area, IndexCopy, State, ToLoad};
 use crate::core::storage::Snapshots;
 use crate::core::storage::snapshot::{SnapshotError, SnapshotHeader, SnapshotReader, SnapshotWriter};
 
-/// Number of changes that a start reads in a tenth of a second. A copy that saves less is not made.
-const LEAST_CHANGES: u64 = 100_000;
-/// The same in stored bytes.
+/// The stored bytes that take a start as long as [`Threshold::IndexCopyChanges`].
 const LEAST_BYTES: u64 = 64 << 20;
 /// While a member serves, the history between two copies is at least this many times as large as a copy, or has as many
 /// changes as the copy has keys.
 const HISTORY_PER_COPY: u64 = 4;
-/// Number of keys that are copied at a time. Writes wait meanwhile.
-const STEP_KEYS: usize = 1_024;
 /// Time between two steps while the member serves. A step takes about half a millisecond.
 const STEP_PAUSE: Duration = Duration::from_millis(2);
 /// Usual size of a copy for each key, in bytes.
@@ -130,10 +127,10 @@ impl IndexCopies {
     }
 
     fn is_due(&self, state: &State, when: When) -> bool {
-        let least = if simulated::is_running() { 8 } else { LEAST_CHANGES };
         let keys = if when == When::Serving { state.keys() as u64 } else { 0 };
         let ToLoad { changes, bytes } = state.to_load(*self.newest.lock());
-        changes >= least.max(keys) || bytes >= LEAST_BYTES.max(HISTORY_PER_COPY * KEY_BYTES * keys)
+        changes >= keys && Threshold::IndexCopyChanges.is_reached_by(changes as usize)
+            || bytes >= LEAST_BYTES.max(HISTORY_PER_COPY * KEY_BYTES * keys)
     }
 
     fn begin(&self, pin: Pin) -> Result<Option<Copying>, MachineError> {
@@ -153,12 +150,14 @@ impl IndexCopies {
     fn step(&self, copying: Copying) -> Result<Option<Copying>, MachineError> {
         let Copying { mut writer, pin, from, .. } = copying;
         let is_same = |state: &State| state.area() == pin.content && pin.is_valid();
-        let copy = |state: &State| is_same(state).then(|| state.copy_index(&from, pin.revision, STEP_KEYS));
+        let keys = Threshold::IndexCopyStepKeys.get();
+        let copy = |state: &State| is_same(state).then(|| state.copy_index(&from, pin.revision, keys));
         let copied = pin.machine.with_state(copy).ok_or(MachineError::Torn)?;
         for (key, value) in &copied.items {
             writer.pair(key, value)?;
         }
         if let Some(from) = copied.next {
+            Threshold::IndexCopyStepKeys.note_crossed_if(|| copied.items.len() >= keys);
             return Ok(Some(Copying { writer, pin, from, copied: copied.items.len() }));
         }
         // The copy names leases as they are now, so the engine must not be found again as it was before.
@@ -213,7 +212,7 @@ impl Machine {
             next = run_blocking(tasks, step).await.unwrap_or(Ok(None))?;
             let Some(Copying { copied, .. }) = next else { return Ok(()) };
             // With pauses among new keys, the copy might never catch up with their writers.
-            if copied > STEP_KEYS / 2 && !self.is_pin_in_the_way() {
+            if copied > Threshold::IndexCopyStepKeys.get() / 2 && !self.is_pin_in_the_way() {
                 // Leaves the lock of the state and the processor to the writes.
                 tokio::time::sleep(STEP_PAUSE).await;
             }

@@ -9,7 +9,7 @@ use super::Machine;
 use super::views::View;
 use crate::core::budget::{Charge, Read, Share, Window};
 use crate::core::error::Error;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::command::{Compare, RangeResult};
 use crate::core::mvcc::{self, Fill, KeyValue, Scan};
 
@@ -179,7 +179,7 @@ impl LongRead {
             // A piece that is sent holds at least one pair, and so does the next one.
             let largest = pairs.iter().map(|(_, pair)| 2 * size(pair)).max().unwrap_or(0);
             list.measure(&pairs, size);
-            self.is_kept &= list.expected_bytes() <= limits::KEPT_ANSWER_BYTES;
+            self.is_kept &= !Threshold::KeptAnswerBytes.is_exceeded_by(list.expected_bytes());
             if self.is_kept {
                 list.keep(pairs);
             }
@@ -210,7 +210,7 @@ impl LongRead {
                 return held.resize(scans + kept);
             }
             // The client may never read this list, which must not stop its others.
-            if kept <= limits::KEPT_ANSWER_BYTES
+            if kept <= Threshold::KeptAnswerBytes.get()
                 && held.leaves_as_much()
                 && held.try_resize(needed.max(scans + kept))
             {
@@ -231,7 +231,7 @@ impl LongRead {
         size: PairSize,
     ) -> Result<bool, Error> {
         let [list] = &mut self.lists[..] else { return Ok(false) };
-        if list.scan.most_pairs() > limits::STEP_PAIRS || !share.has_memory(Window::Answers) {
+        if list.scan.most_pairs() > Threshold::StepPairs.get() || !share.has_memory(Window::Answers) {
             return Ok(false);
         }
         let mut scan = list.scan.clone();
@@ -256,7 +256,7 @@ impl LongRead {
         if !list.kept.is_empty() {
             let _turn = share.step(limits::STEP_PAIRS / 4).await;
             let (mut pairs, mut bytes) = (Vec::new(), 0);
-            while let Some(pair) = list.kept.pop_front_if(|_| bytes < limits::STEP_BYTES) {
+            while let Some(pair) = list.kept.pop_front_if(|_| bytes < Threshold::StepBytes.get()) {
                 bytes += size_of_val(&pair) + pair.key.len() + pair.value.len();
                 pairs.push(pair);
             }

@@ -11,7 +11,7 @@ use tokio::sync::{Notify, watch};
 use super::{Machine, MachineError};
 use crate::core::error::Error;
 use crate::core::identity::{Level, MemberIds, NodeId};
-use crate::core::limits;
+use crate::core::limits::Threshold;
 use crate::core::metrics::Metrics;
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
 use crate::core::mvcc::cluster::Cluster;
@@ -269,8 +269,9 @@ impl Machine {
             let step = self.with_state(|state| {
                 let is_same = content(state) == before && !self.is_installing();
                 let is_settled = state.compacted() <= state.physically_compacted();
-                (is_same && is_settled)
-                    .then(|| state.survey_step(&self.history, &mut survey, limits::COMPACTION_STEP_RECORDS))
+                (is_same && is_settled).then(|| {
+                    state.survey_step(&self.history, &mut survey, Threshold::CompactionStepRecords.get())
+                })
             });
             match step {
                 None => return Ok(None),

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::core::budget::Budget;
 use crate::core::env::heap;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::{KeyValue, RecentPairs, Revision};
 
 /// Estimated memory for each pair besides its key and value, in bytes: its place in the cache, and two allocations.
@@ -44,7 +44,9 @@ impl Weighter<Key, KeyValue> for Size {
 
 /// Returns the size of the cache in bytes, if clients hold `used` bytes of the budget.
 fn capacity(budget: usize, used: usize) -> u64 {
-    (budget / limits::BUDGET_PER_PAIR_CACHE).min(budget.saturating_sub(used)) as u64
+    (budget / limits::BUDGET_PER_PAIR_CACHE)
+        .min(budget.saturating_sub(used))
+        .min(Threshold::PairCacheBytes.get()) as u64
 }
 
 /// The cache; `None` while no ranges are read.
@@ -106,6 +108,9 @@ impl RecentPairs for CachedPairs {
 
     fn keep(&self, revision: Revision, pair: &KeyValue) {
         if pair.key.len() + pair.value.len() <= limits::CACHED_PAIR_BYTES {
+            let needed = || self.pairs.weight() + Size.weight(&(self.content, revision), pair);
+            Threshold::PairCacheBytes
+                .note_crossed_if(|| self.pairs.len() > 1 && needed() > self.pairs.capacity());
             // A copy, because the pair keeps its whole record in memory.
             let mut value = Bytes::from([&pair.key[..], &pair.value[..]].concat());
             let key = value.split_to(pair.key.len());

@@ -7,7 +7,7 @@ use super::Machine;
 use super::long_read::{self, LongRead};
 use crate::core::budget::Share;
 use crate::core::error::Error;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::command::{OperationResult, Range, RangeResult, Refusal, Txn, TxnResult};
 use crate::core::mvcc::{self, HashForm, Scan, State, WatchedKeys};
 use crate::core::raft::machine::operations::Operations;
@@ -37,9 +37,10 @@ impl Machine {
         share: &Share,
     ) -> Result<(TxnResult, Option<LongRead>), Error> {
         self.wait_idle().await;
-        let is_short = |state: &State| state.keys_of_txn(txn, true, limits::STEP_PAIRS) < limits::STEP_PAIRS;
+        let most = Threshold::StepPairs.get();
+        let is_short = |state: &State| state.keys_of_txn(txn, true, most) < most;
         if (!mvcc::has_spans(txn) || self.with_state(is_short))
-            && let Some(result) = self.read_txn_within(txn, limits::STEP_BYTES)?
+            && let Some(result) = self.read_txn_within(txn, Threshold::StepBytes.get())?
         {
             return Ok((result, None));
         }
@@ -120,7 +121,7 @@ impl Machine {
     ) -> Result<mvcc::EventsRead, Error> {
         let installs = self.readable()?;
         let history = self.with_state(State::area).of(&self.history);
-        let read = mvcc::read_events(&history, from, to, limits::WATCH_STEP_BYTES, wanted);
+        let read = mvcc::read_events(&history, from, to, Threshold::WatchStepBytes.get(), wanted);
         self.checked_events(from, installs, read)
     }
 
@@ -133,7 +134,7 @@ impl Machine {
     ) -> Option<Result<mvcc::EventsRead, Error>> {
         let installs = self.readable().ok()?;
         let plan = self.with_state(|state| state.plan_events((from, to), keys))?;
-        Some(self.checked_events(from, installs, plan.read(&self.history, limits::WATCH_STEP_BYTES)))
+        Some(self.checked_events(from, installs, plan.read(&self.history, Threshold::WatchStepBytes.get())))
     }
 
     fn checked_events(

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::Machine;
 use crate::core::error::Error;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::command::Refusal;
 use crate::core::mvcc::fingerprint::Fingerprint;
 use crate::core::mvcc::{EventsRead, KeyValue, Scan, State, read_events};
@@ -95,8 +95,13 @@ impl Machine {
             is_there.then(|| (installs, state.area())).ok_or(Error::from(Refusal::Compacted))
         };
         let (installs, area) = look()?;
-        let read =
-            read_events(&area.of(&self.history), revision + 1, to, limits::WATCH_STEP_BYTES, &mut |_| true);
+        let read = read_events(
+            &area.of(&self.history),
+            revision + 1,
+            to,
+            Threshold::WatchStepBytes.get(),
+            &mut |_| true,
+        );
         if look()?.0 != installs {
             return Err(Error::NotServing("a snapshot was installed during the read; try again".into()));
         }

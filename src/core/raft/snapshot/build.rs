@@ -9,9 +9,8 @@ use openraft::storage::RaftSnapshotBuilder;
 
 use super::{Snapshot, SnapshotFile, Store, io_error};
 use crate::core::env::run_blocking;
-use crate::core::env::simulated::variation::sizes;
 use crate::core::identity::{ClusterId, Level};
-use crate::core::limits;
+use crate::core::limits::Threshold;
 use crate::core::raft::codec;
 use crate::core::raft::machine::{MachineError, Pin};
 use crate::core::raft::types::{self, SnapshotMeta, TypeConfig};
@@ -52,8 +51,9 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             // snapshot that has its name counts at the next start.
             pin.flush()?;
             // A damaged snapshot may share an old page with this one.
-            let most = sizes().verified_bytes.unwrap_or(limits::SNAPSHOT_VERIFIED_BYTES);
-            let file = make(&store, &pin, store.is_damaged() || pin.machine().file_bytes() <= most)?;
+            let is_large =
+                Threshold::SnapshotVerifiedBytes.is_exceeded_by(pin.machine().file_bytes() as usize);
+            let file = make(&store, &pin, store.is_damaged() || !is_large)?;
             let meta =
                 SnapshotMeta { last_log_id: pin.applied, last_membership: pin.stored_membership.clone() };
             store.set_newest(meta, file)

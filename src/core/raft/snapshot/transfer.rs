@@ -9,7 +9,7 @@ use tonic::Status;
 use super::holding::{HeldReader, Hold};
 use super::{Store, is_unusable, name, unavailable};
 use crate::core::env::run_blocking;
-use crate::core::limits;
+use crate::core::limits::Threshold;
 use crate::core::proto::peer::SnapshotChunk;
 use crate::core::storage::snapshot::{Outgoing, SnapshotError};
 
@@ -144,7 +144,8 @@ async fn blocking<T: Send + 'static>(
 /// Reads the next chunk; one without data at the end. Blocks.
 fn next_chunk(outgoing: &mut Outgoing) -> Result<SnapshotChunk, String> {
     let offset = outgoing.offset();
-    let data = outgoing.read(limits::SNAPSHOT_CHUNK_BYTES).map_err(|error| error.to_string())?;
+    let data = outgoing.read(Threshold::SnapshotChunkBytes.get()).map_err(|error| error.to_string())?;
+    Threshold::SnapshotChunkBytes.note_crossed_if(|| data.len() == Threshold::SnapshotChunkBytes.get());
     Ok(SnapshotChunk { head: None, offset, data, last: outgoing.offset() >= outgoing.length() })
 }
 

@@ -5,7 +5,7 @@ use bytesize::ByteSize;
 use super::Store;
 use crate::core::budget::Share;
 use crate::core::error::Error;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::mvcc::usage::{UsageQuery, UsageReport, UsageRow, UsageWalk};
 
 /// Begins the part of an event that names keys. The admin port leaves that part out.
@@ -30,7 +30,8 @@ impl dyn Store {
             }
             let mut is_complete = Err(Error::NoLeader);
             self.look(&mut |state| {
-                is_complete = state.usage_step(&mut walk, user, limits::STEP_KEYS).map_err(Error::from);
+                is_complete =
+                    state.usage_step(&mut walk, user, Threshold::StepKeys.get()).map_err(Error::from);
             });
             if is_complete? {
                 return Ok(walk.finish());

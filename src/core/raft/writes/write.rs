@@ -18,7 +18,7 @@ use super::waiting_write::WaitingWrite;
 use crate::core::budget::{Share, Turn};
 use crate::core::error::Error;
 use crate::core::identity::{Level, NodeId};
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc::check;
 use crate::core::mvcc::command::{Command, Request};
@@ -102,7 +102,9 @@ impl Consensus {
             return 0;
         }
         self.inner.machine.wait_idle().await;
-        self.inner.machine.with_state(|state| state.keys_visited(command, false, limits::LONG_APPLY_KEYS))
+        self.inner
+            .machine
+            .with_state(|state| state.keys_visited(command, false, Threshold::LongApplyKeys.get()))
     }
 
     /// Waits for a client's turn to write. Returns it with the deadline of the write. Waiting does not count towards

@@ -16,9 +16,8 @@ use std::sync::Arc;
 
 use super::{DividedEngine, Engine, MemoryEngine, Result, SledEngine, SoundPages, WriteBehind};
 use crate::core::env::files::Open;
-use crate::core::env::simulated::variation;
 use crate::core::env::{Files, Tasks};
-use crate::core::limits;
+use crate::core::limits::Threshold;
 use crate::core::storage::{parent_of, read_small_file, replace_file};
 
 /// Content of the marker. It includes the version of the format of `state/`, so a marker of another version
@@ -118,7 +117,7 @@ fn open_engine(
 ) -> Result<Arc<dyn Engine>> {
     let small = open_small(&**files, &small_files(directory))?;
     let engine = DividedEngine::open(files.clone(), &pages_of(directory), cache_bytes, small)?;
-    let buffer_bytes = variation::sizes().buffer_bytes.unwrap_or(limits::ENGINE_WRITE_BYTES);
+    let buffer_bytes = Threshold::EngineWriteBytes.get();
     Ok(Arc::new(WriteBehind::new(Box::new(engine), buffer_bytes, tasks).on_volume(files.clone(), directory)))
 }
 

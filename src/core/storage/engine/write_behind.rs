@@ -29,6 +29,7 @@ use tokio::sync::Notify;
 
 use super::{Batch, Engine, EngineError, Note, Pairs, Result};
 use crate::core::env::{Files, Tasks, Work, simulated, workers};
+use crate::core::limits::Threshold;
 
 /// Estimated memory for each change besides its key and value: the map node and two allocations.
 const CHANGE_BYTES: usize = 128;
@@ -214,6 +215,7 @@ impl Shared {
 
     fn freeze_if_full(&self, tables: &mut Tables) {
         if tables.active.bytes >= self.limit && tables.frozen.is_none() {
+            Threshold::EngineWriteBytes.note_crossed();
             self.freeze(tables);
         }
     }

@@ -13,11 +13,9 @@ use super::{
     ContentCheck, Damage, Incoming, RawSnapshot, Result, SnapshotError, SnapshotFile, SnapshotHeader,
     SnapshotReader, Snapshots,
 };
+use crate::core::limits::Threshold;
 use crate::core::storage::engine::SharedPages;
 use crate::core::storage::engine::received::{Places, ReceivedPage, ReceivedPages, stored_length};
-
-/// Number of pages that a sender skips in one step.
-const SKIPPED_PAGES: usize = 16_384;
 
 /// The pages that the file of a linked snapshot names, followed by its small state.
 #[derive(Debug)]
@@ -100,7 +98,7 @@ impl OutgoingPages {
             return Ok(target.min(self.file.length()));
         }
         let start = offset;
-        for _ in 0..SKIPPED_PAGES {
+        for _ in (0..).take_while(|pages| !Threshold::SkippedPages.is_reached_by(*pages)) {
             let fits = |length: &usize| self.ready.is_empty() && offset + *length as u64 <= target;
             let Some(length) = self.listed.page_length()?.filter(fits) else { break };
             self.listed.take()?;

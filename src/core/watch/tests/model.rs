@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use proptest::prelude::*;
 
 use super::*;
+use crate::core::limits::Thresholds;
 
 /// One step of a random sequence.
 #[derive(Clone, Debug)]
@@ -268,10 +269,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
     #[test]
     fn every_watcher_sees_all_that_happened_once_and_in_order(
+        thresholds in Thresholds::any(),
         steps in prop::collection::vec(step(), 1..80),
         queue in prop_oneof![Just(2_000_usize), Just(8_000), Just(1 << 20)],
         read in prop_oneof![Just(1_usize), Just(100), Just(1 << 20)],
     ) {
+        let _entered = thresholds.enter();
         let world = World::with(queue, read);
         let open = || (world.open(), BTreeMap::new(), VecDeque::new());
         let streams = (0..STREAMS).map(|_| open()).collect();

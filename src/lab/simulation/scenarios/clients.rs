@@ -8,16 +8,18 @@ use tokio::time::timeout;
 
 use super::stage::{Checked, LASTING, MOMENT, Stage, advance, failed};
 use crate::client::{Access, Client as _, Connection, Watch};
+use crate::core::limits::Threshold;
 use crate::lab::simulation::fault::Fault;
 use crate::lab::simulation::history::Action;
 use crate::lab::simulation::later::{Backup, Exchange};
 use crate::lab::simulation::lock_check::{Holding, PREFIX};
 use crate::lab::simulation::permissions::{Taking, Warden};
+use crate::lab::simulation::row_check::RowAction;
 use crate::lab::simulation::setup::Setup;
 use crate::lab::simulation::watch_check::Watching;
 use crate::lab::simulation::watching::Observer;
 use crate::lab::simulation::workload::{Caller, patience};
-use crate::lab::simulation::{anonymous, locking, moving};
+use crate::lab::simulation::{anonymous, locking, moving, rows};
 
 /// Time to live of a lease that outlasts its script, in seconds.
 const LONG_TTL: i64 = 60;
@@ -211,4 +213,23 @@ pub(super) async fn clients_call_a_store_that_follows(stage: &mut Stage) -> Chec
         }
     };
     moving::follow_while(&stage.shared, &stage.place, meanwhile).await.map_err(failed)
+}
+
+pub(super) fn small_blocks(setup: &mut Setup) {
+    setup.plan.size = 1;
+    setup.thresholds.set(Threshold::BlockKeys, 2);
+}
+
+/// Compaction removes the first blocks of the index, so the next deletion begins below all blocks.
+pub(super) async fn the_lowest_keys_are_deleted_twice(stage: &mut Stage) -> Checked {
+    let call = async |stage: &Stage, row, action| {
+        rows::call(&stage.shared, &stage.caller, 0, row, action).await.then_some(()).ok_or("a call failed")
+    };
+    stage.write(0).await;
+    call(stage, 0..8, RowAction::Put("v".into())).await?;
+    call(stage, 0..4, RowAction::Delete).await?;
+    stage.write(0).await;
+    stage.compact(0).await?;
+    advance(10 * MOMENT).await;
+    Ok(call(stage, 0..6, RowAction::Delete).await?)
 }

@@ -6,6 +6,7 @@ use super::replication::short_log;
 use super::stage::{Checked, MOMENT, Stage, advance};
 use crate::config::AutoCompaction;
 use crate::core::env::simulated_files::{Crash, SimulatedFiles};
+use crate::core::limits::Threshold;
 use crate::lab::simulation::audit::{FIND_OUT, MARKED};
 use crate::lab::simulation::fault::{EngineBack, Fault, Part, Volume};
 use crate::lab::simulation::ground::millis;
@@ -26,10 +27,10 @@ pub(super) async fn all_machines_lose_power(stage: &mut Stage) -> Checked {
 }
 
 pub(super) fn small_pages(setup: &mut Setup) {
-    setup.sizes.page_bytes = Some(128);
-    setup.sizes.frame_pages = Some(2);
-    setup.sizes.file_bytes = Some(2_000);
-    setup.sizes.buffer_bytes = Some(1);
+    setup.thresholds.set(Threshold::PageBytes, 128);
+    setup.thresholds.set(Threshold::FramePages, 2);
+    setup.thresholds.set(Threshold::PageFileBytes, 2_000);
+    setup.thresholds.set(Threshold::EngineWriteBytes, 1);
 }
 
 pub(super) fn linked_snapshots(setup: &mut Setup) {

@@ -198,6 +198,9 @@ scenarios! {
         Reverted(Cure::FitMajority) => "only 1 of them are there",
     ]
 
+    clients::the_lowest_keys_are_deleted_twice(clients::small_blocks) [
+        Reverted(Cure::RangeBelowBlocks) => "ROWS: ",
+    ]
     clients::a_lease_is_abandoned(one_pod) [
         Planted(Bug::NeverExpire) => "LATE",
     ]

@@ -142,7 +142,9 @@ fn compressed_changes_are_read_in_bounded_portions() {
     assert!(raw_bytes > 12_000_000 && file.len() < raw_bytes / 2, "{} of {raw_bytes}", file.len());
     let (mut read, mut kept) = (read(&file), Vec::new());
     while read.is_paused {
-        assert!(read.changes.len() < limits::BACKUP_WRITE_BYTES + 2 * limits::PIECE_PORTION_BYTES);
+        assert!(
+            read.changes.len() < limits::BACKUP_WRITE_BYTES + 2 * limits::Threshold::PiecePortionBytes.real()
+        );
         kept.append(&mut read.changes);
         assert!(read.feed(&[]));
     }

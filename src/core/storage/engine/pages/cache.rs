@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 
 use super::files::PageAddress;
 use super::page::Page;
-use super::sizes::page_bytes;
+use crate::core::limits::Threshold;
 
 /// Number of pages in a set.
 const WAYS: usize = 8;
@@ -21,7 +21,7 @@ pub(super) struct Cache {
 impl Cache {
     /// Creates a cache of at most `bytes` bytes.
     pub(super) fn new(bytes: u64) -> Self {
-        let sets = (bytes as usize).div_ceil(WAYS * page_bytes()).max(1);
+        let sets = (bytes as usize).div_ceil(WAYS * Threshold::PageBytes.get()).max(1);
         Self { sets: (0..sets).map(|_| Mutex::default()).collect() }
     }
 
@@ -41,7 +41,7 @@ impl Cache {
 
     /// Keeps a page. Larger ones would exceed the bound, and are cheap to read for their size.
     pub(super) fn put(&self, place: PageAddress, page: &Page) {
-        if page.bytes().len() <= page_bytes()
+        if page.bytes().len() <= Threshold::PageBytes.get()
             && let Some(set) = self.set(place)
         {
             let mut set = set.lock();

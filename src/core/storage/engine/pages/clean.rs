@@ -3,10 +3,8 @@
 use super::files::{Appender, FRAME, PageAddress};
 use super::tree::{Edits, First, Tree};
 use super::{PageStore, Writer};
+use crate::core::limits::Threshold;
 use crate::core::storage::engine::{EngineError, Result};
-
-/// Bytes that are moved in one step. Commits wait meanwhile.
-const STEP_BYTES: u64 = 2 << 20;
 
 /// A file that is being emptied.
 #[derive(Debug)]
@@ -31,11 +29,11 @@ impl Emptied {
 }
 
 impl PageStore {
-    /// Moves up to [`STEP_BYTES`] of pages. Returns whether the file is empty now.
+    /// Moves up to [`Threshold::CleanStepBytes`] of pages. Returns whether the file is empty now.
     pub(super) fn empty_step(&self, writer: &mut Writer, emptied: &mut Emptied) -> Result<bool> {
         let tree = self.tree.read();
         let (mut edits, mut moved) = (Edits::default(), 0);
-        while moved < STEP_BYTES {
+        while !Threshold::CleanStepBytes.is_reached_by(moved as usize) {
             let Some(first) = emptied.pages.pop() else { break };
             let place = tree.get(&first).filter(|place| place.file == emptied.number);
             let Some(place) = place else { continue };

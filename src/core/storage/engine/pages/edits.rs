@@ -15,10 +15,10 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 
 use super::files::{FRAME, PageAddress, damaged, frame_head, path, read_frame};
-use super::sizes::{changes_bytes, frame_pages};
 use super::tree::{Edits, First, Tree};
 use crate::core::env::Files;
 use crate::core::env::files::{File, Open};
+use crate::core::limits::Threshold;
 use crate::core::storage::engine::Result;
 
 /// Beginning of the names of the files.
@@ -59,7 +59,7 @@ impl EditsFile {
         let mut edits = Edits::default();
         for (first, place) in tree.pages() {
             edits.added.push((first.clone(), place));
-            if edits.added.len() == frame_pages() {
+            if Threshold::FramePages.is_reached_by(edits.added.len()) {
                 written.append(commit, &std::mem::take(&mut edits))?;
             }
         }
@@ -96,7 +96,7 @@ impl EditsFile {
 
     /// Returns whether the tree should be written anew, because most of the file is changes.
     pub(super) fn is_long(&self) -> bool {
-        self.end > 2 * self.tree_bytes + changes_bytes()
+        Threshold::TreeChangesBytes.is_exceeded_by(self.end.saturating_sub(2 * self.tree_bytes) as usize)
     }
 }
 
@@ -147,7 +147,7 @@ pub(super) fn read_until(files: &dyn Files, directory: &Path, commit: u64) -> Re
         }
         last = Some(number);
         let is_change = is_whole;
-        is_whole |= edits.added.len() < frame_pages();
+        is_whole |= edits.added.len() < Threshold::FramePages.get();
         if is_change {
             for first in &edits.removed {
                 pages.remove(first);

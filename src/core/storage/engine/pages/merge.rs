@@ -7,8 +7,8 @@ use bytes::Bytes;
 
 use super::files::{Appender, PageAddress};
 use super::page::{Page, push, record_length};
-use super::sizes::page_bytes;
 use super::tree::{Edits, First, Tree};
+use crate::core::limits::Threshold;
 use crate::core::storage::engine::{EngineError, Result};
 
 /// A key with its new value; `None` deletes it.
@@ -95,7 +95,7 @@ impl<'a> Pages<'a> {
     }
 
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
-        if self.open.len() + record_length(key, value) > page_bytes() {
+        if Threshold::PageBytes.is_exceeded_by(self.open.len() + record_length(key, value)) {
             self.finish()?;
         }
         self.first.get_or_insert_with(|| key.into());
@@ -106,7 +106,7 @@ impl<'a> Pages<'a> {
     /// Returns whether all of an old page fits into the one that is being filled. Joining them keeps the tree
     /// small when most records are deleted.
     fn has_room_for(&self, old: PageAddress) -> bool {
-        self.first.is_some() && self.open.len() + old.length as usize <= page_bytes()
+        self.first.is_some() && self.open.len() + old.length as usize <= Threshold::PageBytes.get()
     }
 
     pub(super) fn finish(&mut self) -> Result<()> {

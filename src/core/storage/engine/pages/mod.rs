@@ -13,7 +13,7 @@
 //! * `merge`: puts changes into pages; `clean`: gives back dead space
 //! * `share`: links the files into a snapshot, and reads them there; `adopt`: links them back; `received`: takes
 //!   them from another member
-//! * `damage`: finds and removes damaged pages; `sizes`: where pages and files end
+//! * `damage`: finds and removes damaged pages; `sizes`: where files end
 //! * `edits`: the tree on disk, with which a store is found again after any end of its process
 
 mod adopt;
@@ -53,7 +53,7 @@ use self::tree::{Edits, First, Tree, Used};
 use super::{Batch, Engine, EngineError, Note, Pairs, Result, is_bad_sector};
 use crate::core::env::Files;
 use crate::core::env::files::File;
-use crate::core::limits;
+use crate::core::limits::{self, Threshold};
 
 pub(crate) use self::adopt::PagesWriter;
 pub use self::share::SharedPages;
@@ -325,6 +325,7 @@ impl PageStore {
     /// Makes changes, which are in the order of their keys.
     fn change(&self, writer: &mut Writer, changes: &[Change]) -> Result<()> {
         if writer.appender.end >= sizes::file_bytes(self.tree.read().size()) {
+            Threshold::PageFileBytes.note_crossed();
             self.begin_file(writer)?;
         }
         let mut edits = {

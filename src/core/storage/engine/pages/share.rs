@@ -18,10 +18,8 @@ use super::tree::{First, Used};
 use super::{PageStore, checked, edits, page, read_page};
 use crate::core::env::Files;
 use crate::core::env::files::{File, Open};
+use crate::core::limits::Threshold;
 use crate::core::storage::engine::{Note, Result};
-
-/// Pages that are noted at a time. Commits wait meanwhile.
-const STEP_PAGES: usize = 1_024;
 
 /// Pages with their first keys.
 type Pages = Vec<(First, PageAddress)>;
@@ -108,7 +106,7 @@ impl PageStore {
         let mut pages = Vec::new();
         let mut next = tree.holding(from);
         while let Some((first, place)) = next.filter(|(first, _)| &first[..] < to) {
-            if pages.len() == STEP_PAGES {
+            if Threshold::ShareStepPages.is_reached_by(pages.len()) {
                 return Ok((pages, Some(Bytes::copy_from_slice(first))));
             }
             let after = tree.after(first);
