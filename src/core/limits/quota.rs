@@ -24,8 +24,8 @@ pub(crate) const QUOTA_DEFRAGMENT_MIN_BYTES: u64 = 4 << 20;
 pub(crate) const STORED_PER_INDEX_BYTE: u64 = 20;
 /// Memory of a member beside its indexes and its budget, in bytes: buffers, and what the allocator keeps.
 pub(crate) const BUFFERS_BYTES: u64 = 128 << 20;
-/// The least memory that the manual recommends, in bytes. A small budget is no sign of less.
-pub(crate) const LEAST_MEMORY_BYTES: u64 = 256 << 20;
+/// Memory of a member that knows neither a limit nor its machine's memory, in bytes: that of a small laptop.
+pub(crate) const ASSUMED_MEMORY_BYTES: u64 = 4 << 30;
 /// Minimum time after a survey of memory that led to no compaction, before a store that has hardly grown gets another.
 pub(crate) const MEMORY_SURVEY_PAUSE: Duration = Duration::from_secs(10);
 /// That time is also at least this multiple of the survey's duration, because a store can stay near its room for ever.

@@ -24,14 +24,10 @@ impl Sizes {
         self.budget.unwrap_or_else(|| Budget::memory_for(limit))
     }
 
-    /// Returns the memory that the indexes may take. Without a limit, a fixed budget stands for the limit that has it as
-    /// its default.
+    /// Returns the memory that the indexes may take.
     fn index_room(self, limit: Option<u64>) -> u64 {
         let budget = self.budget(limit) as u64;
-        let implied =
-            budget.saturating_mul(limits::MEMORY_LIMIT_PER_BUDGET as u64).max(limits::LEAST_MEMORY_BYTES);
-        let known = limit.or(self.budget.map(|_| implied)).into_iter().chain(self.machine);
-        let memory = known.min().unwrap_or(implied);
+        let memory = limit.into_iter().chain(self.machine).min().unwrap_or(limits::ASSUMED_MEMORY_BYTES);
         // The quarter also covers the error of the estimate. Clients and buffers seldom take all of theirs at once.
         memory
             .saturating_sub(budget.max(memory / 4))
@@ -89,8 +85,9 @@ mod tests {
             (Some(512), None, None, 256),
             (Some(2_048), Some(16), None, 1_408),
             (Some(2_048), Some(1_024), None, 896),
-            (None, Some(16), Some(8_192), 96),
-            (None, Some(256), Some(8_192), 640),
+            (None, Some(16), Some(8_192), 6_016),
+            (None, Some(4_096), Some(8_192), 3_968),
+            (None, Some(16), None, 2_944),
             (None, None, Some(1_024), 384),
             (None, None, Some(8_192), 6_016),
             (None, None, None, 2_944),
