@@ -35,6 +35,8 @@ mod etcdctl;
 mod expiry;
 #[path = "cli/folders.rs"]
 mod folders;
+#[path = "cli/gap_copies.rs"]
+mod gap_copies;
 #[path = "cli/gaps.rs"]
 mod gaps;
 #[path = "cli/inputs.rs"]

@@ -12,7 +12,7 @@ use super::block::Block;
 use super::errors::{PAUSE, cannot, failure};
 use super::hashes::{self, Hashes};
 use super::mover::{End, Mover};
-use super::{preflight, renewals};
+use super::{descent, preflight, renewals};
 use crate::cli::exit::{Exit, Failure};
 use crate::client::Refusal;
 use crate::core::error::Error;
@@ -273,7 +273,10 @@ async fn equalize(mover: &mut Mover, differences: &mut u32) -> Result<End, Error
         if let Some(end) = mover.compare(true).await? {
             return Ok(end);
         }
-        let hashes = hashes::compare(&mover.old, &mover.to).await?;
+        let hashes = match hashes::compare(&mover.old, &mover.to).await? {
+            Hashes::Unrelated => Box::pin(compare_after_gap(mover)).await?,
+            hashes => hashes,
+        };
         let (_, now) = mover.old.newest().await?;
         mover.obstacle = match hashes {
             _ if now != newest => format!("the etcd still changes, now at revision {now}; stop its clients"),
@@ -287,6 +290,19 @@ async fn equalize(mover: &mut Mover, differences: &mut u32) -> Result<End, Error
             }
         };
     }
+}
+
+/// Compares the snapshots if a gap in the history of the source has left the cluster compacted above it. Their hashes then
+/// stay unrelated.
+async fn compare_after_gap(mover: &mut Mover) -> Result<Hashes, Error> {
+    let (ours, theirs) = (mover.to.state().await?, mover.old.setstone().await?);
+    if theirs.is_none_or(|theirs| theirs.value.compacted >= ours.value.compacted) {
+        return Ok(Hashes::Unrelated);
+    }
+    Ok(match descent::fetch(&mover.old, &mover.to, false).await? {
+        Ok(_) => Hashes::Equal(ours.header.revision),
+        Err(_) => Hashes::Different(ours.header.revision),
+    })
 }
 
 /// Counts a comparison that found different stores. Returns the end if there were too many.

@@ -77,7 +77,7 @@ fn can_become(ours: &Pairs, theirs: &Pairs) -> bool {
 }
 
 /// Reads the keys that a snapshot has at a revision.
-async fn pairs(snapshot: &mut Snapshot, revision: i64) -> Result<Pairs, Error> {
+async fn pairs(snapshot: &Snapshot, revision: i64) -> Result<Pairs, Error> {
     let mut content = snapshot.content().await?;
     let read = move || {
         let mut keys = BTreeMap::new();
@@ -102,17 +102,17 @@ async fn pairs(snapshot: &mut Snapshot, revision: i64) -> Result<Pairs, Error> {
 pub(super) async fn fetch(old: &Old, to: &Target, mends: bool) -> Result<Result<Snapshot, Break>, Error> {
     // The cluster is read first, because another process may advance it.
     let ours = {
-        let mut snapshot = to.snapshot().await?;
+        let snapshot = to.snapshot().await?;
         let revision = snapshot.head.revision;
-        pairs(&mut snapshot, revision).await?
+        pairs(&snapshot, revision).await?
     };
-    let mut snapshot = old.snapshot().await?;
+    let snapshot = old.snapshot().await?;
     let head = snapshot.head;
     if let Err(found) = judge_revisions(ours.revision, head.revision) {
         return Ok(Err(found));
     }
     let continues = mends && head.revision == ours.revision
-        || can_become(&ours, &pairs(&mut snapshot, ours.revision.max(head.compacted)).await?);
+        || can_become(&ours, &pairs(&snapshot, ours.revision.max(head.compacted)).await?);
     Ok(if continues { Ok(snapshot) } else { Err(Break::Diverged) })
 }
 

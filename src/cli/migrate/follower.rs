@@ -88,10 +88,17 @@ impl Follower<'_> {
         let (lag, (writer, reader)) = (RefCell::new(lag), backlog::new(&self.to.local));
         let intake = Box::pin(intake::run(self.source, &ours, feed, writer, &lag));
         let delivery = Box::pin(self.deliver(ours.clone(), load, reader, &lag));
-        match select(intake, delivery).await {
+        let ended = match select(intake, delivery).await {
             // The backlog may have the last writes of a lost source.
             Either::Left((error, delivery)) => delivery.await.and(Err(error)),
-            Either::Right((delivered, _)) => delivered.map(|()| None),
+            Either::Right((delivered, _)) => delivered,
+        };
+        match ended {
+            Err(error) if error.is_remote_refusal(Refusal::NotContinued) => {
+                self.needs_snapshot = Some("the history of the source has a gap".into());
+                Ok(None)
+            }
+            ended => ended.map(|()| None),
         }
     }
 
@@ -164,7 +171,7 @@ impl Follower<'_> {
         theirs: &RoleState,
         backlog: &Reader,
     ) -> Result<Option<RoleState>, Error> {
-        let mut snapshot = if ours.follows == NO_SOURCE {
+        let snapshot = if ours.follows == NO_SOURCE {
             self.source.snapshot().await?
         } else {
             match descent::fetch(self.source, &self.to, false).await? {
@@ -180,7 +187,7 @@ impl Follower<'_> {
         {
             return Ok(None);
         }
-        match load::upload(&self.to, snapshot.content().await?, theirs.cluster, self.progress).await {
+        match load::upload(&self.to, snapshot.for_loading().await?, theirs.cluster, self.progress).await {
             Err(error) if error.is_remote_refusal(Refusal::RestoreUnknown) => return Ok(None),
             loaded => loaded?,
         }

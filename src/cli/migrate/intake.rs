@@ -7,7 +7,7 @@ use futures::TryStreamExt as _;
 use tokio::time::{sleep, timeout};
 
 use super::backlog::Writer;
-use super::errors::{PAUSE, cannot, may_pass};
+use super::errors::{PAUSE, cannot, may_pass, needs_snapshot};
 use super::local::now;
 use super::old::Old;
 use super::roles::Feed;
@@ -55,10 +55,12 @@ pub(super) async fn run(
     lag: &RefCell<Lag>,
 ) -> Error {
     let ours = RoleState { cluster: ours.cluster, follows: feed.state.cluster, ..RoleState::default() };
+    let unreadable =
+        |error| if needs_snapshot(&error) { error } else { cannot("read the feed of the source")(error) };
     let read = async {
         // The source sends a message each second, and pings find a dead connection. One revision may take long.
         while let Ok(message) = timeout(limits::CALLER_LONG_TIMEOUT, feed.messages.try_next()).await
-            && let Some(message) = message.map_err(cannot("read the feed of the source"))?
+            && let Some(message) = message.map_err(unreadable)?
         {
             backlog.push(&message).await?;
         }

@@ -37,7 +37,7 @@ pub(super) async fn load(
     progress: &Progress,
 ) -> Result<Result<(), Break>, Error> {
     let before = to.state().await?;
-    let mut snapshot = if before.value.source == Some(source) {
+    let snapshot = if before.value.source == Some(source) {
         to.record(source, Standby { is_outdated: true, ..Standby::default() }).await?;
         match descent::fetch(old, to, mends).await? {
             Ok(snapshot) => snapshot,
@@ -49,7 +49,7 @@ pub(super) async fn load(
     // Another process has loaded one meanwhile, and this one would take back what came since.
     let now = to.state().await?;
     if !is_loaded(to, source, &before.value, &now.value).await? {
-        replace(to, snapshot.content().await?, source, &before, progress).await?;
+        replace(to, snapshot.for_loading().await?, source, &before, progress).await?;
     }
     Ok(Ok(()))
 }
@@ -61,14 +61,14 @@ pub(super) async fn overwrite(
     source: u64,
     progress: &Progress,
 ) -> Result<(), Error> {
-    let mut snapshot = old.snapshot().await?;
+    let snapshot = old.snapshot().await?;
     // The cluster refuses an older snapshot of the store that it follows, but takes that of any other.
     let before = to.state().await?;
     if before.value.source == Some(source) {
-        replace(to, snapshot.content().await?, NO_SOURCE, &before, progress).await?;
+        replace(to, snapshot.for_loading().await?, NO_SOURCE, &before, progress).await?;
     }
     let before = to.state().await?;
-    replace(to, snapshot.content().await?, source, &before, progress).await?;
+    replace(to, snapshot.for_loading().await?, source, &before, progress).await?;
     let is_done = to.state().await?.value.source == Some(source) && !to.findings().await?.is_halted;
     if is_done { Ok(()) } else { Err(Error::Invalid("another process has interfered; try again".into())) }
 }

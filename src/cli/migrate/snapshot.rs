@@ -6,8 +6,9 @@ use super::local::Local;
 use crate::cli::restore::leader;
 use crate::client::content::Head;
 use crate::client::{Client, Remote};
-use crate::core::backups::place::{Fetched, Place, PlaceError, Remedy};
-use crate::core::backups::{self, Content};
+use crate::core::backups::folder::Saved;
+use crate::core::backups::place::{Place, PlaceError, Remedy};
+use crate::core::backups::{BackupError, Content};
 use crate::core::error::Error;
 
 /// A verified snapshot in a file without a name.
@@ -15,18 +16,18 @@ pub(super) struct Snapshot {
     pub head: Head,
     pub local: Local,
     name: &'static str,
-    file: Fetched,
-    /// The content, until it is first read.
-    unread: Option<Box<dyn Content>>,
+    saved: Saved,
 }
 
 impl Snapshot {
     /// Returns the content from its beginning.
-    pub(super) async fn content(&mut self) -> Result<Box<dyn Content>, Error> {
-        match self.unread.take() {
-            Some(content) => Ok(content),
-            None => open(&self.local, self.file.clone(), self.name).await,
-        }
+    pub(super) async fn content(&self) -> Result<Box<dyn Content>, Error> {
+        open(&self.local, self.saved.clone(), self.name, Saved::open).await
+    }
+
+    /// Returns the content in the form that a cluster loads.
+    pub(super) async fn for_loading(&self) -> Result<Box<dyn Content>, Error> {
+        open(&self.local, self.saved.clone(), self.name, Saved::exact).await
     }
 }
 
@@ -50,15 +51,17 @@ pub(super) async fn fetch(store: &Remote, local: &Local, name: &'static str) -> 
         Remedy::Wait => Error::NotServing(error.to_string()),
         Remedy::Change => Error::Invalid(error.to_string()),
     })?;
-    let content = open(local, file.clone(), name).await?;
-    Ok(Snapshot { head: *content.head(), local: local.clone(), name, file, unread: Some(content) })
+    let saved = Saved::of_file(file);
+    let head = *open(local, saved.clone(), name, Saved::open).await?.head();
+    Ok(Snapshot { head, local: local.clone(), name, saved })
 }
 
-async fn open(local: &Local, file: Fetched, name: &'static str) -> Result<Box<dyn Content>, Error> {
-    // This reads the whole file.
-    local
-        .blocking(move || {
-            backups::open(&file, file.path()).map_err(|error| Error::Invalid(format!("{name}: {error}")))
-        })
-        .await
+async fn open(
+    local: &Local,
+    saved: Saved,
+    name: &'static str,
+    read: impl FnOnce(&Saved) -> Result<Box<dyn Content>, BackupError> + Send + 'static,
+) -> Result<Box<dyn Content>, Error> {
+    // This may read the whole file.
+    local.blocking(move || read(&saved).map_err(|error| Error::Invalid(format!("{name}: {error}")))).await
 }

@@ -382,3 +382,79 @@ fn an_export_drops_the_notes_of_a_standby_but_no_lease_that_a_change_names() {
     items.remove(1);
     assert_eq!(exported, items);
 }
+
+/// Returns a file with these changes: revision, sub revision, key, create revision and version. Version 0 deletes.
+fn with_history(compacted: i64, history: &[(i64, i64, &'static str, i64, i64)]) -> Vec<u8> {
+    let items = history.iter().map(|&(revision, sub, key, create_revision, version)| {
+        let (key, deleted) = (key.into(), version == 0);
+        item::Item::Change(Change {
+            revision,
+            sub,
+            key,
+            create_revision,
+            version,
+            deleted,
+            ..Change::default()
+        })
+    });
+    rewritten(&Head { compacted, ..Head::default() }, &items.collect::<Vec<_>>())
+}
+
+#[test]
+fn a_gap_is_accepted_unless_a_key_lacks_a_change() {
+    for (what, later, expected) in [
+        ("none", vec![(6, 0, "a", 2, 3), (6, 1, "b", 6, 1), (7, 0, "a", 0, 0)], Some(0)),
+        ("the first revision", vec![(7, 0, "a", 2, 3), (8, 0, "a", 0, 0)], Some(6)),
+        ("two", vec![(7, 0, "a", 0, 0), (10, 0, "a", 10, 1)], Some(9)),
+        ("the start of a transaction", vec![(6, 1, "a", 2, 3), (7, 0, "b", 7, 1)], Some(6)),
+        ("the middle of a transaction", vec![(6, 0, "a", 2, 3), (6, 9, "b", 6, 1)], Some(6)),
+        ("a lost put", vec![(7, 0, "a", 2, 4), (9, 0, "b", 9, 1)], None),
+        ("a lost deletion", vec![(7, 0, "a", 7, 1), (9, 0, "b", 9, 1)], None),
+        ("a lost creation", vec![(7, 0, "b", 0, 0), (9, 0, "c", 9, 1)], None),
+    ] {
+        let file = with_history(5, &[vec![(3, 0, "a", 2, 2)], later].concat());
+        assert_eq!(etcd::last_gap(&volume(&file), Path::new("/backup")).ok(), expected, "{what}");
+    }
+}
+
+#[test]
+fn a_gap_is_not_accepted_in_a_file_that_may_have_lost_changes() {
+    let gap = |file: &[u8]| etcd::last_gap(&volume(file), Path::new("/backup")).unwrap();
+    let history = [(2, 0, "a", 2, 1), (4, 0, "b", 4, 1)];
+    assert_eq!(gap(&with_history(0, &history)), 0, "never compacted");
+    let mut file = with_history(2, &history);
+    assert_eq!(gap(&file), 3);
+    file.truncate(file.len() - DIGEST);
+    assert_eq!(gap(&file), 0, "no digest");
+    let mark = file.windows(15).position(|bytes| bytes == b"setstoneCluster").unwrap();
+    file[mark + 14] += 1;
+    assert_eq!(gap(&with_digest(file)), 0, "not of Setstone");
+}
+
+#[test]
+fn a_gap_is_accepted_after_an_offline_restore_until_an_etcd_has_used_the_file() {
+    for (index, expected) in [(1_u64, 3), (2, 0)] {
+        let (files, path) = (SimulatedFiles::new(1), Path::new("/db"));
+        let revision = |main: u8| [&[0, 0, 0, 0, 0, 0, 0, main, b'_'][..], &[0; 8]].concat();
+        let pair = KeyValue {
+            key: "a".into(),
+            create_revision: 4,
+            mod_revision: 4,
+            version: 1,
+            ..KeyValue::default()
+        };
+        let mut writer = bolt::Writer::new(files.open(path, Open::Create).unwrap()).unwrap();
+        for bucket in ["auth", "authRoles", "authUsers", "lease", "key"] {
+            writer.bucket(bucket.as_bytes()).unwrap();
+        }
+        writer.put(&revision(4), &pair.encode_to_vec()).unwrap();
+        writer.bucket(b"members").unwrap();
+        writer.put(b"1", b"{}").unwrap();
+        writer.bucket(b"meta").unwrap();
+        writer.put(b"consistent_index", &index.to_be_bytes()).unwrap();
+        writer.put(b"scheduledCompactRev", &revision(2)).unwrap();
+        writer.put(b"setstoneCluster", &[7; 8]).unwrap();
+        writer.finish().unwrap();
+        assert_eq!(etcd::last_gap(&files, path).unwrap(), expected);
+    }
+}

@@ -12,17 +12,20 @@
 //!
 //! Numbers have 8 bytes and are big-endian. The other buckets describe the members, which a restore replaces.
 //!
+//! * `gaps`: revisions that an older version has skipped
 //! * `keys`: buckets, keys and revisions
 //! * `permissions`: the permissions of a role, as Setstone accepts them
 //! * `reader`, `writer`: the content of a store, from and to such a file
 //! * `status`: what `snapshot status` shows
 
+mod gaps;
 mod keys;
 mod permissions;
 mod reader;
 mod status;
 mod writer;
 
+pub(crate) use gaps::last_gap;
 pub use reader::Reader;
 pub(crate) use reader::{cluster, verify};
 pub use status::{Status, status};

@@ -84,16 +84,21 @@ pub(crate) fn verify(files: &dyn Files, path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns the id of the cluster that wrote a file; 0 if etcd did. It does not verify the file.
-pub(crate) fn cluster(files: &dyn Files, path: &Path) -> Result<u64> {
+/// Opens the database in a file without a lock, and without a check of the digest.
+pub(super) fn open_unverified(files: &dyn Files, path: &Path) -> Result<Database> {
     let file = files.open(path, Open::Read)?;
     let length = file.length()?;
-    let database = Database::open(file, length - length % SECTOR)?;
+    Database::open(file, length - length % SECTOR)
+}
+
+/// Returns the id of the cluster that wrote a file; 0 if etcd did. It does not verify the file.
+pub(crate) fn cluster(files: &dyn Files, path: &Path) -> Result<u64> {
+    let database = open_unverified(files, path)?;
     Ok(Settings::read(&database)?.meta.get(keys::CLUSTER).and_then(keys::number).unwrap_or_default())
 }
 
 /// Starts reading a bucket that every etcd has. Without it the file would look empty, or open to everybody.
-fn required(database: &Database, bucket: &[u8]) -> Result<Cursor> {
+pub(super) fn required(database: &Database, bucket: &[u8]) -> Result<Cursor> {
     let missing =
         || damaged(format!("it lacks the bucket `{}`, which every etcd has", bucket.escape_ascii()));
     database.read(bucket)?.ok_or_else(missing)
@@ -232,7 +237,7 @@ impl Content for Reader {
     }
 }
 
-fn revision(key: &[u8]) -> Result<RevisionKey> {
+pub(super) fn revision(key: &[u8]) -> Result<RevisionKey> {
     RevisionKey::decode(key).ok_or_else(|| damaged("a key of the bucket `key` is no revision"))
 }
 
@@ -259,7 +264,7 @@ fn read(kind: Kind, key: &Bytes, value: Bytes, newest: i64) -> Result<Option<ite
     }))
 }
 
-fn change(revision: RevisionKey, value: Bytes, newest: i64) -> Result<Option<content::Change>> {
+pub(super) fn change(revision: RevisionKey, value: Bytes, newest: i64) -> Result<Option<content::Change>> {
     if value.is_empty() {
         // `etcdutl snapshot restore --bump-revision` writes a revision without a key.
         return Ok(None);

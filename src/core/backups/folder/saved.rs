@@ -1,8 +1,8 @@
 //! A saved state on this machine: a file, or a full backup with the changes after it.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use super::notes::SavedRole;
 use super::replay::{Later, read_exactly};
@@ -31,6 +31,8 @@ pub(crate) struct Saved {
     pub(super) file: Fetched,
     /// Whether the digest of the file was verified. That takes longer than a pass over its content.
     pub(super) is_verified: Arc<AtomicBool>,
+    /// Result of [`etcd::last_gap`], which reads the whole file.
+    pub(super) last_gap: Arc<OnceLock<i64>>,
     pub(super) later: Option<Later>,
     /// `None` unless members made the backup.
     pub(crate) origin: Option<Origin>,
@@ -40,7 +42,14 @@ pub(crate) struct Saved {
 
 impl Saved {
     pub(crate) fn of_file(file: Fetched) -> Self {
-        Self { file, is_verified: Arc::default(), later: None, origin: None, warnings: Vec::new() }
+        Self {
+            file,
+            is_verified: Arc::default(),
+            last_gap: Arc::default(),
+            later: None,
+            origin: None,
+            warnings: Vec::new(),
+        }
     }
 
     /// Returns the name of the full backup, for messages.
@@ -83,7 +92,8 @@ impl Saved {
         (verify, Self { is_verified: Arc::new(AtomicBool::new(true)), ..self.clone() })
     }
 
-    fn open(&self) -> Result<Box<dyn Content>, BackupError> {
+    /// Returns the content as it was saved. Blocks.
+    pub(crate) fn open(&self) -> Result<Box<dyn Content>, BackupError> {
         let is_verified = self.is_verified.load(Ordering::Relaxed);
         let backup = if is_verified && backups::recognize(&self.file, self.path())? == Format::Etcd {
             Box::new(etcd::Reader::reopen(&self.file, self.path())?)
@@ -112,13 +122,28 @@ impl Saved {
 
     /// Returns a content whose keys keep their revisions. Blocks.
     ///
-    /// With changes it is compacted at its revision, because their history could exceed any quota.
+    /// With changes it is compacted at its revision, because their history could exceed any quota. A file alone is
+    /// compacted up to its last gap.
     pub(crate) fn exact(&self) -> Result<Box<dyn Content>, BackupError> {
         if self.later.is_none() {
-            return self.open();
+            let content = self.open()?;
+            let compacted = content.head().compacted.max(self.last_gap()?);
+            return Ok(Box::new(Headed(Head { compacted, ..*content.head() }, content)));
         }
         let (Survey { head, .. }, content) = self.existing()?;
         Ok(Box::new(Headed(Head { compacted: head.revision, ..head }, content)))
+    }
+
+    fn last_gap(&self) -> Result<i64, BackupError> {
+        if let Some(gap) = self.last_gap.get() {
+            return Ok(*gap);
+        }
+        let gap = match backups::recognize(&self.file, self.path())? {
+            Format::Etcd => etcd::last_gap(&self.file, self.path())?,
+            // The only version that saved this format skipped no revisions, so a gap in it is damage.
+            Format::Snapshot => 0,
+        };
+        Ok(*self.last_gap.get_or_init(|| gap))
     }
 
     /// Returns [`Saved::exact`] as a file in `spool`, in the form that `etcdctl snapshot save` gives. Blocks.

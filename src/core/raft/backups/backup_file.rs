@@ -77,12 +77,14 @@ struct Reading {
     pairs: Pairs,
     history: HistoryReader,
     encoder: etcd::Encoder,
+    /// Main revision of the last change that was read.
+    newest: i64,
 }
 
 impl Reading {
     /// Adds the next item to the file, and shows it to `check`. Returns its stored length; `None` after the last item.
     fn advance(&mut self, area: Area, check: impl FnOnce(&Bytes, &Bytes)) -> Result<Option<usize>> {
-        let Self { small, pairs, history, encoder } = self;
+        let Self { small, pairs, history, encoder, newest } = self;
         if let Some(item) = small.next() {
             return encoder.add(item).map(|()| Some(0)).map_err(unencoded);
         }
@@ -95,6 +97,7 @@ impl Reading {
             let read = history.read_stored(&key, &value, &mut |stored| {
                 if added.is_ok() {
                     let (entry, value) = stored.into_parts();
+                    *newest = entry.revision.main;
                     added = encoder.change(snapshot::bare_change(entry), value);
                 }
                 Ok(())
@@ -154,6 +157,7 @@ impl BackupFile {
             pairs: (self.open)()?,
             history: HistoryReader::default(),
             encoder,
+            newest: 0,
         })
     }
 
@@ -177,6 +181,11 @@ impl BackupFile {
             }
         }
         check.finish().map_err(damaged)?;
+        // The file has no other place for a revision that a skipped deletion has used up (`etcd::last_gap`). Such a store
+        // is compacted already, so the layout stays the same.
+        if self.head.compacted > 0 && reading.newest < self.head.revision {
+            self.head.compacted = self.head.revision;
+        }
         let (_, outline) = reading.finish()?;
         self.phase = Phase::Encoding(self.begin(Pass::Encode)?, outline, false);
         Ok(Some(outline.bytes()))

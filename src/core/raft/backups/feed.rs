@@ -243,7 +243,9 @@ impl Feed {
         let step = self.consensus.blocking(move || machine.changes_after(content, from, to)).await??;
         let changes = piece::changes(step.events);
         if !piece::covers(&changes, from, step.up_to) {
-            return Err(Refusal::Compacted.into());
+            // Above the compacted revision, this is a skipped deletion. Another feed would end there too.
+            let is_gap = self.consensus.machine().with_state(State::compacted) <= from;
+            return Err(if is_gap { Refusal::NotContinued } else { Refusal::Compacted }.into());
         }
         let ids: BTreeSet<i64> = changes.iter().map(|change| change.lease).filter(|id| *id != 0).collect();
         self.look.ended.extend(ids.iter().filter(|id| self.ledger.ttl(**id).is_none()));
