@@ -58,6 +58,8 @@ parts! {
         pub obstacle: Option<FollowerObstacle>,
         /// `None` unless the cluster follows another one.
         pub lag: Option<Lag>,
+        /// `None` unless the cluster follows, and this member stays without room below its quota.
+        pub standby_full: Option<QuotaUse>,
         /// Level of the cluster, as far as this member knows.
         pub level: u32,
         /// Highest level that this member reads; 0 before version 0.5.0.
@@ -94,6 +96,13 @@ parts! {
         pub revisions: Option<i64>,
         /// Whether it refuses its source.
         pub halted: bool,
+    }
+
+    #[derive(Copy, Eq)]
+    pub struct QuotaUse {
+        /// Size of the store, as the quota counts it.
+        pub used_bytes: u64,
+        pub quota_bytes: u64,
     }
 
     pub struct FollowerObstacle {

@@ -64,6 +64,7 @@ impl CutOver {
         if !follows {
             mover.old.snapshot().await.map_err(cannot("read a snapshot of the etcd"))?;
         }
+        mover.to.check_room().await?;
         let started = Instant::now();
         mover.old.users_at_any_cost().await?;
         let found = match (follows, hashes::compare(&mover.old, &mover.to).await?) {
@@ -118,6 +119,9 @@ impl CutOver {
             return Ok((block, end));
         }
         mover.retry(MIGRATE_PATIENCE, async |mover| self.check_leases_aloud(mover).await).await?;
+        if stops_writes {
+            mover.retry(MIGRATE_PATIENCE, async |mover| mover.to.check_room().await).await?;
+        }
         let end = mover.retry(MIGRATE_PATIENCE, async |mover| Box::pin(self.rehearse(mover)).await).await?;
         Ok((block, end))
     }

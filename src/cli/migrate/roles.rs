@@ -3,9 +3,10 @@
 use futures::stream::BoxStream;
 use setstone_client::internal;
 
-use crate::client::Remote;
+use crate::client::{Connection, Remote};
 use crate::core::error::Error;
 use crate::core::mvcc::role::RoleChange;
+use crate::core::proto::etcdserverpb::{StatusRequest, StatusResponse};
 use crate::core::proto::standby::{FeedRequest, FeedResponse, Nothing, Portion, RoleRequest, RoleState};
 use crate::core::raft::codec;
 
@@ -57,6 +58,22 @@ pub(super) async fn read_if_any(cluster: &Remote) -> Result<Option<RoleState>, E
         Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => Ok(None),
         state => state.map(Some),
     }
+}
+
+/// Returns whether a member of a standby has no room for writes below its quota.
+pub(super) async fn is_full(member: &Connection) -> Result<bool, Error> {
+    match Box::pin(internal::ask_member(member, "/setstone.standby.v1.Standby/Role", RoleRequest::default()))
+        .await
+    {
+        Ok(RoleState { full: Some(is_full), .. }) => return Ok(is_full),
+        // Before 0.6.0, and below level 5, only etcd's status has the sizes.
+        Ok(_) => {}
+        Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => {}
+        Err(error) => return Err(error),
+    }
+    let status: StatusResponse =
+        Box::pin(internal::ask_member(member, "/etcdserverpb.Maintenance/Status", StatusRequest {})).await?;
+    Ok((1..=status.db_size_in_use).contains(&status.db_size_quota))
 }
 
 /// Changes the role, if the cluster is still in the turn of `known`. Returns the new state.

@@ -48,6 +48,7 @@ impl<'a> Switchover<'a> {
         if ours.is_primary() || ours.follows == NO_SOURCE {
             return Ok("the cluster has not loaded the etcd yet".into());
         }
+        self.to.check_room().await?;
         let feed = |cluster| roles::feed(cluster, ours.revision, None);
         let (one, other) = try_join(feed(self.to.remote()), feed(self.source.remote())).await?;
         match one.fingerprint.zip(other.fingerprint) {
@@ -192,6 +193,10 @@ impl<'a> Switchover<'a> {
             sleep(limits::STANDBY_POLL).await;
             ours = self.to.role().await?;
             expect(theirs.is_demoted_for(ours.cluster) && ours.follows == theirs.cluster)?;
+        }
+        // The last changes may have filled it.
+        if ours.full == Some(true) {
+            self.to.check_room().await?;
         }
         let sealed = roles::change(self.source.remote(), &theirs, RoleChange::Seal(ours.turn)).await?;
         expect(sealed.turn == theirs.turn && sealed.demotion.is_some_and(|it| it.seal == Some(ours.turn)))?;

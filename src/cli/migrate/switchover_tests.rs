@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::region_tests::{Region, SECOND, fails, following, pair, standby};
 use super::roles;
-use crate::client::{Alarm, AlarmKind, Client, Kv, NodeId, Refusal, Watched};
+use crate::client::{Alarm, AlarmKind, Client, Compact, Kv, NodeId, Refusal, Watched};
 use crate::core::error::ErrorKind;
 use crate::core::limits;
 use crate::core::mvcc::State;
@@ -346,4 +346,72 @@ async fn a_full_primary_follows_its_successor() {
     east.remote().set_alarm(Alarm { kind: AlarmKind::NoSpace, member: NodeId(0) }, true).await.unwrap();
     west.migrate(&east, "--promote").await.unwrap();
     following(&[(&east, &west)], east.catches_up(&west)).await;
+}
+
+/// Starts a primary with 7/8 MiB, and an empty standby with a quota of 1 MiB.
+async fn pair_with_small_standby(compacts: bool) -> (Region, Region) {
+    let east = Region::start(1, |_| ()).await;
+    east.put("large", harness::noise(896 << 10)).await;
+    let west = Region::start(1, |config| {
+        standby(config);
+        (config.tuning.maintenance.quota_bytes, config.compact_near_quota) = (1 << 20, compacts);
+    });
+    (east, west.await)
+}
+
+#[apply(story!)]
+async fn a_standby_above_its_quota_reports_that_and_demotes_no_source() {
+    for compacts in [false, true] {
+        let (east, west) = pair_with_small_standby(compacts).await;
+        let story = async {
+            west.catches_up(&east).await;
+            east.put("more", harness::noise(192 << 10)).await;
+            advance(limits::STANDBY_FULL_PATIENCE / 2).await;
+            assert_eq!(west.problem("standby_full"), None, "a compaction may be on its way");
+            west.reports("standby_full").await;
+            for flags in ["--check", "--promote", "--promote --force", "--cut-over --stop-writes"] {
+                fails(west.migrate(&east, flags), "--quota-backend-bytes").await;
+            }
+            assert_eq!(east.look(State::turn), 0);
+            let revision = east.put("large", "").await;
+            east.store().compact(Compact { revision, physical: true }).await.unwrap();
+            advance(2 * SECOND).await;
+            west.store().defragment().await.unwrap();
+            advance(SECOND).await;
+            assert_eq!(west.problem("standby_full"), None);
+            west.migrate(&east, "--promote").await.unwrap();
+            west.put("k", "").await;
+        };
+        following(&[(&west, &east)], story).await;
+    }
+}
+
+#[apply(story!)]
+async fn a_demotion_is_undone_if_the_last_changes_fill_the_standby() {
+    // The write comes one round trip later each time, until it is too late.
+    let mut was_undone = false;
+    for trips in 0.. {
+        let (east, west) = pair_with_small_standby(true).await;
+        let write = async {
+            advance(2 * WAY * trips).await;
+            Kv::put(&east.store(), "more", harness::noise(192 << 10)).await
+        };
+        let story = async {
+            west.catches_up(&east).await;
+            make_distant(&east);
+            // An idle feed would make each step take a second.
+            let ticks = async {
+                while Kv::put(&east.store(), "tick", "").await.is_ok() && east.look(State::keys) <= 3 {
+                    advance(WAY).await;
+                }
+            };
+            tokio::join!(west.migrate(&east, "--promote"), write, ticks)
+        };
+        let (promoted, written, ()) = following(&[(&west, &east)], story).await;
+        assert_ne!(promoted.is_ok(), written.is_ok(), "{trips}: {promoted:?}");
+        let Err(failure) = promoted else { break };
+        assert_eq!(east.role(), Role::Primary);
+        was_undone |= failure.text.ends_with("The source accepts writes again");
+    }
+    assert!(was_undone);
 }

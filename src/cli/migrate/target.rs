@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use setstone_client::internal;
+use tokio::time::{Instant, sleep};
 
-use super::errors::cannot;
+use super::errors::{PAUSE, cannot};
 use super::local::Local;
 use super::roles;
 use super::snapshot::{self, Snapshot};
@@ -97,6 +98,25 @@ impl Target {
         ))
     }
 
+    /// Refuses a standby with a member that stays full. The first write there would raise NOSPACE for all members.
+    pub(super) async fn check_room(&self) -> Result<(), Error> {
+        let until = Instant::now() + limits::STANDBY_FULL_PATIENCE;
+        loop {
+            let answers = join_all(self.remote.connections().iter().map(roles::is_full)).await;
+            if !answers.contains(&Ok(true)) {
+                // A member that is down must not prevent a promotion, but one has to answer.
+                return answers.into_iter().reduce(Result::or).transpose().map(drop);
+            }
+            if Instant::now() >= until {
+                return Err(Error::Invalid(
+                    "the cluster has no room for writes below its quota. Raise its --quota-backend-bytes, or compact the \
+                     source and run `setstone defrag` here".into(),
+                ));
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
     /// Refuses a cluster that neither follows nor is empty, before anything is loaded.
     pub(super) async fn check_takes_a_snapshot(&mut self) -> Result<(), Error> {
         let state = self.state().await?;
@@ -143,7 +163,7 @@ impl Target {
 
     /// Removes the notes of an open cluster below level 5. One that stays has no effect.
     pub(super) async fn remove_notes(&self) {
-        futures::future::join_all(NOTES.map(|id| self.remote.revoke(id))).await;
+        join_all(NOTES.map(|id| self.remote.revoke(id))).await;
     }
 
     /// Adds findings, if the cluster follows the one with the id `source`.

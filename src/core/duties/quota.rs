@@ -190,6 +190,7 @@ impl Keeper {
 }
 
 /// Keeps this member's files near the quota. The engine by itself gives back a file only when half of it is dead.
+/// Also notes for how long a standby stays full in spite of that.
 async fn defragment(consensus: Consensus, quota: Quota) {
     let machine = consensus.machine();
     let sizes = || {
@@ -200,6 +201,7 @@ async fn defragment(consensus: Consensus, quota: Quota) {
     let mut overhead = 0;
     loop {
         sleep(limits::QUOTA_CHECK_INTERVAL).await;
+        consensus.note_standby_excess();
         if !machine.is_settled() || machine.figures().is_compacting() {
             continue;
         }

@@ -10,6 +10,11 @@ pub(crate) const STANDBY_FRESH_SECONDS: i64 = 10;
 pub(crate) const STANDBY_LATE_SECONDS: i64 = 30;
 /// Age in seconds up to which a follower's report of an obstacle counts. The follower repeats it every 15 s.
 pub(crate) const STANDBY_REPORT_SECONDS: u64 = 60;
+/// Time for which a standby may be above its quota before that counts. Its compaction and its defragmentation come after
+/// those of its source.
+pub(crate) const STANDBY_FULL_PATIENCE: Duration = Duration::from_secs(10);
+/// Room below its quota without which a standby counts as full, in bytes: the cost of a small write.
+pub(crate) const STANDBY_LEAST_ROOM_BYTES: u64 = 1 << 10;
 /// Shortest time between two looks of a feed at the state.
 pub(crate) const FEED_PAUSE: Duration = Duration::from_millis(5);
 /// Further time for each lease. A look may compare all leases under the lock of the state, in a fiftieth of this time.

@@ -68,6 +68,8 @@ codes! {
         "run `setstone migrate --from PRIMARY --standby` at this cluster. If the promotion was interrupted, repeat it";
     CannotFollow "cannot_follow" Warning Cluster "correct this, or stop `setstone migrate --standby`";
     StandbyLags "standby_lags" Warning Cluster "check that `setstone migrate` runs, and read its log";
+    StandbyFull "standby_full" Warning Member
+        "raise its --quota-backend-bytes, or compact the primary and run `setstone defrag` here";
     CertificateExpires "certificate_expires" Warning Member "replace it";
     PeerUnreached "peer_unreached" Info Member "if that peer runs, check DNS, the peer port and the certificates";
     RequestUnfulfilled "request_unfulfilled" Info Member "repeat the command if it is still needed";

@@ -11,7 +11,7 @@ use chrono::{DateTime, SecondsFormat};
 pub(crate) use self::codes::{Code, Scope};
 use crate::core::limits;
 use crate::core::status::{
-    Certificate, FailingUploads, Lag, MemberStatus, Problem, Survival, UnreadableCause,
+    Certificate, FailingUploads, Lag, MemberStatus, Problem, QuotaUse, Survival, UnreadableCause,
 };
 
 /// Returns a status with the problems that follow from its other fields.
@@ -74,6 +74,7 @@ fn of_member(status: &MemberStatus) -> Vec<Problem> {
         (Code::StorageFailed, failure),
         (Code::DiskSick, status.disk.sick.clone()),
         (Code::MemoryShort, lack_of_memory(status)),
+        (Code::StandbyFull, lack_of_quota(status)),
         (
             Code::RequestUnfulfilled,
             status.request.as_ref().map(|what| format!("an operator's request, {what}")),
@@ -94,6 +95,13 @@ fn lack_of_memory(status: &MemberStatus) -> Option<String> {
     let memory = status.memory.filter(|memory| memory.index_bytes > memory.index_room_bytes)?;
     let (used, room) = (memory.index_bytes.div_ceil(1 << 20), memory.index_room_bytes >> 20);
     Some(format!("keys and their history take about {used} MiB of memory, and it has room for {room} MiB"))
+}
+
+fn lack_of_quota(status: &MemberStatus) -> Option<String> {
+    let QuotaUse { used_bytes, quota_bytes } = status.standby_full?;
+    Some(format!(
+        "the standby has {used_bytes} bytes and a quota of {quota_bytes}, so it has no room for writes"
+    ))
 }
 
 fn of_cluster(status: &MemberStatus) -> Vec<Problem> {

@@ -27,7 +27,8 @@ impl Consensus {
         self.read_barrier().await?;
         self.machine().wait_idle().await;
         let (cluster, index) = (self.mine().cluster.0, applied_index(self));
-        Ok(self.machine().with_state(|state| Some(RoleState { cluster, index, ..role_of(state)? })))
+        let full = Some(self.standby_excess().is_some());
+        Ok(self.machine().with_state(|state| Some(RoleState { cluster, index, full, ..role_of(state)? })))
     }
 
     /// Opens a feed, as `Store::feed` describes.

@@ -47,6 +47,8 @@ pub(crate) struct Room {
     /// Held while the alarm for the quota is being raised.
     pub(in crate::core::raft) raising: tokio::sync::Mutex<()>,
     pub(crate) headroom: Headroom,
+    /// Time since which each check has found this standby without room below its quota.
+    pub(in crate::core::raft) full_since: Mutex<Option<Instant>>,
 }
 
 /// The sizes of the store and of its history at one time, in bytes.
@@ -110,6 +112,7 @@ impl Room {
             checked: Notify::new(),
             raising: tokio::sync::Mutex::new(()),
             headroom: Headroom::default(),
+            full_since: Mutex::default(),
         }
     }
 

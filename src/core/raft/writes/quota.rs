@@ -15,6 +15,7 @@ use crate::core::raft::handle::Consensus;
 use crate::core::raft::machine::quota_alarm;
 use crate::core::raft::space::headroom::Reservation;
 use crate::core::raft::store::Store;
+use crate::core::status::QuotaUse;
 
 impl Consensus {
     /// Refuses a command that an alarm forbids, or for which this member has no room. A command that passes
@@ -80,6 +81,28 @@ impl Consensus {
             Err(_) if figures.is_compacting() => Err(Error::TooManyRequests),
             Err(_) => Err(Refusal::NoSpace.into()),
         }
+    }
+
+    /// Returns the use of the quota if the cluster follows, and this member would have no room for a write as a primary.
+    pub(in crate::core::raft) fn standby_excess(&self) -> Option<QuotaUse> {
+        let (machine, room) = (&self.inner.machine, &self.inner.room);
+        let quota_bytes = room.quota.filter(|_| machine.follows())?;
+        let used_bytes =
+            if room.headroom.is_enabled() { machine.figures().history_bytes } else { self.used_bytes() };
+        (quota_bytes.saturating_sub(used_bytes) < limits::STANDBY_LEAST_ROOM_BYTES)
+            .then_some(QuotaUse { used_bytes, quota_bytes })
+    }
+
+    /// Notes whether the standby is full at present. Call it periodically.
+    pub(crate) fn note_standby_excess(&self) {
+        let (excess, mut since) = (self.standby_excess(), self.inner.room.full_since.lock());
+        *since = excess.map(|_| since.unwrap_or_else(Instant::now));
+    }
+
+    /// Returns the use of the quota if the standby has been full for [`limits::STANDBY_FULL_PATIENCE`].
+    pub(crate) fn lasting_standby_excess(&self) -> Option<QuotaUse> {
+        let since = (*self.inner.room.full_since.lock())?;
+        self.standby_excess().filter(|_| since.elapsed() >= limits::STANDBY_FULL_PATIENCE)
     }
 
     fn awaits_memory(&self) -> bool {
