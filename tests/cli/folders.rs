@@ -124,7 +124,7 @@ fn a_cluster_that_followed_another_one_returns_as_its_follower() {
     write(&old, "put a 2");
     let target = folder.member(&["--seed", &folder.path]);
     assert_ne!(code(&target.run(&["put", "a", "both"])), 0);
-    target.must(&format!("migrate --from {} --cut-over", old.endpoint));
+    target.must(&format!("migrate --from {} --promote", old.endpoint));
     assert_eq!(target.must("get a --value-only"), "2");
     folder.reaches(write(&target, "put a 3"));
     write(&Member::start(&["--memory", "--seed", &folder.path]), "put a 4");

@@ -307,7 +307,8 @@ fn through_an_upgrade_an_old_standby_takes_only_the_place_of_a_primary() {
     primary.must("put a one");
     let standby = Standby::start(Some(&primary), &["--memory"], &[]);
     standby.has("a", "one");
-    let cut_over = |source: &Member| old.run(&["migrate", "--cut-over", "--from", &source.endpoint]);
+    let cut_over =
+        |source: &Member| old.run(&["migrate", "--cut-over", "--stop-writes", "--from", &source.endpoint]);
     assert_fails(&cut_over(&standby.member), 1, "the source is no primary");
     let done = cut_over(&primary);
     assert!(code(&done) == 0 && stderr(&done).contains("this cluster is below level 5"), "{done:?}");

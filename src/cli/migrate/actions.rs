@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use futures::future::OptionFuture;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -49,16 +48,11 @@ impl Done {
         )
     }
 
-    /// Repeats the result of a promotion, unless the source has become a primary since.
-    fn repeated(self, ours: &RoleState, theirs: Option<&RoleState>) -> Result<Self, Failure> {
-        let Some((it, theirs)) = ours.promotion.zip(theirs.filter(|theirs| theirs.is_writable())) else {
-            return Ok(self);
-        };
-        if !it.clean && theirs.promotion.is_none_or(|later| later.last_revision < it.revision) {
-            return Ok(self);
+    fn of_move(moved: Moved) -> Self {
+        match moved {
+            Moved::ByThisCommand(revision) => Self::equal(revision),
+            Moved::ByAnother(revision) => Self::by_another(revision),
         }
-        let text = "both this cluster and the one at --from accept writes; close one of them with --demote";
-        Err(Failure::new(Exit::Failed, text))
     }
 
     /// Returns the result of the promotion that has made the cluster a primary, if one has.
@@ -99,8 +93,14 @@ impl Actions {
         Ok(Done::by_another(opened.promotion.ok_or_else(was_replaced)?.revision))
     }
 
-    pub(super) async fn check(&mut self, old: &Old) -> Result<Done, Error> {
-        let found = match self.mover(old).await? {
+    /// Tries what a promotion needs, or with `is_cut_over` what `--cut-over` does.
+    pub(super) async fn check(&mut self, old: &Old, is_cut_over: bool) -> Result<Done, Error> {
+        let mover = if is_cut_over && self.is_copy(old).await? {
+            Some(Mover::new(old.clone(), self.to.clone()).await?)
+        } else {
+            self.mover(old).await?
+        };
+        let found = match mover {
             Some(mut mover) => self.cut_over.check(&mut mover).await?,
             None => Switchover::new(old, self.to.clone(), &self.progress).check().await?,
         };
@@ -144,31 +144,73 @@ impl Actions {
         }
     }
 
+    /// Returns whether `--cut-over` only copies a Setstone cluster. Refuses it where it could also mean a promotion.
+    async fn is_copy(&mut self, old: &Old) -> Result<bool, Error> {
+        let (kind, theirs) = old.probe().await?;
+        if self.cut_over.stops_writes || kind == Kind::Etcd {
+            return Ok(false);
+        }
+        let state = self.to.state().await?;
+        verdict::check_distinct(state.header.cluster.0, theirs.cluster)?;
+        if theirs.is_demoted_for(state.header.cluster.0) {
+            return Ok(false);
+        }
+        if state.value.source.is_some() {
+            return Err(Error::Invalid(
+                "the cluster follows already, so --cut-over alone does not say whether its Setstone source must close. The \
+                 cluster keeps its data, and nothing was changed. To close the source and take its place, run `setstone \
+                 migrate --from SOURCE --promote`. To open the cluster as a copy beside the source, let `setstone migrate \
+                 --from SOURCE` catch up, and run `setstone migrate --abort`".into(),
+            ));
+        }
+        let ours = self.to.call(roles::read_if_any).await?;
+        // After a promotion from this source, the command only repeats its result.
+        Ok(!ours
+            .is_some_and(|ours| ours.predecessor() == theirs.cluster && Done::of_promotion(&ours).is_some()))
+    }
+
+    /// Runs `--cut-over`.
+    pub(super) async fn copy_or_cut_over(&mut self, old: &Old) -> Result<Done, Failure> {
+        if !self.is_copy(old).await.map_err(failure)? {
+            // An operator who moves an etcd has declared it the original, so a wrong copy of it is replaced.
+            return Box::pin(self.cut_over(old, true)).await;
+        }
+        let mut mover = Mover::new(old.clone(), self.to.clone()).await.map_err(failure)?;
+        let moved = Box::pin(self.cut_over.run(&mut mover, (self.interrupt)()?)).await?;
+        mover.to.remove_notes().await;
+        let mut done = Done::of_move(moved);
+        if matches!(moved, Moved::ByThisCommand(_)) {
+            done.text += ". The source stays open, and its later writes do not reach this copy";
+        }
+        Ok(done)
+    }
+
     /// Opens the cluster without a loss. With `mends`, a wrong copy of an etcd is replaced.
-    pub(super) async fn cut_over(&mut self, old: &Old, mends: bool) -> Result<Done, Failure> {
+    async fn cut_over(&mut self, old: &Old, mends: bool) -> Result<Done, Failure> {
         let Some(mut mover) = self.mover(old).await.map_err(failure)? else {
             let (theirs, ours) = (old.role().await.map_err(failure)?, self.to.role().await.map_err(failure)?);
             if let Some(done) = Done::of_promotion(&ours).filter(|_| ours.predecessor() == theirs.cluster) {
-                return done.repeated(&ours, Some(&theirs));
+                return check_closed(old, ours.cluster).await.map(|()| done);
             }
             load::enlist(&mut self.to, &self.progress).await.map_err(failure)?;
-            let switchover = Switchover::new(old, self.to.clone(), &self.progress);
+            let mut switchover = Switchover::new(old, self.to.clone(), &self.progress);
             let opened = Box::pin(switchover.run(self.cut_over.limit, (self.interrupt)()?)).await?;
             let revision = opened.promotion.ok_or_else(|| failure(was_replaced()))?.revision;
+            // Another command may have opened the cluster, and left the source alone.
+            if !switchover.has_closed_source(&opened) {
+                check_closed(old, opened.cluster).await?;
+            }
             return Ok(Done::of_promotion(&opened).unwrap_or_else(|| Done::by_another(revision)));
         };
         let (kind, theirs) = old.probe().await.map_err(failure)?;
         verdict::check_primary(&theirs).map_err(failure)?;
-        let is_etcd = kind == Kind::Etcd;
-        mover.mends = mends && is_etcd;
-        // The refusal of a write advises this command, and a primary must not stay open beside its standby.
-        let cut_over = CutOver { stops_writes: self.cut_over.stops_writes || !is_etcd, ..self.cut_over };
-        let moved = Box::pin(cut_over.run(&mut mover, (self.interrupt)()?)).await?;
+        mover.mends = mends && kind == Kind::Etcd;
+        let moved = Box::pin(self.cut_over.run(&mut mover, (self.interrupt)()?)).await?;
         mover.to.remove_notes().await;
-        Ok(match moved {
-            Moved::ByThisCommand(revision) => Done::equal(revision),
-            Moved::ByAnother(revision) => Done::by_another(revision),
-        })
+        if matches!(moved, Moved::ByAnother(_)) && !mover.mends {
+            check_closed(old, mover.to.state().await?.header.cluster.0).await?;
+        }
+        Ok(Done::of_move(moved))
     }
 
     /// Cuts over if the source is sound. Otherwise opens the cluster if `is_forced`.
@@ -177,8 +219,13 @@ impl Actions {
         if let Some(ours) = &role
             && let Some(done) = Done::of_promotion(ours)
         {
-            let theirs = OptionFuture::from(old.map(Old::probe)).await.and_then(Result::ok);
-            return done.repeated(ours, theirs.as_ref().map(|(_, theirs)| theirs));
+            let Some(old) = old else { return Ok(done) };
+            if !is_forced {
+                check_closed(old, ours.cluster).await?;
+            } else if let Ok((_, theirs)) = old.probe().await {
+                verdict::check_given_up(ours, &theirs).map_err(failure)?;
+            }
+            return Ok(done);
         }
         // An earlier drill has used revisions too.
         let mut used =
@@ -220,6 +267,10 @@ impl Actions {
         let (Ok(state), Ok(found)) = (self.to.state().await, self.to.findings().await) else {
             return Err(failed);
         };
+        // Another command has opened the cluster.
+        if state.value.source.is_none() {
+            return Err(failed);
+        }
         let is_own = |theirs: &RoleState| {
             [theirs.cluster, theirs.predecessor(), NO_SOURCE].map(Some).contains(&state.value.source)
         };
@@ -296,6 +347,19 @@ impl Actions {
             format!("Clients can now write to this cluster, which stays at revision {revision}"),
         ))
     }
+}
+
+/// Refuses to report the promotion of an open cluster unless its source is known to be closed.
+async fn check_closed(old: &Old, cluster: u64) -> Result<(), Failure> {
+    let (_, theirs) = old.probe().await.map_err(|error| {
+        let why = failure(error).text;
+        let text = format!(
+            "this cluster accepts writes, and the source may do so too: {why}. Try again, or fence the source and run \
+             --promote --force"
+        );
+        Failure::new(Exit::Failed, text)
+    })?;
+    verdict::check_closed(cluster, &theirs).map_err(failure)
 }
 
 fn follows_none() -> Error {

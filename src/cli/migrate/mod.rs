@@ -18,7 +18,7 @@
 //! | `intake`, `backlog`, `follower` | reading the feed of the source, keeping it, and delivering it |
 //! | `switchover` | the clean promotion |
 //!
-//! With etcd, or below level 5:
+//! With etcd, below level 5, or for a copy that leaves its source open:
 //!
 //! | File | Purpose |
 //! |---|---|
@@ -122,12 +122,13 @@ pub(super) struct Arguments {
     /// Discard the data of a cluster that follows, load the source as it is now, and exit
     #[arg(long, conflicts_with_all = ["cut_over", "check", "abort"])]
     overwrite: bool,
-    /// Compare both stores, and let clients write to this cluster. A Setstone source is closed first, as with --promote
+    /// Compare both stores, and let clients write to this cluster. Without --stop-writes, the source stays open, and
+    /// only an empty cluster copies a Setstone source
     #[arg(long)]
     cut_over: bool,
     /// With --cut-over: make the etcd refuse all writes from then on, by its alarm CORRUPT, which also fails its health
     /// probes. Only clients that renew leases must stop before. If the cut-over fails before this cluster is asked to
-    /// open, the etcd accepts writes again
+    /// open, the etcd accepts writes again. A Setstone source is demoted, as with --promote
     #[arg(long, requires = "cut_over")]
     stop_writes: bool,
     /// Try everything that a cut-over needs, and change nothing
@@ -201,10 +202,9 @@ async fn execute(
     };
     let mut actions = Actions { to, cut_over, progress: Progress::new(), interrupt };
     let done = match old {
-        Some(old) if arguments.check => Box::pin(actions.check(old)).await,
+        Some(old) if arguments.check => Box::pin(actions.check(old, arguments.cut_over)).await,
         _ if arguments.promote => return Box::pin(actions.promote(old, arguments.force)).await,
-        // An operator who moves an etcd has declared it the original, so a wrong copy of it is replaced.
-        Some(old) if arguments.cut_over => return Box::pin(actions.cut_over(old, true)).await,
+        Some(old) if arguments.cut_over => return Box::pin(actions.copy_or_cut_over(old)).await,
         Some(old) if arguments.standby => {
             match Box::pin(standby::run(old, &mut actions.to, &actions.progress)).await {}
         }

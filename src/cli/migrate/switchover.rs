@@ -29,11 +29,13 @@ pub(super) struct Switchover<'a> {
     progress: &'a Progress,
     /// Id of the cluster and turn of the source, once the source may be demoted.
     begun: Option<(u64, u64)>,
+    /// Turn of the cluster for which this command has sealed the demotion.
+    sealed: Option<u64>,
 }
 
 impl<'a> Switchover<'a> {
     pub(super) fn new(source: &'a Old, to: Target, progress: &'a Progress) -> Self {
-        Self { source, to, progress, begun: None }
+        Self { source, to, progress, begun: None, sealed: None }
     }
 
     /// Tries what a promotion needs, and changes nothing. Returns what it has found out about the stores.
@@ -63,7 +65,7 @@ impl<'a> Switchover<'a> {
     }
 
     /// Promotes the cluster, and returns its new state. `limit` is the time for which the source may be demoted.
-    pub(super) async fn run(mut self, limit: Duration, interrupt: Interrupt) -> Result<RoleState, Failure> {
+    pub(super) async fn run(&mut self, limit: Duration, interrupt: Interrupt) -> Result<RoleState, Failure> {
         // It delivers only if no other follower does.
         let following =
             pin!(follower::run(self.source, self.to.clone(), limits::MIGRATE_UNBLOCK, self.progress));
@@ -94,6 +96,11 @@ impl<'a> Switchover<'a> {
                 ),
             ),
         })
+    }
+
+    /// Returns whether the cluster has opened in the turn that this command has sealed. Nothing undoes that demotion.
+    pub(super) fn has_closed_source(&self, opened: &RoleState) -> bool {
+        opened.promotion.is_some_and(|promotion| Some(promotion.turn) == self.sealed)
     }
 
     /// Repeats a step after errors that may pass, for the time `limit`.
@@ -200,6 +207,7 @@ impl<'a> Switchover<'a> {
         }
         let sealed = roles::change(self.source.remote(), &theirs, RoleChange::Seal(ours.turn)).await?;
         expect(sealed.turn == theirs.turn && sealed.demotion.is_some_and(|it| it.seal == Some(ours.turn)))?;
+        self.sealed = Some(ours.turn);
         let opened = self.to.change(&ours, RoleChange::Open(theirs.turn)).await?;
         expect(opened.is_primary()).map(|()| opened)
     }

@@ -239,8 +239,7 @@ async fn a_demoted_cluster_serves_nothing_and_only_a_promotion_opens_it() {
     let (mut east, west) = pair(1, |_| ()).await;
     east.store().grant(7, 60).await.unwrap();
     let watchers = [Kv::watch(&east.remote(), "k"), Kv::watch(&east.store(), "k")];
-    // The refusal of a write advises this flag.
-    west.migrate(&east, "--cut-over").await.unwrap();
+    west.migrate(&east, "--cut-over --stop-writes").await.unwrap();
     for mut watcher in watchers {
         assert!(matches!(watcher.next().await, Some(Ok(Watched::Began(_)))));
         let end = timeout(SECOND, watcher.next()).await.unwrap().unwrap().unwrap_err();
@@ -414,4 +413,72 @@ async fn a_demotion_is_undone_if_the_last_changes_fill_the_standby() {
         was_undone |= failure.text.ends_with("The source accepts writes again");
     }
     assert!(was_undone);
+}
+
+#[apply(story!)]
+async fn a_bare_cut_over_into_an_empty_cluster_copies_and_leaves_the_source_alone() {
+    let (east, west) = pair(1, |_| ()).await;
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    for source in [&west, &east] {
+        let (staging, turn) = (Region::start(1, |_| ()).await, source.look(State::turn));
+        staging.migrate(source, "--cut-over --check").await.unwrap();
+        let done = staging.migrate(source, "--cut-over").await.unwrap();
+        assert!(done.text.contains("The source stays open") && staging.has("first").await, "{done:?}");
+        staging.put("trial", "").await;
+        for flag in ["--cut-over", "--promote"] {
+            staging.migrate(source, flag).await.unwrap_err();
+        }
+        assert_eq!(source.look(State::turn), turn);
+    }
+    east.put("real", "").await;
+}
+
+#[apply(story!)]
+async fn a_bare_cut_over_of_a_standby_only_continues_a_promotion() {
+    let (east, west) = pair(1, |_| ()).await;
+    // Before and after the first load.
+    for _ in 0..2 {
+        fails(west.migrate(&east, "--cut-over"), "SOURCE --promote").await;
+        fails(west.migrate(&east, "--cut-over --check"), "migrate --abort").await;
+        following(&[(&west, &east)], west.catches_up(&east)).await;
+    }
+    make_distant(&east);
+    tokio::select! {
+        ended = west.migrate(&east, "--promote") => panic!("{ended:?}"),
+        () = east.becomes(Role::Demoted) => {}
+    }
+    let done = west.migrate(&east, "--cut-over").await.unwrap();
+    following(&[(&east, &west)], east.catches_up(&west)).await;
+    assert_eq!(west.migrate(&east, "--cut-over").await.unwrap(), done);
+}
+
+#[apply(story!)]
+async fn after_a_drill_only_force_reports_a_promotion_beside_an_open_source() {
+    let (east, west) = pair(1, |_| ()).await;
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    let forced = west.alone("--promote --force").await.unwrap();
+    for flags in ["--promote", "--cut-over", "--cut-over --stop-writes"] {
+        fails(west.migrate(&east, flags), "close one of them").await;
+    }
+    assert_eq!(west.migrate(&east, "--promote --force").await.unwrap(), forced);
+    east.link(|link| link.reach = Reach::Refused);
+    fails(west.migrate(&east, "--promote"), "the source may do so too").await;
+    east.link(|link| link.reach = Reach::Open);
+    east.migrate(&west, "--demote").await.unwrap();
+    assert_eq!(west.migrate(&east, "--promote").await.unwrap(), forced);
+}
+
+#[apply(story!)]
+async fn a_promotion_fails_if_another_command_opens_the_standby_beside_its_source() {
+    for flags in ["--abort", "--promote --force"] {
+        let (east, west) = pair(1, |_| ()).await;
+        following(&[(&west, &east)], west.catches_up(&east)).await;
+        // The promotion waits for the follower that has just ended.
+        let open = async {
+            advance(limits::STANDBY_TAKE_OVER / 2).await;
+            west.alone(flags).await.unwrap();
+        };
+        join(fails(west.migrate(&east, "--promote"), "close one of them"), open).await;
+        east.put("k", "").await;
+    }
 }

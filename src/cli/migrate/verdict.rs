@@ -74,6 +74,30 @@ pub(super) fn check_primary(theirs: &RoleState) -> Result<(), Error> {
     )))
 }
 
+fn both_open() -> Error {
+    Error::Invalid(
+        "both this cluster and the one at --from accept writes; unless one is meant as a copy, close one of them with \
+         --demote. After a drill, run --demote and --overwrite at the standby, and then promote it".into(),
+    )
+}
+
+/// Refuses a source that accepts writes beside the open cluster with the id `ours`, or that follows another primary.
+pub(super) fn check_closed(ours: u64, theirs: &RoleState) -> Result<(), Error> {
+    check_distinct(ours, theirs.cluster)?;
+    if theirs.is_writable() {
+        return Err(both_open());
+    }
+    if [ours, NO_SOURCE].contains(&theirs.follows) { Ok(()) } else { check_primary(theirs) }
+}
+
+/// Refuses a source that accepts writes, unless the last promotion of the cluster has given it up by force.
+pub(super) fn check_given_up(ours: &RoleState, theirs: &RoleState) -> Result<(), Error> {
+    let is_given_up = ours.promotion.is_some_and(|it| {
+        !it.clean && theirs.promotion.is_none_or(|later| later.last_revision < it.revision)
+    });
+    if is_given_up || !theirs.is_writable() { Ok(()) } else { Err(both_open()) }
+}
+
 /// Returns whether a cluster has left the turn `seal` without opening, and has not opened since.
 pub(super) fn has_stayed_closed(ours: &RoleState, seal: u64) -> bool {
     !ours.is_primary() && ours.turn > seal && ours.promotion.is_none_or(|promotion| promotion.turn < seal)
