@@ -6,6 +6,8 @@
 //!
 //! * `differential/etcd.rs`: the etcd process
 //! * `differential/program.rs`: the calls
+//! * `differential/aging.rs`: calls that make a store large and old
+//! * `differential/aged_store.rs`: such a store, with restarts and a member that joins
 //! * `differential/auth.rs`: programs about users, roles and tokens
 //! * `differential/side.rs`: one of the two servers and its answers
 //! * `differential/watching.rs`: one watch stream
@@ -20,6 +22,10 @@
 //! * `differential/proxy.rs`: a proxy that disturbs chosen calls
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
+#[path = "differential/aged_store.rs"]
+mod aged_store;
+#[path = "differential/aging.rs"]
+mod aging;
 #[path = "differential/auth.rs"]
 mod auth;
 #[path = "differential/backups.rs"]
@@ -125,7 +131,11 @@ const LOOK_EVERY: usize = 40;
 const SHOWN: usize = 8;
 
 fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("DIFFERENTIAL_SEEDS") else { return 0..2 };
+    seeds_or(0..2)
+}
+
+fn seeds_or(usual: Range<u64>) -> Range<u64> {
+    let Ok(text) = std::env::var("DIFFERENTIAL_SEEDS") else { return usual };
     let (from, to) = text.split_once("..").expect("DIFFERENTIAL_SEEDS is a range such as 0..4");
     from.parse().unwrap()..to.parse().unwrap()
 }
@@ -272,7 +282,7 @@ struct Both {
     theirs: Side,
     ours: Side,
     world: World,
-    last: VecDeque<String>,
+    last: VecDeque<(usize, Step)>,
     seed: u64,
 }
 
@@ -284,10 +294,7 @@ impl Both {
         }
         for number in 0..calls {
             let step = program.next(&self.world);
-            self.last.push_back(format!("{number}: {step:?}").chars().take(2_000).collect());
-            if self.last.len() > SHOWN {
-                self.last.pop_front();
-            }
+            self.note(number, &step);
             self.step(step).await;
             if number % LOOK_EVERY == 0 {
                 self.look_at_all().await;
@@ -296,6 +303,14 @@ impl Both {
         self.look_at_all().await;
         self.compare_states().await;
         self.expire().await;
+    }
+
+    /// Keeps a step for the report of a failure.
+    fn note(&mut self, number: usize, step: &Step) {
+        self.last.push_back((number, step.clone()));
+        if self.last.len() > SHOWN {
+            self.last.pop_front();
+        }
     }
 
     async fn step(&mut self, step: Step) {
@@ -351,12 +366,14 @@ impl Both {
 
     fn compare(&self, theirs: &Answer, ours: &Answer) {
         if !theirs.is_like(ours) {
-            self.fail(&format!("etcd:     {}\nsetstone: {}", shown(theirs), shown(ours)));
+            let [theirs, ours] = shown([theirs, ours]);
+            self.fail(&format!("etcd:     {theirs}\nsetstone: {ours}"));
         }
     }
 
     fn fail(&self, what: &str) -> ! {
-        let steps = self.last.iter().map(String::as_str).collect::<Vec<_>>().join("\n");
+        let steps = self.last.iter().map(|(number, step)| format!("{number}: {:.2000}", format!("{step:?}")));
+        let steps = steps.collect::<Vec<_>>().join("\n");
         panic!("seed {}: they differ\n{what}\nafter\n{steps}", self.seed);
     }
 
@@ -464,6 +481,9 @@ impl Both {
     }
 }
 
-fn shown(answer: &Answer) -> String {
-    format!("{answer:?}").chars().take(4_000).collect()
+/// Returns the texts of two answers around their first difference.
+fn shown(answers: [&Answer; 2]) -> [String; 2] {
+    let texts = answers.map(|answer| format!("{answer:?}"));
+    let same = texts[0].chars().zip(texts[1].chars()).take_while(|(a, b)| a == b).count();
+    texts.map(|text| text.chars().skip(same.saturating_sub(2_000)).take(4_000).collect())
 }

@@ -32,7 +32,7 @@ jobs:
           - simulation sweep
           - upgrade
           - release tour in-use soak
-          - monitoring large lag apiserver
+          - monitoring large aged lag apiserver
           - life life-planted
           - clients strangers
           - kubernetes

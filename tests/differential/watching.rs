@@ -11,8 +11,8 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-/// Time for a stream to deliver all events.
-const CATCH_UP: Duration = Duration::from_secs(20);
+/// Time for a stream to deliver all events, also the history of 100,000 keys.
+const CATCH_UP: Duration = Duration::from_secs(90);
 
 /// Message to a watcher.
 #[derive(Clone, Debug, PartialEq)]
