@@ -26,6 +26,7 @@ mod partitions;
 mod proposals;
 mod quarantine_tests;
 mod received;
+mod released_logs;
 mod repair_turns;
 mod restores;
 mod round_trips;
