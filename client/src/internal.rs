@@ -11,7 +11,7 @@ use futures::stream::BoxStream;
 use prost::Message;
 
 pub use crate::client::key_queues::{KeyQueues, Layer};
-pub use crate::client::quota_use::{COMPACTS_HEADER, QuotaSource, QuotaUse};
+pub use crate::client::quota_use::{COMPACTS_HEADER, QuotaSource, QuotaUse, ROOM_HEADER, SURVEY_HEADER};
 pub use crate::client::remote_watch::watch_now;
 pub use crate::client::single_tasks::SingleTasks;
 pub use crate::client::snapshot::{SnapshotPieces, embedded_snapshot};

@@ -61,6 +61,8 @@ pub(crate) const QUEUE_RESERVE_BYTES: usize = 128;
 pub(crate) const QUEUE_SIZE_AGE: Duration = Duration::from_secs(1);
 /// Pause between two counts of a backlog, for each job. It is several times the cost of counting a key.
 pub(crate) const QUEUE_COUNT_REST: Duration = Duration::from_micros(5);
+/// Minimum time between two log lines of a queue about refused pushes. A producer may retry without a pause.
+pub(crate) const QUEUE_LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 // Connections. Members use some of these between each other.
 

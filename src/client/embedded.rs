@@ -198,9 +198,11 @@ impl Client for Embedded {
 }
 
 impl QuotaSource for Embedded {
-    fn quota_use(&self) -> Short<'_, Option<QuotaUse>> {
-        self.call(Effect::Read, |local| async move {
-            Ok(QuotaUse::new(local.quota, local.status().await?.value.db_size_in_use, local.compacts))
+    fn quota_use(&self, surveys: bool) -> Short<'_, Option<QuotaUse>> {
+        self.call(Effect::Read, move |local| async move {
+            let wait = surveys.then_some(crate::core::limits::QUOTA_SURVEY_WAIT);
+            let room = if local.compacts { Some(local.store.room_without_history(wait).await) } else { None };
+            Ok(QuotaUse::new(local.quota, local.status().await?.value.db_size_in_use, room))
         })
     }
 }

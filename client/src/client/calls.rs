@@ -181,19 +181,21 @@ impl Client for Remote {
 }
 
 impl QuotaSource for Connection {
-    fn quota_use(&self) -> Short<'_, Option<QuotaUse>> {
-        Box::pin(async {
-            let (status, quota, compacts) = self.with_token(self.timeout, Self::quota_within).await?.value;
-            Ok(QuotaUse::new(quota, status.db_size_in_use, compacts))
+    fn quota_use(&self, surveys: bool) -> Short<'_, Option<QuotaUse>> {
+        Box::pin(async move {
+            let call = |member: Self, limit| member.quota_within(surveys, limit);
+            let (status, quota, room) = self.with_token(self.timeout, call).await?.value;
+            Ok(QuotaUse::new(quota, status.db_size_in_use, room))
         })
     }
 }
 
 impl QuotaSource for Remote {
-    fn quota_use(&self) -> Short<'_, Option<QuotaUse>> {
-        Box::pin(async {
-            let (status, quota, compacts) = self.run(Kind::Read, Connection::quota_within).await?.value;
-            Ok(QuotaUse::new(quota, status.db_size_in_use, compacts))
+    fn quota_use(&self, surveys: bool) -> Short<'_, Option<QuotaUse>> {
+        Box::pin(async move {
+            let call = |member: Connection, limit| member.quota_within(surveys, limit);
+            let (status, quota, room) = self.run(Kind::Read, call).await?.value;
+            Ok(QuotaUse::new(quota, status.db_size_in_use, room))
         })
     }
 }

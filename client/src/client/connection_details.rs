@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use futures::TryFutureExt as _;
+use tonic::metadata::MetadataValue;
 
 use super::{Connection, attempt, timed};
 use crate::client::failure::Kind;
-use crate::client::quota_use::COMPACTS_HEADER;
+use crate::client::quota_use::{COMPACTS_HEADER, ROOM_HEADER, SURVEY_HEADER};
 use crate::client::{Answer, Consistency, MemberInfo, Status, wire};
 use crate::error::Error;
 use crate::identity::NodeId;
@@ -16,21 +17,29 @@ impl Connection {
     /// Returns the status of the member, and the quota of its store in bytes.
     pub async fn status_and_quota(&self) -> Result<(Answer<Status>, i64), Error> {
         let Answer { header, value: (status, quota, _) } =
-            self.with_token(self.timeout, Self::quota_within).await?;
+            self.with_token(self.timeout, |member, limit| member.quota_within(false, limit)).await?;
         Ok((Answer { header, value: status }, quota))
     }
 
-    /// Returns the status, the quota, and whether the member compacts near that quota.
+    /// Returns the status, the quota, and the room that the member can make if it compacts near that quota.
     pub(in crate::client) async fn quota_within(
         mut self,
+        surveys: bool,
         limit: Duration,
-    ) -> Result<Answer<(Status, i64, bool)>, Error> {
-        let call = self.maintenance.status(timed(StatusRequest {}, limit));
-        let mut compacts = false;
-        let call = call.inspect_ok(|response| compacts = response.metadata().contains_key(COMPACTS_HEADER));
+    ) -> Result<Answer<(Status, i64, Option<u64>)>, Error> {
+        let (mut request, mut room) = (timed(StatusRequest {}, limit), None);
+        if surveys {
+            request.metadata_mut().insert(SURVEY_HEADER, MetadataValue::from_static("true"));
+        }
+        let call = self.maintenance.status(request).inspect_ok(|response| {
+            let headers = response.metadata();
+            // A member of 0.5.0 compacts, but does not tell its room.
+            let bytes = headers.get(ROOM_HEADER).and_then(|bytes| bytes.to_str().ok()?.parse().ok());
+            room = headers.contains_key(COMPACTS_HEADER).then_some(bytes.unwrap_or(0));
+        });
         let mut response = attempt(Kind::Read, limit, &self.endpoint, call).await?;
         let (header, quota) = (response.header.take(), response.db_size_quota);
-        Ok(wire::answer(header.as_ref(), (wire::status(response), quota, compacts)))
+        Ok(wire::answer(header.as_ref(), (wire::status(response), quota, room)))
     }
 
     pub(in crate::client) async fn members_with_within(

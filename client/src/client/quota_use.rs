@@ -4,11 +4,15 @@ use super::Short;
 
 /// The header with which a member that has `--compact-near-quota` answers `Status`. etcd's message has no field for that.
 pub const COMPACTS_HEADER: &str = "setstone-compact-near-quota";
+/// The header in which that member tells how many bytes of live data it can still take by compacting its history.
+pub const ROOM_HEADER: &str = "setstone-room";
+/// The header with which a request for `Status` asks that member to survey its history first.
+pub const SURVEY_HEADER: &str = "setstone-survey";
 
 /// A client that can ask for the quota. The released [`Status`](super::Status) has no field for it.
 pub trait QuotaSource: std::fmt::Debug + Send + Sync {
-    /// Returns the quota of the answering member, and its use.
-    fn quota_use(&self) -> Short<'_, Option<QuotaUse>>;
+    /// Returns the quota of the answering member, and its use. `surveys` asks it to find out how much is history.
+    fn quota_use(&self, surveys: bool) -> Short<'_, Option<QuotaUse>>;
 }
 
 /// The quota of a member, and the bytes that count against it.
@@ -16,13 +20,13 @@ pub trait QuotaSource: std::fmt::Debug + Send + Sync {
 pub struct QuotaUse {
     pub(super) quota: u64,
     pub(super) used: u64,
-    /// Whether the member compacts its history when a write needs the room.
-    pub(super) compacts: bool,
+    /// Bytes for which the member is known to make room by compaction; `None` if it does not compact for a write.
+    pub(super) room: Option<u64>,
 }
 
 impl QuotaUse {
     /// Converts the fields of a status. Returns `None` if it names no quota, as that of etcd before 3.6.
-    pub fn new(quota: i64, used: i64, compacts: bool) -> Option<Self> {
-        (quota > 0).then_some(Self { quota: quota as u64, used: used.max(0) as u64, compacts })
+    pub fn new(quota: i64, used: i64, room: Option<u64>) -> Option<Self> {
+        (quota > 0).then_some(Self { quota: quota as u64, used: used.max(0) as u64, room })
     }
 }

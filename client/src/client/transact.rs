@@ -61,8 +61,8 @@ struct Keys {
     attached: BTreeMap<Bytes, TxnOp>,
     /// Values that live until this attempt has its outcome.
     held: Vec<Box<dyn Send + Sync>>,
-    /// The prefix of the work queue whose job this attempt completes.
-    completes: Option<Bytes>,
+    /// Whether this attempt completes a job of a work queue.
+    completes: bool,
 }
 
 impl fmt::Debug for Tx<'_> {
@@ -185,12 +185,12 @@ impl Tx<'_> {
         self.0.keys.lock().held.push(Box::new(value));
     }
 
-    pub(super) fn mark_as_completion(&self, queue: Bytes) {
-        self.0.keys.lock().completes = Some(queue);
+    pub(super) fn mark_as_completion(&self) {
+        self.0.keys.lock().completes = true;
     }
 
-    pub(super) fn completed_queue(&self) -> Option<Bytes> {
-        self.0.keys.lock().completes.clone()
+    pub(super) fn is_completion(&self) -> bool {
+        self.0.keys.lock().completes
     }
 
     /// Returns the prefix of this attempt's keys in the whole store.

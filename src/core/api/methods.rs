@@ -1,11 +1,12 @@
 //! The dispatch table: finds the service for a gRPC call, checks the caller and counts the call.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response};
+use http::{HeaderMap, HeaderValue, Request, Response};
 use prost::Message;
-use setstone_client::internal::COMPACTS_HEADER;
+use setstone_client::internal::{COMPACTS_HEADER, ROOM_HEADER, SURVEY_HEADER};
 use tonic::Code;
 use tonic::codec::CompressionEncoding;
 use tower::Service;
@@ -101,6 +102,7 @@ pub(super) async fn call(
         Unary::Lock | Unary::Campaign | Unary::Authenticate => deadline::from_headers(request.headers()),
         _ => None,
     };
+    let survey = if method == Unary::Status { survey_wait(request.headers()) } else { None };
     let answered = call_unary(api, answers, method, &caller, request.into_body());
     let answered = match limit {
         None => answered.await,
@@ -116,12 +118,15 @@ pub(super) async fn call(
             api.metrics.client_bytes_sent.inc_by(answer.length() as u64);
             watched.ends(Code::Ok, Some(&answer));
             traced.ends(None);
-            let response = if is_compressed {
+            let mut response = if is_compressed {
                 Box::pin(answer.into_compressed(answers)).await
             } else {
                 answer.into_response()
             };
-            (with_own_headers(api, method, response), Code::Ok)
+            if method == Unary::Status && api.compact_near_quota {
+                add_room(response.headers_mut(), api.store.room_without_history(survey).await);
+            }
+            (response, Code::Ok)
         }
         Err(failure) => {
             refusals::count(api, &failure, answers.is_exhausted());
@@ -137,15 +142,15 @@ pub(super) async fn call(
 }
 
 /// Adds what Setstone's client needs to know, and etcd's messages have no field for.
-fn with_own_headers(
-    api: &Context,
-    method: Unary,
-    mut response: Response<AnswerBody>,
-) -> Response<AnswerBody> {
-    if method == Unary::Status && api.compact_near_quota {
-        response.headers_mut().insert(COMPACTS_HEADER, HeaderValue::from_static("true"));
-    }
-    response
+fn add_room(headers: &mut HeaderMap, room: u64) {
+    headers.insert(COMPACTS_HEADER, HeaderValue::from_static("true"));
+    headers.insert(ROOM_HEADER, room.into());
+}
+
+/// Returns how long a call waits for a survey of the history, if it asks for one. The answer must meet its deadline.
+fn survey_wait(headers: &HeaderMap) -> Option<Duration> {
+    let limit = deadline::from_headers(headers).unwrap_or(Duration::MAX);
+    headers.contains_key(SURVEY_HEADER).then(|| crate::core::limits::QUOTA_SURVEY_WAIT.min(limit / 2))
 }
 
 async fn call_unary(

@@ -31,6 +31,7 @@ pub(super) fn start(consensus: &Consensus, quota: i64) {
         compactions: 0,
     };
     consensus.spawn(keeper.run());
+    consensus.spawn(survey_for_clients(consensus.clone(), quota));
     consensus.spawn(defragment(consensus.clone(), quota));
 }
 
@@ -186,6 +187,30 @@ impl Keeper {
             );
         }
         Ok(())
+    }
+}
+
+/// Surveys the history for work queues that would refuse a push. It is apart from the [`Keeper`], so that its pauses
+/// delay no compaction.
+async fn survey_for_clients(consensus: Consensus, quota: Quota) {
+    let (machine, headroom) = (consensus.machine(), &consensus.room().headroom);
+    let mut surveyed = None;
+    loop {
+        headroom.capacity_wanted.notified().await;
+        let (started, figures) = (Instant::now(), machine.figures());
+        if !machine.is_settled() || surveyed == Some((figures.revision, figures.compacted)) {
+            continue;
+        }
+        match machine.survey(Measure::Quota).await {
+            Ok(Some(survey)) => {
+                let bytes = survey.used().saturating_add(quota.room(survey.live()));
+                headroom.set_capacity(survey.revision(), figures.compacted, bytes);
+                surveyed = Some((survey.revision(), figures.compacted));
+            }
+            Ok(None) => {}
+            Err(error) => tracing::debug!(%error, "the history was not surveyed for a client"),
+        }
+        sleep(started.elapsed() * limits::QUOTA_SURVEY_REST).await;
     }
 }
 

@@ -14,6 +14,9 @@ pub(crate) const QUOTA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// After a survey of the history that led to no compaction, the member pauses for this multiple of its duration. A
 /// store that is full of live data then spends at most a fifth of the time on surveys.
 pub(crate) const QUOTA_SURVEY_REST: u32 = 4;
+/// Maximum time for which a client waits for a survey that it has asked for. That reads about 75 MB. The result of a
+/// longer one serves the client's next call.
+pub(crate) const QUOTA_SURVEY_WAIT: Duration = Duration::from_millis(500);
 /// Minimum time between two log lines about compactions. With a small quota there may be many in a second.
 pub(crate) const QUOTA_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Minimum size of the dead space for which a member defragments, in bytes. The engine's write buffers and its newest

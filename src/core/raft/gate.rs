@@ -10,6 +10,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -212,6 +213,13 @@ impl Store for Gate {
 
     fn alarms(&self) -> Vec<Alarm> {
         self.get().map_or_else(|_| Vec::new(), Store::alarms)
+    }
+
+    fn room_without_history(&self, survey: Option<Duration>) -> BoxFuture<'_, u64> {
+        match self.get() {
+            Ok(consensus) => consensus.room_without_history(survey),
+            Err(_) => Box::pin(std::future::ready(0)),
+        }
     }
 
     fn defragment(&self) -> BoxFuture<'_, Result<(), Error>> {

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -429,6 +430,10 @@ impl Store for Consensus {
 
     fn alarms(&self) -> Vec<Alarm> {
         self.inner.machine.alarms()
+    }
+
+    fn room_without_history(&self, survey: Option<Duration>) -> BoxFuture<'_, u64> {
+        Box::pin(self.surveyed_room(survey))
     }
 
     fn defragment(&self) -> BoxFuture<'_, Result<(), Error>> {

@@ -5,6 +5,7 @@ pub(crate) mod partial;
 pub(crate) mod usage;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -172,6 +173,11 @@ pub(crate) trait Store: Send + Sync + 'static {
     fn hash_all(&self) -> BoxFuture<'_, Result<(u32, i64), Error>>;
     /// The alarms in the local state.
     fn alarms(&self) -> Vec<Alarm>;
+    /// Returns a lower bound of the live bytes that `--compact-near-quota` can still make room for. With a time, asks
+    /// for a survey of the history if the last one is outdated, and waits for it at most that long.
+    fn room_without_history(&self, _survey: Option<Duration>) -> BoxFuture<'_, u64> {
+        Box::pin(std::future::ready(0))
+    }
     /// Rewrites the files of this member's state engine without dead data. Has no time limit. Reads and
     /// writes continue.
     fn defragment(&self) -> BoxFuture<'_, Result<(), Error>>;

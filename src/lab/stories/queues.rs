@@ -1,6 +1,7 @@
 //! The work queue of the Rust client: under faults, while it is idle, and with many workers.
 
 mod faulty;
+mod room;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -167,7 +167,7 @@ impl<T> Job<T> {
             let completion = Completion { claim, doubt: Mutex::default() };
             let keys = [workers.layout.job(&claim.from.ticket.id()), workers.layout.running(claim.lease)];
             let body = move |tx: Tx<'a>| {
-                tx.mark_as_completion(workers.layout.0.clone());
+                tx.mark_as_completion();
                 for key in &keys {
                     tx.delete(key);
                 }

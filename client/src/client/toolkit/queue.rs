@@ -133,9 +133,9 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
         let head = layout.head(line);
         let heads = head.clone()..prefix_end(&head);
         if tx.attach(|writes| writes.range(heads.clone()).next().is_none()) && !tx.peek(&reserve).await? {
-            self.fill_reserve(tx.revision(&reserve).await?, tx.completed_queue().is_some()).await?;
+            self.fill_reserve(tx.revision(&reserve).await?, tx.is_completion()).await?;
         }
-        tx.hold(self.room.admit(job.len(), tx.completed_queue().as_ref() == Some(&layout.0)).await?);
+        tx.hold(self.room.admit(job.len(), tx.is_completion()).await?);
         let (revision, due) = (tx.revision(&reserve).await?, due(now(), delay));
         let (place, position) = match line {
             Line::Waiting => (Place::Waiting, revision),

@@ -2,6 +2,7 @@
 //!
 //! The size of a store includes history, which it may compact only after further writes. A fixed threshold could
 //! therefore refuse pushes for ever. So the room that a push must leave grows with the backlog, from none.
+//! Before a refusal, a member that compacts near its quota is asked how much room it has without its history.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::client::keyspace::{bare, whole_prefix};
 use crate::client::quota_use::QuotaUse;
 use crate::client::{Client, Consistency, Range, Refusal, Short};
 use crate::error::Error;
-use crate::limits::{QUEUE_COUNT_REST, QUEUE_SIZE_AGE};
+use crate::limits::{QUEUE_COUNT_REST, QUEUE_LOG_INTERVAL, QUEUE_SIZE_AGE};
 
 /// Estimated size of one revision of a queue's key, without the queue's prefix and the job's value.
 const RECORD_BYTES: u64 = 160;
@@ -33,8 +34,10 @@ pub(super) struct Room {
     admitted: Mutex<Amount>,
     /// The admitted pushes that have their outcome.
     ended: Arc<Mutex<Amount>>,
-    /// The last reading, with the time of its start.
-    reading: Mutex<Option<(Instant, SharedReading)>>,
+    /// The last reading, with the time of its start, and whether it has asked for a survey.
+    reading: Mutex<Option<(Instant, bool, SharedReading)>>,
+    /// Time of the last log line about a refusal.
+    logged: Mutex<Option<Instant>>,
 }
 
 /// Each push that waits for a reading drives it, so one that is not polled blocks no other.
@@ -88,10 +91,11 @@ impl Room {
             admitted: Mutex::default(),
             ended: Arc::default(),
             reading: Mutex::default(),
+            logged: Mutex::default(),
         }
     }
 
-    /// Admits the push of a job with a value of this size. A follow-up is pushed by a completion in the same queue.
+    /// Admits the push of a job with a value of this size. A follow-up is pushed by a completion in any queue.
     pub(super) async fn admit(&self, value_bytes: usize, is_follow_up: bool) -> Result<Permit, Error> {
         let bytes = value_bytes as u64 + PUSH_RECORDS * self.record_bytes;
         // Jobs may have left since the last reading, so a refusal asks for a new one.
@@ -100,35 +104,64 @@ impl Room {
             let mut admitted = self.admitted.lock();
             let (jobs, unseen) =
                 (jobs + admitted.jobs - includes.jobs, admitted.bytes - includes.bytes + lag);
-            let fits = |QuotaUse { quota, used, compacts }| {
+            let fits = |QuotaUse { quota, used, room }| {
                 let work = jobs.saturating_mul(WORK_RECORDS * self.record_bytes);
                 // For the writes of completions, for failures, and for the pushes of other handles.
                 let margin = (quota / 8).min(jobs.saturating_mul(bytes).saturating_add(work));
-                let history = if compacts { 0 } else { work };
+                let history = if room.is_some() { 0 } else { work };
                 let needed = if is_follow_up { margin / 4 } else { history.saturating_add(margin) };
                 // A store above its quota refuses by itself, unless it counts otherwise, as 0.4.0 may.
                 jobs == 0 || used >= quota || needed.saturating_add(unseen + bytes) <= quota - used
+// The member's room ends a sixteenth below the quota, which is half of the largest margin.
+|| room.is_some_and(|room| needed / 2 + unseen + bytes <= room)
             };
-            if store.is_none_or(fits) {
+            let Some(full) = store.filter(|store| !fits(*store)) else {
                 *admitted = admitted.with_job(bytes);
                 return Ok(Permit { ended: self.ended.clone(), bytes });
+            };
+            drop(admitted);
+            if wants_new {
+                self.log_refusal(full, jobs, bytes);
             }
         }
         Err(Refusal::NoSpace.into())
     }
 
+    /// Explains a refusal, whose error is that of a full store although no alarm is raised.
+    fn log_refusal(&self, QuotaUse { quota, used, room }: QuotaUse, jobs: u64, bytes: u64) {
+        let mut logged = self.logged.lock();
+        if logged.is_some_and(|at| at.elapsed() < QUEUE_LOG_INTERVAL) {
+            return;
+        }
+        *logged = Some(Instant::now());
+        let queue = [&whole_prefix(&self.workers.store), &self.workers.layout.0[..]].concat();
+        let remedy = if room.is_some() { "delete other keys" } else { "compact the history" };
+        tracing::warn!(
+            queue = %queue.escape_ascii(), jobs, bytes, used, quota,
+            "a work queue refuses pushes, so that its workers keep room below the store's quota; \
+             let them drain it, {remedy}, or raise the quota"
+        );
+    }
+
     /// Returns the last reading if it is recent enough, and otherwise starts one.
     fn read(&self, wants_new: bool) -> SharedReading {
         let (mut last, ended) = (self.reading.lock(), *self.ended.lock());
-        let serves = |(began, reading): &(Instant, SharedReading)| match reading.peek() {
+        let serves = |(began, surveys, reading): &(Instant, bool, SharedReading)| match reading.peek() {
+            _ if wants_new && !surveys => false,
             None => began.elapsed() < QUEUE_SIZE_AGE,
             Some(Ok(reading)) => reading.serves(began.elapsed(), ended, wants_new),
             Some(Err(_)) => false,
         };
-        let before = last.as_ref().and_then(|(_, reading)| reading.peek()?.as_ref().ok().copied());
-        let start = || (Instant::now(), measure(self.workers.clone(), ended, before).boxed().shared());
+        let before = last.as_ref().and_then(|(_, _, reading)| reading.peek()?.as_ref().ok().copied());
+        let start = || {
+            (
+                Instant::now(),
+                wants_new,
+                measure(self.workers.clone(), ended, before, wants_new).boxed().shared(),
+            )
+        };
         let next = last.take().filter(serves).unwrap_or_else(start);
-        last.insert(next).1.clone()
+        last.insert(next).2.clone()
     }
 }
 
@@ -142,9 +175,14 @@ impl Reading {
     }
 }
 
-async fn measure(workers: Arc<Workers>, includes: Amount, before: Option<Reading>) -> Result<Reading, Error> {
+async fn measure(
+    workers: Arc<Workers>,
+    includes: Amount,
+    before: Option<Reading>,
+    surveys: bool,
+) -> Result<Reading, Error> {
     let answer = match bare(&workers.store.store).layer() {
-        Layer::Store(KeyQueues { quota: Some(source), .. }) => source.quota_use().await,
+        Layer::Store(KeyQueues { quota: Some(source), .. }) => source.quota_use(surveys).await,
         Layer::Store(_) | Layer::Keyspace(..) | Layer::Other => Ok(None),
     };
     let store = match answer {
@@ -154,14 +192,18 @@ async fn measure(workers: Arc<Workers>, includes: Amount, before: Option<Reading
         }
         store => store?,
     };
-    let (lag, since) =
-        match before.filter(|before| before.store == store && before.since.elapsed() < QUEUE_SIZE_AGE) {
-            Some(before) => (before.lag + includes.bytes - before.includes.bytes, before.since),
-            None => (0, Instant::now()),
-        };
+    let used = |store: Option<QuotaUse>| store.map(|store| store.used);
+    let (lag, since) = match before
+        .filter(|before| used(before.store) == used(store) && before.since.elapsed() < QUEUE_SIZE_AGE)
+    {
+        Some(before) => (before.lag + includes.bytes - before.includes.bytes, before.since),
+        None => (0, Instant::now()),
+    };
     let mut jobs = 0;
     // No backlog in an eighth of the quota needs the rest. In a store that compacts, none needs more than the margin.
-    if store.is_some_and(|store| store.used + lag > store.quota / 8 * if store.compacts { 6 } else { 1 }) {
+    if store
+        .is_some_and(|store| store.used + lag > store.quota / 8 * if store.room.is_some() { 6 } else { 1 })
+    {
         let count = Range { count_only: true, ..workers.layout.list("jobs/") };
         jobs = Client::get(&workers.store, count, Consistency::Linearizable).await?.value.count.max(0) as u64;
     }

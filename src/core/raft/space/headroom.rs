@@ -23,6 +23,20 @@ pub(crate) struct Headroom {
     most: Mutex<Option<(i64, u64)>>,
     /// Size of the indexes above which writes yield to `duties::memory`; 0 while that frees nothing.
     index_limit: AtomicU64,
+    /// Result of the last survey that a client has asked for.
+    pub(in crate::core::raft) capacity: Mutex<Option<Capacity>>,
+    /// Asks the duty for such a survey.
+    pub(crate) capacity_wanted: Notify,
+}
+
+/// The size up to which a store can grow before live data fills it, if all growth is live.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::core::raft) struct Capacity {
+    /// It includes the history at `revision`.
+    pub(in crate::core::raft) bytes: u64,
+    pub(in crate::core::raft) revision: i64,
+    /// The compacted revision. The next compaction removes some of that history, and makes the figure void.
+    pub(in crate::core::raft) compacted: i64,
 }
 
 /// The room of one write. Dropping it gives the room back.
@@ -89,6 +103,11 @@ impl Headroom {
     /// Returns the cost of the write that has asked for room since the last call; 0 if none has.
     pub(crate) fn take_wanted(&self) -> u64 {
         self.wanted.swap(0, Ordering::AcqRel)
+    }
+
+    /// Notes the result of a survey that a client has asked for.
+    pub(crate) fn set_capacity(&self, revision: i64, compacted: i64, bytes: u64) {
+        *self.capacity.lock() = Some(Capacity { bytes, revision, compacted });
     }
 
     /// Notes that at `revision` no compaction makes room for a write that costs more than `most`.

@@ -1,6 +1,8 @@
 //! The check of free space before a write is proposed, and the alarm NOSPACE when the quota is reached. With
 //! `--compact-near-quota`, a write that does not fit waits for `duties::quota` instead.
 
+use std::time::Duration;
+
 use tokio::time::Instant;
 
 use crate::core::error::Error;
@@ -179,6 +181,22 @@ impl Consensus {
         let wait = tokio::time::timeout(limits::QUOTA_WAIT, wait);
         let waited = self.inner.cancel.run_until_cancelled(wait).await.ok_or(Error::Stopped)?;
         waited.map_err(|_| Error::TooManyRequests)?
+    }
+
+    /// See [`Store::room_without_history`].
+    pub(in crate::core::raft) async fn surveyed_room(&self, survey: Option<Duration>) -> u64 {
+        let (machine, headroom) = (&self.inner.machine, &self.inner.room.headroom);
+        let (since, deadline) = (machine.figures().revision, Instant::now() + survey.unwrap_or_default());
+        loop {
+            let figures = machine.figures();
+            let found = headroom.capacity.lock().filter(|found| found.compacted == figures.compacted);
+            if found.is_some_and(|found| found.revision >= since) || Instant::now() >= deadline {
+                return found.map_or(0, |found| found.bytes.saturating_sub(figures.history_bytes));
+            }
+            headroom.capacity_wanted.notify_one();
+            // Asks again, because a compaction makes a survey void.
+            tokio::time::sleep(limits::QUOTA_CHECK_PAUSE).await;
+        }
     }
 
     /// Raises or disarms the guard of a client's alarm, before the alarm itself ([`quota_alarm`]).
