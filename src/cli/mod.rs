@@ -9,7 +9,7 @@
 //! | `serve`, `config`, `settings`, `services`, `signals` | run a member |
 //! | `etcd` | run a member with etcd's command line |
 //! | `etcdctl`, `write_out` | commands, flags and variables of etcdctl; its output formats |
-//! | `get`, `put`, `del`, `txn`, `txn_script`, `watch`, `watch_lines`, `compact`, `lease`, `lock`, `lock_guard`, `elect` | read and write data |
+//! | `get`, `put`, `del`, `txn`, `txn_script`, `watch`, `watch_lines`, `words`, `compact`, `lease`, `lock`, `lock_guard`, `elect` | read and write data |
 //! | `status`, `top`, `admin`, `log_level`, `members`, `events` | inspect and change the cluster |
 //! | `du`, `limit`, `history` | what fills the store, limits of prefixes, the revisions of a key |
 //! | `alarm`, `defrag`, `snapshot`, `snapshot_status`, `restore`, `restore_keys`, `migrate` | maintenance |
@@ -82,6 +82,7 @@ mod txn_script;
 mod user;
 mod watch;
 mod watch_lines;
+mod words;
 mod write_out;
 
 use std::io::Write;
@@ -213,6 +214,11 @@ impl Global {
     /// Returns the output format of a command that only etcdctl has.
     fn format(&self) -> Format {
         if self.json { Format::Json } else { self.etcdctl.write_out.unwrap_or(Format::Simple) }
+    }
+
+    /// Returns the rules for quotes in lines on standard input.
+    fn dialect(&self) -> words::Dialect {
+        if self.etcdctl.is_etcdctl { words::Dialect::Etcdctl } else { words::Dialect::Setstone }
     }
 
     fn credentials(&self) -> Result<Option<Credentials>, Failure> {

@@ -24,6 +24,9 @@ run if all comparisons are true, and the operations to run otherwise. A comparis
 create, mod, value or lease of a key with =, !=, < or >. Operations are get, put and del, with the
 options of these commands.
 
+Quotes work as in a shell, but a word that begins with { or [ keeps them, as JSON needs. Under the name
+etcdctl, words are split as etcdctl splits them.
+
 Example:
   setstone txn <<'END'
   mod(\"color\") > \"0\"
@@ -55,7 +58,8 @@ pub(super) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
             read(&mut std::fs::File::open(path).map_err(fail)?)?
         }
     };
-    let txn = txn_script::parse(&script).map_err(|error| Failure::usage(error.to_string()))?;
+    let txn =
+        txn_script::parse(&script, global.dialect()).map_err(|error| Failure::usage(error.to_string()))?;
     let answer = global.client()?.txn(txn).await?;
     if let Some(format) = global.etcdctl_format() {
         answers::txn(&answer.header, &answer.value, arguments.hex).print(format, out)?;

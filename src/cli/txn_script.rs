@@ -18,9 +18,10 @@
 use bytes::Bytes;
 use clap::{Parser, Subcommand};
 
-use super::text::Encoding;
+use super::keys::Keys;
+use super::text::{Encoding, to_hex};
+use super::words::{self, Dialect};
 use super::{del, get, put};
-use crate::core::limits::TXN_OPERATIONS;
 use crate::core::mvcc::command::{Compare, CompareResult, Operand, Txn, TxnOp};
 
 /// Error in the text of a transaction.
@@ -50,8 +51,8 @@ enum Operation {
 /// Parses a transaction. Lines that start with `#` are comments. Missing parts are empty.
 ///
 /// # Errors
-/// A line is invalid, a part has more operations than a transaction may have, or there is a fourth part.
-pub fn parse(script: &str) -> Result<Txn, ScriptError> {
+/// A line is invalid, or there is a fourth part.
+pub(super) fn parse(script: &str, dialect: Dialect) -> Result<Txn, ScriptError> {
     let mut txn = Txn::default();
     let mut section = 0;
     for (index, text) in script.lines().enumerate() {
@@ -65,37 +66,25 @@ pub fn parse(script: &str) -> Result<Txn, ScriptError> {
             section += 1;
             continue;
         }
-        let count = match section {
-            0 => {
-                txn.compares.push(compare(text).map_err(fail)?);
-                txn.compares.len()
-            }
-            1 => {
-                txn.success.push(operation(text).map_err(fail)?);
-                txn.success.len()
-            }
-            2 => {
-                txn.failure.push(operation(text).map_err(fail)?);
-                txn.failure.len()
-            }
+        match section {
+            0 => txn.compares.push(compare(text, dialect).map_err(fail)?),
+            1 => txn.success.push(operation(text, dialect).map_err(fail)?),
+            2 => txn.failure.push(operation(text, dialect).map_err(fail)?),
             _ => {
                 return Err(fail(
                     "unexpected text after the third part; a transaction has three parts, separated by blank lines".into(),
                 ));
             }
-        };
-        if count > TXN_OPERATIONS {
-            return Err(fail(format!("too many lines; a part has at most {TXN_OPERATIONS}")));
         }
     }
     Ok(txn)
 }
 
 /// Parses a comparison: `target("key") op "operand"`, where `op` is `=`, `!=`, `<` or `>`.
-fn compare(text: &str) -> Result<Compare, String> {
+fn compare(text: &str, dialect: Dialect) -> Result<Compare, String> {
     const SHAPE: &str = "not a comparison; use the form mod(\"key\") > \"0\"";
     let (target, rest) = text.split_once('(').ok_or(SHAPE)?;
-    let (key, rest) = quoted(rest.trim_start())?;
+    let (key, rest) = dialect.quoted(rest.trim_start())?;
     let rest = rest.trim_start().strip_prefix(')').ok_or(SHAPE)?.trim_start();
     let (result, rest) = [
         ("!=", CompareResult::NotEqual),
@@ -106,7 +95,7 @@ fn compare(text: &str) -> Result<Compare, String> {
     .into_iter()
     .find_map(|(sign, result)| rest.strip_prefix(sign).map(|rest| (result, rest)))
     .ok_or_else(|| format!("expected =, !=, < or > before {rest:?}"))?;
-    let (operand, rest) = quoted(rest.trim_start())?;
+    let (operand, rest) = dialect.quoted(rest.trim_start())?;
     if !rest.trim().is_empty() {
         return Err(format!("unexpected {:?} after the comparison", rest.trim()));
     }
@@ -132,10 +121,56 @@ fn compare(text: &str) -> Result<Compare, String> {
     Ok(Compare { key: key.into(), range_end: Bytes::new(), result, operand })
 }
 
-fn operation(text: &str) -> Result<TxnOp, String> {
-    let words = split_words(text)?;
-    let line = Line::try_parse_from(words).map_err(|error| first_line(&error))?;
-    let op = match line.operation {
+impl Operation {
+    fn parse(words: &[Vec<u8>], dialect: Dialect) -> Result<Self, String> {
+        let parse = |words: Vec<String>| {
+            Line::try_parse_from(words).map(|line| line.operation).map_err(|error| first_line(&error))
+        };
+        match words::as_text(words) {
+            // The arguments of commands are text, so each byte passes the parser as one character.
+            Err(_) if dialect == Dialect::Etcdctl => {
+                let widened = words.iter().map(|word| word.iter().copied().map(char::from).collect());
+                parse(widened.collect()).map(Self::in_hex)
+            }
+            words => parse(words?),
+        }
+    }
+
+    /// Converts keys and values in which each character stands for a byte to the form of `--hex`.
+    fn in_hex(mut self) -> Self {
+        let (hex, first, second) = match &mut self {
+            Self::Get(get::Arguments { hex, keys, .. }) | Self::Del(del::Arguments { hex, keys, .. }) => {
+                (hex, &mut keys.key, &mut keys.range_end)
+            }
+            Self::Put(put::Arguments { hex, key, value, .. }) => (hex, key, value),
+        };
+        if !std::mem::replace(hex, true) {
+            for word in std::iter::once(first).chain(second) {
+                *word = to_hex(&word.chars().map(|c| c as u8).collect::<Vec<_>>());
+            }
+        }
+        self
+    }
+}
+
+/// Returns whether a line selects a range that a shell would read otherwise, as versions up to 0.5.0 did. For etcdctl,
+/// `/a/"b c"` is the range from `/a/"b` to `c"`.
+fn is_ambiguous_range(keys: &Keys, words: &[Vec<u8>], text: &str, dialect: Dialect) -> bool {
+    let in_shell = dialect.split_as_shell(text);
+    if keys.prefix {
+        // A quote that stays in a prefix selects only keys that have it.
+        in_shell.is_ok_and(|other| other.len() != words.len())
+    } else {
+        !keys.is_single() && in_shell.as_deref() != Ok(words)
+    }
+}
+
+fn operation(text: &str, dialect: Dialect) -> Result<TxnOp, String> {
+    let words = dialect.split(text)?;
+    let op = match Operation::parse(&words, dialect)? {
+        Operation::Del(arguments) if is_ambiguous_range(&arguments.keys, &words, text, dialect) => {
+            return Err("this would delete an ambiguous range; put each key in quotes as a whole".into());
+        }
         Operation::Get(arguments) => arguments.request().map(TxnOp::Range),
         Operation::Put(arguments) => {
             arguments.literal_value().and_then(|value| arguments.request(value)).map(TxnOp::Put)
@@ -153,88 +188,15 @@ pub(super) fn first_line(error: &clap::Error) -> String {
     line.strip_prefix("error: ").unwrap_or(&line).to_owned()
 }
 
-/// Parses a text in double quotes at the start of `text`. Returns the content and the rest of `text`.
-fn quoted(text: &str) -> Result<(Vec<u8>, &str), String> {
-    let Some(inside) = text.strip_prefix('"') else {
-        return Err(format!("expected a double quote before {text:?}"));
-    };
-    unquote(inside)
-}
-
-/// Reads up to the closing double quote. Supports the escapes `\n \t \r \\ \" \xNN`, as in Go.
-fn unquote(inside: &str) -> Result<(Vec<u8>, &str), String> {
-    let mut value = Vec::new();
-    let mut rest = inside.chars();
-    while let Some(c) = rest.next() {
-        match c {
-            '"' => return Ok((value, rest.as_str())),
-            '\\' => match rest.next() {
-                Some('n') => value.push(b'\n'),
-                Some('t') => value.push(b'\t'),
-                Some('r') => value.push(b'\r'),
-                Some(same @ ('\\' | '"')) => value.push(same as u8),
-                Some('x') => {
-                    let digits: String = rest.by_ref().take(2).collect();
-                    let byte = u8::from_str_radix(&digits, 16)
-                        .map_err(|_| format!("\\x{digits} is not a byte; use two hexadecimal digits"))?;
-                    value.push(byte);
-                }
-                other => {
-                    return Err(format!(
-                        "\\{} is not an escape; use \\\\ for a backslash",
-                        other.map(String::from).unwrap_or_default()
-                    ));
-                }
-            },
-            c => {
-                let mut buffer = [0; 4];
-                value.extend_from_slice(c.encode_utf8(&mut buffer).as_bytes());
-            }
-        }
-    }
-    Err("a double quote is not closed".into())
-}
-
-/// Splits a line into words as a shell does. Double quotes allow escapes, single quotes do not.
-pub(super) fn split_words(text: &str) -> Result<Vec<String>, String> {
-    let mut words = Vec::new();
-    let mut rest = text.trim_start();
-    while !rest.is_empty() {
-        if words.len() == crate::core::limits::SCRIPT_WORDS {
-            return Err(format!("the line has more than {} words; put a value in quotes", words.len()));
-        }
-        let mut word = Vec::new();
-        while let Some(c) = rest.chars().next().filter(|c| !c.is_whitespace()) {
-            let after = rest.get(c.len_utf8()..).unwrap_or_default();
-            match c {
-                '"' => {
-                    let (part, left) = unquote(after)?;
-                    word.extend(part);
-                    rest = left;
-                }
-                '\'' => {
-                    let (part, left) = after.split_once('\'').ok_or("a single quote is not closed")?;
-                    word.extend_from_slice(part.as_bytes());
-                    rest = left;
-                }
-                c => {
-                    let mut buffer = [0; 4];
-                    word.extend_from_slice(c.encode_utf8(&mut buffer).as_bytes());
-                    rest = after;
-                }
-            }
-        }
-        words.push(String::from_utf8(word).map_err(|_| "a word is not UTF-8; use --hex for bytes")?);
-        rest = rest.trim_start();
-    }
-    Ok(words)
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
     use crate::core::mvcc::command::{DeleteRange, Put, Range};
+
+    fn parse(script: &str) -> Result<Txn, ScriptError> {
+        super::parse(script, Dialect::Setstone)
+    }
 
     #[test]
     fn the_example_of_etcdctl() {
@@ -325,8 +287,57 @@ mod tests {
         ] {
             assert_eq!(parse(script).unwrap_err().to_string(), expected, "{script:?}");
         }
-        let many = "mod(\"a\") > \"1\"\n".repeat(TXN_OPERATIONS + 1);
-        assert_eq!(parse(&many).unwrap_err().line, TXN_OPERATIONS + 1);
+    }
+
+    #[test]
+    fn only_the_member_limits_the_operations() {
+        let txn =
+            parse(&["mod(\"a\") > \"1\"\n", "get a\n", "get b\n"].map(|line| line.repeat(129)).join("\n"))
+                .unwrap();
+        assert_eq!([txn.compares.len(), txn.success.len(), txn.failure.len()], [129; 3]);
+    }
+
+    #[test]
+    fn quotes_never_widen_a_deletion() {
+        let deleted = |line, dialect| match operation(line, dialect) {
+            Ok(TxnOp::DeleteRange(DeleteRange { key, range_end, .. })) => {
+                String::from_utf8([&key, &b".."[..], &range_end].concat()).unwrap()
+            }
+            Err(reason) if reason.contains("ambiguous") || reason.contains("not closed") => "refused".into(),
+            other => panic!("{line}: {other:?}"),
+        };
+        for (line, ours, as_etcdctl) in [
+            (r#"del /a/"b c""#, "/a/b c..", "refused"),
+            ("del /a/'b c'", "/a/b c..", "refused"),
+            (r#"del "/a/"b"#, "/a/b..", "refused"),
+            (r#"del "a"--prefix"#, "a--prefix..", "refused"),
+            (r#"del {"a":"b c"}"#, r#"{"a":"b c"}.."#, "refused"),
+            (r#"del /a/"m" /a/n"#, "/a/m../a/n", "refused"),
+            (r#"del ["m"] --from-key"#, "refused", "refused"),
+            (r#"del "a b"#, "refused", "refused"),
+            (r#"del "a b" 'c"d'"#, "a b..c\"d", "a b..c\"d"),
+            (r#"del --prefix ["a"]"#, r#"["a"]..["a"^"#, r#"["a"]..["a"^"#),
+        ] {
+            assert_eq!(
+                [deleted(line, Dialect::Setstone), deleted(line, Dialect::Etcdctl)],
+                [ours, as_etcdctl],
+                "{line}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_escapes_of_etcdctl_make_any_bytes() {
+        for (line, same) in [
+            (r#"put ü "\xff""#, "put --hex c3bc ff"),
+            (r#"del --prefix "a\377""#, "del --hex 61ff 62"),
+            (r#"get a "\xff""#, "get --hex 61 ff"),
+        ] {
+            assert_eq!(
+                operation(line, Dialect::Etcdctl).unwrap(),
+                operation(same, Dialect::Setstone).unwrap()
+            );
+        }
     }
 
     proptest::proptest! {
@@ -334,12 +345,16 @@ mod tests {
         fn no_text_panics(text in "\\PC{0,80}") {
             let _ = parse(&text);
             let _ = parse(&format!("\n{text}"));
+            let _ = operation(&text, Dialect::Etcdctl);
         }
 
         #[test]
         fn any_words_come_back_from_quotes(parts in proptest::collection::vec("[^']{0,8}", 0..5)) {
             let line: Vec<String> = parts.iter().map(|part| format!("'{part}'")).collect();
-            proptest::prop_assert_eq!(split_words(&line.join(" ")).unwrap(), parts);
+            for dialect in [Dialect::Setstone, Dialect::Etcdctl] {
+                let words = dialect.split(&line.join(" ")).unwrap();
+                proptest::prop_assert_eq!(&words::as_text(&words).unwrap(), &parts);
+            }
         }
     }
 }

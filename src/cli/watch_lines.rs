@@ -8,8 +8,9 @@ use tokio_stream::{StreamExt, StreamMap};
 
 use super::Global;
 use super::exit::{Exit, Failure};
-use super::txn_script::{first_line, split_words};
+use super::txn_script::first_line;
 use super::watch::{ActiveWatch, Arguments};
+use super::words::{Dialect, as_text};
 
 /// Maximum number of lines that wait to be processed.
 const LINES: usize = 16;
@@ -44,7 +45,7 @@ pub(super) async fn run(global: &Global, out: &mut dyn Write) -> Result<Exit, Fa
     let mut number = 0_u64;
     loop {
         tokio::select! {
-            line = lines.recv() => match line.transpose()?.map(|line| parse(&line)) {
+            line = lines.recv() => match line.transpose()?.map(|line| parse(&line, global.dialect())) {
                 None => return Ok(Exit::Ok),
                 Some(Ok(None)) => {}
                 Some(Ok(Some(Action::Progress))) => watches.values().for_each(ActiveWatch::request_progress),
@@ -84,10 +85,10 @@ fn report(text: &str) {
 }
 
 /// Parses a line. Returns `None` if it is empty.
-fn parse(line: &str) -> Result<Option<Action>, String> {
+fn parse(line: &str, dialect: Dialect) -> Result<Option<Action>, String> {
     let line = line.trim();
     let wrong = |reason: &str| format!("{line:?}: {reason}");
-    let words = split_words(line).map_err(|reason| wrong(&reason))?;
+    let words = dialect.split(line).and_then(|words| as_text(&words)).map_err(|reason| wrong(&reason))?;
     if words.is_empty() {
         return Ok(None);
     }

@@ -1,7 +1,7 @@
 //! Commands and flags that only etcdctl has.
 
 use harness::blocking::block_on;
-use harness::command::assert_fails;
+use harness::command::{assert_fails, run_with_input};
 use harness::web;
 
 use super::{Member, code, setstone, stderr, stdout};
@@ -65,4 +65,19 @@ fn a_token_stands_for_its_user() {
     assert!(stderr(&refused).contains("invalid auth token"), "{}", stderr(&refused));
     let both = member.run(&["get", "k", "--auth-jwt-token", &token, "--user", "root:pw"]);
     assert_eq!(code(&both), 2, "{}", stderr(&both));
+}
+
+#[test]
+fn the_name_decides_about_quotes_in_a_transaction_and_the_member_about_its_length() {
+    let member = Member::start(&["--memory", "--max-txn-ops", "130"]);
+    for (name, stored) in [(&["txn"][..], "a=b"), (&["etcdctl", "txn"], "a=\"b\"")] {
+        let txn = |reads| {
+            let script = format!("\nput json {{\"a\":1}}\nput k a=\"b\"\n{}", "get k\n".repeat(reads));
+            run_with_input(setstone(name).args(["--endpoints", &member.endpoint]), script)
+        };
+        assert_eq!(code(&txn(128)), 0);
+        assert_eq!(member.must("get json --value-only"), "{\"a\":1}");
+        assert_eq!(member.must("get k --value-only"), stored);
+        assert!(stderr(&txn(129)).contains("too many operations"));
+    }
 }

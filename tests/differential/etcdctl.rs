@@ -14,6 +14,9 @@ use setstone::client::{Kv as _, Options, Remote};
 
 use crate::support::started;
 
+#[path = "txn_words.rs"]
+mod txn_words;
+
 /// Command lines. Those that write leave the same state behind when they run twice. `<` begins the standard input.
 const LINES: &str = r#"
 put a 1
