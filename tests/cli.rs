@@ -49,6 +49,8 @@ mod link;
 mod loads;
 #[path = "cli/locks.rs"]
 mod locks;
+#[path = "cli/misplaced_secrets.rs"]
+mod misplaced_secrets;
 #[path = "cli/mistakes.rs"]
 mod mistakes;
 #[path = "cli/open_files.rs"]

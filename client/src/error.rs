@@ -5,7 +5,7 @@ pub(crate) mod passwords;
 
 pub use kind::ErrorKind;
 
-pub(crate) use passwords::urls_without_passwords;
+pub(crate) use passwords::{urls_without_passwords, without_quotation};
 
 use crate::mvcc::command::Refusal;
 

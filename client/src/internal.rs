@@ -16,9 +16,11 @@ pub use crate::client::remote_watch::watch_now;
 pub use crate::client::single_tasks::SingleTasks;
 pub use crate::client::snapshot::{SnapshotPieces, embedded_snapshot};
 use crate::client::{Answer, Connection, Credentials, Remote, Watcher};
-pub use crate::env::inputs::read_input;
+pub use crate::env::inputs::{read_input, shown_key_path, shown_password_path};
 use crate::error::Error;
-pub use crate::error::passwords::{urls_without_passwords, without_passwords};
+pub use crate::error::passwords::{
+    has_signature, urls_without_passwords, without_passwords, without_quotation,
+};
 use crate::proto::etcdserverpb::downgrade_request::DowngradeAction;
 pub use crate::proto::nested::{Deep, Depth, Nested};
 pub use crate::transport::{Ended, channel, ended, over_socket, over_tls};

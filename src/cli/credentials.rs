@@ -8,6 +8,7 @@ use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr
 
 use super::exit::Failure;
 use crate::client::Credentials;
+use crate::core::env::real_files::shown_password_path;
 
 /// Maximum length of a password line, in bytes. bcrypt uses only the first 72.
 const LINE_BYTES: u64 = 4_096;
@@ -40,8 +41,9 @@ pub(super) fn credentials(
 
 /// Reads a password as a member reads that of root: a byte order mark and line ends after it do not count.
 pub(super) fn read_password(path: &Path) -> Result<String, Failure> {
-    let text = super::settings::read_file(path)
-        .map_err(|error| Failure::usage(format!("--password-file: {}: {error}", path.display())))?;
+    let text = super::settings::read_file(path).map_err(|error| {
+        Failure::usage(format!("--password-file: {}: {error}", shown_password_path(path)))
+    })?;
     Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
 }
 

@@ -81,7 +81,8 @@ pub(super) fn gather(
         flags.0.iter().map(|(name, text)| (*name, Given { text: text.clone(), source: format!("--{name}") })),
     );
     let Some(path) = all.get("config").map(|given| given.text.clone()) else { return Ok(all) };
-    let text = read(path.as_ref()).map_err(|error| format!("{path}: {error}"))?;
+    let text = read(path.as_ref())
+        .map_err(|error| format!("{}: {error}", real_files::shown_key_path(path.as_ref())))?;
     let table =
         text.parse::<toml::Table>().map_err(|error| format!("{path}: {}", describe(&error, &text)))?;
     for (key, value) in table {

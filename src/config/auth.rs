@@ -91,7 +91,7 @@ impl FromStr for Tokens {
         match parts.next() {
             Some("simple") => match parts.next() {
                 None => Ok(Self::Simple),
-                Some(option) => Err(format!("unknown option {option:?}; simple tokens have no options")),
+                Some(_) => Err("simple tokens have no options".into()),
             },
             Some("jwt") => jwt(parts).map(Self::Jwt),
             _ => Err("not a token type; use simple or jwt,…".into()),
@@ -99,17 +99,22 @@ impl FromStr for Tokens {
     }
 }
 
+/// An error quotes no option, which may be a part of a secret that was given in place of its path.
 fn jwt<'a>(options: impl Iterator<Item = &'a str>) -> Result<Jwt, String> {
     let (mut method, mut public_key, mut private_key, mut ttl) = (None, None, None, None);
-    for option in options {
-        let (name, value) = option.split_once('=').ok_or_else(|| format!("{option:?} is not NAME=VALUE"))?;
+    for (number, option) in (1_usize..).zip(options) {
+        let (name, value) =
+            option.split_once('=').ok_or_else(|| format!("option {number} is not NAME=VALUE"))?;
         let slot = match name {
             "sign-method" => &mut method,
             "pub-key" => &mut public_key,
             "priv-key" => &mut private_key,
             "ttl" => &mut ttl,
-            _ => return Err(format!("unknown option {name:?}; use sign-method, pub-key, priv-key or ttl")),
+            _ => return Err(format!("unknown option {number}; use sign-method, pub-key, priv-key or ttl")),
         };
+        if matches!(name, "sign-method" | "ttl") && value.contains('=') {
+            return Err(format!("a comma is missing after the value of {name}"));
+        }
         if slot.replace(value.to_owned()).is_some() {
             return Err(format!("{name} is given twice"));
         }

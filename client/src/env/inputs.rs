@@ -42,6 +42,37 @@ pub fn read_input(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     Ok(content)
 }
 
+/// Stands for a path that may be a secret.
+const NOT_SHOWN: &str = "<not shown: this must be the path of a file, not its content>";
+
+/// Returns the path of a password or a token for a message. People give the secret itself in place of its path, and any
+/// text can be a password. So the path is shown only if it exists, or leads into a directory that does. Blocks.
+pub fn shown_password_path(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    // Not the root, because Base64 may begin with a slash.
+    let has_directory = path.ancestors().any(|above| above.file_name().is_some() && above.is_dir());
+    if path.exists() || has_directory && is_plain(&text) { text.into() } else { NOT_SHOWN.into() }
+}
+
+/// Like [`shown_password_path`], for a key, a certificate or settings. Also shows what none of those can be: a name with an
+/// extension, and a short absolute path.
+pub fn shown_key_path(path: &Path) -> String {
+    /// Length of the shortest key, of 32 bytes, in Base64.
+    const SHORTEST_KEY: usize = 43;
+    let text = path.to_string_lossy();
+    let has_extension = path.extension().is_some_and(|extension| extension.len() <= "json".len());
+    if is_plain(&text) && (has_extension || path.has_root() && text.len() < SHORTEST_KEY) {
+        text.into()
+    } else {
+        shown_password_path(path)
+    }
+}
+
+/// Returns whether a text has none of the marks of PEM, JSON, TOML, YAML and padded Base64.
+fn is_plain(text: &str) -> bool {
+    !["\n", "-----", "\"", "=", ": "].iter().any(|mark| text.contains(mark))
+}
+
 fn read(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let mut content = Vec::new();
     File::open(path)?.take(limit.saturating_add(1)).read_to_end(&mut content)?;
@@ -55,6 +86,22 @@ fn read(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_path_is_shown_unless_it_may_be_the_secret() {
+        for (text, as_password, as_key) in [
+            (concat!(env!("CARGO_MANIFEST_DIR"), "/not/mounted"), true, true),
+            ("Cargo.toml", true, true),
+            ("server.key", false, true),
+            ("/hunter2", false, true),
+            ("hunter2", false, false),
+            ("/C4CAQAwBQYDK2VwBCIEI/C4CAQAwBQYDK2VwBCIEIMC4CAQAw", false, false),
+            ("src/-----BEGIN PRIVATE KEY----- MC4C.pem", false, false),
+        ] {
+            let shown = [shown_password_path(text.as_ref()), shown_key_path(text.as_ref())];
+            assert_eq!(shown, [as_password, as_key].map(|is_shown| if is_shown { text } else { NOT_SHOWN }));
+        }
+    }
 
     #[test]
     fn a_file_of_the_system_is_read_up_to_the_limit() {

@@ -1,4 +1,4 @@
-//! Removes the passwords of URLs from texts that people and logs get.
+//! Removes secrets, such as the passwords of URLs, from texts that people and logs get.
 
 /// Stands for a password, as in Go's `URL.Redacted`.
 const HIDDEN: &str = "xxxxx";
@@ -8,10 +8,39 @@ pub fn without_passwords(message: &str) -> String {
     message.split_inclusive(char::is_whitespace).map(urls_without_passwords).collect()
 }
 
-/// Returns a URL, or a list of them, without passwords. The URLs may be invalid and may lack their scheme: people
-/// paste passwords that contain `/`, `@`, commas or spaces without encoding them.
+/// Returns a URL, or a list of them, without passwords and signatures. The URLs may be invalid and may lack their
+/// scheme: people paste passwords that contain `/`, `@`, commas or spaces without encoding them.
 pub fn urls_without_passwords(urls: &str) -> String {
-    urls.split("://").map(without_password).collect::<Vec<_>>().join("://")
+    without_signatures(&urls.split("://").map(without_password).collect::<Vec<_>>().join("://"))
+}
+
+/// What stands before a parameter in the query of a URL, or in a connection string of Azure.
+const SEPARATORS: [char; 3] = ['?', '&', ';'];
+
+/// Returns whether a parameter of this name grants access.
+fn is_secret(name: &str) -> bool {
+    ["sig", "signature", "token", "accountkey"].iter().any(|end| name.to_ascii_lowercase().ends_with(end))
+}
+
+/// Returns whether a URL has a parameter that grants access.
+pub fn has_signature(url: &str) -> bool {
+    url.split(SEPARATORS).skip(1).filter_map(|part| part.split_once('=')).any(|(name, _)| is_secret(name))
+}
+
+fn without_signatures(text: &str) -> String {
+    let hide = |(index, part): (usize, &str)| match part.split_once('=') {
+        Some((name, value)) if index > 0 && is_secret(name) => {
+            let rest = value.trim_start_matches(|c| !SEPARATORS.contains(&c) && !"\"' \n".contains(c));
+            format!("{name}={HIDDEN}{rest}")
+        }
+        _ => part.to_owned(),
+    };
+    text.split_inclusive(SEPARATORS).enumerate().map(hide).collect()
+}
+
+/// Returns the error of a parser up to where it quotes its input, as a string or as a list of bytes.
+pub fn without_quotation(error: &str) -> &str {
+    error.split(['"', '[']).next().unwrap_or_default().trim_end_matches([' ', ':'])
 }
 
 /// Takes the part of a URL after its scheme.
@@ -35,6 +64,11 @@ mod tests {
             ("cannot read https://u:p@h/x: refused", "cannot read https://u:xxxxx@h/x: refused"),
             ("s3://KEY:a/b+c@d#e?f@bucket/x", "s3://KEY:xxxxx@bucket/x"),
             ("http://a:1,http://u:p,q@b:2,http://:r@c:3", "http://a:1,http://u:xxxxx@b:2,http://:xxxxx@c:3"),
+            (
+                "'https://h/x?sv=1&sig=a%2F&X-Amz-Signature=b' is",
+                "'https://h/x?sv=1&sig=xxxxx&X-Amz-Signature=xxxxx' is",
+            ),
+            ("AccountName=a;AccountKey=eA==;b", "AccountName=a;AccountKey=xxxxx;b"),
             ("endpoint \"u:p@h:1\"", "endpoint \"u:xxxxx@h:1\""),
         ] {
             assert_eq!(without_passwords(text), shown);

@@ -58,8 +58,12 @@ const SECTIONS: &[(&str, &[(&str, &str)])] = &[
 /// Returns the values in the file, and its unknown keys. etcd ignores unknown keys, so the caller only warns
 /// about them.
 pub(super) fn read(text: &str) -> Result<(Values, Vec<String>), FileError> {
-    // As in etcd, the last of several equal keys counts, and the first of several documents.
-    let options = serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
+    // As in etcd, the last of several equal keys counts, and the first of several documents. An error has no snippet,
+    // because the lines around it may be secret.
+    let options = serde_saphyr::options! {
+        duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins,
+        with_snippet: false,
+    };
     let documents = serde_saphyr::from_multiple_with_options(text.trim_start_matches('\u{feff}'), options);
     let documents: Vec<Value> = documents.map_err(|error| FileError::Form(error.to_string()))?;
     let document = documents.into_iter().next().unwrap_or_default();

@@ -170,7 +170,8 @@ fn all_values(values: Values) -> Result<(Values, Vec<String>), Failure> {
             .map_err(|error| Failure::new(Exit::Failed, error.to_string()))?;
         return Ok((values, Vec::new()));
     }
-    let wrong = |error: String| Failure::new(Exit::Failed, format!("{path}: {error}"));
+    let shown = crate::core::env::real_files::shown_key_path(path.as_ref());
+    let wrong = |error: String| Failure::new(Exit::Failed, format!("{shown}: {error}"));
     let text = super::settings::read_file(path.as_ref()).map_err(|error| wrong(error.to_string()))?;
     let (values, unknown) = file::read(&text).map_err(|error| wrong(error.to_string()))?;
     let mut warnings: Vec<String> =

@@ -220,6 +220,7 @@ fn refused(values: &Values) -> Result<(), String> {
         let same = text == flag.default
             || values::boolean(text).is_ok_and(|boolean| Ok(boolean) == values::boolean(flag.default));
         if !same {
+            let text = crate::core::settings::shown(flag.name, text);
             return Err(format!("{origin} is set to {text:?}, which is not supported: {why}"));
         }
     }

@@ -88,7 +88,7 @@ impl Values {
     pub fn set(&mut self, flag: &'static Flag, value: &str, origin: Origin) -> Result<(), ParseError> {
         let value = if flag.kind == Kind::Duration && value.is_empty() { flag.default } else { value };
         values::check(flag, value).map_err(|reason| ParseError::Value {
-            value: crate::core::error::urls_without_passwords(value),
+            value: crate::core::settings::shown(flag.name, value),
             origin: origin.clone(),
             reason,
         })?;

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use clap::builder::BoolishValueParser;
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgAction, ArgMatches, Command};
 
 use crate::cli::exit::Exit;
@@ -27,6 +27,9 @@ const VARIABLES: [(&str, &str, &str); 14] = [
     ("insecure_discovery", "", "ETCDCTL_INSECURE_DISCOVERY"),
     ("auth_jwt_token", "", "ETCDCTL_AUTH_JWT_TOKEN"),
 ];
+
+const STRAY_SECRET: &str = "error: unexpected argument, which is not shown because it may be a secret\n\n\
+    Give a key by the path of its file. Write a value that begins with a dash as --FLAG=VALUE, or after `--`.\n";
 
 /// The command line of the process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +64,7 @@ impl Call {
     /// Parses the words. A switch may have a value, as in Go: `--prefix=true`.
     pub fn parse(&self, command: impl Fn() -> Command) -> Result<ArgMatches, clap::Error> {
         let command = || {
-            let command = with_variables(command(), &|name| std::env::var_os(name));
+            let command = with_variables(without_paths_in_help(command()), &|name| std::env::var_os(name));
             if self.is_etcdctl { as_etcdctl(command) } else { command }
         };
         let parse = |words: &[OsString]| match command().try_get_matches_from(words) {
@@ -82,7 +85,11 @@ impl Call {
     pub fn end(&self, error: &clap::Error) -> ! {
         // The parser quotes arguments, and its help has the values of variables.
         let text = error.render().to_string();
-        let hidden = crate::core::error::without_passwords(&text);
+        let hidden = if self.may_quote_secret(error) {
+            STRAY_SECRET.to_owned()
+        } else {
+            crate::core::error::without_passwords(&text)
+        };
         // If this fails, the reader has left.
         let _ = match (hidden == text, error.use_stderr()) {
             (true, _) => error.print(),
@@ -91,6 +98,30 @@ impl Call {
         };
         let exit = if error.use_stderr() { Exit::Usage } else { Exit::Ok };
         std::process::exit(self.exit_code(exit).into())
+    }
+
+    /// Returns whether the parser has stumbled over a key in PEM, which the shell may have split, or over a password that
+    /// begins with a dash.
+    fn may_quote_secret(&self, error: &clap::Error) -> bool {
+        let stray = match error.kind() {
+            ErrorKind::UnknownArgument => error.get(ContextKind::InvalidArg),
+            ErrorKind::InvalidValue | ErrorKind::ValueValidation => error.get(ContextKind::InvalidValue),
+            _ => None,
+        };
+        let Some(stray) = stray.map(ToString::to_string).filter(|stray| !stray.is_empty()) else {
+            return false;
+        };
+        let words = || self.words.iter().map(|word| word.to_string_lossy());
+        let takes_secret = |flag: &str| {
+            flag != "--no-password"
+                && ["-password", "-password-file", "-user", "-token"].iter().any(|end| flag.ends_with(end))
+        };
+        let values =
+            words().zip(words().skip(1)).filter(|(flag, _)| takes_secret(flag)).map(|(_, value)| value);
+        words()
+            .skip_while(|word| !word.contains("-----BEGIN"))
+            .chain(values)
+            .any(|word| word.starts_with(&stray))
     }
 
     /// Returns the exit code of the process.
@@ -172,6 +203,15 @@ pub(super) fn with_variables(command: Command, variable: &dyn Fn(&str) -> Option
             _ => arg,
         })
     })
+}
+
+/// Keeps the help from showing the variables that name files. They may hold a secret in place of its path.
+fn without_paths_in_help(command: Command) -> Command {
+    let command = command.mut_args(|arg| {
+        let is_path = arg.get_value_names().is_some_and(|names| names.iter().any(|name| name == "FILE"));
+        if is_path { arg.hide_env_values(true) } else { arg }
+    });
+    command.mut_subcommands(without_paths_in_help)
 }
 
 /// Changes the defaults to those of etcdctl. As in Go, the last of several equal flags counts.

@@ -9,7 +9,7 @@ use crate::config::{AuthConfig, Jwt, MemberConfig, Tokens};
 use crate::core::api::Authenticator;
 use crate::core::api::tokens::Signed;
 use crate::core::env::Env;
-use crate::core::env::real_files::read_input;
+use crate::core::env::real_files::{read_input, shown_password_path};
 use crate::core::error::{Error, StartError};
 use crate::core::raft::Gate;
 use crate::core::raft::access::Authentication;
@@ -43,7 +43,7 @@ pub(super) async fn authenticator(config: &AuthConfig, env: &Env) -> Result<Auth
 fn key(path: Option<&Path>) -> Result<Option<Vec<u8>>, StartError> {
     let Some(path) = path else { return Ok(None) };
     let content = read_input(path, KEY_FILE_BYTES).map_err(|error| {
-        StartError::Setting(format!("auth-token: cannot read the key {}: {error}", path.display()))
+        StartError::Setting(format!("auth-token: cannot read the key {}: {error}", shown_password_path(path)))
     })?;
     Ok(Some(content))
 }
@@ -86,7 +86,10 @@ impl RootPassword {
         let Some(path) = config.root_password_file.clone() else { return Ok(None) };
         let read = super::blocking(env, move || {
             let failed = |reason: String| {
-                StartError::Setting(format!("root-password-file: cannot use {}: {reason}", path.display()))
+                StartError::Setting(format!(
+                    "root-password-file: cannot use {}: {reason}",
+                    shown_password_path(&path)
+                ))
             };
             let content = read_input(&path, KEY_FILE_BYTES);
             let content = content.map_err(|error| failed(error.to_string()))?;

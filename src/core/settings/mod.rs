@@ -34,6 +34,15 @@ pub(crate) struct Given {
     pub(crate) source: String,
 }
 
+/// Returns the value of the flag `name` for a message. That of `auth-token` may have a key in place of its path.
+pub(crate) fn shown(name: &str, text: &str) -> String {
+    if name.ends_with("-token") {
+        "<not shown>".into()
+    } else {
+        crate::core::error::urls_without_passwords(text)
+    }
+}
+
 /// Applies the settings for which `given` has a value. The order is the table's, because some depend on earlier ones.
 ///
 /// # Errors
@@ -46,9 +55,9 @@ pub(crate) fn apply(
         let Some(Given { text, source }) = given(setting) else { continue };
         let is_path = matches!(setting.value, "DIR" | "FILE" | "FILE|stdout" | "WHERE");
         let text = if is_path { crate::core::env::real_files::in_home(&text) } else { text };
-        setting.apply(&mut draft, &text).map_err(|reason| {
-            format!("{source}={:?}: {reason}", crate::core::error::urls_without_passwords(&text))
-        })?;
+        setting
+            .apply(&mut draft, &text)
+            .map_err(|reason| format!("{source}={:?}: {reason}", shown(setting.name, &text)))?;
     }
     Ok(draft)
 }

@@ -32,7 +32,7 @@ pub enum TlsError {
     /// A file cannot be read or used.
     #[error("{path}: {reason}")]
     File {
-        /// Path of the file.
+        /// Path of the file, or a placeholder if it may be a key itself.
         path: String,
         /// What is wrong with it.
         reason: String,
@@ -214,7 +214,10 @@ fn wrong(path: &Path, reason: &impl ToString) -> TlsError {
 fn read(recipe: &dyn Recipe) -> Result<Contents, TlsError> {
     let mut contents = Contents::new();
     for path in recipe.paths() {
-        let read = recipe.read(path).map_err(|error| wrong(path, &error))?;
+        let read = recipe.read(path).map_err(|error| TlsError::File {
+            path: inputs::shown_key_path(path),
+            reason: error.to_string(),
+        })?;
         contents.insert(path.to_owned(), read);
     }
     Ok(contents)

@@ -6,6 +6,7 @@ use x509_cert::der::{Reader as _, SliceReader};
 
 use super::revocation::List;
 use super::trust::Trusted;
+use crate::error::without_quotation;
 
 /// Returns whether a file begins with a sequence of DER. `0` and a control character or a high byte begin no text.
 fn is_der(file: &[u8]) -> bool {
@@ -26,7 +27,8 @@ pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String>
             format!("its certificates cannot be read: {error}; convert a file of PKCS #7 or #12 to PEM with openssl")
         }),
         Ok(none) if none.is_empty() => Err("there is no certificate in PEM or DER in this file".into()),
-        read => read.map_err(|error| format!("its certificates cannot be read: {error}")),
+        // The file may have the key too.
+        read => read.map_err(|error| format!("its certificates cannot be read: {}", without_quotation(&error.to_string()))),
     }
 }
 

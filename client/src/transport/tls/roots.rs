@@ -1,6 +1,8 @@
 //! The operating system's trusted authorities, for servers without a configured CA file.
 
 use super::trust::Trusted;
+use crate::env::inputs::shown_key_path;
+use crate::error::without_quotation;
 use crate::limits;
 
 /// Returns the authorities that can be read.
@@ -15,12 +17,20 @@ pub(super) fn system() -> Result<Vec<Trusted>, String> {
     // An operating system's list contains some that no library accepts.
     let store: Vec<_> = found.certs.into_iter().filter_map(|der| Trusted::new(der).ok()).collect();
     if store.is_empty() {
-        let why: Vec<String> = found.errors.iter().map(ToString::to_string).collect();
+        let why: Vec<String> = found.errors.iter().map(describe).collect();
         return Err(format!("the operating system has no trusted CAs; set a CA file. {}", why.join("; "))
             .trim()
             .into());
     }
     Ok(store)
+}
+
+/// Describes an error without the content of a file, which may include a key.
+fn describe(error: &rustls_native_certs::Error) -> String {
+    match &error.kind {
+        rustls_native_certs::ErrorKind::Io { inner, path } => format!("{}: {inner}", shown_key_path(path)),
+        _ => without_quotation(&error.to_string()).to_owned(),
+    }
 }
 
 /// Checks the size of the file that replaces the system's. The library reads it without a limit, and each

@@ -53,6 +53,9 @@ impl Location {
                 "{scheme}:// takes no password and no port; use {scheme}://BUCKET/NAME, and the variables of the cloud"
             ));
         }
+        if crate::core::error::has_signature(rest) {
+            return Err(format!("{scheme}:// takes no signature; use the variables of the cloud"));
+        }
         let key = Path::parse(key).map_err(|error| format!("{scheme}://{rest}: {error}"))?;
         if bucket.is_empty() {
             return Err(format!("{scheme}://{rest} names no bucket; use {scheme}://BUCKET/NAME"));

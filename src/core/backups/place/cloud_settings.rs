@@ -15,7 +15,8 @@ use reqwest::Url;
 
 use super::{cloud_http, web};
 use crate::core::env::Files as _;
-use crate::core::env::real_files::RealFiles;
+use crate::core::env::real_files::{RealFiles, read_input, shown_password_path};
+use crate::core::error::without_quotation;
 use crate::core::limits;
 
 /// A cloud with object storage.
@@ -53,6 +54,25 @@ pub(super) fn client(cloud: Cloud, variables: &Variables, bucket: &str) -> Resul
         Cloud::Google => google(variables, bucket),
         Cloud::Azure => azure(variables, bucket),
     }
+}
+
+/// Returns the path that `object_store` gets for a file with credentials. Its errors quote the path, so a value that may
+/// be the secret itself is replaced by a text that names no file either. That is no error yet: other credentials may come
+/// first.
+fn quotable_path(key: impl AsRef<str>, value: &str) -> String {
+    match shown_password_path(value.as_ref()) {
+        shown if shown == value => shown,
+        hidden => format!("{}={hidden}", key.as_ref().to_uppercase()),
+    }
+}
+
+/// Checks a value that becomes a header, because `object_store` would panic. A Secret that was made from a file often
+/// ends with a line break.
+fn check_header(key: impl AsRef<str>, value: &str) -> Result<(), String> {
+    if value.contains(char::is_control) {
+        return Err(format!("{} contains a line break or a control character", key.as_ref().to_uppercase()));
+    }
+    Ok(())
 }
 
 /// Checks the sizes of the files with credentials that the variables name. `object_store` reads them without a limit.
@@ -158,14 +178,11 @@ fn amazon(variables: &Variables, bucket: &str) -> Result<Arc<dyn Store>, String>
     // Every store has the plain DELETE, and not all have DeleteObjects.
     let mut builder = AmazonS3Builder::new().with_config(Aws::DisableBulkDelete, "true");
     for (key, value) in settings(variables, "AWS_") {
-        // These become headers. A Secret that was made from a file often ends with a line break.
-        if matches!(key, Aws::AccessKeyId | Aws::Token | Aws::Region) && value.contains(char::is_control) {
-            return Err(format!(
-                "{} contains a line break or a control character",
-                key.as_ref().to_uppercase()
-            ));
+        if matches!(key, Aws::AccessKeyId | Aws::Token | Aws::Region) {
+            check_header(key, value)?;
         }
-        builder = builder.with_config(key, value);
+        let is_path = matches!(key, Aws::WebIdentityTokenFile | Aws::ContainerAuthorizationTokenFile);
+        builder = builder.with_config(key, if is_path { quotable_path(key, value) } else { value.into() });
     }
     let builder = with_endpoint(builder, bucket)?;
     check_files(
@@ -181,11 +198,20 @@ fn amazon(variables: &Variables, bucket: &str) -> Result<Arc<dyn Store>, String>
     }
     let is_anonymous = is_on("AWS_SKIP_SIGNATURE", builder.get_config_value(&Aws::SkipSignature))?;
     let has = |key| builder.get_config_value(&key).is_some();
-    let has_credentials = has(Aws::AccessKeyId)
+    let precedes_token_file = has(Aws::AccessKeyId)
         || has(Aws::SecretAccessKey)
         || is_anonymous
         || has(Aws::WebIdentityTokenFile) && has(Aws::RoleArn)
-        || has(Aws::ContainerCredentialsRelativeUri)
+        || has(Aws::ContainerCredentialsRelativeUri);
+    if !precedes_token_file && has(Aws::ContainerCredentialsFullUri)
+&& let Some(path) = builder.get_config_value(&Aws::ContainerAuthorizationTokenFile)
+// A pipe has no size, and can be read only once.
+&& RealFiles.about(path.as_ref()).is_ok_and(|about| about.bytes > 0)
+&& let Ok(token) = read_input(path.as_ref(), limits::BACKUP_CREDENTIALS_BYTES)
+    {
+        check_header(Aws::ContainerAuthorizationTokenFile, &String::from_utf8_lossy(&token))?;
+    }
+    let has_credentials = precedes_token_file
         || has(Aws::ContainerCredentialsFullUri) && has(Aws::ContainerAuthorizationTokenFile)
         || has(Aws::MetadataEndpoint);
     if !has_credentials {
@@ -202,7 +228,11 @@ fn amazon(variables: &Variables, bucket: &str) -> Result<Arc<dyn Store>, String>
 fn google(variables: &Variables, bucket: &str) -> Result<Arc<dyn Store>, String> {
     let mut builder = GoogleCloudStorageBuilder::new();
     for (key, value) in settings(variables, "GOOGLE_") {
-        builder = builder.with_config(key, value);
+        if key == Google::BearerToken {
+            check_header(key, value)?;
+        }
+        let is_path = matches!(key, Google::ServiceAccount | Google::ApplicationCredentials);
+        builder = builder.with_config(key, if is_path { quotable_path(key, value) } else { value.into() });
     }
     let has = |key| builder.get_config_value(&key).is_some();
     check_files(
@@ -228,13 +258,18 @@ fn google(variables: &Variables, bucket: &str) -> Result<Arc<dyn Store>, String>
         builder = builder.with_credentials(Arc::new(empty_token));
     }
     let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(Connector);
-    Ok(Arc::new(builder.build().map_err(|error| web::causes(&error))?))
+    // The parsers of JSON and PEM quote what they cannot read.
+    Ok(Arc::new(builder.build().map_err(|error| without_quotation(&web::causes(&error)).to_owned())?))
 }
 
 fn azure(variables: &Variables, container: &str) -> Result<Arc<dyn Store>, String> {
     let mut builder = MicrosoftAzureBuilder::new();
     for (key, value) in settings(variables, "AZURE_") {
-        builder = builder.with_config(key, value);
+        if key == Azure::Token {
+            check_header(key, value)?;
+        }
+        let is_path = key == Azure::FederatedTokenFile;
+        builder = builder.with_config(key, if is_path { quotable_path(key, value) } else { value.into() });
     }
     let has = |key| builder.get_config_value(&key).is_some();
     check_files([builder.get_config_value(&Azure::FederatedTokenFile)])?;

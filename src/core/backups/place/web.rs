@@ -20,7 +20,13 @@ pub(super) fn check(url: &str) -> Result<(), String> {
 
 /// Returns a URL without its password, and without its query, which may be a signature.
 pub(super) fn without_secrets(url: &str) -> String {
-    crate::core::error::urls_without_passwords(url).split(['?', '#']).next().unwrap_or_default().to_owned()
+    let hidden = crate::core::error::urls_without_passwords(url);
+    let hidden = hidden.split(['?', '#']).next().unwrap_or_default();
+    match hidden.split('/').nth(2).and_then(|authority| authority.rsplit_once('@')) {
+        // A user without a password is a token.
+        Some((token, _)) if !token.contains(':') => hidden.replacen(&format!("{token}@"), "xxxxx@", 1),
+        _ => hidden.to_owned(),
+    }
 }
 
 /// Creates an HTTP client. It uses the proxy that `HTTPS_PROXY` and `NO_PROXY` select.
