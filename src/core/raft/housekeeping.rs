@@ -31,7 +31,8 @@ const FORMER_PEERS_INTERVAL: Duration = Duration::from_secs(10);
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Makes a snapshot when the log after the previous one has outgrown both `log_bytes_before_snapshot` and
-/// what that snapshot has cost. The first counts raw values, so that compression does not prolong a replay. Also replaces a damaged snapshot, and one that wastes space.
+/// what that snapshot has cost. The first counts raw values, so that compression does not prolong a replay. Also replaces a damaged snapshot, one that wastes space,
+/// and one that lacks [old writes](super::old_writes).
 ///
 /// Only this task cuts the log, and `duties::space` does when the volume is nearly full. openraft could do it
 /// after each snapshot, but it reports a bug if it is to cut less than what already waits to be cut.
@@ -43,18 +44,22 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
     loop {
         ticks.tick().await;
         consensus.snapshots().remove_unheld().await;
+        let old = consensus.last_old_write().await;
         let saved = consensus.machine().saved_in_log();
         if std::mem::replace(&mut newest, consensus.snapshots().newest_index()) != newest {
             saved_before = saved;
         }
-        if let Some(upto) = consensus.last_needless_entry(&tuning) {
+        // Old writes are kept for no peer, but a repair may have no other source.
+        let is_sound = !consensus.snapshots().is_damaged() && !consensus.machine().is_damaged();
+        let replaced = old.filter(|_| is_sound && old <= newest);
+        if let Some(upto) = consensus.last_needless_entry(&tuning).max(replaced) {
             consensus.cut_log(upto).await;
         }
         let stored = consensus.log().bytes_from(newest.map_or(0, |newest| newest + 1));
         let outgrown = stored + (saved - saved_before) > tuning.log_bytes_before_snapshot
             && stored > consensus.snapshots().worth_of_log();
         let must_go = consensus.snapshots().is_damaged() || consensus.snapshot_wastes_space(&tuning);
-        let is_due = must_go || (outgrown && consensus.has_newer_than_snapshot());
+        let is_due = must_go || ((outgrown || old > newest) && consensus.has_newer_than_snapshot());
         if !consensus.snapshots().has_failed() {
             pause = Duration::ZERO;
         }
@@ -111,6 +116,11 @@ impl Consensus {
             peer.entry.checked_sub(1).max(log.last().and_then(|last| log.excess(last.index, bound)))
         };
         self.first_entries_that_peers_lack().into_iter().map(needless).fold(old, Ord::min)
+    }
+
+    /// Returns the index of the last [old write](super::old_writes), which a snapshot must replace.
+    pub(super) async fn last_old_write(&self) -> Option<u64> {
+        self.inner.peer_state.old_writes.last(self.log(), self.machine(), &**self.snapshots().tasks()).await
     }
 
     /// Whether [`Self::cut_all_of_log`] would make a peer need a snapshot.

@@ -119,7 +119,7 @@ async fn start_raft(
         parts.mine,
         parts.dial.clone(),
         parts.boots.clone(),
-        parts.snapshots.clone(),
+        (parts.log.clone(), parts.snapshots.clone()),
         parts.machine.clone(),
         state.clone(),
         parts.metrics.clone(),

@@ -14,6 +14,7 @@
 //! | | `messages` | the messages between members |
 //! | state | `machine` | the applied state: apply, and local reads |
 //! | | `snapshot` | snapshots on disk and on their way to a peer |
+//! | | `old_writes` | the writes in the log that no member may apply again |
 //! | | `store` | the trait [`store::Store`] |
 //! | | `adapters` | log and state as openraft requires them |
 //! | core | `peers` | connections and messages to peers |
@@ -53,6 +54,7 @@ mod maintenance;
 mod member;
 mod membership;
 pub(crate) mod messages;
+mod old_writes;
 mod peers;
 mod proposals;
 pub mod service;

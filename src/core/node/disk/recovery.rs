@@ -139,6 +139,7 @@ impl LocalDisk {
         self.lose("a recovery was started but not completed")?;
         let cluster = ClusterId::draw(&*self.env.random);
         let node_id = append(&opened, self.ordinal, own).await?;
+        opened.cut_old_writes().await.map_err(|error| not_written(&error))?;
         opened.log.close().await;
         let mut supersedes = identity.supersedes.clone();
         supersedes.push(identity.cluster);

@@ -8,7 +8,8 @@ use super::stamp::{STAMP_BYTES, Stamp};
 use super::{BATCH_KEY, level, request_from_log, request_to_log, values};
 use crate::core::identity::Level;
 use crate::core::mvcc::Frames;
-use crate::core::mvcc::command::Request;
+use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::command::{Command, Request};
 use crate::core::proto::log;
 use crate::core::proto::nested::{Deep, Nested};
 use crate::core::raft::types::RequestBatch;
@@ -115,4 +116,31 @@ pub(crate) fn decode_batch(batch: &RequestBatch) -> Result<(Vec<Request>, Vec<St
     };
     let requests = batch.requests.into_iter().map(decode).collect::<Result<_, _>>()?;
     Ok((requests, stamps, frames))
+}
+
+/// What a request does to the content or to the level.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Effect {
+    /// It may change keys, leases, users or limits.
+    Write,
+    /// It raises the cluster to at least this level.
+    Raise(Level),
+}
+
+/// Returns the effects of an entry's payload, in order. Decompresses no value.
+pub(crate) fn effects(payload: &Bytes) -> Result<Vec<Effect>, CodecError> {
+    let Some(log::payload::Payload::Batch(batch)) = decode_deep::<log::Payload>(payload)?.payload else {
+        return Ok(Vec::new());
+    };
+    let mut effects = Vec::new();
+    for request in batch.requests {
+        if !matches!(request.command, Some(log::request::Command::Cluster(_))) {
+            effects.push(Effect::Write);
+        } else if let Command::Cluster(ClusterCommand::RaiseLevel { level, .. }) =
+            request_from_log(request)?.command
+        {
+            effects.push(Effect::Raise(level));
+        }
+    }
+    Ok(effects)
 }

@@ -92,6 +92,8 @@ impl Consensus {
         if machine.applied().is_none_or(|applied| applied.index < at_least) {
             return Err(Status::unavailable(format!("{NOT_APPLIED} {at_least}")));
         }
+        // The peer continues the snapshot with its own log, which may have the old writes too.
+        let at_least = at_least.max(self.last_old_write().await.unwrap_or(0));
         if self.snapshots().newest_index() < Some(at_least) {
             self.make_snapshot().await;
             return Err(Status::unavailable("it is making a snapshot"));

@@ -45,6 +45,7 @@ use crate::core::raft::messages::peer_levels;
 use crate::core::raft::messages::wire::{self, Appended};
 use crate::core::raft::snapshot::{self, SnapshotFile};
 use crate::core::raft::types::{EntryPayload, LogId, PeerNode, TypeConfig, Vote};
+use crate::core::storage::Log;
 
 /// A call failed: the peer cannot be reached, is too slow, or sent an invalid answer.
 type RpcError = RPCError<TypeConfig>;
@@ -65,6 +66,7 @@ pub struct Factory {
     mine: Sender,
     dial: Arc<dyn Dial>,
     boots: Boots,
+    log: Log,
     snapshots: Arc<snapshot::Store>,
     machine: Arc<Machine>,
     state: PeerState,
@@ -77,12 +79,12 @@ impl Factory {
         mine: Sender,
         dial: Arc<dyn Dial>,
         boots: Boots,
-        snapshots: Arc<snapshot::Store>,
+        (log, snapshots): (Log, Arc<snapshot::Store>),
         machine: Arc<Machine>,
         state: PeerState,
         metrics: Metrics,
     ) -> Self {
-        Self { mine, dial, boots, snapshots, machine, state, metrics }
+        Self { mine, dial, boots, log, snapshots, machine, state, metrics }
     }
 
     fn peer(&self, target: NodeId, node: &PeerNode, lane: Lane) -> Peer {
@@ -91,6 +93,7 @@ impl Factory {
             mine: self.mine,
             lane,
             boots: self.boots.clone(),
+            log: self.log.clone(),
             snapshots: self.snapshots.clone(),
             machine: self.machine.clone(),
             state: self.state.clone(),
@@ -126,6 +129,7 @@ pub struct Peer {
     mine: Sender,
     lane: Lane,
     boots: Boots,
+    log: Log,
     snapshots: Arc<snapshot::Store>,
     machine: Arc<Machine>,
     state: PeerState,
@@ -236,6 +240,15 @@ impl Peer {
         wire::appended_from_wire(response, request.prev_log_id).map_err(|error| unreachable(&error))
     }
 
+    /// Fails if the peer would have to apply old writes to a state that ends with the entry `base`.
+    async fn check_base(&self, base: Option<LogId>) -> Result<(), tonic::Status> {
+        let old = self.state.old_writes.last(&self.log, &self.machine, &**self.snapshots.tasks()).await;
+        if is_behind(base, old) {
+            return Err(tonic::Status::unavailable("no snapshot has replaced the old writes in the log yet"));
+        }
+        Ok(())
+    }
+
     /// Sends one snapshot, over as many connections as it takes. Returns the peer's vote and boot.
     ///
     /// After an error openraft would choose the newest snapshot, and the peer would begin at zero. Sending it the older
@@ -252,6 +265,7 @@ impl Peer {
                     "this member's store differs from that of the majority",
                 ));
             }
+            self.check_base(snapshot.meta.last_log_id).await?;
             let (client, cluster) = (client(self.channel.clone()), self.machine.level());
             let may_read = |reads| self.state.levels.check(self.target, reads, cluster);
             let attempt = self.snapshots.metrics().sending_snapshot(self.target.0);
@@ -405,6 +419,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             // Saves a call for each commit that openraft announces while the peer receives a snapshot.
             if is_behind(first.prev_log_id, *self.state.cut.borrow()) {
                 return Err(unreachable(&CutEntries(first.prev_log_id)));
+            }
+            // Only an empty peer waits. A new leader also names old entries while it seeks the end of a voter's log, and
+            // may need that voter for its quorum.
+            if first.prev_log_id.is_none() && self.log.purged().is_none() {
+                self.check_base(None).await.map_err(|status| unreachable(&status))?;
             }
             let mut pipeline = Pipeline::new(input, &self.state);
             let first = pipeline.send(first);

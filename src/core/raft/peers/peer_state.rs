@@ -14,6 +14,7 @@ use super::evidence::Evidence;
 use crate::core::identity::{NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::raft::messages::peer_levels::PeerLevels;
+use crate::core::raft::old_writes::OldWrites;
 
 /// State that the connections to peers ([`super::network`]) share with the rest of consensus.
 #[derive(Clone, Default)]
@@ -22,6 +23,8 @@ pub(crate) struct PeerState {
     pub(crate) appended: watch::Sender<u64>,
     /// Index of the last entry that `housekeeping` has decided to cut off the log. It only rises.
     pub(crate) cut: watch::Sender<Option<u64>>,
+    /// The writes that a peer must get in a snapshot.
+    pub(crate) old_writes: OldWrites,
     /// How far the peers have come in the log.
     pub(crate) positions: Positions,
     /// How far away the peers are.

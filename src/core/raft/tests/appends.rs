@@ -33,7 +33,7 @@ async fn a_peer_behind_the_cut_is_not_called_and_a_stop_ends_the_stream() {
         Sender { cluster: CLUSTER, node: leader.id, boot, boot_random },
         leader.dialer.clone(),
         Boots::default(),
-        leader.consensus.snapshots().clone(),
+        (leader.consensus.log().clone(), leader.consensus.snapshots().clone()),
         leader.consensus.machine().clone(),
         state.clone(),
         crate::core::metrics::Metrics::new(),

@@ -349,7 +349,8 @@ pub fn get(key: &str) -> Range {
 /// Returns the commands in a member's log, each with the index of its entry.
 pub fn logged(consensus: &Consensus) -> Vec<(u64, Command)> {
     let mut commands = Vec::new();
-    for entry in consensus.log().read(0..u64::MAX, usize::MAX).unwrap() {
+    let first = consensus.log().first_last().map_or(0, |(first, _)| first);
+    for entry in consensus.log().read(first..u64::MAX, usize::MAX).unwrap() {
         if let EntryPayload::Normal(batch) = codec::decode_payload(entry.payload).unwrap() {
             let requests = codec::decode_batch(&batch).unwrap().0;
             commands.extend(requests.into_iter().map(|request| (entry.id.index, request.command)));

@@ -22,6 +22,7 @@ mod lanes;
 mod levels;
 mod memory_tests;
 mod misdirected;
+mod old_writes;
 mod partitions;
 mod proposals;
 mod quarantine_tests;

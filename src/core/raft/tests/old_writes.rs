@@ -1,0 +1,185 @@
+//! Writes from below level 5 leave the log, and no peer applies them again.
+
+use std::time::Duration;
+
+use super::harness::*;
+use crate::core::env::simulated_files::Crash;
+use crate::core::identity::{Level, NodeId};
+use crate::core::limits;
+use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
+use crate::core::mvcc::command::{Command, Request};
+use crate::core::raft::Consensus;
+
+/// Time for several checks of the log, and several attempts to reach a peer.
+const A_WHILE: Duration = Duration::from_secs(3);
+/// Free bytes that suffice for the log, but not for a snapshot.
+const NO_ROOM: u64 = limits::SPARE_BYTES;
+const ROOM: u64 = 1 << 30;
+
+async fn raise(leader: &Consensus, level: u32) {
+    let raise = ClusterCommand::RaiseLevel { level: Level(level), event: ClusterEvent::default() };
+    leader.propose(Request::anonymous(Command::Cluster(raise))).await.unwrap();
+}
+
+async fn write(leader: &Consensus, key: &str) {
+    leader.propose(put(key, "v")).await.unwrap();
+}
+
+fn has_logged(member: &Member, key: &str) -> bool {
+    logged(&member.consensus)
+        .iter()
+        .any(|(_, command)| matches!(command, Command::Put(put) if put.key == key))
+}
+
+async fn old_writes_are_cut(member: &Member) {
+    wait_for("the cut", || (!has_logged(member, "old")).then_some(())).await;
+}
+
+async fn snapshot_and_cut(member: &Consensus) {
+    assert!(member.make_snapshot().await);
+    wait_for("the snapshot", || member.snapshots().newest_index()).await;
+    advance(MOMENT).await;
+    member.cut_all_of_log().await;
+    wait_for("the cut", || member.log().purged()).await;
+}
+
+#[apply(story!)]
+async fn every_member_cuts_its_old_writes_once_at_level_five() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.members[cluster.leader().await].consensus.clone();
+    write(&leader, "old").await;
+    raise(&leader, 4).await;
+    write(&leader, "old").await;
+    advance(A_WHILE).await;
+    assert_eq!(leader.log().purged(), None);
+    raise(&leader, 5).await;
+    write(&leader, "new").await;
+    advance(A_WHILE).await;
+    for member in &mut cluster.members {
+        assert!(!has_logged(member, "old"));
+        assert_eq!((member.metrics.snapshots_made.get(), member.metrics.snapshots_received.get()), (1, 0));
+        member.restart_with(Setup::default()).await;
+        advance(A_WHILE).await;
+        assert!(has_logged(member, "new"));
+        assert_eq!(member.metrics.snapshots_made.get(), 0);
+    }
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_log_without_old_writes_is_kept_wherever_it_begins() {
+    for is_cut in [false, true] {
+        let mut cluster = Cluster::start(1).await;
+        let member = &mut cluster.members[0];
+        raise(&member.consensus, 5).await;
+        if is_cut {
+            snapshot_and_cut(&member.consensus).await;
+        }
+        let purged = member.consensus.log().purged();
+        write(&member.consensus, "new").await;
+        member.restart_with(Setup::default()).await;
+        advance(A_WHILE).await;
+        assert_eq!((member.consensus.log().purged(), member.metrics.snapshots_made.get()), (purged, 0));
+        cluster.stop().await;
+    }
+}
+
+#[apply(story!)]
+async fn a_start_at_level_five_cuts_what_an_earlier_process_has_left() {
+    for has_snapshot in [false, true] {
+        let mut cluster = Cluster::start(1).await;
+        let member = &mut cluster.members[0];
+        // The search takes more than one step.
+        for _ in 0..3 {
+            member.consensus.propose(put("old", &"x".repeat(limits::APPEND_BYTES / 2))).await.unwrap();
+        }
+        raise(&member.consensus, 5).await;
+        write(&member.consensus, "new").await;
+        if has_snapshot {
+            wait_for("the snapshot", || member.consensus.snapshots().newest_index()).await;
+        }
+        assert!(has_logged(member, "old"));
+        member.crash_and_restart(Crash::LoseAll).await;
+        old_writes_are_cut(member).await;
+        assert!(has_logged(member, "new") && value(member, "old").await.is_some());
+        cluster.stop().await;
+    }
+}
+
+#[apply(story!)]
+async fn an_empty_peer_waits_for_a_snapshot_that_has_the_old_writes() {
+    for has_older_snapshot in [false, true] {
+        let cluster = Cluster::found(3, Setup::default()).await;
+        let away = cluster.members.iter().position(|member| member.consensus.log().last().is_none()).unwrap();
+        cluster.isolate(away);
+        let leader = cluster.leader_among(&[(away + 1) % 3, (away + 2) % 3]).await;
+        let (leader, empty) = (&cluster.members[leader], &cluster.members[away]);
+        write(&leader.consensus, "old").await;
+        if has_older_snapshot {
+            snapshot_and_cut(&leader.consensus).await;
+        }
+        leader.files.set_free(NO_ROOM);
+        write(&leader.consensus, "old").await;
+        raise(&leader.consensus, 5).await;
+        cluster.rejoin(away);
+        wait_for("a heartbeat", || empty.consensus.leader()).await;
+        advance(A_WHILE).await;
+        write(&leader.consensus, "new").await;
+        assert!(leader.consensus.snapshots().lacks_room());
+        assert_eq!(empty.consensus.machine().applied(), None);
+
+        leader.files.set_free(ROOM);
+        cluster.converge().await;
+        advance(MOMENT).await;
+        assert_eq!(empty.metrics.snapshots_received.get(), 1);
+        cluster.stop().await;
+    }
+}
+
+#[apply(story!)]
+async fn old_writes_are_not_kept_for_a_slow_follower() {
+    let cluster = Cluster::start(3).await;
+    let [leader, slow, _] = cluster.roles().await;
+    let leader = &cluster.members[leader];
+    cluster.links_to(slow, &[DATA], |link| link.requests.is_held = true);
+    write(&leader.consensus, "old").await;
+    raise(&leader.consensus, 5).await;
+    advance(A_WHILE).await;
+    assert!(!has_logged(leader, "old"));
+    cluster.links_to(slow, &[DATA], |link| link.requests.is_held = false);
+    cluster.converge().await;
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_recovery_cuts_the_log_only_below_level_five() {
+    for (level, is_cut) in [(4, true), (5, false)] {
+        let mut cluster = Cluster::start(1).await;
+        let member = &mut cluster.members[0];
+        raise(&member.consensus, level).await;
+        write(&member.consensus, "k").await;
+        assert!(member.consensus.make_snapshot().await);
+        let saved = wait_for("the snapshot", || member.consensus.snapshots().newest_index()).await;
+        member.stop().await;
+        let opened = open_disk(&env(member.files.clone())).unwrap();
+        opened.cut_old_writes().await.unwrap();
+        assert_eq!(opened.log.purged().map(|id| id.index), is_cut.then_some(saved));
+        opened.log.close().await;
+    }
+}
+
+#[apply(story!)]
+async fn a_damaged_peer_is_offered_no_snapshot_that_lacks_old_writes() {
+    let cluster = Cluster::start(1).await;
+    let member = &cluster.members[0];
+    let offer = || member.consensus.offer_state(NodeId::new(1, 1), 0);
+    snapshot_and_cut(&member.consensus).await;
+    member.files.set_free(NO_ROOM);
+    write(&member.consensus, "old").await;
+    raise(&member.consensus, 5).await;
+    assert_eq!(offer().await.unwrap_err().message(), "it is making a snapshot");
+    member.files.set_free(ROOM);
+    old_writes_are_cut(member).await;
+    offer().await.unwrap();
+    cluster.stop().await;
+}
