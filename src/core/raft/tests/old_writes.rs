@@ -144,8 +144,9 @@ async fn old_writes_are_not_kept_for_a_slow_follower() {
     cluster.links_to(slow, &[DATA], |link| link.requests.is_held = true);
     write(&leader.consensus, "old").await;
     raise(&leader.consensus, 5).await;
-    advance(A_WHILE).await;
-    assert!(!has_logged(leader, "old"));
+    // Other entries stay for longer than this waits.
+    assert!(PATIENCE < limits::HOLD_PATIENCE);
+    old_writes_are_cut(leader).await;
     cluster.links_to(slow, &[DATA], |link| link.requests.is_held = false);
     cluster.converge().await;
     cluster.stop().await;
