@@ -78,6 +78,8 @@ mod switchovers;
 #[cfg(target_os = "linux")]
 #[path = "cli/terminal.rs"]
 mod terminal;
+#[path = "cli/upgrades.rs"]
+mod upgrades;
 #[path = "cli/users.rs"]
 mod users;
 #[path = "cli/watching.rs"]

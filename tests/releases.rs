@@ -27,6 +27,10 @@ mod d13297b;
 mod d13297b_items;
 #[path = "releases/d13297b_names.rs"]
 mod d13297b_names;
+#[path = "releases/e8a0646.rs"]
+mod e8a0646;
+#[path = "releases/e8a0646_items.rs"]
+mod e8a0646_items;
 #[path = "releases/ffebf6a.rs"]
 mod ffebf6a;
 #[path = "releases/ffebf6a_items.rs"]

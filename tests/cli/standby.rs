@@ -223,10 +223,15 @@ fn a_forced_promotion_states_what_it_has_and_uses_no_revision_twice() {
 
 /// Unpacks 0.4.0, the last release that keeps a standby's findings in leases.
 pub(super) fn release_with_notes(folder: &Path) -> std::path::PathBuf {
+    unpack_release("d13297b", folder)
+}
+
+/// Unpacks the program of a released commit.
+pub(super) fn unpack_release(commit: &str, folder: &Path) -> std::path::PathBuf {
     let releases = std::env::var("SETSTONE_RELEASES")
         .expect("SETSTONE_RELEASES must name the folder that .ci/releases prints");
     let (archive, program) =
-        (format!("{releases}/d13297b/setstone-{}-linux.xz", std::env::consts::ARCH), folder.join("released"));
+        (format!("{releases}/{commit}/setstone-{}-linux.xz", std::env::consts::ARCH), folder.join(commit));
     harness::command::succeeds(
         Command::new("sh").args(["-c", r#"xz -dc "$0" > "$1" && chmod +x "$1""#, &archive]).arg(&program),
     );

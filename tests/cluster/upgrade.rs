@@ -38,7 +38,8 @@ const FIRST: Release = Release { commit: "ffebf6a", reads: Level::FIRST };
 const SECOND: Release = Release { commit: "d0b9095", reads: Level(2) };
 const THIRD: Release = Release { commit: "14cec6d", reads: Level(3) };
 const FOURTH: Release = Release { commit: "6e9ef0e", reads: Level(4) };
-pub const LATEST: Release = Release { commit: "d13297b", reads: Level(4) };
+pub const FIFTH: Release = Release { commit: "d13297b", reads: Level(4) };
+pub const LATEST: Release = Release { commit: "e8a0646", reads: Level(5) };
 
 impl Release {
     /// Returns part of the message with which it refuses a disk of the newest level, or `None` if it reads that level.
@@ -151,6 +152,12 @@ async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binaries"]
 async fn a_rollout_from_the_release_before_can_be_taken_back_too() {
+    roll(FIFTH, &Programs::unpack(FIFTH)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binaries, and is slow"]
+async fn a_rollout_from_the_fourth_release_can_be_taken_back_too() {
     roll(FOURTH, &Programs::unpack(FOURTH)).await;
 }
 
@@ -190,6 +197,7 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
     // A release before the third that coordinates the founders starts the cluster at the first level.
     for (release, old, level) in [
         (LATEST, 0, LATEST.reads),
+        (FIFTH, 0, FIFTH.reads),
         (FOURTH, 0, FOURTH.reads),
         (THIRD, 0, THIRD.reads),
         (THIRD, 1, THIRD.reads),
@@ -213,8 +221,10 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binaries, and is slow"]
-async fn a_mix_with_the_release_survives_faults_under_either_leader() {
-    survive_faults_beside(LATEST).await;
+async fn a_mix_with_a_recent_release_survives_faults_under_either_leader() {
+    for release in [FIFTH, LATEST] {
+        survive_faults_beside(release).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -322,7 +332,7 @@ fn identity_of(world: &World, ordinal: Ordinal) -> PathBuf {
 #[test]
 #[ignore = "needs xz"]
 fn what_a_release_saved_is_read() {
-    [FIRST, SECOND, THIRD, FOURTH, LATEST].into_iter().for_each(read_backup_of);
+    [FIRST, SECOND, THIRD, FOURTH, FIFTH, LATEST].into_iter().for_each(read_backup_of);
 }
 
 fn read_backup_of(release: Release) {
@@ -367,8 +377,10 @@ async fn members_of_the_release_lose_a_vote_gain_it_and_lead_afterwards() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binaries"]
-async fn members_of_the_release_before_lose_a_vote_and_gain_it_too() {
-    move_votes_beside(FOURTH).await;
+async fn members_of_earlier_releases_lose_a_vote_and_gain_it_too() {
+    for release in [FOURTH, FIFTH] {
+        move_votes_beside(release).await;
+    }
 }
 
 async fn move_votes_beside(release: Release) {

@@ -38,7 +38,7 @@ use setstone::identity::Level;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-use super::upgrade::{LATEST, Programs};
+use super::upgrade::{FIFTH, LATEST, Programs};
 use certificates::Certificates;
 use ledger::Ledger;
 use schedule::{Coverage, Event, Round};
@@ -184,7 +184,7 @@ impl Life {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[ignore = "needs the last release, versitygw, the right to mount, and half an hour"]
+#[ignore = "needs the last two releases, versitygw, the right to mount, and half an hour"]
 async fn a_long_life_keeps_the_promises_of_the_manual() {
     let (seed, begin) = (number("LIFE_SEED", 0), Instant::now());
     let end = begin + Duration::from_mins(number("LIFE_MINUTES", 25));
@@ -192,7 +192,9 @@ async fn a_long_life_keeps_the_promises_of_the_manual() {
     let root = lives.join(format!("{seed}-{}", std::process::id()));
     say(format!("life {seed}; after a failure, its logs stay in {}", root.display()));
     let program = std::env::var_os("SETSTONE_BIN").map_or(crate::support::SETSTONE.into(), PathBuf::from);
-    let (release, mut dice) = (Programs::unpack(LATEST), Dice(seed));
+    // The level rises only after an upgrade from the older one.
+    let release = if seed % 2 == 0 { LATEST } else { FIFTH };
+    let (release, mut dice) = (Programs::unpack(release), Dice(seed));
     let life = Life::install(&root, &release.released).await;
     let story = async {
         life.upgrade(&mut dice, &program.canonicalize().unwrap()).await;
