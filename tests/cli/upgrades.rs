@@ -117,6 +117,25 @@ fn through_an_upgrade_a_disk_that_was_lost_for_a_gap_is_recovered() {
 
 #[test]
 #[ignore = "needs the released binaries"]
+fn through_an_upgrade_members_that_join_a_recovery_do_not_repeat_a_skipped_deletion() {
+    let site = Site::new();
+    let members = site.start::<3>(&site.old, &[]);
+    age(&members[0]);
+    skip_a_deletion(&members[0]);
+    let cluster = status(&members[0])["disk"]["cluster"].as_str().unwrap().to_owned();
+    for member in members {
+        member.stop();
+    }
+    for lost in ["1", "2"] {
+        std::fs::remove_dir_all(site.path(lost)).unwrap();
+    }
+    let members = [0, 1, 2].map(|ordinal| site.spawn(this_version(), ordinal, 3, &[]));
+    assert_eq!(code(&output(&["recover", "--cluster", &cluster, "--yes", "--data-dir", &site.path("0")])), 0);
+    members.map(serving).iter().for_each(assert_whole);
+}
+
+#[test]
+#[ignore = "needs the released binaries"]
 fn through_an_upgrade_stores_that_differ_are_restored_from_the_folder() {
     let site = Site::new();
     let folder = site.path("backups");

@@ -238,7 +238,8 @@ fn check_age(revision: i64, newest: i64) -> Result<(), Error> {
         return Ok(());
     }
     Err(Error::NotServing(format!(
-        "a member of the etcd lags behind: its snapshot is of revision {revision}, and the etcd is at {newest}"
+        "a member of the etcd lags behind: its snapshot is of revision {revision}, and the etcd is at {newest}. \
+         If this lasts, write any key at the source"
     )))
 }
 
