@@ -58,7 +58,7 @@ parts! {
         pub obstacle: Option<FollowerObstacle>,
         /// `None` unless the cluster follows another one.
         pub lag: Option<Lag>,
-        /// `None` unless the cluster follows, and this member stays without room below its quota.
+        /// `None` unless the cluster follows, and this member has no room below its quota.
         pub standby_full: Option<QuotaUse>,
         /// Level of the cluster, as far as this member knows.
         pub level: u32,
@@ -103,6 +103,8 @@ parts! {
         /// Size of the store, as the quota counts it.
         pub used_bytes: u64,
         pub quota_bytes: u64,
+        /// Time for which the member has had no room.
+        pub seconds: u64,
     }
 
     pub struct FollowerObstacle {

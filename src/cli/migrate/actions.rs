@@ -22,6 +22,9 @@ use crate::core::limits;
 use crate::core::mvcc::role::{NO_SOURCE, RoleChange, describe};
 use crate::core::proto::standby::RoleState;
 
+const OPEN_A_COPY: &str = "To open the cluster as a copy beside the source, let `setstone migrate --from SOURCE` catch \
+    up, and run `setstone migrate --abort`";
+
 /// The result of the command, for programs and for people.
 #[derive(Debug, PartialEq)]
 pub(super) struct Done {
@@ -156,12 +159,11 @@ impl Actions {
             return Ok(false);
         }
         if state.value.source.is_some() {
-            return Err(Error::Invalid(
+            return Err(Error::Invalid(format!(
                 "the cluster follows already, so --cut-over alone does not say whether its Setstone source must close. The \
-                 cluster keeps its data, and nothing was changed. To close the source and take its place, run `setstone \
-                 migrate --from SOURCE --promote`. To open the cluster as a copy beside the source, let `setstone migrate \
-                 --from SOURCE` catch up, and run `setstone migrate --abort`".into(),
-            ));
+                 cluster keeps its data, and nothing was changed. {OPEN_A_COPY}. To close the source and take its \
+                 place, run `setstone migrate --from SOURCE --promote`"
+            )));
         }
         let ours = self.to.call(roles::read_if_any).await?;
         // After a promotion from this source, the command only repeats its result.
@@ -176,7 +178,14 @@ impl Actions {
             return Box::pin(self.cut_over(old, true)).await;
         }
         let mut mover = Mover::new(old.clone(), self.to.clone()).await.map_err(failure)?;
-        let moved = Box::pin(self.cut_over.run(&mut mover, (self.interrupt)()?)).await?;
+        // Before the load, because a cluster that follows refuses a second attempt.
+        mover
+            .retry(limits::MIGRATE_PATIENCE, async |mover| self.cut_over.check_leases(mover).await)
+            .await
+            .map_err(failure)?;
+        let moved = Box::pin(self.cut_over.run(&mut mover, (self.interrupt)()?)).await;
+        let moved =
+            moved.map_err(|failed| Failure { text: format!("{}. {OPEN_A_COPY}", failed.text), ..failed })?;
         mover.to.remove_notes().await;
         let mut done = Done::of_move(moved);
         if matches!(moved, Moved::ByThisCommand(_)) {

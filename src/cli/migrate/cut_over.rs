@@ -147,7 +147,7 @@ impl CutOver {
         }
     }
 
-    async fn check_leases(self, mover: &Mover) -> Result<usize, Error> {
+    pub(super) async fn check_leases(self, mover: &Mover) -> Result<usize, Error> {
         if self.ignores_leases { Ok(0) } else { renewals::check(&mover.old, &mover.progress).await }
     }
 

@@ -60,11 +60,10 @@ pub(super) async fn read_if_any(cluster: &Remote) -> Result<Option<RoleState>, E
     }
 }
 
-/// Returns whether a member of a standby has no room for writes below its quota.
+/// Returns whether a member of a standby, or one of its peers, has no room for writes below its quota.
 pub(super) async fn is_full(member: &Connection) -> Result<bool, Error> {
-    match Box::pin(internal::ask_member(member, "/setstone.standby.v1.Standby/Role", RoleRequest::default()))
-        .await
-    {
+    let request = RoleRequest { asks_peers: true, ..RoleRequest::default() };
+    match Box::pin(internal::ask_member(member, "/setstone.standby.v1.Standby/Role", request)).await {
         Ok(RoleState { full: Some(is_full), .. }) => return Ok(is_full),
         // Before 0.6.0, and below level 5, only etcd's status has the sizes.
         Ok(_) => {}
@@ -84,7 +83,11 @@ pub(super) async fn change(
 ) -> Result<RoleState, Error> {
     call(
         cluster,
-        RoleRequest { change: Some(codec::role_to_wire(known.turn, change)), cluster: known.cluster },
+        RoleRequest {
+            change: Some(codec::role_to_wire(known.turn, change)),
+            cluster: known.cluster,
+            asks_peers: false,
+        },
     )
     .await
 }

@@ -482,3 +482,37 @@ async fn a_promotion_fails_if_another_command_opens_the_standby_beside_its_sourc
         east.put("k", "").await;
     }
 }
+
+#[apply(story!)]
+async fn a_full_member_that_the_command_cannot_reach_stops_a_promotion() {
+    let (east, mut west) = (Region::start(1, |_| ()).await, Region::start(3, standby).await);
+    east.put("large", harness::noise(1_100 << 10)).await;
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    west.cluster.stop(2).await;
+    west.cluster.configs[2].tuning.maintenance.quota_bytes = 1 << 20;
+    west.cluster.start_again(2).await;
+    // Commands get the addresses of these members.
+    west.cluster.configs.truncate(1);
+    fails(west.migrate(&east, "--promote"), "--quota-backend-bytes").await;
+    assert_eq!(east.look(State::turn), 0);
+}
+
+#[apply(story!)]
+async fn a_copy_that_is_refused_for_a_renewed_lease_can_be_repeated() {
+    let (east, staging) = (Region::start(1, |_| ()).await, Region::start(1, |_| ()).await);
+    east.store().grant(7, 5).await.unwrap();
+    east.store().put_with_lease("lock", "", 7).await.unwrap();
+    let renew = async {
+        while east.store().keep_alive(7).await.is_ok() {
+            advance(SECOND).await;
+        }
+    };
+    let copy = async {
+        fails(staging.migrate(&east, "--cut-over"), "--ignore-leases").await;
+        staging.migrate(&east, "--cut-over --ignore-leases").await.unwrap();
+    };
+    tokio::select! {
+        () = renew => panic!("the source has refused a renewal"),
+        () = copy => assert!(staging.has("lock").await),
+    }
+}

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use futures::future::{join_all, try_join_all};
+use futures::future::{join_all, select_ok, try_join_all};
 use setstone_client::internal;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::errors::{PAUSE, cannot};
 use super::local::Local;
@@ -101,12 +101,7 @@ impl Target {
     /// Refuses a standby with a member that stays full. The first write there would raise NOSPACE for all members.
     pub(super) async fn check_room(&self) -> Result<(), Error> {
         let until = Instant::now() + limits::STANDBY_FULL_PATIENCE;
-        loop {
-            let answers = join_all(self.remote.connections().iter().map(roles::is_full)).await;
-            if !answers.contains(&Ok(true)) {
-                // A member that is down must not prevent a promotion, but one has to answer.
-                return answers.into_iter().reduce(Result::or).transpose().map(drop);
-            }
+        while self.is_full().await? {
             if Instant::now() >= until {
                 return Err(Error::Invalid(
                     "the cluster has no room for writes below its quota. Raise its --quota-backend-bytes, or compact the \
@@ -115,6 +110,16 @@ impl Target {
             }
             sleep(PAUSE).await;
         }
+        Ok(())
+    }
+
+    /// Returns whether a member has no room for writes. One that is down must not prevent a promotion.
+    async fn is_full(&self) -> Result<bool, Error> {
+        let asked = self.remote.connections().iter().map(|member| Box::pin(roles::is_full(member)));
+        let (is_full, others) = select_ok(asked).await?;
+        // A member before 0.6.0 answers only for itself.
+        let others = join_all(others.into_iter().map(|answer| timeout(limits::REPORT_TIMEOUT, answer)));
+        Ok(is_full || others.await.contains(&Ok(Ok(true))))
     }
 
     /// Refuses a cluster that neither follows nor is empty, before anything is loaded.

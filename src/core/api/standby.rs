@@ -14,11 +14,15 @@ use crate::core::mvcc::command::{Command, Request};
 use crate::core::mvcc::restore::RestoreCommand;
 use crate::core::proto::standby::{FeedRequest, Nothing, Portion, RoleRequest, RoleState};
 use crate::core::raft::codec::{self, CodecError};
+use crate::core::status::MemberStatus;
 use crate::core::transport::{Failure, grpc};
 
 /// Changes the role if the request asks for that, and returns it.
 pub(super) async fn role(api: &Context, caller: &Caller, request: RoleRequest) -> Result<Bytes, Failure> {
     let mut state = read_role(api).await?;
+    if request.asks_peers && has_full_member(api).await {
+        state.full = Some(true);
+    }
     if let Some(change) = request.change {
         let (turn, change) = codec::role_from_wire(change).map_err(|error| malformed(&error))?;
         if let Some(text) = change.text() {
@@ -37,6 +41,13 @@ pub(super) async fn role(api: &Context, caller: &Caller, request: RoleRequest) -
     }
     permission::admit(api, Rule::Root, caller).await?;
     Ok(grpc::encode(&state))
+}
+
+/// Returns whether a member reports that it has no room for writes. Behind a Service, a client cannot ask each of them.
+async fn has_full_member(api: &Context) -> bool {
+    let reports = api.probe.pods().await;
+    let pods = reports.get("pods").and_then(|pods| pods.as_array()).into_iter().flatten();
+    pods.filter_map(|pod| MemberStatus::of(pod.get("status")?)).any(|status| status.standby_full.is_some())
 }
 
 /// Adds a portion of the source's feed.

@@ -392,10 +392,7 @@ impl Health {
             unreadable_stateful_set: size.unreadable,
             disk: self.disk_status(),
             memory: self.memory_status(),
-            standby_full: self
-                .gate
-                .consensus()
-                .and_then(crate::core::raft::Consensus::lasting_standby_excess),
+            standby_full: self.gate.consensus().and_then(crate::core::raft::Consensus::standby_excess),
             times: self.gate.consensus().map(timing),
             members: self.gate.members().into_iter().map(member).collect(),
             location: self.location(position.member.ordinal()),

@@ -98,7 +98,8 @@ fn lack_of_memory(status: &MemberStatus) -> Option<String> {
 }
 
 fn lack_of_quota(status: &MemberStatus) -> Option<String> {
-    let QuotaUse { used_bytes, quota_bytes } = status.standby_full?;
+    let QuotaUse { used_bytes, quota_bytes, .. } =
+        status.standby_full.filter(|full| full.seconds >= limits::STANDBY_FULL_PATIENCE.as_secs())?;
     Some(format!(
         "the standby has {used_bytes} bytes and a quota of {quota_bytes}, so it has no room for writes"
     ))

@@ -37,7 +37,7 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("standby_lags", json!({ "lag": {} })),
         ("standby_halted", json!({ "lag": { "seconds": 0, "halted": true } })),
         ("demoted", json!({ "lag": { "halted": true }, "primary": "" })),
-        ("standby_full", json!({ "standbyFull": {} })),
+        ("standby_full", json!({ "standbyFull": { "seconds": 10 } })),
         ("cannot_follow", json!({ "obstacle": {} })),
         ("two_primaries", json!({ "obstacle": { "twoPrimaries": true } })),
         ("certificate_expires", json!({ "certificates": [{}, { "overdue": true }] })),

@@ -86,25 +86,23 @@ impl Consensus {
     }
 
     /// Returns the use of the quota if the cluster follows, and this member would have no room for a write as a primary.
-    pub(in crate::core::raft) fn standby_excess(&self) -> Option<QuotaUse> {
+    pub(crate) fn standby_excess(&self) -> Option<QuotaUse> {
         let (machine, room) = (&self.inner.machine, &self.inner.room);
         let quota_bytes = room.quota.filter(|_| machine.follows())?;
         let used_bytes =
             if room.headroom.is_enabled() { machine.figures().history_bytes } else { self.used_bytes() };
-        (quota_bytes.saturating_sub(used_bytes) < limits::STANDBY_LEAST_ROOM_BYTES)
-            .then_some(QuotaUse { used_bytes, quota_bytes })
+        let seconds = room.full_since.lock().map_or(0, |since| since.elapsed().as_secs());
+        (quota_bytes.saturating_sub(used_bytes) < limits::STANDBY_LEAST_ROOM_BYTES).then_some(QuotaUse {
+            used_bytes,
+            quota_bytes,
+            seconds,
+        })
     }
 
     /// Notes whether the standby is full at present. Call it periodically.
     pub(crate) fn note_standby_excess(&self) {
         let (excess, mut since) = (self.standby_excess(), self.inner.room.full_since.lock());
         *since = excess.map(|_| since.unwrap_or_else(Instant::now));
-    }
-
-    /// Returns the use of the quota if the standby has been full for [`limits::STANDBY_FULL_PATIENCE`].
-    pub(crate) fn lasting_standby_excess(&self) -> Option<QuotaUse> {
-        let since = (*self.inner.room.full_since.lock())?;
-        self.standby_excess().filter(|_| since.elapsed() >= limits::STANDBY_FULL_PATIENCE)
     }
 
     fn awaits_memory(&self) -> bool {
