@@ -55,7 +55,7 @@ enum Operation {
 pub(super) fn parse(script: &str, dialect: Dialect) -> Result<Txn, ScriptError> {
     let mut txn = Txn::default();
     let mut section = 0;
-    for (index, text) in script.lines().enumerate() {
+    for (index, text) in script.trim_start_matches('\u{feff}').lines().enumerate() {
         let line = index + 1;
         let text = text.trim();
         let fail = |reason: String| ScriptError { line, reason };
@@ -159,7 +159,7 @@ fn is_ambiguous_range(keys: &Keys, words: &[Vec<u8>], text: &str, dialect: Diale
     let in_shell = dialect.split_as_shell(text);
     if keys.prefix {
         // A quote that stays in a prefix selects only keys that have it.
-        in_shell.is_ok_and(|other| other.len() != words.len())
+        in_shell.map_or(!keys.key.contains(['"', '\'']), |other| other.len() != words.len())
     } else {
         !keys.is_single() && in_shell.as_deref() != Ok(words)
     }
@@ -167,7 +167,13 @@ fn is_ambiguous_range(keys: &Keys, words: &[Vec<u8>], text: &str, dialect: Diale
 
 fn operation(text: &str, dialect: Dialect) -> Result<TxnOp, String> {
     let words = dialect.split(text)?;
-    let op = match Operation::parse(&words, dialect)? {
+    let explain = |reason: String| {
+        if dialect.split_as_shell(text).is_ok_and(|other| other.len() != words.len()) {
+            return format!("{reason}; put each word in quotes as a whole");
+        }
+        reason
+    };
+    let op = match Operation::parse(&words, dialect).map_err(explain)? {
         Operation::Del(arguments) if is_ambiguous_range(&arguments.keys, &words, text, dialect) => {
             return Err("this would delete an ambiguous range; put each key in quotes as a whole".into());
         }
@@ -258,6 +264,7 @@ mod tests {
     #[test]
     fn an_empty_script_is_an_empty_transaction() {
         assert_eq!(parse("").unwrap(), Txn::default());
+        assert_eq!(parse("\u{feff}\r\n").unwrap(), Txn::default());
         assert_eq!(parse("# nothing\n\n\n\n").unwrap(), Txn::default());
     }
 
@@ -315,6 +322,8 @@ mod tests {
             (r#"del /a/"m" /a/n"#, "/a/m../a/n", "refused"),
             (r#"del ["m"] --from-key"#, "refused", "refused"),
             (r#"del "a b"#, "refused", "refused"),
+            (r#"del """ --prefix"#, "refused", "refused"),
+            (r#"del "/a/"" --prefix"#, "refused", "refused"),
             (r#"del "a b" 'c"d'"#, "a b..c\"d", "a b..c\"d"),
             (r#"del --prefix ["a"]"#, r#"["a"]..["a"^"#, r#"["a"]..["a"^"#),
         ] {
