@@ -300,3 +300,21 @@ fn the_log_and_the_admin_port_of_a_member_whose_backups_fail() {
         );
     }
 }
+
+#[test]
+fn a_password_after_a_name_is_hidden_and_ordinary_mistakes_are_named() {
+    let mut scene = Scene::new();
+    for (line, expected) in [
+        ("user add ann %", "not shown"),
+        ("user passwd ann %", "not shown"),
+        ("get k --user root -w r", "possible values"),
+        (
+            "snapshot status gs://bucket/x GOOGLE_APPLICATION_CREDENTIALS=/unmounted/key.json",
+            "/unmounted/key.json",
+        ),
+    ] {
+        let said = scene.check(line, SECRET);
+        assert!(said.contains(expected), "{line}: {said}");
+    }
+    scene.finish();
+}

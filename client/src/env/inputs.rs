@@ -43,7 +43,7 @@ pub fn read_input(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Stands for a path that may be a secret.
-const NOT_SHOWN: &str = "<not shown: this must be the path of a file, not its content>";
+const NOT_SHOWN: &str = "<not shown: it names no file, and may be the secret itself>";
 
 /// Returns the path of a password or a token for a message. People give the secret itself in place of its path, and any
 /// text can be a password. So the path is shown only if it exists, or leads into a directory that does. Blocks.
@@ -55,13 +55,13 @@ pub fn shown_password_path(path: &Path) -> String {
 }
 
 /// Like [`shown_password_path`], for a key, a certificate or settings. Also shows what none of those can be: a name with an
-/// extension, and a short absolute path.
+/// extension, and a short path with a directory.
 pub fn shown_key_path(path: &Path) -> String {
     /// Length of the shortest key, of 32 bytes, in Base64.
     const SHORTEST_KEY: usize = 43;
     let text = path.to_string_lossy();
-    let has_extension = path.extension().is_some_and(|extension| extension.len() <= "json".len());
-    if is_plain(&text) && (has_extension || path.has_root() && text.len() < SHORTEST_KEY) {
+    let has_extension = path.extension().is_some_and(|extension| extension.len() <= "config".len());
+    if is_plain(&text) && (has_extension || text.contains('/') && text.len() < SHORTEST_KEY) {
         text.into()
     } else {
         shown_password_path(path)
@@ -94,6 +94,8 @@ mod tests {
             ("Cargo.toml", true, true),
             ("server.key", false, true),
             ("/hunter2", false, true),
+            ("certs/server", false, true),
+            ("setstone.config", false, true),
             ("hunter2", false, false),
             ("/C4CAQAwBQYDK2VwBCIEI/C4CAQAwBQYDK2VwBCIEIMC4CAQAw", false, false),
             ("src/-----BEGIN PRIVATE KEY----- MC4C.pem", false, false),

@@ -101,7 +101,7 @@ impl Call {
     }
 
     /// Returns whether the parser has stumbled over a key in PEM, which the shell may have split, or over a password that
-    /// begins with a dash.
+    /// begins with a dash or follows the name of a user.
     fn may_quote_secret(&self, error: &clap::Error) -> bool {
         let stray = match error.kind() {
             ErrorKind::UnknownArgument => error.get(ContextKind::InvalidArg),
@@ -116,8 +116,17 @@ impl Call {
             flag != "--no-password"
                 && ["-password", "-password-file", "-user", "-token"].iter().any(|end| flag.ends_with(end))
         };
-        let values =
-            words().zip(words().skip(1)).filter(|(flag, _)| takes_secret(flag)).map(|(_, value)| value);
+        let values = words()
+            .zip(words().skip(1))
+            .filter(|(flag, value)| takes_secret(flag) && value.starts_with('-'))
+            .map(|(_, value)| value);
+        let sets_password = words()
+            .zip(words().skip(1))
+            .any(|(noun, verb)| noun == "user" && (verb == "add" || verb == "passwd"));
+        let is_extra_word = error.kind() == ErrorKind::UnknownArgument && !stray.starts_with('-');
+        if is_extra_word && sets_password {
+            return true;
+        }
         words()
             .skip_while(|word| !word.contains("-----BEGIN"))
             .chain(values)

@@ -20,9 +20,7 @@ use std::time::UNIX_EPOCH;
 
 use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::Errno;
-#[cfg(feature = "cli")]
-pub(crate) use setstone_client::internal::shown_key_path;
-pub(crate) use setstone_client::internal::{read_input, shown_password_path};
+pub(crate) use setstone_client::internal::{read_input, shown_key_path, shown_password_path};
 
 use super::files::{About, File, Files, Kind, Lock, Open, Space};
 use super::workers;

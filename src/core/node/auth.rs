@@ -9,7 +9,7 @@ use crate::config::{AuthConfig, Jwt, MemberConfig, Tokens};
 use crate::core::api::Authenticator;
 use crate::core::api::tokens::Signed;
 use crate::core::env::Env;
-use crate::core::env::real_files::{read_input, shown_password_path};
+use crate::core::env::real_files::{read_input, shown_key_path, shown_password_path};
 use crate::core::error::{Error, StartError};
 use crate::core::raft::Gate;
 use crate::core::raft::access::Authentication;
@@ -29,7 +29,10 @@ pub(super) async fn authenticator(config: &AuthConfig, env: &Env) -> Result<Auth
             let (jwt, clock) = (jwt.clone(), env.clock.clone());
             let signed = super::blocking(env, move || {
                 let Jwt { method, public_key, private_key, ttl } = jwt;
-                let (public, private) = (key(public_key.as_deref())?, key(private_key.as_deref())?);
+                let (public, private) = (
+                    key("pub-key", public_key.as_deref(), &method)?,
+                    key("priv-key", private_key.as_deref(), &method)?,
+                );
                 Signed::new(&method, public.as_deref(), private.as_deref(), ttl, clock)
                     .map_err(|error| StartError::Setting(format!("auth-token: {error}")))
             });
@@ -40,10 +43,12 @@ pub(super) async fn authenticator(config: &AuthConfig, env: &Env) -> Result<Auth
 }
 
 /// Reads a key file. It is always on the real file system, even if the store is in memory.
-fn key(path: Option<&Path>) -> Result<Option<Vec<u8>>, StartError> {
+fn key(option: &str, path: Option<&Path>, method: &str) -> Result<Option<Vec<u8>>, StartError> {
     let Some(path) = path else { return Ok(None) };
     let content = read_input(path, KEY_FILE_BYTES).map_err(|error| {
-        StartError::Setting(format!("auth-token: cannot read the key {}: {error}", shown_password_path(path)))
+        // The key of an HMAC can be any text.
+        let path = if method.starts_with("HS") { shown_password_path(path) } else { shown_key_path(path) };
+        StartError::Setting(format!("auth-token: cannot read the key {path}: {error}; check {option}"))
     })?;
     Ok(Some(content))
 }

@@ -110,10 +110,13 @@ impl Room {
                 let margin = (quota / 8).min(jobs.saturating_mul(bytes).saturating_add(work));
                 let history = if room.is_some() { 0 } else { work };
                 let needed = if is_follow_up { margin / 4 } else { history.saturating_add(margin) };
+                // The member's room ends a sixteenth below the quota, which is half of the largest margin.
+                let fits_without_history = room.is_some_and(|room| needed / 2 + unseen + bytes <= room);
                 // A store above its quota refuses by itself, unless it counts otherwise, as 0.4.0 may.
-                jobs == 0 || used >= quota || needed.saturating_add(unseen + bytes) <= quota - used
-// The member's room ends a sixteenth below the quota, which is half of the largest margin.
-|| room.is_some_and(|room| needed / 2 + unseen + bytes <= room)
+                jobs == 0
+                    || used >= quota
+                    || needed.saturating_add(unseen + bytes) <= quota - used
+                    || fits_without_history
             };
             let Some(full) = store.filter(|store| !fits(*store)) else {
                 *admitted = admitted.with_job(bytes);

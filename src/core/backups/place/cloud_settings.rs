@@ -15,7 +15,7 @@ use reqwest::Url;
 
 use super::{cloud_http, web};
 use crate::core::env::Files as _;
-use crate::core::env::real_files::{RealFiles, read_input, shown_password_path};
+use crate::core::env::real_files::{RealFiles, read_input, shown_key_path};
 use crate::core::error::without_quotation;
 use crate::core::limits;
 
@@ -60,7 +60,7 @@ pub(super) fn client(cloud: Cloud, variables: &Variables, bucket: &str) -> Resul
 /// be the secret itself is replaced by a text that names no file either. That is no error yet: other credentials may come
 /// first.
 fn quotable_path(key: impl AsRef<str>, value: &str) -> String {
-    match shown_password_path(value.as_ref()) {
+    match shown_key_path(value.as_ref()) {
         shown if shown == value => shown,
         hidden => format!("{}={hidden}", key.as_ref().to_uppercase()),
     }
@@ -203,11 +203,12 @@ fn amazon(variables: &Variables, bucket: &str) -> Result<Arc<dyn Store>, String>
         || is_anonymous
         || has(Aws::WebIdentityTokenFile) && has(Aws::RoleArn)
         || has(Aws::ContainerCredentialsRelativeUri);
-    if !precedes_token_file && has(Aws::ContainerCredentialsFullUri)
-&& let Some(path) = builder.get_config_value(&Aws::ContainerAuthorizationTokenFile)
-// A pipe has no size, and can be read only once.
-&& RealFiles.about(path.as_ref()).is_ok_and(|about| about.bytes > 0)
-&& let Ok(token) = read_input(path.as_ref(), limits::BACKUP_CREDENTIALS_BYTES)
+    // A pipe has no size, and can be read only once.
+    if !precedes_token_file
+        && has(Aws::ContainerCredentialsFullUri)
+        && let Some(path) = builder.get_config_value(&Aws::ContainerAuthorizationTokenFile)
+        && RealFiles.about(path.as_ref()).is_ok_and(|about| about.bytes > 0)
+        && let Ok(token) = read_input(path.as_ref(), limits::BACKUP_CREDENTIALS_BYTES)
     {
         check_header(Aws::ContainerAuthorizationTokenFile, &String::from_utf8_lossy(&token))?;
     }
