@@ -116,7 +116,8 @@ impl EntryRun<'_> {
     /// Deletes an existing key by writing a tombstone.
     pub(super) fn delete_key(&mut self, key: Bytes) {
         let revision = self.next_revision();
-        self.state.index.delete(&key, revision);
+        let has_existed = self.state.index.delete(&key, revision);
+        debug_assert!(has_existed, "a tombstone without its key");
         self.pending.push(Entry { revision, tombstone: true, key, ..Entry::default() });
     }
 

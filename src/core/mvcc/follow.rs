@@ -179,7 +179,8 @@ impl EntryRun<'_> {
     fn repeat_change(&mut self, change: &Change) {
         let Change { revision, ref key, .. } = *change;
         if change.tombstone {
-            self.state.index.delete(key, revision);
+            let has_existed = self.state.index.delete(key, revision);
+            debug_assert!(has_existed, "a tombstone without its key");
         } else {
             self.state.index.put(key, revision, change.value.len());
         }
