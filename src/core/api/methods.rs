@@ -118,15 +118,17 @@ pub(super) async fn call(
             api.metrics.client_bytes_sent.inc_by(answer.length() as u64);
             watched.ends(Code::Ok, Some(&answer));
             traced.ends(None);
-            let mut response = if is_compressed {
+            let response = if is_compressed {
                 Box::pin(answer.into_compressed(answers)).await
             } else {
                 answer.into_response()
             };
             if method == Unary::Status && api.compact_near_quota {
-                add_room(response.headers_mut(), api.store.room_without_history(survey).await);
+                // Boxed, because the response would enlarge the future of every call.
+                (Box::pin(with_room(api, survey, response)).await, Code::Ok)
+            } else {
+                (response, Code::Ok)
             }
-            (response, Code::Ok)
         }
         Err(failure) => {
             refusals::count(api, &failure, answers.is_exhausted());
@@ -142,9 +144,16 @@ pub(super) async fn call(
 }
 
 /// Adds what Setstone's client needs to know, and etcd's messages have no field for.
-fn add_room(headers: &mut HeaderMap, room: u64) {
+async fn with_room(
+    api: &Context,
+    survey: Option<Duration>,
+    mut response: Response<AnswerBody>,
+) -> Response<AnswerBody> {
+    let room = api.store.room_without_history(survey).await;
+    let headers = response.headers_mut();
     headers.insert(COMPACTS_HEADER, HeaderValue::from_static("true"));
     headers.insert(ROOM_HEADER, room.into());
+    response
 }
 
 /// Returns how long a call waits for a survey of the history, if it asks for one. The answer must meet its deadline.
