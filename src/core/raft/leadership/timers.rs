@@ -93,6 +93,10 @@ pub(in crate::core::raft) async fn hold_elections(consensus: Consensus, interval
             () = consensus.win_pre_vote() => {}
             () = superseded => continue,
         }
+        if consensus.raft().server_metrics().borrow_watched().state.is_candidate() {
+            // Candidates that wait for the same slow voter win their pre-votes together, and would split the votes again.
+            sleep(Duration::from_millis(consensus.inner.random.next_u64() % TURN.as_millis() as u64)).await;
+        }
         if is_due() {
             tracing::info!("there is no leader; this member asks for votes");
             consensus.inner.liveness.last_vote.note();
