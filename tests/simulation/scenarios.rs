@@ -18,6 +18,13 @@ fn every_scenario_passes() {
     assert!(table("--scenarios").contains("| `clients_stay_with_a_deposed_leader` |"));
 }
 
+/// Whether candidates stay in step depends on small differences in timing, so one seed is not enough.
+#[test]
+fn votes_do_not_split_again_and_again() {
+    let output = simulate(&["--scenario", "an_election_needs_the_slow_voter", "--seeds", "1..7"]);
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+}
+
 #[test]
 #[ignore = "needs the patches"]
 fn every_flaw_causes_its_complaint() {

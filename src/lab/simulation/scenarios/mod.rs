@@ -70,7 +70,12 @@ pub(crate) fn showing(flaw: Flaw) -> Option<&'static Scenario> {
 
 /// Returns the scenario that takes the place of a seed's plan, if one does.
 pub(super) fn drawn(seed: u64) -> Option<&'static Scenario> {
-    ALL.iter().find(|scenario| seed % 32 == 31 && scenario.name == "drawn_pods_die_one_after_another")
+    let name = match seed % 64 {
+        31 | 63 => "drawn_pods_die_one_after_another",
+        47 => "a_snapshot_passes_a_link_that_breaks",
+        _ => return None,
+    };
+    ALL.iter().find(|scenario| scenario.name == name)
 }
 
 macro_rules! scenarios {
@@ -120,6 +125,8 @@ scenarios! {
         Planted(Bug::CutTooFar) => "cuts its log",
         Planted(Bug::InstallHalf) => "the state of",
     ]
+    replication::a_snapshot_passes_a_link_that_breaks(replication::small_chunks) []
+    replication::an_election_needs_the_slow_voter(replication::one_slow_of_four) []
     replication::a_follower_is_away(three_pods) [
         Planted(Bug::RemoveSilent) => "is lost, although",
     ]

@@ -4,6 +4,7 @@ use futures::future::join_all;
 
 use super::stage::{Checked, LASTING, MOMENT, Stage, advance};
 use crate::core::limits::DNS_LOST;
+use crate::core::limits::Threshold;
 use crate::lab::simulation::calm::Phase;
 use crate::lab::simulation::fault::Fault;
 use crate::lab::simulation::ground::{Ground, Site, millis};
@@ -146,4 +147,39 @@ pub(super) fn narrow_links(setup: &mut Setup) {
 /// The calm phase writes the values.
 pub(super) async fn large_values_pass_narrow_links(stage: &mut Stage) -> Checked {
     stage.roles::<3>().await.map(drop)
+}
+
+pub(super) fn small_chunks(setup: &mut Setup) {
+    short_log(setup);
+    setup.thresholds.set(Threshold::PageBytes, 300);
+    setup.thresholds.set(Threshold::SnapshotChunkBytes, 200);
+    setup.thresholds.set(Threshold::SkippedPages, 2);
+}
+
+/// The connections break until a transfer has resumed in the middle of the pages.
+pub(super) async fn a_snapshot_passes_a_link_that_breaks(stage: &mut Stage) -> Checked {
+    let [leader, away, _] = stage.roles().await?;
+    while !Threshold::SkippedPages.was_crossed() {
+        stage.power_off(&[away]).await;
+        stage.write_many(leader, 30).await;
+        let written = stage.shared.invariants.borrow().newest_applied();
+        stage.write_until(leader, |stage| stage.shared.invariants.borrow().has_cut(leader, written)).await;
+        stage.heal().await;
+        stage.inject(Fault::Resets { pod: leader, permille: 20, time: 2_000 }).await;
+        stage.write(away).await;
+    }
+    Ok(())
+}
+
+pub(super) fn one_slow_of_four(setup: &mut Setup) {
+    let (near, slow) = (Site::default(), Site { round_trip: 400, flush: 600, ..Site::default() });
+    setup.plan.size = 4;
+    setup.ground = Ground::with(&[near, near, near, slow], QUEUE);
+    setup.calm = &[Phase::DeadLeader];
+}
+
+/// In the calm phase, two candidates wait for the pre-vote of the slow voter.
+pub(super) async fn an_election_needs_the_slow_voter(stage: &mut Stage) -> Checked {
+    stage.write(0).await;
+    Ok(())
 }
