@@ -39,14 +39,12 @@ impl Setup {
         let plan = Plan::of(seed);
         let ground = if fast_ground { Ground::default() } else { Ground::of(seed, plan.size) };
         let calm = if fast_ground { &[] } else { calm::phases(seed) };
-        Self {
-            plan: ground.fit(plan),
-            ground,
-            thresholds: Thresholds::drawn(seed),
-            crash: None,
-            calm,
-            spares: None,
+        let mut thresholds = Thresholds::drawn(seed);
+        if !ground.is_fast() {
+            // A tiny window would admit two writes a second, fewer than the clients send. No time limit holds then.
+            thresholds.set(Threshold::WriteWindowBytes, Threshold::WriteWindowBytes.real());
         }
+        Self { plan: ground.fit(plan), ground, thresholds, crash: None, calm, spares: None }
     }
 
     /// Returns what a scenario states. The seed decides only small differences in timing.

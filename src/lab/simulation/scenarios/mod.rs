@@ -72,7 +72,7 @@ pub(crate) fn showing(flaw: Flaw) -> Option<&'static Scenario> {
 pub(super) fn drawn(seed: u64) -> Option<&'static Scenario> {
     let name = match seed % 64 {
         31 | 63 => "drawn_pods_die_one_after_another",
-        47 => "a_snapshot_passes_a_link_that_breaks",
+        55 => "a_snapshot_passes_a_link_that_breaks",
         _ => return None,
     };
     ALL.iter().find(|scenario| scenario.name == name)
