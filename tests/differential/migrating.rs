@@ -356,8 +356,10 @@ fn peak_mib(pid: u32) -> u64 {
 /// Moves an etcd with 100,000 keys of 1 KiB. Prints time and memory.
 pub async fn move_many_keys(etcd: &Etcd, pods: &Playground) {
     let (from, to) = (etcd.address.to_string(), pods.endpoints().pods.join(","));
-    let theirs = Remote::new(&from, &Options::default()).unwrap();
-    let ours = Remote::new(&to, &Options::default()).unwrap();
+    // A hash reads the whole store, so the deadline serves only to catch a hang.
+    let options = Options { timeout: std::time::Duration::from_mins(2), ..Options::default() };
+    let theirs = Remote::new(&from, &options).unwrap();
+    let ours = Remote::new(&to, &options).unwrap();
     for hundred in 0..1_000 {
         let puts = (0..100).map(|next| {
             let (key, value) = (format!("{hundred:03}/{next:02}"), vec![b'v'; 1_024]);
