@@ -5,14 +5,14 @@
 
 use tokio::time::Instant;
 
-use super::answers::Answers;
+use super::answers::{Answer, Answers};
 use super::disk::{Disk, What};
 use super::evidence::{answered_as, last_membership, peers_to_ask};
 use super::facts::{Desired, Facts};
 use super::resume;
 use super::size::Size;
 use crate::core::env::kubernetes::PodManagement;
-use crate::core::identity::OrdinalRange;
+use crate::core::identity::{Ordinal, OrdinalRange};
 use crate::core::limits;
 
 /// Missing pods that a cluster without a leader needs.
@@ -90,11 +90,21 @@ impl KnownSet {
         (self.requested, self.management) = (requested, size.management);
     }
 
+    /// Returns whether the set requests this pod, or is still being read.
+    pub(super) fn may_request(&self, ordinal: Ordinal) -> bool {
+        self.is_unread || self.requested.is_some_and(|(range, _)| range.contains(ordinal))
+    }
+
     /// Returns the missing pods that make this pod ready while there is no leader.
     pub(super) fn needed(&self, disk: &Disk, answers: &Answers, facts: &Facts) -> Needed {
         let requested = self.requested.map(|(range, _)| range);
         let is_requested = requested.is_some_and(|range| range.contains(facts.ordinal));
-        if self.is_unread || is_requested && self.management == PodManagement::Parallel {
+        // Before its peers have answered, a pod cannot know that there is no leader.
+        let is_asking = answers
+            .pods
+            .values()
+            .any(|asked| asked.answer == Answer::NotAsked && asked.asked_for < limits::HELLO_TIMEOUT);
+        if self.is_unread || is_asking || is_requested && self.management == PodManagement::Parallel {
             return Needed::default();
         }
         needed(disk, answers, &Facts { requested, ..facts.clone() })
@@ -105,7 +115,7 @@ impl KnownSet {
 mod tests {
     use std::time::Duration;
 
-    use super::super::answers::{Answer, Asked};
+    use super::super::answers::Asked;
     use super::*;
     use crate::core::env::owner::Seen;
 
@@ -136,6 +146,20 @@ mod tests {
         ] {
             set.update(size, begin + after);
             assert_eq!(is_ready(&set), expected, "{size:?} after {after:?}");
+        }
+    }
+
+    #[test]
+    fn a_new_pod_is_not_ready_before_its_peers_could_name_their_leader() {
+        let mut set = KnownSet::default();
+        set.update(&pods(3), Instant::now());
+        for (asked_for, expected) in [(Duration::ZERO, false), (limits::HELLO_TIMEOUT, true)] {
+            let slow = Asked { ordinal: 0, answer: Answer::NotAsked, asked_for };
+            let absent = Asked { ordinal: 2, answer: Answer::Unlisted, asked_for };
+            let pods = [("s-0".into(), slow), ("s-2".into(), absent)].into();
+            let facts = Facts { ordinal: 1, expected: 3, ..Facts::default() };
+            let needed = set.needed(&Disk::blank(1), &Answers { pods, ..Answers::default() }, &facts);
+            assert_eq!(needed.cannot_do_without, expected);
         }
     }
 

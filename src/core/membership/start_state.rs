@@ -50,7 +50,7 @@ pub struct StartState {
     pub needed: Needed,
     /// Whether a peer knows a leader; an input of readiness where consensus does not run.
     pub leader_known: bool,
-    /// Whether a leader reports this pod's ordinal as outside the desired range.
+    /// Whether a leader reports this pod's ordinal as outside the desired range, and its own `StatefulSet` does not contradict.
     pub outside: bool,
     /// Answers of the peers.
     pub answers: Answers,

@@ -448,6 +448,8 @@ impl Starter {
             let desired = described.consensus.as_ref().and_then(|view| view.desired);
             desired.is_some_and(|range| Desired::Known(range).excludes(self.own.ordinal))
         });
+        // A new pod can start before the leader has read the size that requests it.
+        let outside = outside && !self.set.may_request(self.own.ordinal);
         self.state.send_if_modified(|state| {
             let next = StartState { step, action, text, hint, needed, leader_known, outside, answers };
             let changed = *state != next;

@@ -16,13 +16,12 @@ use crate::core::node::Node;
 use crate::core::status::{MemberStatus, UnreadableCause};
 use crate::lab::world::{MOMENT, PATIENCE, advance, apply, story};
 
-/// An API server with a new set of one pod, or with the error that the test sets.
-#[derive(Default)]
-struct ApiServer(Mutex<Option<SetError>>);
+/// An API server with a new set of this size, or with the error that the test sets.
+struct ApiServer(Mutex<Option<SetError>>, u16);
 
 impl Kubernetes for ApiServer {
     fn stateful_set(&self) -> BoxFuture<'_, Result<StatefulSet, SetError>> {
-        let set = StatefulSet { size: 1, generation: 1, ..StatefulSet::default() };
+        let set = StatefulSet { size: self.1, generation: 1, ..StatefulSet::default() };
         Box::pin(async { self.0.lock().clone().map_or(Ok(set), Err) })
     }
 
@@ -45,7 +44,7 @@ fn cause(node: &Node) -> Option<UnreadableCause> {
 
 #[apply(story!)]
 async fn a_member_reports_an_unreadable_set_and_stays_ready() {
-    let (mut cluster, api) = (Cluster::new(1), Arc::new(ApiServer::default()));
+    let (mut cluster, api) = (Cluster::new(1), Arc::new(ApiServer(Mutex::default(), 1)));
     cluster.configs[0].size_from = SizeFrom::StatefulSet;
     let starting = Node::start_as_pod(cluster.configs[0].clone(), cluster.hosts[0].env(), Some(api.clone()));
     let node = Box::pin(starting).await.unwrap();
@@ -86,4 +85,26 @@ async fn only_a_pod_that_should_follow_its_set_misses_a_token() {
         assert_eq!(cause(cluster.node(0)), expected);
         cluster.shutdown().await;
     }
+}
+
+#[apply(story!)]
+async fn a_new_pod_is_not_retired_by_a_leader_that_has_read_an_older_size() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.stop_all().await;
+    let start = async |config: &config::MemberConfig, member: usize, size| {
+        let config = config::MemberConfig { size_from: SizeFrom::StatefulSet, ..config.clone() };
+        let api = Arc::new(ApiServer(Mutex::default(), size));
+        Box::pin(Node::start_as_pod(config, cluster.hosts[member].env(), Some(api))).await.unwrap()
+    };
+    let members = [start(&cluster.configs[0], 0, 2).await, start(&cluster.configs[1], 1, 2).await];
+    advance(limits::OWNER_MEMORY).await;
+    let empty =
+        config::MemberConfig { data: config::Data::Directory("/new".into()), ..cluster.configs[2].clone() };
+    for (size, is_retired) in [(3, false), (2, true)] {
+        let pod = start(&empty, 2, size).await;
+        advance(limits::OWNER_PATIENCE).await;
+        assert_eq!((pod.health().ready, pod.health().serving), (is_retired, false), "{size} pods");
+        pod.shutdown().await;
+    }
+    futures::future::join_all(members.iter().map(Node::shutdown)).await;
 }
