@@ -25,12 +25,13 @@ const CLIENT_PACKAGES: [&str; 6] =
     ["authpb", "etcdserverpb", "mvccpb", "v3lockpb", "setstone.v1", "setstone.content.v1"];
 
 /// What only members and the command line use.
-const SERVER: [&str; 13] = [
+const SERVER: [&str; 14] = [
     "proto/etcd/v3election.proto",
     "proto/opentelemetry/traces.proto",
     "proto/setstone/auth.proto",
     "proto/setstone/changes.proto",
     "proto/setstone/confirmations.proto",
+    "proto/setstone/departures.proto",
     "proto/setstone/digests.proto",
     "proto/setstone/disks.proto",
     "proto/setstone/log.proto",

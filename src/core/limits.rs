@@ -26,6 +26,7 @@
 mod admin;
 mod backups;
 mod changes;
+mod connections;
 mod descriptors;
 mod digest;
 mod embedded;
@@ -58,6 +59,7 @@ use std::time::Duration;
 pub use admin::*;
 pub use backups::*;
 pub(crate) use changes::*;
+pub(crate) use connections::*;
 pub(crate) use descriptors::*;
 pub(crate) use digest::*;
 pub(crate) use embedded::*;

@@ -111,6 +111,13 @@ pub mod setstone {
             tonic::include_proto!("setstone.status.v1");
         }
     }
+    /// The drain of a member before its removal.
+    pub(crate) mod departures {
+        /// Package `setstone.departures.v1`.
+        pub mod v1 {
+            tonic::include_proto!("setstone.departures.v1");
+        }
+    }
     /// Transfer of a state to a damaged member.
     pub(crate) mod repairs {
         /// Package `setstone.repairs.v1`.
@@ -123,6 +130,7 @@ pub mod setstone {
 pub(crate) use setstone::changes::v1 as changes;
 pub(crate) use setstone::confirmations::v1 as confirmations;
 pub use setstone::content::v1 as content;
+pub(crate) use setstone::departures::v1 as departures;
 pub(crate) use setstone::digests::v1 as digests;
 pub(crate) use setstone::disks::v1 as disks;
 pub use setstone::log::v1 as log;

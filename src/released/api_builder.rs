@@ -16,6 +16,7 @@ use crate::core::env::{Clock, Listener};
 use crate::core::limits;
 use crate::core::membership::Operate;
 use crate::core::metrics::Metrics;
+use crate::core::transport::phases::Phases;
 use crate::core::watch::Hub;
 
 /// Collects the settings, and builds the API when it first serves. Clones share them.
@@ -54,6 +55,8 @@ impl Api {
             clock,
             tracer: None,
             audit: None,
+            phases: Phases::default(),
+            hand_over_left: Box::new(|| Duration::ZERO),
             stopping,
         };
         Self { setup: Arc::new(Mutex::new(Some((parts, config)))), built: Arc::default(), has_pages: true }

@@ -37,8 +37,15 @@ pub(super) async fn member_remove(
     request: pb::MemberRemoveRequest,
 ) -> Result<Bytes, Failure> {
     caller.account.note_text("member", format_args!("{:x}", request.id));
-    fulfil(api, Wish::Remove(api.store.member_ids().node(request.id))).await?;
-    let (header, members) = listed(api);
+    let id = api.store.member_ids().node(request.id);
+    if id == api.store.position().member {
+        // A removed member gets no more entries, so it cannot wait for its own removal.
+        api.operator.fulfil(Wish::Remove(id)).await.map_err(refused)?;
+    } else {
+        fulfil(api, Wish::Remove(id)).await?;
+    }
+    let (header, mut members) = listed(api);
+    members.retain(|member| member.id != request.id);
     Ok(grpc::encode(&pb::MemberRemoveResponse { header, members }))
 }
 

@@ -1,6 +1,7 @@
 //! What all calls share: the store, the hub, the limits and the counters of this member.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -16,6 +17,7 @@ use super::slow::SlowLog;
 use crate::config::RequestLimits;
 use crate::core::audit::Audit;
 use crate::core::budget::Pool;
+use crate::core::limits;
 use crate::core::membership::Operate;
 use crate::core::metrics::Metrics;
 use crate::core::proto::etcdserverpb::ResponseHeader;
@@ -24,7 +26,11 @@ use crate::core::traces::Tracer;
 use crate::core::transport::Inbound;
 use crate::core::transport::addresses::Addresses;
 use crate::core::transport::dismissal::Dismissal;
+use crate::core::transport::phases::Phases;
 use crate::core::watch::Hub;
+
+/// Returns the time for which the lack of a leader may still be a hand-over.
+pub(crate) type HandOverLeft = Box<dyn Fn() -> Duration + Send + Sync>;
 
 /// The parts of a member that calls use.
 pub(super) struct Context {
@@ -61,10 +67,20 @@ pub(super) struct Context {
     pub(super) addresses: Addresses,
     /// Ends connections and streams, also when the member stops.
     pub(super) dismissal: Dismissal,
+    pub(super) phases: Phases,
+    pub(super) hand_over_left: HandOverLeft,
     pub(super) stopping: CancellationToken,
 }
 
 impl Context {
+    /// Waits until the member has started, but only in its first seconds. Later, the reason helps a client more.
+    pub(super) async fn wait_for_short_start(&self) {
+        if !self.store.is_caught_up() {
+            let started = self.stopping.run_until_cancelled(self.phases.started.cancelled());
+            tokio::time::timeout_at(self.started + limits::REQUEST_TIMEOUT, started).await.ok();
+        }
+    }
+
     /// Returns the header of an answer made at `revision`. `term` is the term of the log entry behind the
     /// answer, or 0 if there is none.
     pub(super) fn header(&self, revision: i64, term: u64) -> ResponseHeader {

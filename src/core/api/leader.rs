@@ -1,21 +1,32 @@
 //! Calls that require a leader: metadata `hasleader: true`, which etcd's clients set with
 //! `WithRequireLeader`.
 
+use std::time::Duration;
+
 use http::HeaderMap;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::context::Context;
-use super::texts;
+use super::{deadline, texts};
 use crate::core::limits;
 use crate::core::transport::Failure;
 
-/// Refuses a call that requires a leader while none is known. Otherwise returns whether it requires one.
-pub(super) fn check(api: &Context, headers: &HeaderMap) -> Result<bool, Failure> {
-    let is_required = headers.get("hasleader").is_some_and(|value| value.as_bytes() == b"true");
-    if is_required && api.store.position().leader.is_none() {
-        return Err(texts::NO_LEADER.into());
+/// Returns whether a call requires a leader.
+pub(super) fn is_required(headers: &HeaderMap) -> bool {
+    headers.get("hasleader").is_some_and(|value| value.as_bytes() == b"true")
+}
+
+/// Refuses a call that requires a leader while none is known. The call waits if a hand-over may be under way.
+pub(super) async fn check(api: &Context, headers: &HeaderMap) -> Result<(), Failure> {
+    let is_led = || api.store.position().leader.is_some();
+    if !is_required(headers) || is_led() {
+        return Ok(());
     }
-    Ok(is_required)
+    // The refusal must reach the client before its own deadline.
+    let wait = (api.hand_over_left)().min(deadline::from_headers(headers).unwrap_or(Duration::MAX) / 2);
+    let is_confirmed =
+        !wait.is_zero() && matches!(tokio::time::timeout(wait, api.store.barrier()).await, Ok(Ok(())));
+    if is_confirmed || is_led() { Ok(()) } else { Err(texts::NO_LEADER.into()) }
 }
 
 /// Detects that a call which requires a leader has lost it.

@@ -16,7 +16,7 @@ use super::leader::{self, LeaderCheck};
 use super::permission::{self, Caller, Permit};
 use super::renewal_pace::{Renewed, gathers_until};
 use super::response::turn_with_memory;
-use super::{convert, follow, kv, refusals, texts};
+use super::{convert, follow, kv, refusals, role_rules, texts};
 use crate::core::audit::Subject;
 use crate::core::env::workers;
 use crate::core::limits::{self, Threshold};
@@ -139,10 +139,7 @@ pub(super) async fn keep_alive(
     caller: Caller,
     request: http::Request<RequestBody>,
 ) -> http::Response<AnswerBody> {
-    let requires_leader = match leader::check(api, request.headers()) {
-        Ok(is_required) => is_required,
-        Err(failure) => return grpc::failure(&failure),
-    };
+    let requires_leader = leader::is_required(request.headers());
     let codec = tonic_prost::ProstCodec::<pb::LeaseKeepAliveResponse, pb::LeaseKeepAliveRequest>::default();
     let mut grpc = tonic::server::Grpc::new(codec).accept_compressed(CompressionEncoding::Gzip);
     let caller = Arc::new(caller);
@@ -235,7 +232,9 @@ async fn renew(api: &Context, caller: &Caller, id: i64) -> Result<pb::LeaseKeepA
         .inspect_err(|_| note_lease(caller, id))?;
     // Taken before the renewal, as in etcd: a client may rely on the lease having existed at this revision.
     let header = Some(api.header_now());
-    let lifetime = ask_leader(api, caller, LeaseQuestion { id, renew: true }).await?;
+    let lifetime = ask_leader(api, caller, LeaseQuestion { id, renew: true })
+        .await
+        .inspect_err(|failure| role_rules::redirect(&caller.account.answers(), failure))?;
     // For a lease that does not exist this is 0, not an error.
     Ok(pb::LeaseKeepAliveResponse { header, id, ttl: lifetime.ttl.max(0) })
 }

@@ -88,7 +88,7 @@ pub(super) async fn call(
             None => Box::pin(call_unlisted(api, request)).await,
         };
     };
-    if let Err(failure) = leader::check(api, request.headers()) {
+    if let Err(failure) = leader::check(api, request.headers()).await {
         return grpc::failure(&failure);
     }
     let mut counted = api.counters.of(method).map(MethodMetrics::start);
@@ -132,6 +132,7 @@ pub(super) async fn call(
         }
         Err(failure) => {
             refusals::count(api, &failure, answers.is_exhausted());
+            role_rules::redirect(answers, &failure);
             watched.ends(failure.code, None);
             traced.ends(Some(&failure));
             (grpc::failure(&failure), failure.code)
@@ -451,16 +452,16 @@ async fn receive_change<M: Message + Default>(
     Ok(message)
 }
 
-/// Waits until this member has caught up after its start.
+/// Waits until this member has caught up after its start, and has a leader if the call requires one.
 async fn wait_for_start_of_stream(
     api: &Context,
     method: Streaming,
     headers: &http::HeaderMap,
 ) -> Result<(), Failure> {
-    if api.store.is_caught_up() {
-        return Ok(());
+    // A member without a quorum can still be backed up.
+    if !matches!(method, Streaming::Snapshot | Streaming::Restore) {
+        leader::check(api, headers).await?;
     }
-    leader::check(api, headers)?;
     match permission::wait_until_known(api).await {
         // etcd's Go client ends its watchers after "no leader", and resumes them after any other failure with this
         // code (`run` in `client/v3/watch.go`).
@@ -490,6 +491,7 @@ async fn stream(
     };
     if let Err(failure) = admit.await {
         refusals::count(api, &failure, false);
+        role_rules::redirect(answers, &failure);
         caller.account.settle(api, Err(&failure), None);
         return grpc::failure(&failure);
     }

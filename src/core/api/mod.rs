@@ -86,7 +86,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::http::{Request, Response, StatusCode};
+use ::http::{Request, Response, StatusCode, Version};
 use futures::FutureExt as _;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -94,7 +94,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::authenticator::Authenticator;
 pub(crate) use self::cluster::peer_urls;
-use self::context::Context;
+use self::context::{Context, HandOverLeft};
 use self::gateway::Gateway;
 use self::header::Headers;
 use self::hosts::Hosts;
@@ -119,6 +119,7 @@ use crate::core::raft::store::SharedStore;
 use crate::core::traces::Tracer;
 use crate::core::transport::addresses::{Addresses, Visit};
 use crate::core::transport::dismissal::Dismissal;
+use crate::core::transport::phases::Phases;
 use crate::core::transport::server::{Arrival, Client, Clients, Pings, serve};
 use crate::core::transport::tls::Acceptor;
 use crate::core::transport::unread::Answers;
@@ -147,6 +148,8 @@ pub(crate) struct Parts {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) tracer: Option<Tracer>,
     pub(crate) audit: Option<Audit>,
+    pub(crate) phases: Phases,
+    pub(crate) hand_over_left: HandOverLeft,
     /// After it is cancelled, the client ports accept no connections, tell the open ones to finish, and end their streams.
     /// A call that the client sent before it learned of this is answered normally: to etcd's clients, a refused write has
     /// an unknown outcome.
@@ -180,8 +183,9 @@ struct Connection {
 
 impl Api {
     pub(crate) fn new(parts: Parts, config: &MemberConfig) -> Self {
-        let Parts { store, hub, operator, probe, metrics, authenticator, clock, tracer, audit, stopping } =
-            parts;
+        let Parts {
+            store, hub, operator, probe, metrics, authenticator, clock, tracer, audit, stopping, ..
+        } = parts;
         let quota_bytes = config.tuning.maintenance.quota();
         metrics.quota_bytes.set(quota_bytes);
         let addresses = Addresses::new(config.per_address, metrics.slowed_reads.clone());
@@ -211,6 +215,8 @@ impl Api {
             inbound: Inbound::new(config.requests.request_bytes),
             addresses,
             dismissal,
+            phases: parts.phases,
+            hand_over_left: parts.hand_over_left,
             stopping,
         });
         let gateway = Arc::new(Gateway::new(&config.cors));
@@ -315,11 +321,12 @@ impl Api {
         let is_checked = kind == PortKind::Client && port.tls.is_none();
         let api = if is_checked { self.clone() } else { Self { hosts: Hosts::default(), ..self.clone() } };
         let own = listener.local_address().ok().map(|own| own.ip());
-        let open = move |Arrival { from, visit, certificate, afterwards }, Client { share, is_dismissed }| {
+        let open = move |Arrival { from, visit, certificate, afterwards }, client| {
+            let Client { share, is_dismissed, reconnection } = client;
             let name = certificate.map(|certificate| certificate.common_name());
             let certified = name.clone().filter(|name| !name.is_empty());
             let common_name = name.filter(|_| names_users).map(CommonName);
-            let answers = Answers::of_visitor(share, from, certified);
+            let answers = Answers::of_visitor(share, from, certified, reconnection);
             let api = api.clone();
             let is_local = log_level::is_local(from.ip(), own);
             let connection = Connection {
@@ -337,11 +344,11 @@ impl Api {
                 running::serve(from, Arc::clone(&connection).call(request)).map(Ok::<_, Infallible>)
             })
         };
-        let (dismissal, pings) = match kind {
-            PortKind::Client => (self.dismissal(), self.pings),
-            PortKind::Admin => (Dismissal::default(), Pings::default()),
+        let (dismissal, phases, pings) = match kind {
+            PortKind::Client => (self.dismissal(), self.context.phases.clone(), self.pings),
+            PortKind::Admin => (Dismissal::default(), Phases::default(), Pings::default()),
         };
-        let clients = Clients { budget: self.context.hub.budget().clone(), dismissal, pings };
+        let clients = Clients { budget: self.context.hub.budget().clone(), dismissal, phases, pings };
         serve(listener, port, clients, stopping, open).await;
     }
 }
@@ -367,6 +374,9 @@ impl Connection {
             if let Some(name) = &self.common_name {
                 request.extensions_mut().insert(name.clone());
             }
+            if !api.store.is_caught_up() && is_from_grpc_library(&request) {
+                api.wait_for_short_start().await;
+            }
             methods::call(api, &self.answers, request.map(RequestBody::Wire)).await
         } else if let Some(refusal) = self.api.hosts.refusal(&request) {
             refusal
@@ -374,13 +384,29 @@ impl Connection {
             page
         } else if self.port == PortKind::Client {
             // Boxed, because these requests are rare and would enlarge the future of every gRPC call.
-            Box::pin(gateway::answer(&self.api.gateway, api, &self.answers, &self.afterwards, request)).await
+            Box::pin(self.call_gateway(request)).await
         } else if request.uri().path() == log_level::PATH {
             Box::pin(log_level::answer(api, &self.answers, request, self.is_local)).await
         } else {
             Box::pin(http::answer(api, self.port, &self.answers, &request)).await
         }
     }
+
+    async fn call_gateway(&self, request: Request<Incoming>) -> Response<AnswerBody> {
+        let (Api { gateway, context, .. }, is_http1) = (&self.api, request.version() < Version::HTTP_2);
+        let mut response = gateway::answer(gateway, context, &self.answers, &self.afterwards, request).await;
+        if let Some(visitor) = self.answers.visitor().filter(|_| is_http1) {
+            visitor.reconnection.announce(&mut response);
+        }
+        response
+    }
+}
+
+/// Returns whether a request comes from one of gRPC's own libraries, whose clients do not repeat a refused write. It reaches
+/// a starting member through a proxy, or from grpc-js before 1.13, which does not wait for the server's settings.
+fn is_from_grpc_library<B>(request: &Request<B>) -> bool {
+    let agent = request.headers().get(::http::header::USER_AGENT).and_then(|agent| agent.to_str().ok());
+    agent.is_some_and(|agent| agent.split(' ').any(|product| product.starts_with("grpc-")))
 }
 
 /// Returns whether a request is a call of the API, and not one that describes this member.

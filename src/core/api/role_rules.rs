@@ -8,6 +8,7 @@ use super::texts;
 use crate::core::mvcc::command::Refusal;
 use crate::core::mvcc::role::{Role, Work, describe};
 use crate::core::transport::Failure;
+use crate::core::transport::unread::Answers;
 
 /// Returns the least that a call of `method` does.
 pub(super) fn work(method: Unary) -> Work {
@@ -93,6 +94,16 @@ pub(super) async fn admit(api: &Context, caller: &Caller, work: Work) -> Result<
         demoted(api).map_or(Ok(()), Err)
     })
     .await
+}
+
+/// Makes a client connect anew if the cluster's role has refused its call: its address may lead to the primary by now. The
+/// text decides, because the services of locks and elections change the code.
+pub(super) fn redirect(answers: &Answers, failure: &Failure) {
+    if let Some(visitor) = answers.visitor()
+        && failure.text.ends_with(&*texts::refusal(Refusal::Following).text)
+    {
+        visitor.reconnection.request();
+    }
 }
 
 /// Returns the refusal of the cluster, if it is demoted.

@@ -38,10 +38,7 @@ where
     B::Error: std::fmt::Display,
     S: Stream<Item = Result<Bytes, Failure>> + Send + 'static,
 {
-    let requires_leader = match leader::check(api, request.headers()) {
-        Ok(is_required) => is_required,
-        Err(failure) => return grpc::failure(&failure),
-    };
+    let requires_leader = leader::is_required(request.headers());
     let counted = metrics.start();
     let messages: Messages =
         match grpc::receive(request.into_body(), &api.inbound, Some(answers.share())).await {

@@ -39,16 +39,15 @@ pub(super) fn watch(
     caller: Caller,
     request: Request<RequestBody>,
 ) -> Response<AnswerBody> {
-    let requires_leader = match leader::check(api, request.headers()) {
-        Ok(is_required) => is_required,
-        Err(failure) => return grpc::failure(&failure),
-    };
+    let requires_leader = leader::is_required(request.headers());
     // Taken before any permission is checked, so that every later change leads to another check.
     let auth_changes = api.store.access().map(AccessState::changes);
     caller.identify(api);
     let answers = caller.account.answers();
     let Some(session) = api.hub.open_for(answers.share()).map(Session::leaving_unread) else {
-        return grpc::failure(&texts::NO_LEADER.into());
+        // etcd's Go client resumes its watchers after a stop, but ends them after "no leader".
+        let reason = if api.stopping.is_cancelled() { texts::STOPPED } else { texts::NO_LEADER };
+        return grpc::failure(&reason.into());
     };
     let call = WatchCall {
         counted: api.counters.watch.start(),

@@ -59,11 +59,12 @@ pub(super) struct Health {
     /// Whether clients stay while the disk is sick, but has not hung.
     serves_when_slow: bool,
     dismissal: OnceLock<Dismissal>,
+    /// Cancelled when the member becomes unready for good.
+    pub(super) draining: CancellationToken,
     inner: Mutex<Inner>,
 }
 
 struct Inner {
-    draining: bool,
     /// Read index that was taken when this member joined or rejoined.
     read_index: Option<u64>,
     leaderless_since: Option<Instant>,
@@ -117,7 +118,6 @@ impl Health {
     pub(super) fn new(sources: Sources, config: &MemberConfig, ready: watch::Sender<bool>) -> Self {
         let Sources { gate, disk, start, scale, size, pods } = sources;
         let inner = Inner {
-            draining: false,
             read_index: None,
             leaderless_since: Some(Instant::now()),
             flushes: Flushes::default(),
@@ -138,6 +138,7 @@ impl Health {
             ready,
             serves_when_slow: config.serve_when_slow,
             dismissal: OnceLock::new(),
+            draining: CancellationToken::new(),
             inner: Mutex::new(inner),
         }
     }
@@ -170,13 +171,20 @@ impl Health {
         self.inner.lock().leaderless_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
+    /// Returns the time for which the lack of a leader may still be a hand-over.
+    pub(super) fn hand_over_left(&self) -> Duration {
+        let started = self.gate.consensus().filter(|_| self.gate.is_caught_up());
+        let step = started.map_or(Duration::ZERO, |consensus| consensus.times().election_step);
+        (step * limits::HAND_OVER_STEPS).min(limits::HANDOVER_TIMEOUT).saturating_sub(self.leaderless_for())
+    }
+
     pub(super) fn set_folder_note(&self, note: Option<String>) {
         self.inner.lock().folder_note = note;
     }
 
     /// Makes the member unready from now on.
     pub(super) fn drain(&self) {
-        self.inner.lock().draining = true;
+        self.draining.cancel();
         self.evaluate();
     }
 
@@ -338,7 +346,7 @@ impl Health {
             storage_moves: self.disk.opened().is_none_or(|opened| !inner.flushes.is_stuck(&opened.log)),
             storage_failure: position.failure.clone().filter(|_| consensus.is_some()),
             loading: self.disk.is_loading(),
-            draining: inner.draining,
+            draining: self.draining.is_cancelled(),
             leader_known,
             leaderless_for,
             is_member: consensus.is_some() && membership.contains(position.member),

@@ -35,7 +35,7 @@
 //! * `watched`: the applied state, for watchers
 //! * `seed`: the backup that a new cluster starts from
 //! * `run`: the task that carries out the decisions of the starter
-//! * `start`, `stop`: the steps of a start and of a stop
+//! * `start`, `stop`: the steps of a start and of a stop; `drain`: lets the clients go
 
 mod api_objects;
 mod api_server;
@@ -45,6 +45,7 @@ mod builder;
 pub(crate) mod data_dir;
 mod dial;
 mod disk;
+mod drain;
 mod etcd_peers;
 mod handle;
 mod health;

@@ -17,6 +17,7 @@ use tonic::transport::server::Connected;
 use super::auth::{self, RootPassword};
 use super::dial::{DialPods, NoPeers};
 use super::disk::{self, LocalDisk};
+use super::drain::Drain;
 use super::pods::Reporter;
 use super::tls::Peers;
 use super::watched;
@@ -68,8 +69,10 @@ pub(super) struct Runner {
 
 impl Runner {
     /// Runs until `cancel`, or until this member has failed.
-    pub(super) async fn run(mut self, cancel: CancellationToken) {
+    pub(super) async fn run(mut self, drain: Drain, cancel: CancellationToken) {
+        let departure = self.service.departure();
         tokio::select! {
+            error = drain.before_removal(departure) => drop(self.failure.send_replace(Some(error))),
             result = self.follow() => {
                 if let Err(error) = result {
                     self.failure.send_replace(Some(error));

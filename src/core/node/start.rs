@@ -10,6 +10,7 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use super::audit::Auditing;
 use super::auth::{self, RootPassword};
 use super::disk::LocalDisk;
+use super::drain::Drain;
 use super::health::{self, Health};
 use super::lead::Leader;
 use super::neighbourhood::{self, Neighbourhood};
@@ -36,6 +37,7 @@ use crate::core::proto::peer::membership_server::MembershipServer;
 use crate::core::raft::{Gate, Service};
 use crate::core::storage::DataDirectory;
 use crate::core::storage::directory::DirectoryError;
+use crate::core::transport::phases::Phases;
 
 /// What an instance is built on. Building it cannot fail any more.
 struct Base {
@@ -282,7 +284,7 @@ impl Instance {
         }
         self.compare_with_backups();
         tasks.spawn(simulated::stoppable(starter.run(closing())));
-        tasks.spawn(simulated::stoppable(runner.run(closing())));
+        tasks.spawn(simulated::stoppable(runner.run(Drain::of(self), closing())));
         tasks.spawn(remove_retired(env.clone(), disk.clone(), self.health.watch_serving(), closing()));
         tasks.spawn(simulated::stoppable(journal_keeper.run(closing())));
         if let Some(limit) = config.memory_limit {
@@ -314,6 +316,7 @@ impl Instance {
         membership: &MembershipServer<MembershipService>,
         service: &Service,
     ) {
+        let health = self.health.clone();
         let parts = api::Parts {
             store: Arc::new(self.gate.clone()),
             hub: self.hub.clone(),
@@ -324,6 +327,12 @@ impl Instance {
             clock: self.env.clock.clone(),
             tracer: self.tracer(),
             audit: self.audit.clone(),
+            phases: Phases {
+                started: self.gate.started(),
+                draining: health.draining.clone(),
+                closing: self.closing.clone(),
+            },
+            hand_over_left: Box::new(move || health.hand_over_left()),
             stopping: self.refusing.clone(),
         };
         let api = Api::new(parts, &self.config);

@@ -10,10 +10,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::drain::Drain;
 use super::{Instance, lead};
 use crate::core::limits;
 use crate::core::membership::{self, Local as _, Verdict, verdict};
-use crate::core::raft::Consensus;
 
 impl Instance {
     /// Stops the member in order, within the grace period or soon after `hurry` is cancelled. `last_writes` needs a
@@ -32,10 +32,9 @@ impl Instance {
             verdict = self.hand_over(deadline) => verdict == Some(Verdict::Retire),
             () = hurry.cancelled() => false,
         };
-        self.refusing.cancel();
-        // The client port ends the watches of remote clients itself, with a status.
-        self.hub.close();
-        self.finish_requests(deadline, hurry).await;
+        let (drain, until) = (Drain::of(self), deadline.min(Instant::now() + limits::REQUEST_TIMEOUT));
+        drain.refuse();
+        hurry.run_until_cancelled(tokio::time::timeout_at(until, drain.finish_requests())).await;
         self.end_forwarding(deadline, hurry).await;
         self.finish_uploads(deadline, hurry).await;
         let left = leaves
@@ -105,28 +104,6 @@ impl Instance {
             tracing::warn!(%error, "cannot record the decision of this stop on disk");
         }
         self.journal.tell_now(&format!("stopping: {decided}"), &lead::Leader(self.gate.clone())).await;
-    }
-
-    /// Waits until the requests in flight are complete. Without a leader it waits only a
-    /// little longer than an election takes: when all members stop at once, requests that need a leader can
-    /// never complete.
-    async fn finish_requests(&self, deadline: Instant, hurry: &CancellationToken) {
-        let open = self.metrics.client_connections.clone();
-        let closed = async {
-            let mut looks = tokio::time::interval(Duration::from_millis(10));
-            let mut led = Instant::now();
-            while (open.get() > 0 || !self.calls.is_empty()) && led.elapsed() < limits::LEADERLESS_AT_STOP {
-                looks.tick().await;
-                if self.gate.consensus().is_none_or(Consensus::leader_is_alive) {
-                    led = Instant::now();
-                }
-            }
-        };
-        let until = deadline.min(Instant::now() + limits::REQUEST_TIMEOUT);
-        tokio::select! {
-            _ = tokio::time::timeout_at(until, closed) => {}
-            () = hurry.cancelled() => {}
-        }
     }
 
     /// Waits for the upload of the writes that this member has acknowledged.

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use super::handle::Consensus;
 use super::machine::access::AccessState;
@@ -49,6 +50,8 @@ struct Inner {
     is_open: watch::Sender<bool>,
     /// Whether this process has applied a read index.
     caught_up: AtomicBool,
+    /// Cancelled at the same time, for tasks that wait.
+    started: CancellationToken,
     why_closed: RwLock<String>,
     correction: OnceLock<Correction>,
 }
@@ -91,6 +94,18 @@ impl Gate {
         self.inner.consensus.get()
     }
 
+    /// Returns a token that is cancelled when this process has applied a read index.
+    pub(crate) fn started(&self) -> CancellationToken {
+        self.inner.started.clone()
+    }
+
+    fn note_caught_up(&self) {
+        if !self.is_caught_up() {
+            self.inner.caught_up.store(true, Ordering::Release);
+            self.inner.started.cancel();
+        }
+    }
+
     fn get(&self) -> Result<&Consensus, Error> {
         self.consensus().ok_or_else(|| Error::NotServing(self.inner.why_closed.read().clone()))
     }
@@ -100,7 +115,7 @@ impl Gate {
         let consensus = self.get()?;
         if !self.inner.caught_up.load(Ordering::Acquire) {
             consensus.barrier().await?;
-            self.inner.caught_up.store(true, Ordering::Release);
+            self.note_caught_up();
         }
         Ok(consensus)
     }
@@ -182,7 +197,7 @@ impl Store for Gate {
     fn barrier(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             self.get()?.barrier().await?;
-            self.inner.caught_up.store(true, Ordering::Release);
+            self.note_caught_up();
             self.serving().map(drop)
         })
     }

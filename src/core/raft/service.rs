@@ -1,9 +1,10 @@
 //! The gRPC service `Raft`, which receives the messages of peers. It refuses messages for another member
 //! before openraft sees them, and all messages before consensus runs.
 //!
-//! The services `confirmations`, `digests`, `disks` and `repairs` admit messages in the same way.
+//! The services `confirmations`, `departures`, `digests`, `disks` and `repairs` admit messages in the same way.
 
 mod confirmations;
+mod departures;
 mod digests;
 mod disks;
 mod repairs;
@@ -22,6 +23,7 @@ use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
+pub(crate) use self::departures::Departure;
 use super::handle::Consensus;
 use super::messages::peer_levels;
 use super::messages::wire;
@@ -48,6 +50,8 @@ use crate::core::proto::peer::{
 #[derive(Clone, Default)]
 pub struct Service {
     consensus: Arc<OnceLock<Consensus>>,
+    /// Empty if the member has no clients to drain.
+    departure: Arc<OnceLock<Departure>>,
 }
 
 impl Service {
@@ -74,6 +78,7 @@ impl Service {
     pub(crate) fn into_routes(self) -> Routes {
         Routes::new(self.digests_server())
             .add_service(self.confirmations_server())
+            .add_service(self.departures_server())
             .add_service(self.disks_server())
             .add_service(self.repairs_server())
             .add_service(self.raft_server())

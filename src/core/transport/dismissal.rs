@@ -1,18 +1,12 @@
 //! A member with a sick disk lets its clients go (`docs/design/isolation.md`).
 
-use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::io::AsyncReadExt as _;
 use tokio_util::sync::CancellationToken;
 
-use super::first_bytes::{PREFACE, Rewound};
+use super::first_bytes::Rewound;
 use crate::core::limits;
-
-/// Size of the header of an HTTP/2 frame, and the type of the frame that begins a request (RFC 9113, section 4.1).
-const FRAME_HEADER_BYTES: usize = 9;
-const HEADERS: u8 = 1;
 
 /// Tells connections and streams when their clients must use another member. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -52,33 +46,17 @@ impl Dismissal {
     }
 }
 
-/// Returns an HTTP/2 connection if its client sends a request without waiting for the server, as probes do. A gRPC client
-/// waits for the server's settings before it counts a connection as usable, and so never sends a call here.
+/// Returns an HTTP/2 connection if its client sends a request without waiting for the server, as probes do.
 pub(super) async fn with_first_request(mut stream: Rewound) -> Option<Rewound> {
-    let mut seen = Vec::new();
-    let read = async {
-        let mut frame = PREFACE.len();
-        while frame < limits::HTTP1_BUFFER_BYTES {
-            match seen.get(frame..).and_then(<[u8]>::first_chunk::<FRAME_HEADER_BYTES>).copied() {
-                Some([_, _, _, HEADERS, ..]) => return Ok(()),
-                Some([a, b, c, ..]) => {
-                    frame += FRAME_HEADER_BYTES + u32::from_be_bytes([0, a, b, c]) as usize;
-                }
-                None if stream.read_buf(&mut seen).await? == 0 => break,
-                None => {}
-            }
-        }
-        Err(io::Error::from(io::ErrorKind::UnexpectedEof))
-    };
-    tokio::time::timeout(limits::FIRST_REQUEST_TIME, read).await.ok()?.ok()?;
-    Some(stream.rewind(seen))
+    tokio::time::timeout(limits::FIRST_REQUEST_TIME, stream.wait_for_request()).await.ok()?.ok()?;
+    Some(stream)
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncWriteExt as _;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-    use super::super::first_bytes::protocol_of;
+    use super::super::first_bytes::{HEADERS, PREFACE, protocol_of};
     use super::*;
 
     #[test]

@@ -6,14 +6,19 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use bytes::Bytes;
+use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
 use crate::core::env::Stream;
 use crate::core::env::sockets::writes_through;
+use crate::core::limits;
 
 /// The preface of an HTTP/2 client (RFC 9113, section 3.4).
 pub(super) const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// Size of the header of an HTTP/2 frame, and the type of the frame that begins a request (RFC 9113, section 4.1).
+const FRAME_HEADER_BYTES: usize = 9;
+pub(super) const HEADERS: u8 = 1;
 
 /// First byte of a TLS handshake (RFC 8446, section 5.1). No HTTP request begins with it.
 const HANDSHAKE: u8 = 0x16;
@@ -29,15 +34,26 @@ pub(super) enum Protocol {
 
 /// A connection whose first bytes are read again.
 pub(super) struct Rewound {
-    seen: Bytes,
+    seen: BytesMut,
     stream: Box<dyn Stream>,
 }
 
 impl Rewound {
-    /// Makes `read`, which is all that was read from this connection, readable again.
-    pub(super) fn rewind(self, mut read: Vec<u8>) -> Self {
-        read.extend_from_slice(&self.seen);
-        Self { seen: read.into(), stream: self.stream }
+    /// Waits until an HTTP/2 client begins its first request. Most gRPC clients wait for the server's settings before
+    /// they count a connection as usable, and so send none. Fails if the client leaves, or sends much else. Cancel safe.
+    pub(super) async fn wait_for_request(&mut self) -> io::Result<()> {
+        let mut frame = PREFACE.len();
+        while frame < limits::HTTP1_BUFFER_BYTES {
+            match self.seen.get(frame..).and_then(<[u8]>::first_chunk::<FRAME_HEADER_BYTES>).copied() {
+                Some([_, _, _, HEADERS, ..]) => return Ok(()),
+                Some([a, b, c, ..]) => {
+                    frame += FRAME_HEADER_BYTES + u32::from_be_bytes([0, a, b, c]) as usize;
+                }
+                None if self.stream.read_buf(&mut self.seen).await? == 0 => break,
+                None => {}
+            }
+        }
+        Err(io::ErrorKind::UnexpectedEof.into())
     }
 }
 
@@ -59,7 +75,7 @@ pub(super) async fn protocol_of(mut stream: Box<dyn Stream>) -> io::Result<(Prot
             count => to += count,
         }
     };
-    Ok((protocol, Rewound { seen: Bytes::copy_from_slice(seen.get(..to).unwrap_or_default()), stream }))
+    Ok((protocol, Rewound { seen: BytesMut::from(seen.get(..to).unwrap_or_default()), stream }))
 }
 
 impl AsyncRead for Rewound {

@@ -9,9 +9,9 @@
 //! | Modules | Task |
 //! |---|---|
 //! | `status`, `request` | the status of a failed call; the body of a request |
-//! | `refusals` | connections that are refused, by reason |
+//! | `refusals`, `phases` | connections that are refused, by reason; when connections begin and end |
 //! | `addresses`, `unread` | limits for each client address; answers that clients have not read |
-//! | `first_bytes`, `afterwards` | the protocol of a new connection, and the one that follows HTTP/1 |
+//! | `first_bytes`, `afterwards` | the protocol and first request of a new connection; the protocol that follows HTTP/1 |
 //! | `header_table`, `header_timeout` | HTTP/2's header blocks; the deadline for HTTP/1's headers |
 //! | `dismissal` | clients that must use another member |
 //! | `wrong_protocol` | the answer to a client that uses TLS where the port does not, or the reverse |
@@ -48,6 +48,7 @@ mod header_timeout;
 pub mod http1;
 mod inbound;
 pub mod messages;
+pub(crate) mod phases;
 mod refusals;
 pub mod request;
 pub mod server;

@@ -6,6 +6,7 @@
 //! * No more connections are open than [`Port::door`] admits.
 //! * A connection that sends nothing, or stops in the middle of a request, is closed within a deadline.
 //! * A connection that is idle between requests stays open, except over HTTP/1 on the admin port.
+//! * Until the member has started, an HTTP/2 connection gets no settings before its first request.
 
 use std::fmt;
 use std::future::poll_fn;
@@ -36,6 +37,7 @@ use super::door::Door;
 use super::first_bytes::{Protocol, Rewound, protocol_of};
 use super::gathered::Gathered;
 use super::header_timeout::HeaderTimer;
+use super::phases::{Phases, Reconnection};
 use super::tls::{Acceptor, Certificate};
 use super::wrong_protocol::{self, HAS_NO_TLS};
 use super::{Afterwards, Refusal, Refusals};
@@ -89,6 +91,7 @@ pub struct Arrival {
 pub(crate) struct Clients {
     pub(crate) budget: Budget,
     pub(crate) dismissal: Dismissal,
+    pub(crate) phases: Phases,
     pub(crate) pings: Pings,
 }
 
@@ -121,6 +124,7 @@ pub(crate) struct Client {
     pub(crate) share: Share,
     /// Whether it has come while the member dismisses its clients. Its connection ends after its first requests.
     pub(crate) is_dismissed: bool,
+    pub(crate) reconnection: Reconnection,
 }
 
 /// Any error, in the form that hyper uses.
@@ -293,17 +297,19 @@ async fn connection<S>(
         () = stopped => return,
     };
     let Some((protocol, mut stream, certificate)) = first else { return };
-    let Clients { budget, dismissal, .. } = &shared.clients;
+    let Clients { budget, dismissal, phases, .. } = &shared.clients;
     let (dismissed, is_dismissed, share) = (dismissal.token(), dismissal.is_active(), budget.share());
     if is_dismissed && protocol == Protocol::Http2 {
         let Some(with_request) = Box::pin(with_first_request(stream)).await else { return };
         stream = with_request;
     }
-    let afterwards = Afterwards::default();
-    let service = open(certificate, afterwards.clone(), Client { share: share.clone(), is_dismissed });
+    let (afterwards, go_away) = (Afterwards::default(), dismissed.child_token());
+    let reconnection = Reconnection::new(go_away.clone(), phases);
+    let service =
+        open(certificate, afterwards.clone(), Client { share: share.clone(), is_dismissed, reconnection });
     // Boxed, so that the task of an idle connection is no larger than its protocol needs.
     match protocol {
-        Protocol::Http2 => Box::pin(serve_http2(stream, service, &shared, share, &dismissed)).await,
+        Protocol::Http2 => Box::pin(serve_http2(stream, service, &shared, share, &go_away)).await,
         Protocol::Http1 => {
             Box::pin(serve_http1(stream, service, &shared, &dismissed)).await;
             if let Some(next) = afterwards.take() {
@@ -327,7 +333,7 @@ async fn connection<S>(
 
 impl Shared {
     /// Returns the protocol of a new connection and the client's certificate, or `None` if the connection is
-    /// refused.
+    /// refused. An HTTP/2 client that has sent no request waits here until the member has started.
     async fn identify(
         &self,
         stream: Box<dyn Stream>,
@@ -345,7 +351,11 @@ impl Shared {
             self.door.was_silent();
             return None;
         };
-        let (protocol, stream) = first.ok()?;
+        let (protocol, mut stream) = first.ok()?;
+        if protocol == Protocol::Http2 {
+            let started = &self.clients.phases.started;
+            started.run_until_cancelled(stream.wait_for_request()).await.transpose().ok()?;
+        }
         Some((protocol, stream, certificate))
     }
 }
@@ -355,7 +365,7 @@ async fn serve_http2<S>(
     service: S,
     shared: &Shared,
     share: Share,
-    dismissed: &CancellationToken,
+    go_away: &CancellationToken,
 ) where
     S: HttpService<Incoming> + Send + 'static,
     S::Future: Send + 'static,
@@ -373,7 +383,8 @@ async fn serve_http2<S>(
         written.pass_on(cx);
         ended
     };
-    drive(connection, shared, dismissed, run, http2::Connection::graceful_shutdown).await;
+    let is_over = go_away.run_until_cancelled(shared.stopping.cancelled());
+    drive(connection, shared, is_over, run, http2::Connection::graceful_shutdown).await;
     tokio::select! {
         () = shared.abort.cancelled() => {}
         () = written.linger() => {}
@@ -391,14 +402,21 @@ where
     let timer = HeaderTimer::default();
     let (stream, settings) = (timer.observe(stream), http1_settings(timer, shared.keeps_idle));
     let connection = pin!(settings.serve_connection(TokioIo::new(stream), service).with_upgrades());
-    drive(connection, shared, dismissed, Future::poll, http1::UpgradeableConnection::graceful_shutdown).await;
+    let is_over = async {
+        dismissed.run_until_cancelled(shared.stopping.cancelled()).await;
+        // Only a response can announce the end. An unfit member does not wait for a request that it would fail.
+        if !shared.clients.dismissal.is_active() {
+            shared.clients.phases.closing.run_until_cancelled(tokio::time::sleep(limits::HTTP1_NOTICE)).await;
+        }
+    };
+    drive(connection, shared, is_over, Future::poll, http1::UpgradeableConnection::graceful_shutdown).await;
 }
 
-/// Runs a connection to its end. Tells it to finish when the port stops, or its client is dismissed.
+/// Runs a connection to its end. Tells it to finish when `is_over` completes.
 async fn drive<C>(
     mut connection: Pin<&mut C>,
     shared: &Shared,
-    dismissed: &CancellationToken,
+    is_over: impl Future,
     mut run: impl FnMut(Pin<&mut C>, &mut Context<'_>) -> Poll<C::Output>,
     finish: impl FnOnce(Pin<&mut C>),
 ) where
@@ -408,7 +426,7 @@ async fn drive<C>(
         // The connection comes first: hyper drops one that is to finish before its handshake, and says no goodbye.
         biased;
         ended = poll_fn(|cx| run(connection.as_mut(), cx)) => ended,
-        _ = dismissed.run_until_cancelled(shared.stopping.cancelled()) => {
+        _ = is_over => {
             finish(connection.as_mut());
             tokio::select! {
                 ended = poll_fn(|cx| run(connection.as_mut(), cx)) => ended,

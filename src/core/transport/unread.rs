@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::phases::Reconnection;
 use crate::core::budget::{Charge, Share, Use, User, Window};
 use crate::core::limits;
 
@@ -29,6 +30,7 @@ pub(crate) struct Visitor {
     pub(crate) host: String,
     /// The name in its verified certificate, also where certificates do not name users.
     pub(crate) certified: Option<String>,
+    pub(crate) reconnection: Reconnection,
 }
 
 /// Bytes that count until they are dropped.
@@ -56,10 +58,16 @@ impl Answers {
     }
 
     /// Counts the answers of a client that has connected from `address`.
-    pub(crate) fn of_visitor(share: Share, address: SocketAddr, certified: Option<String>) -> Self {
+    pub(crate) fn of_visitor(
+        share: Share,
+        address: SocketAddr,
+        certified: Option<String>,
+        reconnection: Reconnection,
+    ) -> Self {
         // A port of both families reports IPv4 addresses in the form of IPv6.
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-        let visitor = Visitor { address: address.to_string(), host: address.ip().to_string(), certified };
+        let visitor =
+            Visitor { address: address.to_string(), host: address.ip().to_string(), certified, reconnection };
         Self { visitor: Some(Arc::new(visitor)), ..Self::of(share) }
     }
 

@@ -2,6 +2,7 @@
 
 mod backups;
 mod cluster;
+mod connections;
 mod damage;
 mod deadlines;
 mod disks;
@@ -15,6 +16,7 @@ mod locks;
 mod memory;
 mod queues;
 mod quota;
+mod removals;
 mod restarts;
 mod restores;
 mod space;

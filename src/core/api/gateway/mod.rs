@@ -111,6 +111,7 @@ impl Call<'_> {
         body: RequestBody,
     ) -> Result<response::ResponseReader, Failure> {
         let request = self.route.request(metadata, body)?;
+        self.api.wait_for_short_start().await;
         let response = methods::call(self.api, self.answers, request).await;
         Ok(response::ResponseReader::new(response, self.answers.share()))
     }

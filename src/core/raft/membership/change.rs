@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
@@ -14,6 +15,8 @@ use crate::core::env::simulated::{self, Seen};
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::limits;
+use crate::core::proto::departures::DrainRequest;
+use crate::core::proto::departures::departures_client::DeparturesClient;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::types::{EntryPayload, LogId, Membership, Metrics, PeerNode, TypeConfig, nodes};
 
@@ -94,6 +97,8 @@ impl Consensus {
     /// # Errors
     /// As [`Consensus::add_learner`].
     pub async fn set_voters(&self, voters: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
+        let before: BTreeSet<_> = seen.configs.iter().flatten().copied().collect();
+        self.drain(&(&before - &voters), seen).await?;
         self.report_voters(&voters);
         self.change(ChangeMembers::ReplaceAllVoters(voters), false, seen).await
     }
@@ -118,6 +123,7 @@ impl Consensus {
     /// # Errors
     /// As [`Consensus::add_learner`].
     pub async fn remove_learners(&self, ids: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
+        self.drain(&ids, seen).await?;
         self.change(ChangeMembers::RemoveNodes(ids), false, seen).await
     }
 
@@ -130,6 +136,31 @@ impl Consensus {
             return Err(Error::Invalid(format!("{id} is not a member")));
         }
         self.change(ChangeMembers::SetNodes(nodes([(id, node)])), false, seen).await
+    }
+
+    /// Lets members finish the calls of their clients, which they could not do after their removal. Fails if the facts
+    /// that allowed the removal have changed meanwhile.
+    async fn drain(&self, leaving: &BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
+        let running = leaving & &seen.answering;
+        if running.is_empty() {
+            return Ok(());
+        }
+        let (_changing, admissions) = (Arc::clone(&self.inner.changing), self.admissions());
+        // A member before 0.6.0 does not know the call. No failure prevents the removal.
+        let drained = join_all(running.into_iter().map(|id| self.request_drain(id)));
+        tokio::time::timeout(limits::DEPARTURE_TIMEOUT, drained).await.ok();
+        let fit = |seen: &MembersSeen| &(&seen.answering & &seen.caught_up) - leaving;
+        let now = self.members_seen().ok_or(Error::NoLeader)?;
+        if fit(seen).is_subset(&fit(&now)) && admissions == self.admissions() {
+            return Ok(());
+        }
+        Err(Error::Invalid("the other members have changed during the drain".into()))
+    }
+
+    async fn request_drain(&self, member: NodeId) {
+        if let Ok((channel, envelope)) = self.inner.peers.channel(member) {
+            DeparturesClient::new(channel).drain(DrainRequest { envelope: Some(envelope) }).await.ok();
+        }
     }
 
     async fn change(

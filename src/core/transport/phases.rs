@@ -1,0 +1,60 @@
+//! When connections begin and end, so that their clients see no error (`docs/design/connections.md`).
+
+use http::header::CONNECTION;
+use http::{HeaderValue, Response, StatusCode};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::core::limits;
+
+/// The phases of a member that concern its clients. Each token is cancelled when its phase begins.
+#[derive(Clone, Debug)]
+pub(crate) struct Phases {
+    /// The process has caught up once.
+    pub(crate) started: CancellationToken,
+    /// The member is unready for good, and its ports will stop.
+    pub(crate) draining: CancellationToken,
+    /// The member cannot carry out calls any more.
+    pub(crate) closing: CancellationToken,
+}
+
+impl Default for Phases {
+    /// Returns phases that have all begun, so that a port delays neither the beginning nor the end of a connection.
+    fn default() -> Self {
+        let begun = CancellationToken::new();
+        begun.cancel();
+        Self { started: begun.clone(), draining: begun.clone(), closing: begun }
+    }
+}
+
+/// Makes the client of one connection connect anew. Its open calls and streams continue.
+#[derive(Debug)]
+pub(crate) struct Reconnection {
+    opened: Instant,
+    requested: CancellationToken,
+    /// `None` for a connection from the time of the drain. Its client would only return once more.
+    draining: Option<CancellationToken>,
+}
+
+impl Reconnection {
+    /// `requested` ends an HTTP/2 connection with GOAWAY.
+    pub(super) fn new(requested: CancellationToken, phases: &Phases) -> Self {
+        let draining = Some(phases.draining.clone()).filter(|draining| !draining.is_cancelled());
+        Self { opened: Instant::now(), requested, draining }
+    }
+
+    /// Requests a new connection, unless this one is new.
+    pub(crate) fn request(&self) {
+        if self.opened.elapsed() >= limits::RECONNECT_AGE {
+            self.requested.cancel();
+        }
+    }
+
+    /// Makes an HTTP/1 response the last one of its connection, if the client should reconnect.
+    pub(crate) fn announce<B>(&self, response: &mut Response<B>) {
+        let is_due = self.draining.iter().chain([&self.requested]).any(CancellationToken::is_cancelled);
+        if is_due && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The clients of a member that an operator removes.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::Instant;
+
+use super::Cluster;
+use super::connections::member_id;
+use crate::client::Kv;
+use crate::core::limits;
+use crate::core::proto::etcdserverpb::MemberRemoveRequest;
+use crate::core::proto::etcdserverpb::cluster_client::ClusterClient;
+use crate::lab::world::{advance, apply, assert_took, story};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Returns the number of members that are left.
+async fn remove(cluster: &Cluster, id: u64, through: usize) -> Result<usize, tonic::Status> {
+    let answer =
+        ClusterClient::new(cluster.channel(through)).member_remove(MemberRemoveRequest { id }).await?;
+    Ok(answer.into_inner().members.len())
+}
+
+#[apply(story!)]
+async fn a_removed_member_first_answers_every_write_that_it_has_accepted() {
+    // Counted from the leader.
+    for (leaving, through) in [(1, 0), (1, 1), (0, 0), (0, 1)] {
+        let cluster = Cluster::with(3, |config| config.drain_delay = 10 * SECOND).await;
+        let leader = cluster.leader().await;
+        let (leaving, through) = ((leader + leaving) % 3, (leader + through) % 3);
+        let (id, begin) = (member_id(&cluster, leaving).await, Instant::now());
+        let write = async |_| {
+            let client = cluster.connection(leaving);
+            advance(2 * SECOND).await;
+            assert!(!cluster.node(leaving).health().ready);
+            Kv::put(&client, "k", "v").await.unwrap();
+            loop {
+                if let Err(error) = Kv::put(&client, "k", "v").await {
+                    break assert!(!error.is_outcome_unknown(), "{error}");
+                }
+            }
+        };
+        let (_, left) = tokio::join!(join_all((0..3).map(write)), remove(&cluster, id, through));
+        assert_eq!(left.unwrap(), 2);
+        assert_took(begin, limits::DEPARTURE_DELAY..=5 * SECOND);
+        cluster.shutdown().await;
+    }
+}
+
+#[apply(story!)]
+async fn a_drained_member_that_the_quorum_needs_stays_and_serves_again() {
+    let mut cluster = Cluster::with(3, |config| config.drain_delay = 3 * SECOND).await;
+    let leader = cluster.leader().await;
+    let (leaving, failing) = ((leader + 1) % 3, (leader + 2) % 3);
+    let id = member_id(&cluster, leaving).await;
+    let (left, ()) = tokio::join!(remove(&cluster, id, leader), async {
+        advance(SECOND / 2).await;
+        cluster.partition(failing);
+    });
+    left.unwrap_err();
+    Kv::put(&cluster.connection(leader), "k", "v").await.unwrap();
+    let ended = cluster.node(leaving).failed().await;
+    assert!(ended.to_string().contains("was not completed"), "{ended}");
+    cluster.stop(leaving).await;
+    cluster.start_again(leaving).await;
+    Kv::put(&cluster.connection(leaving), "k", "v").await.unwrap();
+    cluster.shutdown().await;
+}
