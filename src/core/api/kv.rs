@@ -35,7 +35,7 @@ pub(super) async fn range(
     }
     let range = convert::range(request)?;
     caller.account.note_keys(audit::Operation::Get, &range.key, &range.range_end);
-    if !serializable {
+    if !serializable || api.store.lacks_answered_write() {
         api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     }
     let may_read = |state: &State, by: By<'_>| state.auth().may_read(by, &range.key, &range.range_end);
@@ -119,7 +119,7 @@ async fn read_txn(
     txn: Txn,
     serializable: bool,
 ) -> Result<Answer, Failure> {
-    if !serializable {
+    if !serializable || api.store.lacks_answered_write() {
         api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     }
     let permit = Permit::ask(api, caller, |state, by| state.may_run_txn(by, &txn)).await?;

@@ -220,6 +220,10 @@ impl Waiter {
         if is_first {
             return Ok(held);
         }
+        if self.store.position().revision < created {
+            // The write was answered before this member applied it, so the key would seem to be gone.
+            self.store.barrier().await.map_err(|error| failed(&error))?;
+        }
         loop {
             let (standing, revision) = self.look(created).await?;
             match standing {

@@ -73,7 +73,7 @@ impl RestOfRange {
         range.revision = range.revision.max(0);
         let wanted = if range.limit > 0 { range.limit } else { i64::MAX };
         range.limit = limits::RANGE_PART_FIRST_PAIRS.min(wanted);
-        if !serializable {
+        if !serializable || api.store.lacks_answered_write() {
             api.store.barrier().await.map_err(|error| texts::failure(&error))?;
         }
         let may_read =

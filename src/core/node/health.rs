@@ -308,6 +308,7 @@ impl Health {
         if let Some(dismissal) = self.dismissal.get() {
             dismissal.set(sickness.is_some() || quarantine.is_some());
         }
+        self.gate.set_dismissed(sickness.is_some());
         for (name, detail) in
             [("disk_sound", sickness), ("store_agrees", quarantine.map(|error| error.to_string()))]
         {

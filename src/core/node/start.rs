@@ -318,7 +318,7 @@ impl Instance {
     ) {
         let health = self.health.clone();
         let parts = api::Parts {
-            store: Arc::new(self.gate.clone()),
+            store: Arc::new(self.gate.for_remote_clients()),
             hub: self.hub.clone(),
             operator: self.operator.clone(),
             probe: self.health.clone(),

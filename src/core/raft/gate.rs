@@ -18,6 +18,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::callers::CallerKind;
 use super::handle::Consensus;
 use super::machine::access::AccessState;
 use super::store::backup::Backup;
@@ -42,6 +43,7 @@ use crate::core::proto::standby::{FeedRequest, RoleState};
 #[derive(Clone, Default)]
 pub struct Gate {
     inner: Arc<Inner>,
+    caller: CallerKind,
 }
 
 #[derive(Default)]
@@ -65,6 +67,30 @@ impl Gate {
         let gate = Self::default();
         gate.explain(why);
         gate
+    }
+
+    /// Returns the same store for the clients of the ports, which can be dismissed.
+    pub(crate) fn for_remote_clients(&self) -> Self {
+        Self { inner: self.inner.clone(), caller: CallerKind::Remote }
+    }
+
+    /// Sets whether remote clients must use other members because of this one's disk. Their calls then do not wait for it.
+    pub(crate) fn set_dismissed(&self, dismissed: bool) {
+        if let Some(consensus) = self.consensus() {
+            consensus.inner.remote_clients.set_dismissed(dismissed);
+        }
+    }
+
+    /// Runs a read that may wait for the disk. Fails if its client is dismissed, which can repeat it at another member.
+    async fn unless_dismissed<T>(&self, read: BoxFuture<'_, Result<T, Error>>) -> Result<T, Error> {
+        let consensus = self.get()?;
+        tokio::select! {
+            biased;
+            result = read => result,
+            () = consensus.inner.remote_clients.dismissed(self.caller) => {
+                Err(Error::NotServing(format!("the disk of {} is sick; use another member", consensus.id())))
+            }
+        }
     }
 
     /// Sets the correction of the member list. Call it once.
@@ -148,10 +174,10 @@ impl Store for Gate {
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<Written, Error>> {
         if matches!(request.command, Command::Cluster(_)) {
-            return Box::pin(async move { self.get()?.write(request, share).await });
+            return Box::pin(async move { self.get()?.write_for(self.caller, request, share).await });
         }
         Box::pin(async move {
-            let written = self.serving()?.write(request, share).await;
+            let written = self.serving()?.write_for(self.caller, request, share).await;
             // The quarantine may have begun meanwhile. The other members may then have another result.
             self.serving().map_err(|error| Error::OutcomeUnknown(error.to_string()))?;
             written
@@ -166,6 +192,13 @@ impl Store for Gate {
         self.consensus()?.sick_disk()
     }
 
+    fn lacks_answered_write(&self) -> bool {
+        self.consensus().is_some_and(|consensus| {
+            let answered = consensus.inner.remote_clients.answered_early();
+            answered > 0 && consensus.machine().applied().is_none_or(|applied| applied.index < answered)
+        })
+    }
+
     fn grant<'a>(
         &'a self,
         by: Principal,
@@ -174,14 +207,15 @@ impl Store for Gate {
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
         match self.serving() {
-            Ok(consensus) => consensus.grant(by, id, ttl, share),
+            Ok(consensus) => Box::pin(consensus.grant_for(self.caller, by, id, ttl, share)),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
     }
 
     fn lifetime(&self, question: LeaseQuestion) -> BoxFuture<'_, Result<Lifetime, Error>> {
         match self.serving() {
-            Ok(consensus) => consensus.lifetime(question),
+            Ok(consensus) if question.renew => consensus.lifetime(question),
+            Ok(consensus) => Box::pin(self.unless_dismissed(consensus.lifetime(question))),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
     }
@@ -196,7 +230,7 @@ impl Store for Gate {
 
     fn barrier(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
-            self.get()?.barrier().await?;
+            self.unless_dismissed(self.get()?.barrier()).await?;
             self.note_caught_up();
             self.serving().map(drop)
         })
@@ -269,7 +303,7 @@ impl Store for Gate {
     }
 
     fn role(&self) -> BoxFuture<'_, Result<Option<RoleState>, Error>> {
-        Box::pin(async move { self.serving()?.role().await })
+        Box::pin(async move { self.unless_dismissed(self.serving()?.role()).await })
     }
 
     fn is_demoted(&self) -> bool {

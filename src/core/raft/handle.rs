@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::callers::RemoteClients;
 use super::lease_timers::lease_book::{LeaseBook, Tenure};
 use super::lease_timers::lease_queue::PendingQuestion;
 use super::machine::Machine;
@@ -22,6 +23,7 @@ use super::peers::connections::{Dial, PeerChannels};
 use super::peers::leader::{CutOff, wait_for_leader};
 use super::peers::liveness::{Liveness, Times};
 use super::peers::peer_state::PeerState;
+use super::peers::route::Route;
 use super::proposals::forward::{Followers, Forwarded};
 use super::proposals::proposer::{BytesWaiting, Proposals};
 use super::sickness::Sickness;
@@ -107,6 +109,7 @@ pub(super) struct Inner {
     pub(super) next_write: AtomicU64,
     /// `Some` while this member's disk is sick.
     pub(super) sickness: watch::Sender<Option<Sickness>>,
+    pub(super) remote_clients: RemoteClients,
     /// Timers while this member leads, and the tenure of the leases. This lock is taken before that of the state.
     pub(super) lease_book: Arc<parking_lot::Mutex<Option<(Tenure, LeaseBook)>>>,
     pub(super) followers: Followers,
@@ -267,6 +270,18 @@ impl Consensus {
         (metrics.current_leader, metrics.vote.leader_id.term)
     }
 
+    /// The leader that gets the writes and renewals of clients.
+    pub(super) fn route(&self) -> &Route {
+        &self.inner.liveness.route
+    }
+
+    /// The leader, if it is alive. A member whose disk hangs accepts no heartbeats, but it is sick only while its peers
+    /// report a leader.
+    pub(super) fn live_leader(&self) -> Option<NodeId> {
+        let of_peers = self.is_sick().then(|| self.route().leader()).flatten().filter(|id| *id != self.id());
+        of_peers.or_else(|| self.leader().filter(|_| self.leader_is_alive()))
+    }
+
     /// Whether this member leads.
     pub fn is_leader(&self) -> bool {
         self.leader() == Some(self.inner.mine.node)
@@ -311,10 +326,32 @@ impl Consensus {
         deadline: Instant,
         late: Error,
     ) -> Result<(), Error> {
+        self.wait_before_retry(leader, self.wait_for_leader_change(leader), deadline, late).await
+    }
+
+    /// The same for a request that follows [`Consensus::route`].
+    pub(super) async fn wait_for_another_route(
+        &self,
+        leader: Option<NodeId>,
+        deadline: Instant,
+        late: Error,
+    ) -> Result<(), Error> {
+        // Boxed, because it would enlarge the future of every write.
+        Box::pin(self.wait_before_retry(leader, self.route().wait_for(|now| now != leader), deadline, late))
+            .await
+    }
+
+    async fn wait_before_retry(
+        &self,
+        leader: Option<NodeId>,
+        change: impl Future<Output = bool>,
+        deadline: Instant,
+        late: Error,
+    ) -> Result<(), Error> {
         let once = Instant::now() + limits::HEARTBEAT;
         let until = if leader.is_some() { once.min(deadline) } else { deadline };
         let runs = tokio::select! {
-            changed = tokio::time::timeout_at(until, self.wait_for_leader_change(leader)) => changed.unwrap_or(true),
+            changed = tokio::time::timeout_at(until, change) => changed.unwrap_or(true),
             () = self.inner.cancel.cancelled() => false,
         };
         match self.failure() {

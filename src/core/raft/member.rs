@@ -20,6 +20,7 @@ use tokio_util::task::TaskTracker;
 use super::adapters::log_store::LogStore;
 use super::adapters::state_machine::{StateMachine, wait_applied};
 use super::backups::restore;
+use super::callers::{CallerKind, RemoteClients};
 use super::disk::mark_writer;
 use super::entry_times::EntryTimes;
 use super::handle::{Consensus, Inner, Parts, Queues, Waiter};
@@ -30,7 +31,6 @@ use super::lease_timers::lease_queue::PendingQuestion;
 use super::leases::lease_keeper;
 use super::linearizable::read_index;
 use super::machine::access::AccessState;
-use super::machine::operations;
 use super::membership::levels;
 use super::messages::boots::Sender;
 use super::peers::connections::{Lane, PeerChannels};
@@ -38,6 +38,7 @@ use super::peers::leader::{CutOff, LastContact};
 use super::peers::liveness::Liveness;
 use super::peers::network::Factory;
 use super::peers::peer_state::{PeerState, RoundTrips};
+use super::peers::route::Route;
 use super::proposals::forward::{self, Followers};
 use super::proposals::proposer::{self, BytesWaiting};
 use super::space::room::Room;
@@ -47,7 +48,6 @@ use super::store::{
     DiskUse, EventInfo, Items, LeaseQuestion, MemberInfo, Origin, Position, Store, StoreHash,
 };
 use super::types::{PeerNode, Raft, nodes};
-use super::writes::write::Sent;
 use crate::config::Tuning;
 use crate::core::budget::Share;
 use crate::core::env::{simulated, workers};
@@ -58,7 +58,7 @@ use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc::alarm::Alarm;
 use crate::core::mvcc::auth::Principal;
 use crate::core::mvcc::cluster::ClusterEvent;
-use crate::core::mvcc::command::{Command, Lifetime, Range, RangeResult, Reply, Request, Txn, TxnResult};
+use crate::core::mvcc::command::{Lifetime, Range, RangeResult, Reply, Request, Txn, TxnResult};
 use crate::core::mvcc::restore::RestoreMode;
 use crate::core::mvcc::role::RoleChange;
 use crate::core::mvcc::{HashForm, State};
@@ -194,6 +194,7 @@ impl Consensus {
             mine: parts.mine.node,
             raft: raft.clone(),
             log: parts.log.clone(),
+            route: Route::new(raft.clone(), parts.log.clone(), peer_state.evidence.clone()),
             delays: peer_state.delays.clone(),
             election_min: parts.tuning.election_min,
             election_max: parts.tuning.election_max,
@@ -225,6 +226,7 @@ impl Consensus {
                 simulated::mix(parts.mine.node.0) ^ parts.mine.boot_random,
             )),
             sickness: watch::Sender::new(None),
+            remote_clients: RemoteClients::default(),
             lease_book: Arc::default(),
             followers: Followers::default(),
             random: parts.random,
@@ -282,28 +284,6 @@ impl Consensus {
         self.write(request, None).await?.whole().await
     }
 
-    async fn check_and_propose(&self, request: Request, share: &Share) -> Result<Sent, Error> {
-        self.check_backlog()?;
-        let _room = self.check_room(&request.command).await?;
-        let physical = if let Command::Compact(compact) = &request.command {
-            compact.physical.then_some(compact.revision)
-        } else {
-            None
-        };
-        let written = self.propose_in_turn(request, share).await?;
-        if let Some(revision) = physical.filter(|_| written.0.reply.is_ok()) {
-            // As in etcd, without a time limit: a large store takes longer than a request. The client can give up.
-            tokio::select! {
-                () = self.inner.machine.wait_compacted_on_disk(revision) => {}
-                () = self.inner.cancel.cancelled() => {
-                    let why = "compacted, but this member stopped before the old records were removed";
-                    return Err(Error::OutcomeUnknown(why.into()));
-                }
-            }
-        }
-        Ok(written)
-    }
-
     /// Stops consensus: first the queues and tasks, then openraft, then the log.
     pub async fn shutdown(&self) {
         self.inner.cancel.cancel();
@@ -325,15 +305,7 @@ impl Store for Consensus {
         request: Request,
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<Written, Error>> {
-        Box::pin(async move {
-            let machine = &self.inner.machine;
-            let mut timed = self.inner.metrics.request(operations::kind(&request.command));
-            let sent = self.check_and_propose(request, share.unwrap_or_else(|| machine.own_share())).await;
-            timed.ends(sent.as_ref().is_ok_and(|(applied, _)| applied.reply.is_ok()));
-            let (applied, reading) = sent?;
-            let lists = reading.map(|reading| Lists::new(machine, reading));
-            Ok(Written { reply: applied.reply?, term: applied.term, lists })
-        })
+        self.write_for(CallerKind::Member, request, share)
     }
 
     fn busy(&self) -> Option<BoxFuture<'_, ()>> {
@@ -351,9 +323,7 @@ impl Store for Consensus {
         ttl: i64,
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
-        Box::pin(async move {
-            self.write(Request::of(by, self.grant_command(id, ttl)?), share).await?.whole().await
-        })
+        Box::pin(self.grant_for(CallerKind::Member, by, id, ttl, share))
     }
 
     fn lifetime(&self, question: LeaseQuestion) -> BoxFuture<'_, Result<Lifetime, Error>> {
@@ -500,7 +470,7 @@ impl Store for Consensus {
     }
 
     fn position(&self) -> Position {
-        let leader = self.leader().filter(|_| self.leader_is_alive());
+        let leader = self.live_leader();
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
         let voters = metrics.membership_config.get_joint_config();

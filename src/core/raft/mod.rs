@@ -19,6 +19,7 @@
 //! | | `adapters` | log and state as openraft requires them |
 //! | core | `peers` | connections and messages to peers |
 //! | | `sickness` | whether a member's disk is sick |
+//! | | `callers` | which callers wait for a sick disk |
 //! | | `space` | whether a write fits on the disk |
 //! | | `proposals` | forwarding and group commit |
 //! | | `lease_timers` | when leases expire |
@@ -39,6 +40,7 @@
 
 pub(crate) mod adapters;
 mod backups;
+mod callers;
 pub mod codec;
 mod disk;
 mod entry_times;

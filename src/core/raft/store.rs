@@ -128,6 +128,11 @@ pub(crate) trait Store: Send + Sync + 'static {
     fn busy(&self) -> Option<BoxFuture<'_, ()>>;
     /// Describes this member's disk, if it is sick while those of a majority are sound.
     fn sick_disk(&self) -> Option<String>;
+    /// Whether this member has yet to apply a write that it answered while it dismissed its clients. A serializable read
+    /// then needs [`Store::barrier`] too, so that the writer finds its write.
+    fn lacks_answered_write(&self) -> bool {
+        false
+    }
     /// Grants a lease for the caller `by`, with a time to live in seconds. Replaces an id of 0 by a random
     /// one, and a time that is shorter than an election by the shortest one that a leader can keep. It waits for
     /// its turn as a write does.

@@ -9,6 +9,7 @@ mod disks;
 mod failover;
 mod founding;
 mod handles;
+mod hung_disks;
 mod lagging;
 mod leases;
 mod levels;

@@ -10,14 +10,17 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::core::audit::{Action, Subject};
+use crate::core::budget::Share;
 use crate::core::error::Error;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::mvcc::State;
-use crate::core::mvcc::command::{Command, Lifetime, Outcome, Refusal, Request};
+use crate::core::mvcc::auth::Principal;
+use crate::core::mvcc::command::{Command, Lifetime, Outcome, Refusal, Reply, Request};
 use crate::core::mvcc::lease::Granted;
 use crate::core::mvcc::lease::{LeaseCommand, MAX_TTL};
 use crate::core::raft::adapters::state_machine::wait_applied;
+use crate::core::raft::callers::CallerKind;
 use crate::core::raft::handle::{Consensus, full_or_closed};
 pub(crate) use crate::core::raft::lease_timers::lease_queue::{Lead, PendingQuestion};
 use crate::core::raft::peers::leader::{led_term, wait_for_leader};
@@ -31,6 +34,18 @@ use crate::core::raft::store::LeaseQuestion;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_600);
 
 impl Consensus {
+    /// Grants a lease for `caller`, in the turn of `share`.
+    pub(in crate::core::raft) async fn grant_for(
+        &self,
+        caller: CallerKind,
+        by: Principal,
+        id: i64,
+        ttl: i64,
+        share: Option<&Share>,
+    ) -> Result<(Reply, u64), Error> {
+        self.write_for(caller, Request::of(by, self.grant_command(id, ttl)?), share).await?.whole().await
+    }
+
     /// Returns the command that grants a lease. Replaces an id of 0 by a random one, and a time to live that
     /// is too short by the shortest one. This happens before the command is proposed, so that all members
     /// apply the same.
@@ -56,7 +71,7 @@ impl Consensus {
     ) -> Result<Lifetime, Error> {
         let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
         loop {
-            let leader = self.leader();
+            let leader = self.route().leader();
             let attempt = match leader {
                 Some(leader) => self.ask_lease_at(leader, question, deadline).await,
                 None => Err(Error::NoLeader),
@@ -66,7 +81,7 @@ impl Consensus {
                 Err(Error::NoLeader | Error::OutcomeUnknown(_) | Error::TimedOut) => {}
                 result => return result,
             }
-            self.wait_for_another_leader(leader, deadline, Error::TimedOut).await?;
+            self.wait_for_another_route(leader, deadline, Error::TimedOut).await?;
         }
     }
 
@@ -94,7 +109,7 @@ impl Consensus {
         let answer = tokio::select! {
             answer = tokio::time::timeout_at(until, answer) => answer,
             // A deposed leader may never answer.
-            _ = self.wait_for_leader_change(Some(leader)) => return Err(Error::NoLeader),
+            _ = self.route().wait_for(|now| now != Some(leader)) => return Err(Error::NoLeader),
         };
         let applied = match answer {
             Ok(Ok(proposed)) => proposed?,

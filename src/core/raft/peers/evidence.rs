@@ -50,6 +50,11 @@ pub(crate) struct LeaderFacts {
 }
 
 impl LeaderFacts {
+    /// Returns the leader with the highest term that has sent this process a message.
+    pub(crate) fn leader(&self) -> Option<LeaderProcess> {
+        self.leader
+    }
+
     /// Returns the leader of `term`, if all its streams have ended.
     pub(crate) fn disconnected(&self, term: u64) -> Option<LeaderProcess> {
         self.leader.filter(|leader| leader.term == term && self.streams == 0)

@@ -9,6 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::leader::{LastContact, led_term};
 use super::peer_state::Delays;
+use super::route::Route;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::raft::peers::majority::is_majority;
@@ -20,6 +21,7 @@ pub(in crate::core::raft) struct Liveness {
     pub(in crate::core::raft) mine: NodeId,
     pub(in crate::core::raft) raft: Raft,
     pub(in crate::core::raft) log: Log,
+    pub(in crate::core::raft) route: Route,
     pub(in crate::core::raft) delays: Delays,
     pub(in crate::core::raft) election_min: Duration,
     pub(in crate::core::raft) election_max: Duration,

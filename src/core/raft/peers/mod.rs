@@ -8,6 +8,7 @@
 //! * `peer_state`: what a leader learns from its peers' answers
 //! * `leader`: what a member knows about its leader
 //! * `evidence`: whether the leader's process has ended
+//! * `route`: the leader that gets the requests of clients
 //! * `liveness`: whether leader and peers are alive, by timeouts that follow measurements
 //! * `majority`: whether some members are a majority of the voters
 
@@ -21,3 +22,4 @@ pub(super) mod majority;
 pub mod network;
 pub(super) mod peer_state;
 mod pipeline;
+pub(super) mod route;

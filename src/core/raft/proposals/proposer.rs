@@ -220,9 +220,14 @@ pub(crate) async fn run(
             () = cancel.cancelled() => None,
         };
         let Some(first) = first else { break };
-        if cancel.run_until_cancelled(pace.wait(round_trips.to_majority())).await.is_none() {
+        let turn = while_leading(&liveness, pace.wait(round_trips.to_majority()));
+        let Some(may_lead) = cancel.run_until_cancelled(turn).await else {
             first.reply.answer(Err(Error::Stopped));
             break;
+        };
+        if !may_lead {
+            first.reply.answer(Err(Error::NoLeader));
+            continue;
         }
         let batch = gather(first, &mut queue, &is_full);
         if batch.is_empty() {
@@ -236,16 +241,16 @@ pub(crate) async fn run(
             continue;
         }
         let in_flight = pace.note(batch.len());
-        metrics.batch_requests.observe(batch.len() as f64);
-        metrics.proposals_pending.inc_by(batch.len() as i64);
         let requests: Vec<Bytes> = batch.iter().map(|pending| pending.request.clone()).collect();
         let data = codec::encode_batch(&requests);
         let raw_bytes: usize = batch.iter().map(|pending| pending.held.bytes).sum();
-        tokio::select! {
-            biased;
-            () = room.propose(raw_bytes.max(data.encoded.len()) as u64) => {}
-            () = cancel.cancelled() => {}
+        let checked = while_leading(&liveness, room.propose(raw_bytes.max(data.encoded.len()) as u64));
+        if cancel.run_until_cancelled(checked).await == Some(false) {
+            answer_all(batch, &Error::NoLeader);
+            continue;
         }
+        metrics.batch_requests.observe(batch.len() as f64);
+        metrics.proposals_pending.inc_by(batch.len() as i64);
         let (outcome_metrics, times, proposed) = (metrics.clone(), times.clone(), Instant::now());
         let callback = Callback::new(move |result: ClientWriteResult| {
             drop(in_flight);
@@ -263,6 +268,17 @@ pub(crate) async fn run(
     queue.close();
     while let Some(pending) = queue.next().await {
         pending.reply.answer(Err(Error::Stopped));
+    }
+}
+
+/// Waits for `step`, which may need this member's disk. Returns false as soon as another member leads, so that the
+/// requests that are not proposed yet can go there.
+async fn while_leading(liveness: &Liveness, step: impl Future<Output = ()>) -> bool {
+    let is_other = |leader: Option<_>| leader.is_some_and(|id| id != liveness.mine);
+    tokio::select! {
+        biased;
+        () = step => !is_other(liveness.route.leader()),
+        true = liveness.route.wait_for(is_other) => false,
     }
 }
 

@@ -166,3 +166,19 @@ async fn a_snapshot_is_installed_with_less_room_than_upkeep_demands() {
     machine.install(&mut items.into_iter()).unwrap();
     outlives_its_full_volume(cluster).await;
 }
+
+#[apply(story!)]
+async fn the_tasks_of_a_hung_leader_do_not_write_through_its_successor() {
+    let cluster = Cluster::start(3).await;
+    let sick = cluster.leader().await;
+    let old = &cluster.members[sick].consensus;
+    cluster.stall_disk(sick);
+    assert!(old.propose(put("first", "v")).await.is_err());
+    let next = &cluster.members[cluster.leader_among(&cluster.others(sick)).await];
+    assert_eq!(old.route().leader(), Some(next.consensus.id()));
+    assert_eq!(old.propose(put("k", "v")).await.unwrap_err(), crate::core::error::Error::NoLeader);
+    cluster.resume_disks();
+    cluster.converge().await;
+    assert_eq!(value(next, "k").await, None);
+    cluster.stop().await;
+}

@@ -10,6 +10,7 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -23,18 +24,19 @@ use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc::check;
 use crate::core::mvcc::command::{Command, Request};
 use crate::core::raft::adapters::state_machine::wait_applied;
+use crate::core::raft::callers::CallerKind;
 use crate::core::raft::codec::{self, Inbound, Outbound, Stamp};
 use crate::core::raft::entry_times::WriteTimes;
 use crate::core::raft::handle::{Consensus, full_or_closed};
-use crate::core::raft::machine::{Expected, Fate, LongRead};
+use crate::core::raft::machine::{Expected, Fate, LongRead, operations};
 use crate::core::raft::messages::wire::{Applied, Proposed};
 use crate::core::raft::proposals::forward::{Forwarded, LeaderRequest, PendingForward};
 use crate::core::raft::proposals::proposer::{Pending, ReplyTo};
 use crate::core::raft::space::room::Growth;
-use crate::core::raft::store::partial::{Lists, unanswered};
+use crate::core::raft::store::partial::{Lists, Written, unanswered};
 
 /// An applied request, and the pairs that its reply lacks.
-pub(in crate::core::raft) type Sent = (Applied, Option<Box<LongRead>>);
+type Sent = (Applied, Option<Box<LongRead>>);
 
 /// Waits for the leader's answer to a write, or for what this member's own log shows of it.
 async fn outcome(
@@ -75,7 +77,8 @@ impl Consensus {
     /// applied it. While there is no leader, it waits for one until `deadline`.
     pub(crate) async fn propose_until(&self, request: Request, deadline: Instant) -> Result<Applied, Error> {
         let growth = self.check_command(&request.command)?;
-        let (mut applied, reading) = self.send(Outbound::new(request), growth, deadline).await?;
+        let (mut applied, reading) =
+            self.send(CallerKind::Member, Outbound::new(request), growth, deadline).await?;
         if let (Ok(reply), Some(reading)) = (&mut applied.reply, reading) {
             let collected = Lists::new(&self.inner.machine, reading).collect(&mut reply.outcome);
             collected.await.map_err(|error| unanswered(&error))?;
@@ -83,9 +86,56 @@ impl Consensus {
         Ok(applied)
     }
 
-    /// Proposes a client's request in the client's turn.
-    pub(in crate::core::raft) async fn propose_in_turn(
+    /// Checks a request of `caller`, and proposes it in the turn of `share`.
+    pub(in crate::core::raft) fn write_for<'a>(
+        &'a self,
+        caller: CallerKind,
+        request: Request,
+        share: Option<&'a Share>,
+    ) -> BoxFuture<'a, Result<Written, Error>> {
+        Box::pin(async move {
+            let machine = &self.inner.machine;
+            let mut timed = self.inner.metrics.request(operations::kind(&request.command));
+            let sent =
+                self.check_and_propose(caller, request, share.unwrap_or_else(|| machine.own_share())).await;
+            timed.ends(sent.as_ref().is_ok_and(|(applied, _)| applied.reply.is_ok()));
+            let (applied, reading) = sent?;
+            let lists = reading.map(|reading| Lists::new(machine, reading));
+            Ok(Written { reply: applied.reply?, term: applied.term, lists })
+        })
+    }
+
+    async fn check_and_propose(
         &self,
+        caller: CallerKind,
+        request: Request,
+        share: &Share,
+    ) -> Result<Sent, Error> {
+        self.check_backlog()?;
+        let _room = self.check_room(&request.command).await?;
+        let physical = if let Command::Compact(compact) = &request.command {
+            compact.physical.then_some(compact.revision)
+        } else {
+            None
+        };
+        let written = self.propose_in_turn(caller, request, share).await?;
+        if let Some(revision) = physical.filter(|_| written.0.reply.is_ok()) {
+            // As in etcd, without a time limit: a large store takes longer than a request. The client can give up.
+            tokio::select! {
+                () = self.inner.machine.wait_compacted_on_disk(revision) => {}
+                () = self.inner.cancel.cancelled() => {
+                    let why = "compacted, but this member stopped before the old records were removed";
+                    return Err(Error::OutcomeUnknown(why.into()));
+                }
+            }
+        }
+        Ok(written)
+    }
+
+    /// Proposes a client's request in the client's turn.
+    async fn propose_in_turn(
+        &self,
+        caller: CallerKind,
         request: Request,
         share: &Share,
     ) -> Result<Sent, Error> {
@@ -94,7 +144,7 @@ impl Consensus {
         let request = Outbound::new(request);
         let (_turn, deadline) =
             self.turn(share, request.raw_bytes + keys * limits::WRITE_COST_OF_KEY_BYTES).await?;
-        self.send(request, growth, deadline).await
+        self.send(caller, request, growth, deadline).await
     }
 
     async fn keys_visited(&self, command: &Command) -> usize {
@@ -132,13 +182,19 @@ impl Consensus {
     }
 
     /// Encodes a request, and sends it to one leader after the other, until it is applied or refused.
-    async fn send(&self, request: Outbound, growth: Growth, deadline: Instant) -> Result<Sent, Error> {
+    async fn send(
+        &self,
+        caller: CallerKind,
+        request: Outbound,
+        growth: Growth,
+        deadline: Instant,
+    ) -> Result<Sent, Error> {
         let size = (request.raw_bytes, growth);
         self.check_size(request.raw_bytes)?;
         let (mut request, level) = request.encode(self.compresses());
-        let length = request.len();
+        let (length, is_own) = (request.len(), caller == CallerKind::Member);
         loop {
-            let (leader, term) = self.leader_and_term();
+            let (leader, term) = if is_own { self.leader_and_term() } else { self.route().leader_and_term() };
             let attempt = match leader {
                 Some(leader) if self.level() >= Level::STAMPS => {
                     let stamp = Stamp::new(self.inner.next_write.fetch_add(1, Ordering::Relaxed), term);
@@ -154,9 +210,32 @@ impl Consensus {
             match attempt {
                 // Nothing was applied, so the next leader can be asked.
                 Err(Error::NoLeader) => {}
-                result => return result,
+                Err(error) => return Err(error),
+                Ok(sent) => {
+                    self.wait_for_own_apply(caller, sent.0.index, deadline).await;
+                    return Ok(sent);
+                }
             }
-            self.wait_for_another_leader(leader, deadline, Error::NoLeader).await?;
+            if is_own {
+                self.wait_for_another_leader(leader, deadline, Error::NoLeader).await?;
+            } else {
+                self.wait_for_another_route(leader, deadline, Error::NoLeader).await?;
+            }
+        }
+    }
+
+    /// Waits until this member has applied a committed write. The client may send a serializable read here next, and must
+    /// find what it wrote. The write is done in any case, so a follower that lags must not turn it into an error.
+    async fn wait_for_own_apply(&self, caller: CallerKind, index: u64, deadline: Instant) {
+        let (machine, clients) = (&self.inner.machine, &self.inner.remote_clients);
+        if machine.applied().is_some_and(|applied| applied.index >= index) {
+            return;
+        }
+        let _applying = running::enter(Stage::Apply);
+        tokio::select! {
+            biased;
+            _ = tokio::time::timeout_at(deadline, wait_applied(machine, index)) => {}
+            () = clients.dismissed(caller) => clients.note_early_answer(index),
         }
     }
 
@@ -256,15 +335,7 @@ impl Consensus {
             return Err(Error::OutcomeUnknown("the deadline passed before the answer came".into()));
         };
         waiting.answered(written.as_ref().map(|(applied, _)| applied.times).unwrap_or_default());
-        let (applied, reading) = written?;
-        if !is_mine {
-            // The client may send a serializable read to this member next, and must find what it wrote.
-            let seen = wait_applied(&self.inner.machine, applied.index);
-            let _applying = running::enter(Stage::Apply);
-            // The write is done in any case, so a follower that lags must not turn it into an error.
-            let _ = tokio::time::timeout_at(deadline, seen).await;
-        }
-        Ok((applied, reading))
+        written
     }
 
     /// Refuses a new request while this member has applied far fewer entries than its log holds, as etcd

@@ -1,0 +1,50 @@
+//! The callers of a member, and which of them wait for its disk when that is sick (`docs/design/isolation.md`).
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use tokio::sync::watch;
+
+/// The source of a call.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum CallerKind {
+    /// A task of the member. It decides by openraft's view, so its requests go only to the leader that openraft names.
+    /// Otherwise a deposed leader whose disk hangs would go on directing the cluster, from an old state.
+    Member,
+    /// A client in this process. It has no other member, so it is never dismissed.
+    #[default]
+    Embedded,
+    /// A client of the ports.
+    Remote,
+}
+
+/// What consensus knows about the remote clients of its member.
+#[derive(Debug, Default)]
+pub(super) struct RemoteClients {
+    are_dismissed: watch::Sender<bool>,
+    /// Index of the last entry whose write was answered early because of a dismissal.
+    answered_early: AtomicU64,
+}
+
+impl RemoteClients {
+    pub(super) fn set_dismissed(&self, dismissed: bool) {
+        self.are_dismissed.send_if_modified(|current| std::mem::replace(current, dismissed) != dismissed);
+    }
+
+    /// Waits until `caller` must use another member.
+    pub(super) async fn dismissed(&self, caller: CallerKind) {
+        match caller {
+            CallerKind::Member | CallerKind::Embedded => std::future::pending().await,
+            // Fails only if the sender is gone, and `self` owns it.
+            CallerKind::Remote => drop(self.are_dismissed.subscribe().wait_for(|dismissed| *dismissed).await),
+        }
+    }
+
+    /// Notes that a write in the entry `index` is answered, although this member has not applied it.
+    pub(super) fn note_early_answer(&self, index: u64) {
+        self.answered_early.fetch_max(index, Ordering::AcqRel);
+    }
+
+    pub(super) fn answered_early(&self) -> u64 {
+        self.answered_early.load(Ordering::Acquire)
+    }
+}
