@@ -73,6 +73,8 @@ pub(crate) const LEASE_QUESTIONS: usize = 7 * 3 * LEASE_QUESTIONS_OF_TENANT;
 pub(crate) const SYNCS_JUDGED: usize = 5;
 /// Time that all of these syncs must exceed before a disk counts as slow. Network volumes need a few milliseconds.
 pub(crate) const SLOW_SYNC: Duration = Duration::from_millis(100);
+/// Interval at which a leader checks whether an overdue sync has ended. It adds at most a twentieth to that sync.
+pub(crate) const OVERDUE_SYNC_INTERVAL: Duration = Duration::from_millis(5);
 /// Factor by which the disks of a majority must be faster than a member's, so that it counts as sick.
 pub(crate) const SICK_DISK_FACTOR: u32 = 8;
 /// Time for which a disk that was slow, or has hung repeatedly, must be well before its member serves clients again.

@@ -38,6 +38,11 @@ impl Symptom {
     }
 }
 
+/// Returns whether the running write may be the start of a hang. On a disk that is always slow, a slow write is not.
+pub(in crate::core::raft) fn is_overdue(times: &DiskTimes) -> bool {
+    times.pending >= limits::SLOW_SYNC && times.recent.iter().all(|usual| times.pending > 2 * *usual)
+}
+
 /// Returns the time that a disk takes for a write, as its member reports it. The newest write counts too, because it
 /// is most likely the one that the asking member waits for. `None` before the first write.
 pub(in crate::core::raft) fn reported_delay(times: &DiskTimes) -> Option<Duration> {
@@ -164,6 +169,15 @@ mod tests {
         assert_eq!(of(0, [99; 5]), None);
         assert_eq!(of(0, [700, 300, 300, 300, 200]), Some(Symptom::Slow(ms(200))));
         assert_eq!(of(801, [1; 5]), Some(Symptom::Hangs(ms(801))));
+    }
+
+    #[test]
+    fn a_write_is_overdue_only_if_it_is_slow_for_its_disk() {
+        let of = |pending, recent: [u64; 5]| {
+            is_overdue(&DiskTimes { pending: ms(pending), recent: recent.map(ms), is_measured: true })
+        };
+        assert!(of(100, [1; 5]) && of(1_201, [600; 5]));
+        assert!(!of(99, [1; 5]) && !of(1_200, [1, 1, 600, 1, 1]));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use tonic::Code;
 use super::Cluster;
 use crate::client::{Client, Consistency, Kv};
 use crate::core::error::Error;
-use crate::core::limits::{ELECTION_MAX, HEARTBEAT, REQUEST_TIMEOUT};
+use crate::core::limits::{ELECTION_MAX, HEARTBEAT, REQUEST_TIMEOUT, SLOW_SYNC};
 use crate::core::mvcc::command::Range;
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::proto::etcdserverpb::kv_client::KvClient;
@@ -90,6 +90,16 @@ async fn a_write_that_the_hung_leader_has_proposed_is_not_sent_again() {
     let (cluster, sick, _) = start(3, LEADER, false).await;
     cluster.stall_disk(sick);
     assert!(Kv::put(&cluster.connection(sick), "k", "").await.unwrap_err().is_outcome_unknown());
+    recover(cluster, sick, 1).await;
+}
+
+#[apply(story!)]
+async fn a_leader_proposes_nothing_behind_an_overdue_sync() {
+    let (cluster, sick, _) = start(3, LEADER, false).await;
+    let client = cluster.connection(sick);
+    cluster.stall_disk(sick);
+    assert!(tokio::time::timeout(SLOW_SYNC + MOMENT, Kv::put(&client, "first", "")).await.is_err());
+    Kv::put(&client, "k", "").await.unwrap();
     recover(cluster, sick, 1).await;
 }
 

@@ -25,6 +25,7 @@ use crate::core::raft::entry_times::{EntryTimes, WriteTimes};
 use crate::core::raft::messages::wire::{Applied, Proposed};
 use crate::core::raft::peers::liveness::Liveness;
 use crate::core::raft::peers::peer_state::RoundTrips;
+use crate::core::raft::sickness::is_overdue;
 use crate::core::raft::space::room::{Growth, Room};
 use crate::core::raft::types::{Callback, ClientWriteResult};
 
@@ -220,7 +221,7 @@ pub(crate) async fn run(
             () = cancel.cancelled() => None,
         };
         let Some(first) = first else { break };
-        let turn = while_leading(&liveness, pace.wait(round_trips.to_majority()));
+        let turn = while_leading(&liveness, wait_for_turn(&pace, &round_trips, &liveness));
         let Some(may_lead) = cancel.run_until_cancelled(turn).await else {
             first.reply.answer(Err(Error::Stopped));
             break;
@@ -268,6 +269,16 @@ pub(crate) async fn run(
     queue.close();
     while let Some(pending) = queue.next().await {
         pending.reply.answer(Err(Error::Stopped));
+    }
+}
+
+/// Waits until the next entry may be made. None is made behind an overdue sync: if the disk hangs, the outcome of a
+/// proposed write stays unknown, while one that still waits can go to the next leader.
+async fn wait_for_turn(pace: &Pace, round_trips: &RoundTrips, liveness: &Liveness) {
+    pace.wait(round_trips.to_majority()).await;
+    while is_overdue(&liveness.log.disk_times()) {
+        // Polls, because the log announces only the syncs of entries.
+        tokio::time::sleep(limits::OVERDUE_SYNC_INTERVAL).await;
     }
 }
 
