@@ -228,9 +228,6 @@ pub const AUTH_NAME_BYTES: usize = 1 << 10;
 pub const TOKENS: usize = 100_000;
 /// Time after its last use at which a simple token expires: etcd's default `--auth-token-ttl`.
 pub const TOKEN_TTL: Duration = Duration::from_mins(5);
-/// Time for which a lagging member waits for the log entry that created a token. The token names the entry.
-/// After this time the token counts as invalid. A sound member lags by a round trip and two flushes at most.
-pub const TOKEN_WAIT: Duration = Duration::from_secs(2);
 /// Cost of hashing a password, as a power of two: the default of bcrypt and etcd. Hashing takes about 60 ms.
 pub const BCRYPT_COST: u32 = 10;
 /// Maximum cost of a password hash. Hashing takes about 20 s. A hash with a higher cost is invalid.
@@ -245,8 +242,8 @@ pub const PASSWORDS_WAITING: usize = 64;
 /// Maximum time for which a password waits for its turn, unless its caller gives up earlier. On a busy machine, the
 /// last of fifty concurrent logins waits for 15 s, as with etcd.
 pub const PASSWORD_TURN: Duration = Duration::from_mins(1);
-/// Maximum number of password checks for one authentication. A check is repeated if users have changed in the
-/// meantime.
+/// Maximum number of password checks for one authentication. A check is repeated if the password has changed in
+/// the meantime.
 pub const AUTHENTICATE_ATTEMPTS: usize = 5;
 /// Default size of the cache of the engine, in bytes.
 pub const ENGINE_CACHE_BYTES: u64 = 6 << 20;

@@ -222,7 +222,7 @@ struct Certified<'a> {
 }
 
 /// Returns a folder with an authority, and the certificates `store` and `root`. Only the second one names a user.
-fn certificates() -> tempfile::TempDir {
+pub(super) fn certificates() -> tempfile::TempDir {
     let (folder, authority) = (tempfile::tempdir().unwrap(), Authority::new("regions"));
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
     write("ca.crt", &authority.pem);

@@ -1,10 +1,12 @@
 //! Users, roles and passwords.
 
 use std::process::Output;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use harness::command::run_with_input;
+use setstone::client::{Client as _, ClientTls, Connector, KeyPair, Kv, Options, Range, Remote, Txn, txn};
 
-use super::{Member, code, setstone, stderr, stdout};
+use super::{Member, PATIENCE, code, serve, setstone, stderr, stdout};
 
 /// Runs a command that reads `line` from its standard input.
 fn type_in(member: &Member, arguments: &str, line: &str) -> Output {
@@ -110,4 +112,46 @@ async fn pages_of_a_named_revision_log_in_as_the_first_call() {
     let range = Range { key: "a".into(), range_end: "b".into(), revision: 2, ..Range::default() };
     let page = Remote::new(&member.endpoint, &options).unwrap().pages(range).next().await;
     assert_eq!(page.unwrap().unwrap().kvs.len(), 1);
+}
+
+#[tokio::test]
+async fn changes_of_roles_fail_no_call_of_a_user_with_a_certificate() {
+    let files = super::switchovers::certificates();
+    let file = |name: &str| files.path().join(name);
+    std::fs::write(file("password"), "pw").unwrap();
+    let flags = "--memory --bcrypt-cost=4 --root-password-file password \
+        --cert-file store.crt --key-file store.key --trusted-ca-file ca.crt --client-cert-auth";
+    let member = Member::start_as(serve(&[]).args(flags.split(' ')).current_dir(&files));
+    let identity = Some(KeyPair { certificate: file("root.crt"), key: file("root.key") });
+    let tls =
+        Connector::new(ClientTls { trusted_ca: Some(file("ca.crt")), identity, ..ClientTls::default() });
+    let options = Options { tls: Some(tls.unwrap()), timeout: PATIENCE, ..Options::default() };
+    let [client, admin] = [(); 2].map(|()| Remote::new(&member.endpoint, &options).unwrap());
+    // A list of so many keys takes several steps, between which users can change.
+    for batch in 0..50 {
+        let success = (0..100).map(|key| txn::put(format!("k/{batch}/{key}"), "").into()).collect();
+        client.txn(Txn { success, ..Txn::default() }).await.unwrap();
+    }
+    let is_changing = AtomicBool::new(true);
+    let change = async {
+        for role in 0..100 {
+            admin.role_add(&role.to_string()).await.unwrap();
+        }
+        is_changing.store(false, Ordering::Relaxed);
+    };
+    let list = Range { key: "k/".into(), range_end: "k0".into(), ..Default::default() };
+    let call = async |kind| {
+        while is_changing.load(Ordering::Relaxed) {
+            match kind {
+                "list" => client.get_prefix("k/").await.map(drop),
+                "transaction" => {
+                    client.txn(Txn { success: vec![list.clone().into()], ..Txn::default() }).await.map(drop)
+                }
+                // The client repeats any other write once.
+                _ => client.connections()[0].unlock("key".into()).await.map(drop),
+            }
+            .expect(kind);
+        }
+    };
+    tokio::join!(change, call("list"), call("transaction"), call("write"));
 }

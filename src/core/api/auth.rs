@@ -76,22 +76,29 @@ pub(super) async fn authenticate(
     caller.account.note_text("name", &name);
     let authenticator = &api.auth;
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
-    let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
-    for _ in 0..limits::AUTHENTICATE_ATTEMPTS {
-        if Instant::now() >= deadline {
-            break;
-        }
+    // The deadline begins with the first proposal, because a password may wait long for its check.
+    let (mut verified, mut checks, mut deadline) = (None, 0, None);
+    while deadline.is_none_or(|deadline| Instant::now() < deadline) {
         let (hash, revision) = look_here(api, |auth| auth.password_of(&name))?.map_err(texts::refusal)?;
-        // Invented names have one share together.
-        let asker = caller.account.claiming(if hash.is_some() { &name } else { "" });
-        if !authenticator.passwords.verify(asker, password.clone(), hash).await? {
-            tracing::debug!(user = name, "a user failed to authenticate");
-            return Err(texts::AUTH_FAILED.into());
+        if hash.is_none() || hash != verified {
+            if checks == limits::AUTHENTICATE_ATTEMPTS {
+                break;
+            }
+            // Invented names have one share together.
+            let asker = caller.account.claiming(if hash.is_some() { &name } else { "" });
+            if !authenticator.passwords.verify(asker, password.clone(), hash.clone()).await? {
+                tracing::debug!(user = name, "a user failed to authenticate");
+                return Err(texts::AUTH_FAILED.into());
+            }
+            (verified, checks) = (hash, checks + 1);
+            // The check takes long, so users may have changed meanwhile.
+            continue;
         }
+        deadline.get_or_insert_with(|| Instant::now() + limits::REQUEST_TIMEOUT);
         let token = if authenticator.signed.is_some() { String::new() } else { authenticator.token() };
         let command = AuthCommand::Authenticate { name: name.clone(), token, revision };
         match api.store.write(Request::anonymous(Command::Auth(command)), None).await {
-            // Users changed while the password was checked, so the password may be another one now.
+            // A change of users has overtaken the command, so the password may be another one now.
             Err(crate::core::error::Error::Refused(Refusal::AuthRevisionOld)) => {}
             Err(error) => return Err(texts::failure(&error)),
             Ok(Written { reply, term, .. }) => {

@@ -11,6 +11,7 @@ use super::authenticator::Authenticator;
 use super::header::Headers;
 use super::load::LoadTables;
 use super::method_list::MethodCounters;
+use super::paced_barrier::PacedBarrier;
 use super::probe::Probe;
 use super::queue::Queues;
 use super::slow::SlowLog;
@@ -49,6 +50,7 @@ pub(super) struct Context {
     pub(super) quota_bytes: i64,
     pub(super) compact_near_quota: bool,
     pub(super) auth: Authenticator,
+    pub(super) paced_barrier: PacedBarrier,
     pub(super) requests: RequestLimits,
     /// Names slow requests.
     pub(super) slow: SlowLog,

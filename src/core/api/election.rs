@@ -37,13 +37,12 @@ pub(super) async fn campaign(
     let lease = queue_checks::lease(api, caller, request.lease).await?;
     let place = Place::new(&request.name, lease);
     caller.account.note_keys(Operation::Put, place.key(), &Bytes::new());
-    let by = queue_checks::may_run(api, caller, &place.join(Bytes::new())).await?;
     // Copied, because a slice would keep the whole request message in memory during the wait.
     let name = Bytes::copy_from_slice(&request.name);
     let value = Bytes::copy_from_slice(&request.value);
     drop(request);
     let key = place.key().clone();
-    let held = api.queues.acquire(caller.account.requester(), by, place, Some(value)).await?;
+    let held = queue_checks::acquire(api, caller, &place, Some(value)).await?;
     let leader = pb::LeaderKey { name, key, rev: held.created, lease };
     // As in etcd, the header is that of the moment when the candidate joined.
     Ok(grpc::encode(&pb::CampaignResponse {
@@ -64,8 +63,7 @@ pub(super) async fn proclaim(
     let lease = queue_checks::lease(api, caller, leader.lease).await?;
     caller.account.note_keys(Operation::Put, &leader.key, &Bytes::new());
     let write = keys::rewrite(&leader.key, leader.rev, request.value, lease);
-    let by = queue_checks::may_run(api, caller, &write).await?;
-    let (result, at) = queue::transact(&api.store, Some(&caller.account.share()), by, write).await?;
+    let (result, at) = queue_checks::transact(api, caller, &write).await?;
     if !result.succeeded {
         return Err(texts::ELECTION_NOT_LEADER.into());
     }
@@ -81,8 +79,7 @@ pub(super) async fn resign(
     let leader = leader_key(request.leader)?;
     caller.account.note_keys(Operation::Delete, &leader.key, &Bytes::new());
     let leave = keys::leave(&leader.key, leader.rev);
-    let by = queue_checks::may_run(api, caller, &leave).await?;
-    let (_, at) = queue::transact(&api.store, Some(&caller.account.share()), by, leave).await?;
+    let (_, at) = queue_checks::transact(api, caller, &leave).await?;
     Ok(grpc::encode(&pb::ResignResponse { header: Some(api.header(at.revision, at.term)) }))
 }
 

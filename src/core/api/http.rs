@@ -19,6 +19,7 @@ use crate::core::error::Error;
 use crate::core::metrics::{self, ClusterView, RefusedRequest};
 use crate::core::mvcc::alarm::AlarmKind;
 use crate::core::mvcc::command::{Range, Refusal};
+use crate::core::mvcc::role::Role;
 use crate::core::raft::partial::whole;
 use crate::core::raft::store::EventInfo;
 use crate::core::raft::store::usage::LARGEST_PREFIXES;
@@ -57,7 +58,7 @@ pub(super) async fn answer<B>(
         None => (path.get(1..).unwrap_or_default(), None),
     };
     let known = match (root, check) {
-        ("health" | "version" | "metrics", None) | ("livez" | "readyz", _) => true,
+        ("health" | "primary" | "version" | "metrics", None) | ("livez" | "readyz", _) => true,
         ("status" | "pods" | "events", None) => port == PortKind::Admin,
         _ => false,
     };
@@ -71,6 +72,7 @@ pub(super) async fn answer<B>(
     }
     let response = match (root, port) {
         ("health", _) => health(api, port, query).await,
+        ("primary", _) => checked(&[("primary", primary(api).await)], has(query, "verbose", None)),
         ("version", _) => version(),
         ("metrics", _) => plain(StatusCode::OK, metrics::CONTENT_TYPE, scrape(api)),
         ("pods", _) => plain(StatusCode::OK, JSON, api.probe.pods().await.to_string() + "\n"),
@@ -166,6 +168,27 @@ async fn health(api: &Context, port: PortKind, query: &str) -> Response<AnswerBo
     let reason = serde_json::Value::String(reason);
     let end = if status == StatusCode::OK { "" } else { "\n" };
     plain(status, TEXT, format!("{{\"health\":\"{health}\",\"reason\":{reason}}}{end}"))
+}
+
+/// `/primary`: passes if a load balancer should send clients here. NOSPACE does not count, because the clients that make
+/// room must get through. It is no check of `/readyz`, because a follower must reach the pods of a standby.
+async fn primary(api: &Context) -> Result<(), String> {
+    if !api.probe.report().serving {
+        return Err("the member does not serve; `setstone status` shows why".into());
+    }
+    non_learner(api)?;
+    // A member that lags may have missed the demotion of its cluster.
+    api.paced_barrier.wait(&api.store).await.map_err(|error| texts::failure(&error).text.into_owned())?;
+    if let Some(busy) = api.store.busy() {
+        busy.await;
+    }
+    data_corruption(api, PortKind::Client)?;
+    let mut role = None;
+    api.store.look(&mut |state| role = Some(state.role()));
+    match role {
+        Some(Role::Primary) => Ok(()),
+        role => Err(format!("the cluster's role is {}", role.map_or("unknown", Role::name))),
+    }
 }
 
 /// Describes the disk of a member that has dismissed its clients.

@@ -7,13 +7,14 @@ use super::permission::{self, Caller, Permit};
 use super::response::{self, Answer, Operation, RANGE_KVS, wait_for_memory};
 use super::{convert, texts};
 use crate::core::audit;
+use crate::core::error::Error;
 use crate::core::limits::Threshold;
 use crate::core::metrics::RequestKind;
 use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc;
 use crate::core::mvcc::State;
 use crate::core::mvcc::auth::By;
-use crate::core::mvcc::command::{Command, Compact, OperationResult, Outcome, Range, Request, Txn};
+use crate::core::mvcc::command::{Command, Compact, OperationResult, Outcome, Range, Refusal, Request, Txn};
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::partial::{Lists, Partial, Written, again_if};
@@ -45,17 +46,18 @@ pub(super) async fn range(
         wait_for_memory(answers).await?;
     }
     let answer = if range.range_end.is_empty() {
-        read(api, caller, answers, range).await
+        read(api, caller, answers, &range).await
     } else {
         // Boxed, because it would enlarge the future of every call.
-        Box::pin(again_if(is_replaced, || read(api, caller, answers, range.clone()))).await
+        Box::pin(again_if(is_replaced, || read(api, caller, answers, &range))).await
     };
-    permit.confirm(api)?;
+    permit.confirm(api, caller, may_read)?;
     answer
 }
 
-async fn read(api: &Context, caller: &Caller, answers: &Answers, range: Range) -> Result<Answer, Failure> {
-    let Partial { result, lists } = api.store.range(range).await.map_err(|error| texts::failure(&error))?;
+async fn read(api: &Context, caller: &Caller, answers: &Answers, range: &Range) -> Result<Answer, Failure> {
+    let Partial { result, lists } =
+        api.store.range(range.clone()).await.map_err(|error| texts::failure(&error))?;
     if lists.is_none() {
         return encode(api.header(result.revision, 0), OperationResult::Range(result), answers);
     }
@@ -122,7 +124,8 @@ async fn read_txn(
     if !serializable || api.store.lacks_answered_write() {
         api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     }
-    let permit = Permit::ask(api, caller, |state, by| state.may_run_txn(by, &txn)).await?;
+    let may_run = |state: &State, by: By<'_>| state.may_run_txn(by, &txn);
+    let permit = Permit::ask(api, caller, may_run).await?;
     // As in etcd, a transaction without keys needs no user.
     let is_empty = txn.compares.is_empty() && txn.success.is_empty() && txn.failure.is_empty();
     let permit = (!is_empty).then_some(permit);
@@ -135,7 +138,7 @@ async fn read_txn(
         complete(api, caller, answers, OperationResult::Txn(result), lists, None).await
     }))
     .await;
-    permit.map_or(Ok(()), |permit| permit.confirm(api))?;
+    permit.map_or(Ok(()), |permit| permit.confirm(api, caller, may_run))?;
     answer
 }
 
@@ -185,13 +188,31 @@ pub(super) async fn propose(
         api.store
             .look(&mut |state| caller.account.describe(|subject| audit.add_lease_keys(subject, state, *id)));
     }
-    let audited = api.audit.is_some().then(|| Box::new(command.clone()));
-    let proposed = api.store.write(Request::of(by?, command), Some(&caller.account.share())).await;
-    let Written { reply, term, lists } = proposed.map_err(|error| texts::failure(&error))?;
-    if let Some(command) = audited {
+    let may_repeat = caller.outlasts_changes(api);
+    let kept = (api.audit.is_some() || may_repeat).then(|| Box::new(command.clone()));
+    let Written { reply, term, lists } = 'written: {
+        let command =
+            match (api.store.write(Request::of(by?, command), Some(&caller.account.share())).await, &kept) {
+                (Err(Error::Refused(Refusal::AuthRevisionOld)), Some(command)) if may_repeat => command,
+                (proposed, _) => break 'written proposed.map_err(|error| texts::failure(&error))?,
+            };
+        // Boxed, because it would enlarge the future of every call.
+        Box::pin(propose_again(api, caller, command)).await?
+    };
+    if let Some(command) = kept {
         caller.account.describe(|subject| subject.complete(&command, &reply.outcome));
     }
     Ok((api.header(reply.revision, term), reply.outcome, lists))
+}
+
+/// Checks and proposes a command that a change of users has overtaken.
+async fn propose_again(api: &Context, caller: &Caller, command: &Command) -> Result<Written, Failure> {
+    permission::repeat_if_overtaken(api, caller, || async {
+        let by = permission::check(api, caller, |state, by| state.may_apply(by, command)).await?;
+        let proposed = api.store.write(Request::of(by, command.clone()), Some(&caller.account.share())).await;
+        proposed.map_err(|error| texts::failure(&error))
+    })
+    .await
 }
 
 /// Returns the answer with `outcome` and the pairs that it lacks. `written` is the header of a write.

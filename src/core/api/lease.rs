@@ -91,7 +91,7 @@ pub(super) async fn time_to_live(
         let may_read = |state: &State, by: By<'_>| {
             response.keys.iter().try_for_each(|key| state.auth().may_read(by, key, &[]))
         };
-        permission::check_here(api, &by, may_read)?;
+        caller.check_now(api, by, may_read)?;
         Ok(grpc::encode(&response))
     })
     .await
@@ -126,7 +126,7 @@ pub(super) async fn leases(api: &Context, caller: &Caller, answers: &Answers) ->
     list(answers, api.store.position().leases, || {
         let leases = api.store.leases().into_iter().filter(|id| !NOTES.contains(id));
         let leases = leases.map(|id| pb::LeaseStatus { id }).collect();
-        permit.confirm(api)?;
+        permit.confirm(api, caller, State::may_see_leases)?;
         Ok(grpc::encode(&pb::LeaseLeasesResponse { header: Some(api.header_now()), leases }))
     })
     .await

@@ -15,7 +15,7 @@
 //! | `method_list`, `permission_rules` | the unary methods, the counters of every method, and what each needs |
 //! | `load` | tables of recent calls by user, client and prefix |
 //! | `pem`, `tokens`, `passwords` | key files, signed tokens, password hashes |
-//! | `authenticator` | what authentication needs besides the store |
+//! | `authenticator`, `paced_barrier` | what authentication needs besides the store; read indexes for unknown callers |
 //! | `response`, `queue` | long answers, read while they are sent; the queues of locks and elections |
 //! | `loggable`, `slow`, `traced` | requests as text without values; log lines about slow requests; spans of calls |
 //! | `context` | what all calls share |
@@ -55,6 +55,7 @@ mod loggable;
 mod maintenance;
 mod method_list;
 mod methods;
+mod paced_barrier;
 mod page;
 mod passwords;
 pub mod pem;
@@ -204,6 +205,7 @@ impl Api {
             quota_bytes,
             compact_near_quota: config.compact_near_quota,
             auth: authenticator,
+            paced_barrier: paced_barrier::PacedBarrier::default(),
             requests: config.requests,
             slow: SlowLog::new(config.slow_requests, clock, stopping.clone()),
             tracer,

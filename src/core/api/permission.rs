@@ -14,9 +14,12 @@
 //! | a command with its user | again when it is applied ([`crate::core::mvcc::auth`]) |
 //! | a change of users or of the cluster | after a read index: `check_change` |
 //! | a restore | at its start, and after a read index before its last step |
-//! | a read of keys | before the read, and users must be the same after it: `Permit::confirm` |
+//! | a read of keys | before the read, and after it if users have changed: `Permit::confirm` |
 //! | a read of users or roles | under the same lock: `read` |
 //! | any other read, and each part of a stream | before the read and after it |
+//!
+//! A change of users ends every signed token. Simple tokens and certificates outlast it, so a call that the change
+//! overtakes is checked against the new users, and a write is proposed again: `repeat_if_overtaken`.
 //!
 //! Checks use the state that this member has applied. Another member may have confirmed more already: a
 //! permission, or that authentication is disabled. So before a member refuses a caller, it catches up and
@@ -27,6 +30,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use http::{Extensions, HeaderMap};
+use tokio::time::Instant;
 
 use super::account::Account;
 use super::context::Context;
@@ -90,6 +94,47 @@ impl Caller {
         }
     }
 
+    /// Returns whether the credentials stay valid when other users change.
+    pub(super) fn outlasts_changes(&self, api: &Context) -> bool {
+        if self.token.is_some() { api.auth.signed.is_none() } else { self.common_name.is_some() }
+    }
+
+    /// Checks the user `by` of this caller as [`check_here`] does. If users have changed since `by` was determined, and
+    /// the credentials outlast that, it checks against the present users, and returns `by` with their auth revision.
+    pub(super) fn check_now(
+        &self,
+        api: &Context,
+        by: Principal,
+        may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    ) -> Result<Principal, Failure> {
+        match check_here(api, &by, &may) {
+            Err(failure) if is_overtaken(&failure) => self.check_again(api, by, may),
+            checked => checked.map(|()| by),
+        }
+    }
+
+    /// Checks the user `by` of this caller after a change of users.
+    fn check_again(
+        &self,
+        api: &Context,
+        by: Principal,
+        may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    ) -> Result<Principal, Failure> {
+        if !self.outlasts_changes(api) {
+            return Err(texts::AUTH_OLD_REVISION.into());
+        }
+        let present = |state: &State| state.auth().revision();
+        let revision =
+            read_here(api, &by, |state, by| may(state, By { revision: present(state), ..by }), present)?;
+        // A new password ends the token under the lock of the state. So a token that exists now was valid in the check.
+        match &self.token {
+            Some(token) if api.store.access().and_then(|access| access.user_of(token)).is_none() => {
+                Err(texts::INVALID_AUTH_TOKEN.into())
+            }
+            Some(_) | None => Ok(Principal { revision, ..by }),
+        }
+    }
+
     async fn claim(&self, api: &Context) -> Result<Claim, Failure> {
         let access = match api.store.authentication() {
             Authentication::Unknown => return Err(users_unknown()),
@@ -106,9 +151,7 @@ impl Caller {
         let identity = match (&self.token, &self.common_name) {
             (Some(token), _) => match &api.auth.signed {
                 Some(signed) => signed.verify(api.store.origin().cluster, token),
-                None => {
-                    user_of_simple_token(api, access, token).await.map(|user| Principal { user, revision })
-                }
+                None => Some(Principal { user: user_of_simple_token(api, access, token).await?, revision }),
             }
             .filter(|identity| !identity.user.is_empty())
             .ok_or(texts::INVALID_AUTH_TOKEN)?,
@@ -140,10 +183,10 @@ impl Claim {
     fn accept_if(
         self,
         api: &Context,
+        caller: &Caller,
         may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
     ) -> Result<Principal, Failure> {
-        check_here(api, &self.identity, may)?;
-        self.accept()
+        Self { identity: caller.check_now(api, self.identity, may)?, ..self }.accept()
     }
 }
 
@@ -157,24 +200,36 @@ fn users_unknown() -> Failure {
 pub(super) async fn wait_until_known(api: &Context) -> Result<(), Failure> {
     match api.store.authentication() {
         Authentication::Disabled | Authentication::Enabled(_) => Ok(()),
-        Authentication::Unknown => api.store.barrier().await.map_err(|error| match error {
-            Error::TimedOut => users_unknown(),
-            error => texts::failure(&error),
-        }),
+        Authentication::Unknown => api.store.barrier().await.map_err(not_caught_up),
     }
 }
 
-/// Returns the user of a simple token. The token names the log entry that made it, which this member may not
-/// have applied yet.
-async fn user_of_simple_token(api: &Context, access: &AccessState, token: &str) -> Option<String> {
-    let (_, index) = token.rsplit_once('.')?;
-    let index = index.parse().ok()?;
-    if let Some(user) = access.user_of(token) {
-        return Some(user);
+/// Returns the failure of a member that could not catch up to check a caller. Nothing was proposed.
+fn not_caught_up(error: Error) -> Failure {
+    match error {
+        Error::TimedOut => users_unknown(),
+        error => texts::failure(&error),
     }
-    // An entry that does not arrive soon most likely does not exist.
-    tokio::time::timeout(limits::TOKEN_WAIT, api.store.applied(index)).await.ok()?;
-    access.user_of(token)
+}
+
+/// Returns the user of a simple token. The token names the log entry that made it. This member may not have applied
+/// that entry yet, or the token is from another cluster, whose log is longer. A read index tells which.
+async fn user_of_simple_token(api: &Context, access: &AccessState, token: &str) -> Result<String, Failure> {
+    if let Some(user) = access.user_of(token) {
+        return Ok(user);
+    }
+    let index = token.rsplit_once('.').and_then(|(_, index)| index.parse().ok());
+    let index = index.ok_or(texts::INVALID_AUTH_TOKEN)?;
+    // Boxed, because it would enlarge the future of every call.
+    Box::pin(async move {
+        tokio::select! {
+            biased;
+            () = api.store.applied(index) => Ok(()),
+            caught_up = api.paced_barrier.wait(&api.store) => caught_up.map_err(not_caught_up),
+        }
+    })
+    .await?;
+    Ok(access.user_of(token).ok_or(texts::INVALID_AUTH_TOKEN)?)
 }
 
 /// Checks that a caller satisfies the rule of its method. For [`Rule::ByMethod`] the method checks.
@@ -209,13 +264,45 @@ pub(super) async fn check(
     }
     // If authentication is disabled now and enabled later, this caller counts as unauthenticated: a command is
     // refused when it is applied, a read before it is answered.
-    if let Ok(identity) = caller.claim(api).await?.accept_if(api, &may) {
+    if let Ok(identity) = caller.claim(api).await?.accept_if(api, caller, &may) {
         return Ok(identity);
     }
     // A member that cannot catch up must not refuse: in the meantime, the permission may have been granted, or
     // authentication disabled.
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
-    caller.claim(api).await?.accept_if(api, may)
+    caller.claim(api).await?.accept_if(api, caller, may)
+}
+
+/// Returns whether a call was refused, without any effect, because users changed after its check. The code does not
+/// tell, because locks and elections replace it.
+fn is_overtaken(failure: &Failure) -> bool {
+    failure.text == texts::AUTH_OLD_REVISION.text
+}
+
+/// Runs `attempt`, which checks the caller and proposes a command. Repeats it while changes of users overtake the
+/// command, for the time of one request.
+pub(super) async fn repeat_if_overtaken<T, F>(
+    api: &Context,
+    caller: &Caller,
+    attempt: impl Fn() -> F,
+) -> Result<T, Failure>
+where
+    F: Future<Output = Result<T, Failure>>,
+{
+    let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
+    let revision = || api.store.access().map(AccessState::revision);
+    loop {
+        let before = revision();
+        match attempt().await {
+            Err(failure)
+                if is_overtaken(&failure) && caller.outlasts_changes(api) && Instant::now() < deadline => {}
+            result => return result,
+        }
+        // Until this member has applied the change, every further attempt would be refused too.
+        if revision() == before {
+            api.store.barrier().await.map_err(not_caught_up)?;
+        }
+    }
 }
 
 /// Checks that the caller may administer the cluster, against the cluster's newest users. For changes whose token
@@ -278,14 +365,19 @@ impl Permit {
         Ok(Self { by: check(api, caller, may).await? })
     }
 
-    /// Checks that users have not changed since the permit was given, so that what was read may be returned.
-    pub(super) fn confirm(self, api: &Context) -> Result<(), Failure> {
+    /// Checks that what was read may be returned: users are unchanged, or `may` still permits the read.
+    pub(super) fn confirm(
+        self,
+        api: &Context,
+        caller: &Caller,
+        may: impl Fn(&State, By<'_>) -> Result<(), Refusal>,
+    ) -> Result<(), Failure> {
         match api.store.authentication() {
             Authentication::Unknown => Err(users_unknown()),
             Authentication::Disabled => Ok(()),
             Authentication::Enabled(access) if access.revision() == self.by.revision => Ok(()),
             Authentication::Enabled(_) if self.by == Principal::ANONYMOUS => Err(texts::USER_EMPTY.into()),
-            Authentication::Enabled(_) => Err(texts::AUTH_OLD_REVISION.into()),
+            Authentication::Enabled(_) => caller.check_again(api, self.by, may).map(drop),
         }
     }
 }

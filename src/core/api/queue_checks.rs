@@ -1,12 +1,15 @@
 //! Checks that lock and election calls make before they join a queue: size, lease and permission.
 
+use bytes::Bytes;
+
 use super::context::Context;
 use super::convert;
 use super::permission::{self, Caller};
-use super::queue::{failed, without_code};
+use super::queue::{self, At, OwnedKey, failed, without_code};
 use crate::core::limits;
 use crate::core::mvcc::auth::Principal;
-use crate::core::mvcc::command::{Outcome, Txn};
+use crate::core::mvcc::command::{Outcome, Txn, TxnResult};
+use crate::core::mvcc::queue::Place;
 use crate::core::transport::Failure;
 
 /// How often the transaction that joins a queue contains the queue's name, besides the request itself.
@@ -37,8 +40,31 @@ pub(super) async fn lease(api: &Context, caller: &Caller, asked: i64) -> Result<
     }
 }
 
+/// Joins a queue if the caller may, and waits until its key is the first.
+pub(super) async fn acquire(
+    api: &Context,
+    caller: &Caller,
+    place: &Place,
+    value: Option<Bytes>,
+) -> Result<OwnedKey, Failure> {
+    permission::repeat_if_overtaken(api, caller, || async {
+        let by = may_run(api, caller, &place.join(Bytes::new())).await?;
+        api.queues.acquire(caller.account.requester(), by, place.clone(), value.clone()).await
+    })
+    .await
+}
+
+/// Runs a transaction if the caller may.
+pub(super) async fn transact(api: &Context, caller: &Caller, txn: &Txn) -> Result<(TxnResult, At), Failure> {
+    permission::repeat_if_overtaken(api, caller, || async {
+        let by = may_run(api, caller, txn).await?;
+        queue::transact(&api.store, Some(&caller.account.share()), by, txn.clone()).await
+    })
+    .await
+}
+
 /// Returns the caller if it may run the transaction.
-pub(super) async fn may_run(api: &Context, caller: &Caller, txn: &Txn) -> Result<Principal, Failure> {
+async fn may_run(api: &Context, caller: &Caller, txn: &Txn) -> Result<Principal, Failure> {
     let checked = permission::check(api, caller, |state, by| state.may_run_txn(by, txn)).await;
     checked.map_err(without_code)
 }

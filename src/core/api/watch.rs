@@ -10,6 +10,7 @@ use bytes::Bytes;
 use http::{Request, Response};
 use http_body::Frame;
 use tokio_util::sync::CancellationToken;
+use tonic::Code;
 
 use super::context::Context;
 use super::leader::{self, LeaderCheck};
@@ -131,10 +132,10 @@ impl WatchCall {
             }
             self.recheck_watchers();
             let failure = match self.wait().await {
-                Next::Request(Ok(Some(request))) => {
-                    self.handle(request).await;
-                    continue;
-                }
+                Next::Request(Ok(Some(request))) => match self.handle(request).await {
+                    Ok(()) => continue,
+                    Err(failure) => failure,
+                },
                 Next::Request(Ok(None)) => {
                     // A client that has closed its side still reads; calls of the JSON gateway do this.
                     self.requests = None;
@@ -204,17 +205,19 @@ impl WatchCall {
         }
     }
 
-    async fn handle(&mut self, request: pb::WatchRequest) {
+    async fn handle(&mut self, request: pb::WatchRequest) -> Result<(), Failure> {
         match request.request_union {
-            Some(RequestUnion::CreateRequest(create)) => self.create(&create).await,
+            Some(RequestUnion::CreateRequest(create)) => self.create(&create).await?,
             Some(RequestUnion::CancelRequest(cancel)) => self.session.cancel(cancel.watch_id),
             Some(RequestUnion::ProgressRequest(_)) => self.session.ask_progress(),
             // etcd ignores it too.
             None => {}
         }
+        Ok(())
     }
 
-    async fn create(&mut self, create: &pb::WatchCreateRequest) {
+    /// Creates or denies a watcher. An error ends the stream.
+    async fn create(&mut self, create: &pb::WatchCreateRequest) -> Result<(), Failure> {
         // As in etcd, an empty key stands for the smallest one.
         let key = if create.key.is_empty() { b"\0" } else { create.key.as_ref() };
         let may_read = |state: &State, by: By<'_>| state.auth().may_read(by, key, &create.range_end);
@@ -225,13 +228,19 @@ impl WatchCall {
             self.caller.account.settle(&self.api, checked.as_ref().map(drop), None);
             match checked {
                 Ok(identity) => self.user = identity.user,
+                // This member cannot catch up to judge the caller. A denial is final; after this error, clients resume.
+                Err(Failure { code: Code::Unavailable | Code::ResourceExhausted, .. }) => {
+                    return Err(texts::STOPPED.into());
+                }
                 Err(failure) => {
                     refusals::count(&self.api, &failure, false);
-                    return self.session.deny(texts::watch_denied(&failure));
+                    self.session.deny(texts::watch_denied(&failure));
+                    return Ok(());
                 }
             }
         }
         self.session.create(create_request(create));
+        Ok(())
     }
 
     /// Cancels the watchers that have lost their permission, if users or roles have changed. etcd lets them

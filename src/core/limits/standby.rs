@@ -21,3 +21,10 @@ pub(crate) const FEED_PAUSE: Duration = Duration::from_millis(5);
 pub(crate) const FEED_PAUSE_PER_LEASE: Duration = Duration::from_nanos(500);
 /// Time without a log entry after which a feed checks that its member is not cut off.
 pub(crate) const FEED_IDLE: Duration = Duration::from_secs(1);
+/// Shortest time between the read indexes that a member takes for unknown tokens and for `/primary`. The leader gets 50
+/// such questions a second from a member, and a client hardly notices the wait beside its next login.
+pub(crate) const ANONYMOUS_BARRIER_PACE: Duration = Duration::from_millis(20);
+/// Time for which a short command waits to learn whether its endpoints belong to one cluster: TCP, TLS and one call to a
+/// region that is 80 ms away. A silent endpoint delays the command by that much.
+#[cfg(feature = "cli")]
+pub(crate) const ENDPOINT_CHECK_WAIT: Duration = Duration::from_millis(300);

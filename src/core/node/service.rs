@@ -19,6 +19,7 @@ use crate::client::Executor;
 /// | Path | Answer to `GET` |
 /// |---|---|
 /// | `/readyz`, `/livez` | readiness and liveness, for the kubelet |
+/// | `/primary` | whether this is a serving member of a primary, for a load balancer |
 /// | `/metrics` | metrics, for Prometheus |
 /// | `/` | the page of pods, for a browser |
 /// | `/status`, `/pods`, `/events`, `/health`, `/version` | JSON |

@@ -28,6 +28,7 @@ mod tokens;
 mod transfers;
 #[cfg(feature = "clouds")]
 mod uploads;
+mod user_changes;
 mod votes;
 mod watches;
 

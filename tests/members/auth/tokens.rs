@@ -165,7 +165,7 @@ async fn every_member_knows_a_token_and_writes_of_followers_say_whose_they_are()
     root.user_revoke_role("alice", "r").await.unwrap();
     for member in &members {
         let answer = member.with_token(&token).put(put("w")).await;
-        assert!([Said::Denied, Said::Old].contains(&said(&answer)), "{answer:?}");
+        assert_eq!(said(&answer), Said::Denied);
     }
     root.user_grant_role("alice", "r").await.unwrap();
     // Once a permission is confirmed, every member must grant it, including one that lags.
