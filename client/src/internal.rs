@@ -11,6 +11,7 @@ use futures::stream::BoxStream;
 use prost::Message;
 
 pub use crate::client::key_queues::{KeyQueues, Layer};
+pub use crate::client::mixed_clusters::warning as mixed_clusters;
 pub use crate::client::quota_use::{COMPACTS_HEADER, QuotaSource, QuotaUse, ROOM_HEADER, SURVEY_HEADER};
 pub use crate::client::remote_watch::watch_now;
 pub use crate::client::single_tasks::SingleTasks;

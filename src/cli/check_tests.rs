@@ -12,6 +12,7 @@ use crate::core::storage::engine::state::EngineKind;
 fn global() -> Global {
     let timeout = std::time::Duration::from_secs(1);
     Global {
+        endpoint_check: std::sync::Arc::default(),
         endpoints: String::new(),
         json: false,
         timeout,

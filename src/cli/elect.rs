@@ -108,9 +108,9 @@ async fn listen(
                 }
                 (contact, printed) = (Contact::Up, Some(leader));
             }
-            // The observer ends if an outage begins just before one of its watches.
+            // The observer ends at a switchover, or if an outage begins just before one of its watches.
             Some(Err(error)) => {
-                contact.pause(error).await?;
+                contact.pause_for_primary(error).await?;
                 leaders = Leadership::observe(client.clone(), name);
             }
             None => {

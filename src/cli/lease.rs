@@ -49,7 +49,7 @@ enum Command {
         #[arg(value_parser = parse)]
         id: i64,
     },
-    /// Renew a lease repeatedly, also after an outage, until interrupted or until the lease is gone
+    /// Renew a lease repeatedly, also after an outage or a switchover, until interrupted or until the lease is gone
     KeepAlive {
         /// Id of the lease
         #[arg(value_parser = parse)]
@@ -178,7 +178,7 @@ async fn keep_alive(
             Ok(answer) => answer,
             Err(error) => {
                 // No time limit: a lease does not age without a leader, so only the cluster knows whether it is gone.
-                contact.pause(error).await?;
+                contact.pause_for_primary(error).await?;
                 continue;
             }
         };

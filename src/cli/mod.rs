@@ -15,7 +15,7 @@
 //! | `alarm`, `defrag`, `snapshot`, `snapshot_status`, `restore`, `restore_keys`, `migrate` | maintenance |
 //! | `auth`, `user`, `role` | authentication and permissions |
 //! | `check`, `recover` | data directories: verify one offline, recover from lost disks |
-//! | `outage` | retries of commands that run until interrupted |
+//! | `outage`, `endpoint_check` | retries of commands that run until interrupted; the warning about endpoints of two clusters |
 //! | `bench` | load generator |
 //! | `completion`, `man`, `help` | completion scripts for shells, manual pages, paragraphs of `--help` |
 //! | `keys`, `named`, `credentials`, `tls`, `saved` | shared arguments: keys, members, user and password, TLS, a state in a folder of backups |
@@ -40,6 +40,7 @@ mod defrag;
 mod del;
 mod du;
 mod elect;
+mod endpoint_check;
 mod etcd;
 mod etcdctl;
 mod events;
@@ -87,7 +88,7 @@ mod write_out;
 
 use std::io::Write;
 use std::process::ExitCode;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -193,6 +194,8 @@ struct Global {
     tls: tls::TlsOptions,
     #[command(flatten)]
     etcdctl: etcdctl::options::GlobalOptions,
+    #[arg(skip)]
+    endpoint_check: Arc<endpoint_check::EndpointCheck>,
 }
 
 impl Global {
@@ -201,9 +204,12 @@ impl Global {
         Endpoint::list(&self.endpoints).map_err(|error| Failure::usage(error.to_string()))
     }
 
-    /// Returns a client for all endpoints.
+    /// Returns a client for all endpoints, and warns if they belong to different clusters.
     fn client(&self) -> Result<Remote, Failure> {
-        Ok(Remote::new(&self.endpoints, &self.options()?)?)
+        let options = self.options()?;
+        let client = Remote::new(&self.endpoints, &options)?;
+        self.endpoint_check.start(self.endpoint_list()?, &options);
+        Ok(client)
     }
 
     /// Returns etcdctl's output format if the caller wants it instead of our own. Our tables serve both.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::exit::Failure;
 use super::{advice, text};
+use crate::client::Refusal;
 use crate::core::error::{Error, shortened};
 use crate::core::transport::tls::says_certificate_is_refused;
 
@@ -32,14 +33,28 @@ impl Contact {
         if *self == Self::Never || !error.is_retryable() || is_certificate_error(&reason) {
             return Err(error.into());
         }
+        self.wait(&format!("{}; retrying until the cluster answers", text::name(&shortened(&reason)))).await;
+        Ok(())
+    }
+
+    /// Pauses like [`Contact::pause`], also if the cluster has stopped being the primary.
+    pub(super) async fn pause_for_primary(&mut self, error: Error) -> Result<(), Failure> {
+        if *self == Self::Never || !error.is_remote_refusal(Refusal::Following) {
+            return self.pause(error).await;
+        }
+        // The refusal's own text advises a step that would switch the regions back.
+        self.wait("the cluster is no longer the primary; retrying until --endpoints leads to the primary")
+            .await;
+        Ok(())
+    }
+
+    async fn wait(&mut self, message: &str) {
         if std::mem::replace(self, Self::Down) == Self::Up {
-            let reason = text::name(&shortened(&reason));
             // The command goes on if nothing reads its messages.
-            let _ = writeln!(std::io::stderr(), "setstone: {reason}; retrying until the cluster answers");
+            let _ = writeln!(std::io::stderr(), "setstone: {message}");
         }
         // Some errors come at once, and nothing tells when the cluster is back.
         tokio::time::sleep(PAUSE).await;
-        Ok(())
     }
 }
 

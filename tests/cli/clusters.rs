@@ -1,5 +1,7 @@
 //! Members that are not the one cluster that their operator means.
 
+use setstone::client::{Kv, Options, Remote};
+
 use super::*;
 
 #[test]
@@ -42,6 +44,39 @@ fn endpoints_of_different_clusters_are_reported() {
         assert!(said.contains("different clusters") && said.contains(&other.endpoint), "{command:?}: {said}");
         assert_eq!((code(&same), stderr(&same)), (0, ""), "{command:?}");
     }
+}
+
+#[test]
+fn commands_and_the_client_warn_about_endpoints_of_different_clusters() {
+    const WARNING: &str = "belong to different clusters";
+    let [one, other] = [(); 2].map(|()| Member::start(&["--memory", "--bcrypt-cost=4"]));
+    let with = |second: &str| format!("{},{second}", one.endpoint);
+    let log = tempfile::NamedTempFile::new().unwrap();
+    block_on(async {
+        let _logs = tracing::subscriber::set_default(
+            tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish(),
+        );
+        for second in [&one, &other] {
+            let client = Remote::new(&with(&second.endpoint), &Options::default()).unwrap();
+            for _ in 0..6 {
+                client.get("key").await.unwrap();
+            }
+        }
+    });
+    assert_eq!(std::fs::read_to_string(&log).unwrap().matches(WARNING).count(), 1);
+
+    for line in ["user add root:pw", "user grant-role root root", "auth enable"] {
+        one.must(line);
+        other.must(line);
+    }
+    let put = |second: &str| {
+        let done = output(&["put", "key", "value", "--user", "root:pw", "--endpoints", &with(second)]);
+        assert_eq!(code(&done), 0, "{done:?}");
+        stderr(&done).to_owned()
+    };
+    assert_eq!([put(&one.endpoint), put(&free_address())], ["", ""]);
+    // A short command does not wait for a slow answer.
+    until("a warning", || put(&other.endpoint).contains(WARNING).then_some(()));
 }
 
 #[test]

@@ -320,3 +320,39 @@ fn through_an_upgrade_an_old_standby_takes_only_the_place_of_a_primary() {
     assert_fails(&primary.run(&words("put a late")), 1, "corrupt cluster");
     assert_fails(&standby.migrate("--promote"), 1, "CORRUPT");
 }
+
+#[test]
+fn commands_that_keep_a_lease_or_listen_outlast_a_switchover() {
+    let (source, address) = (Member::start(&["--memory"]), Link::start(Duration::ZERO));
+    let standby = Standby::start(Some(&source), &["--memory"], &[]);
+    address.lead_to(Some(&source.endpoint));
+    let start = |line: &str, text: &str| {
+        let mut command = Process::start(setstone(&words(line)).args(["--endpoints", &address.address]));
+        block_on(command.until(text, |command| command.stdout().contains(text)));
+        command
+    };
+    let probes = || {
+        [&source, &standby.member]
+            .map(|member| block_on(harness::web::get(member.process.client, "/primary")).status)
+    };
+    let mut leader = start("elect e one", "one");
+    let (mut listener, _next) = (start("elect --listen e", "one"), start("elect e two", ""));
+    standby.has("e/ --prefix", "two");
+    assert_eq!(probes(), [200, 503]);
+    source.must("lease grant 12 --id 7");
+    let mut keeper = start("lease keep-alive 7", "keepalived");
+
+    assert_eq!(code(&standby.migrate("--promote")), 0);
+    assert_eq!(probes(), [503, 200]);
+    for command in [&mut keeper, &mut listener] {
+        block_on(command.says("no longer the primary"));
+    }
+    let renewals = keeper.stdout().matches("keepalived").count();
+    address.lead_to(Some(&standby.member.endpoint));
+    block_on(keeper.until("a renewal", |keeper| keeper.stdout().matches("keepalived").count() > renewals));
+    leader.signal(Signal::TERM);
+    assert_eq!(block_on(leader.exit_code()), 0);
+    block_on(listener.until("the next leader", |listener| listener.stdout().contains("two")));
+    // A command that has never reached a primary has a wrong address.
+    assert_fails(&source.run(&words("lease keep-alive 7")), 1, "the primary is now");
+}

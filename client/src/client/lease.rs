@@ -10,8 +10,9 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use super::Client;
+use super::{Client, retry};
 use crate::error::Error;
+use crate::limits::CALLER_TIMEOUT;
 
 /// Pause after a failed renewal. By then the client has tried every endpoint.
 const RETRY: Duration = Duration::from_millis(100);
@@ -132,13 +133,22 @@ impl KeptLease {
         self.end.clone()
     }
 
-    /// Revokes the lease, and deletes the keys attached to it.
+    /// Revokes the lease, and deletes the keys attached to it. During a switchover, it waits up to 8 s for the new
+    /// primary.
     ///
     /// # Errors
     /// Those of [`Client::revoke`].
     pub async fn revoke(self) -> Result<(), Error> {
         self.renewal.abort();
-        self.client.revoke(self.id).await.map(drop)
+        let deadline = Instant::now() + CALLER_TIMEOUT;
+        loop {
+            match self.client.revoke(self.id).await {
+                Err(error) if retry::is_switchover(&error) && Instant::now() < deadline => {}
+                revoked => return revoked.map(drop),
+            }
+            // Nothing tells when the address leads to the new primary.
+            tokio::time::sleep(RETRY).await;
+        }
     }
 }
 

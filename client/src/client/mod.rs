@@ -91,6 +91,7 @@ mod lease;
 mod lock;
 mod members;
 mod mirror;
+pub(crate) mod mixed_clusters;
 pub(crate) mod pages;
 mod prefix;
 mod queue;

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use super::guard::Tenure;
-use super::{Client, KeptLease, Watch, Watched, Watcher, keyspace};
+use super::{Client, KeptLease, Watch, Watched, Watcher, keyspace, retry};
 use crate::error::Error;
 use crate::mvcc::command::{Compare, Outcome, Refusal, TxnResult};
 use crate::mvcc::queue::{self, Joined, Place, Standing};
@@ -255,7 +255,8 @@ impl QueuedKey {
 
     /// Pauses after a failed call. Returns an error if a retry cannot help or the lease is lost.
     async fn pause(&self, error: Error) -> Result<(), Error> {
-        let may_pass = error != Error::Stopped && (error.is_retryable() || error.is_outcome_unknown());
+        let may_pass = error != Error::Stopped
+            && (error.is_retryable() || error.is_outcome_unknown() || retry::is_switchover(&error));
         if !may_pass || self.is_lost() {
             return Err(if may_pass { lease_lost() } else { error });
         }

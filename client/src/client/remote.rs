@@ -12,11 +12,12 @@ use tokio::time::Instant;
 
 use super::failure::{self, Kind};
 use super::key_queues::KeyQueues;
+use super::mixed_clusters::{self, MixedClusters};
 use super::starting::Starting;
 use super::{Answer, Call, Connection, Consistency, Endpoint, MemberInfo, Options, retry};
 use crate::env::Random;
 use crate::error::Error;
-use crate::identity::NodeId;
+use crate::identity::{ClusterId, NodeId};
 use crate::limits;
 use crate::transport::tls::says_certificate_is_refused;
 
@@ -28,6 +29,9 @@ const LAST_ATTEMPT_SHARE: u32 = 20;
 /// It connects when the first request needs it, and spreads requests over the endpoints. When an endpoint
 /// fails, it repeats the request at another one if that is safe (see [`client`](crate::client#retries)).
 /// Cloning is cheap; clones share the connections.
+///
+/// All endpoints must belong to one cluster, so do not list a primary together with its standby. The client logs a
+/// warning if their answers come from different clusters.
 ///
 /// ```no_run
 /// # use setstone_client as setstone;
@@ -58,6 +62,7 @@ struct Shared {
     random: Arc<dyn Random>,
     /// The watches that have not begun yet. All connections share them.
     starting: Starting,
+    clusters: Mutex<MixedClusters>,
 }
 
 impl fmt::Debug for Remote {
@@ -101,6 +106,7 @@ impl Remote {
             timeout: options.timeout,
             random,
             starting,
+            clusters: Mutex::default(),
         };
         let source = Self(Arc::new(shared), Arc::default());
         Ok(Self(source.0.clone(), Arc::new(source.1.with_quota(source.clone()))))
@@ -120,6 +126,7 @@ impl Remote {
             blamed_until: Mutex::new(vec![None]),
             next: AtomicUsize::new(0),
             timeout,
+            clusters: Mutex::default(),
         };
         Self(Arc::new(shared), queues)
     }
@@ -178,6 +185,7 @@ impl Remote {
             let error = match connection.with_token(self.attempt_limit(kind, left), &call).await {
                 Ok(answer) => {
                     self.blame(index, None);
+                    self.note_cluster(index, answer.header.cluster);
                     return Ok(answer);
                 }
                 Err(error) => error,
@@ -200,6 +208,13 @@ impl Remote {
             }
             tokio::time::sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
         }
+    }
+
+    /// Warns if the answers show that the endpoints belong to different clusters.
+    fn note_cluster(&self, index: usize, cluster: ClusterId) {
+        let Some(other) = self.0.clusters.lock().note(index, cluster) else { return };
+        let name = |index: usize| self.0.connections.get(index).map_or("", |to| to.endpoint().authority());
+        tracing::warn!("{}", mixed_clusters::warning(name(index), name(other)));
     }
 
     /// Returns the time for one attempt. A read can be repeated at another endpoint if a member does not

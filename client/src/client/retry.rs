@@ -10,6 +10,7 @@ use tonic::Code;
 use super::failure::{Kind, says_not_proposed};
 use crate::error::Error;
 use crate::limits::{CALLER_RETRY_MAX, CALLER_RETRY_MIN};
+use crate::mvcc::command::Refusal;
 
 /// Returns whether the same request can be repeated safely and with a chance of success.
 pub(super) fn is_safe(error: &Error, kind: Kind) -> bool {
@@ -28,6 +29,12 @@ pub(super) fn is_safe(error: &Error, kind: Kind) -> bool {
         Error::TimedOut => kind == Kind::Read,
         _ => error.is_retryable(),
     }
+}
+
+/// Returns whether a remote cluster has refused a call because it is not the primary. For the owner of a lease, that
+/// means a switchover: the lease lives on, and the same address soon leads to the new primary.
+pub(super) fn is_switchover(error: &Error) -> bool {
+    error.is_remote_refusal(Refusal::Following)
 }
 
 /// Returns whether a text is from tonic or h2 and reports a connection that broke during a request.

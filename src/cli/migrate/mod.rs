@@ -29,6 +29,8 @@
 //! | `preflight`, `cut_over` | trying what a cut-over needs; its steps, and what a failure leaves behind |
 
 mod actions;
+#[cfg(test)]
+mod application_tests;
 mod backlog;
 mod batch;
 mod block;

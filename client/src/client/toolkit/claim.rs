@@ -17,6 +17,7 @@ use super::policy::Policy;
 use super::timer::now;
 use super::worker::{Worker, Workers};
 use crate::client::lease::End;
+use crate::client::retry::is_switchover;
 use crate::client::singleton::NOTICE;
 use crate::client::txn::{Transaction, delete, put};
 use crate::client::{Put, Refusal};
@@ -297,5 +298,5 @@ impl Claim {
 
 /// Returns whether it is worth sending a write again that depends on a claim.
 pub(super) fn may_repeat(error: &Error) -> bool {
-    *error != Error::Stopped && (error.is_retryable() || error.is_outcome_unknown())
+    *error != Error::Stopped && (error.is_retryable() || error.is_outcome_unknown() || is_switchover(error))
 }
