@@ -32,7 +32,7 @@ impl Buckets {
             return bucket.clone();
         }
         let variables = self.variables.clone().unwrap_or_else(cloud_settings::variables);
-        let state = Mutex::new(State { variables, store: None });
+        let state = Mutex::new(State { variables: cloud_settings::trimmed(variables), store: None });
         let bucket =
             Arc::new(Bucket { cloud, name: name.to_owned(), substitute: self.substitute.clone(), state });
         used.push(bucket.clone());

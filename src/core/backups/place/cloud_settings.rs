@@ -39,6 +39,15 @@ pub(super) type Variables = Vec<(String, String)>;
 pub(super) fn variables() -> Variables {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
+/// Removes the line ends after the values, and then the empty variables. A Secret that was made from a file often ends with
+/// a line break.
+pub(super) fn trimmed(variables: Variables) -> Variables {
+    variables
+        .into_iter()
+        .map(|(name, value)| (name, value.trim_end_matches(['\r', '\n']).to_owned()))
         .filter(|(_, value)| !value.is_empty())
         .collect()
 }
@@ -66,8 +75,7 @@ fn quotable_path(key: impl AsRef<str>, value: &str) -> String {
     }
 }
 
-/// Checks a value that becomes a header, because `object_store` would panic. A Secret that was made from a file often
-/// ends with a line break.
+/// Checks a value that becomes a header, because `object_store` would panic.
 fn check_header(key: impl AsRef<str>, value: &str) -> Result<(), String> {
     if value.contains(char::is_control) {
         return Err(format!("{} contains a line break or a control character", key.as_ref().to_uppercase()));

@@ -357,3 +357,20 @@ async fn a_list_ends_at_its_limit_of_bytes() {
     assert_eq!(access.list_within("", needed).await.unwrap().files.len(), 10);
     assert!(access.list_within("", needed - 1).await.unwrap_err().reason.contains("use a smaller folder"));
 }
+
+#[tokio::test]
+async fn line_ends_after_variables_are_ignored() {
+    let mock = Mock::start().await;
+    let places = with_variables(&[
+        ("AWS_ENDPOINT", &format!("{}\n", mock.url)),
+        ("AWS_ALLOW_HTTP", "true\r\n"),
+        ("AWS_ACCESS_KEY_ID", "key\n"),
+        ("AWS_SECRET_ACCESS_KEY", "secret\n"),
+        ("AWS_DEFAULT_REGION", "eu-west-1\n\n"),
+        ("AWS_SESSION_TOKEN", "\n"),
+    ]);
+    places.put(&place(OBJECT), small()).await.unwrap();
+    let headers = mock.requests().remove(0).headers;
+    assert!(["Credential=key/", "/eu-west-1/"].iter().all(|part| headers["authorization"].contains(part)));
+    assert!(!headers.contains_key("x-amz-security-token"));
+}
