@@ -351,7 +351,9 @@ impl<M: Member> Keeper<M> {
         catalog.backups.retain(|name| self.unverified.as_ref().is_none_or(|written| written.name != *name));
         let newest = |catalog: &Catalog| {
             let line = Line::whole(&Lineage::new(catalog), own)?;
-            self.unbased.end_if(|chain| line.has_backup_for(chain));
+            if self.unbased.trusts(line.newest_backup()) {
+                self.unbased.end_if(|chain| line.has_backup_for(chain));
+            }
             Ok(line.newest_backup())
         };
         let newest = self.folder.decide(&mut catalog, newest).await?;

@@ -11,6 +11,7 @@ use crate::core::backups::folder::names::{PieceName, time};
 use crate::core::backups::folder::notes::Branch;
 use crate::core::backups::folder::piece::{self, Piece};
 use crate::core::backups::folder::{Batch, Catalog, Expected, Line, Lineage, Tip};
+use crate::core::backups::place::{PlaceError, Remedy};
 use crate::core::env::run_blocking;
 use crate::core::error::Error;
 use crate::core::limits::{self, Threshold};
@@ -87,21 +88,37 @@ impl Tenure<'_> {
     }
 
     /// Finds the last piece in the history of this store.
-    pub(super) async fn find_chain(&self, catalog: &mut Catalog, branch: Branch) -> Result<Found, Failure> {
+    pub(super) async fn find_chain(
+        &self,
+        catalog: &mut Catalog,
+        branch: Branch,
+        refused_since: Option<Instant>,
+    ) -> Result<Found, Failure> {
         let (member, machine) = (self.member, self.member.consensus.machine());
         let revision = machine.figures().revision;
         // Without timelines, a chain cannot fork.
         let end = branch.at(if member.has_timelines() { revision } else { i64::MAX });
         let find = |catalog: &Catalog| {
             let line = Line::new(&Lineage::new(catalog), end)?;
-            Ok(line.last_piece().map(|last| (last, line.has_backup_for(&last.part.chain))))
+            Ok(line
+                .last_piece()
+                .map(|last| (last, line.has_backup_for(&last.part.chain), line.newest_backup())))
         };
-        let Some((last, is_based)) = member.folder.decide(catalog, find).await? else {
+        let Some((last, is_based, backup)) = member.folder.decide(catalog, find).await? else {
             return Ok(Found::None);
         };
         let unread = Piece { content: machine.with_state(State::restored), ..Piece::default() };
         let closed = Tip::after(&last, &unread, self.term);
-        let Ok(fields) = piece::decode(&last, &member.folder.read(last).await?) else {
+        let read = match member.folder.read(last).await {
+            // No chain begins until the folder has accepted the record of a timeline, which shows that uploads work.
+            Err(error) if error.remedy == Remedy::Change && member.has_timelines() => {
+                self.check_refusal_lasts(error, refused_since.unwrap_or_else(Instant::now))?;
+                member.progress.unbased.distrust(backup);
+                return Ok(Found::Closed(closed));
+            }
+            read => read?,
+        };
+        let Ok(fields) = piece::decode(&last, &read) else {
             return Ok(Found::Closed(closed));
         };
         // Terms and revisions go back, or name other writes, after all volumes were rolled back.
@@ -113,8 +130,24 @@ impl Tenure<'_> {
         }
         if !is_based {
             member.progress.unbased.set(last.part.chain, self.began);
+        } else if let Some(older) = backup.filter(|backup| !last.part.chain.precedes(backup))
+            && member.folder.refuses(&older).await?
+        {
+            // The leader that began this chain has not completed its backup.
+            member.progress.unbased.distrust(backup);
+            member.progress.unbased.set(last.part.chain, self.began);
         }
         Ok(Found::Open(Tip::after(&last, &fields, self.term)))
+    }
+
+    /// Fails with the refusal of the last piece, until that has lasted long enough to give the piece up.
+    fn check_refusal_lasts(&self, error: PlaceError, since: Instant) -> Result<(), PlaceError> {
+        if since.elapsed() < limits::PIECE_REFUSED {
+            self.standing.lock().refused_since = Some(since);
+            return Err(error);
+        }
+        tracing::warn!(%error, "the last uploaded changes cannot be read; trying to begin a new chain");
+        Ok(())
     }
 
     /// Uploads the changes, chain after chain.

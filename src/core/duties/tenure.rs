@@ -39,7 +39,7 @@ pub(super) enum Found {
     None,
     /// The store continues it.
     Open(Tip),
-    /// Its last piece is damaged, or ahead of the store.
+    /// Its last piece is damaged, refused, or ahead of the store.
     Closed(Tip),
     /// The store has another change at its last revision.
     Forked(Tip),
@@ -55,6 +55,8 @@ pub(super) struct Standing {
     pub(super) last_piece: Option<(Instant, Duration, usize)>,
     /// The error of the step that is being repeated.
     pub(super) failure: Option<String>,
+    /// Since when every attempt to take over has ended with the folder's refusal of its last piece.
+    pub(super) refused_since: Option<Instant>,
     pub(super) restore: Restore,
     /// Whether the chain must end, because the folder has lost some of it.
     pub(super) must_mend: bool,
@@ -160,6 +162,7 @@ impl Tenure<'_> {
     /// Finds the end of this history in the folder, and begins a timeline.
     async fn take_over(&self) -> Result<(Branch, Found), Failure> {
         let (member, machine) = (self.member, self.member.consensus.machine());
+        let refused_since = self.standing.lock().refused_since.take();
         member.consensus.barrier().await?;
         // Clients may have written already. Those changes are not the parent's, which may have gone on elsewhere.
         let first = machine.revision_at_start_of(self.term).filter(|_| self.is_first_of_term);
@@ -172,7 +175,7 @@ impl Tenure<'_> {
         // With the parent's record in the folder, no link between two timelines is ever missing.
         member.introduce(&mut catalog).await?;
         let found = if member.world.keeping.changes {
-            self.find_chain(&mut catalog, parent).await?
+            self.find_chain(&mut catalog, parent, refused_since).await?
         } else {
             Found::None
         };

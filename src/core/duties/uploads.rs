@@ -14,6 +14,7 @@ use crate::config::Keeping;
 use crate::core::backups::folder::names::{Chain, Descent};
 use crate::core::backups::folder::notes::{Branch, Note};
 use crate::core::backups::folder::{Backlog, Catalog, Folder};
+use crate::core::backups::place::name::Name;
 use crate::core::backups::place::{PlaceError, Places};
 use crate::core::env::{Clock, Random, Tasks};
 use crate::core::identity::ClusterId;
@@ -43,6 +44,7 @@ pub(crate) struct Surroundings {
 pub(super) struct Unbased {
     chain: Arc<Mutex<Option<(Chain, Instant)>>>,
     was_set: Arc<Notify>,
+    distrusted: Arc<Mutex<Option<Name>>>,
 }
 
 impl Unbased {
@@ -54,6 +56,15 @@ impl Unbased {
         let mut waiting = self.chain.lock();
         *waiting = Some((chain, waiting.map_or(since, |(_, earlier)| earlier)));
         self.was_set.notify_one();
+    }
+
+    /// Notes that the newest backup may be unreadable. A new chain then needs another one, even at the same revision.
+    pub(super) fn distrust(&self, newest: Option<Name>) {
+        *self.distrusted.lock() = newest;
+    }
+
+    pub(super) fn trusts(&self, newest: Option<Name>) -> bool {
+        *self.distrusted.lock() != newest
     }
 
     /// Ends the wait, if `is_over` says so of its chain.

@@ -26,6 +26,9 @@ pub(crate) const CLOCK_SKEW: Duration = Duration::from_mins(1);
 pub(crate) const UPLOAD_REASON_INTERVAL: Duration = Duration::from_secs(10);
 /// Time without an uploaded piece after which waiting changes become an event, although no request has failed yet.
 pub(crate) const PIECE_STALLED: Duration = Duration::from_secs(10);
+/// Time for which a folder must refuse its last piece before a new chain begins. It lets a changed permission take
+/// effect, and no change is uploaded meanwhile.
+pub(crate) const PIECE_REFUSED: Duration = Duration::from_secs(30);
 /// Lowest speed that uploads support, in bytes per second. [`super::BACKUP_SILENCE`] allows no less.
 pub(crate) const UPLOAD_SLOWEST: usize = 128 << 10;
 /// Time without an answer after which a small request to a folder is sent once more, beside the first one.

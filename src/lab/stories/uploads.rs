@@ -4,12 +4,14 @@
 //! * `histories`: copies, heirs, and every revision of a random program
 //! * `losses`: total losses
 //! * `outages`: a store that is away, or has lost objects
+//! * `refusals`: uploads that a new leader cannot read
 //! * `volumes`: seeds that are larger than the volume
 
 mod answers;
 mod histories;
 mod losses;
 mod outages;
+mod refusals;
 mod volumes;
 
 use std::sync::Arc;

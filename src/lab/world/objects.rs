@@ -79,7 +79,10 @@ struct State {
     planned: Vec<(bool, &'static str, Mishap)>,
     /// Share of the other requests that have a mishap, in percent.
     unreliable: u64,
+    /// Objects that cannot be read, each with whether the store refuses it or does not answer.
+    unreadable: BTreeMap<String, bool>,
     is_away: bool,
+    is_read_only: bool,
     is_write_once: bool,
 }
 
@@ -97,7 +100,7 @@ fn not_used() -> Error {
 
 impl State {
     fn store(&mut self, key: &str, content: Bytes) -> Result<()> {
-        if self.is_write_once && self.objects.contains_key(key) {
+        if self.is_read_only || self.is_write_once && self.objects.contains_key(key) {
             return Err(Error::PermissionDenied { path: key.into(), source: "retention policy".into() });
         }
         self.objects.insert(key.into(), content);
@@ -168,7 +171,9 @@ impl Objects {
             late: Vec::new(),
             planned: Vec::new(),
             unreliable: 0,
+            unreadable: BTreeMap::new(),
             is_away: false,
+            is_read_only: false,
             is_write_once: false,
         })))
     }
@@ -187,6 +192,25 @@ impl Objects {
     /// Makes every request fail, or ends that.
     pub(crate) fn set_away(&self, is_away: bool) {
         self.state().is_away = is_away;
+    }
+
+    /// Fails all reads of the present objects: with a refusal, as after a change of the key, or without an answer.
+    #[cfg(test)]
+    pub(crate) fn make_unreadable(&self, is_refused: bool) {
+        let mut state = self.state();
+        state.unreadable = state.objects.keys().map(|key| (key.clone(), is_refused)).collect();
+    }
+
+    /// Ends the effect of `make_unreadable`.
+    #[cfg(test)]
+    pub(crate) fn make_readable(&self) {
+        self.state().unreadable.clear();
+    }
+
+    /// Refuses to store objects, or ends that.
+    #[cfg(test)]
+    pub(crate) fn set_read_only(&self, is_read_only: bool) {
+        self.state().is_read_only = is_read_only;
     }
 
     /// Refuses to replace objects from now on, as a retention policy does.
@@ -334,6 +358,13 @@ impl ObjectStore for Client {
     async fn get_opts(&self, key: &Path, _: GetOptions) -> Result<GetResult> {
         let key: &str = key.as_ref();
         let content = self.read(|objects| objects.get(key).cloned().ok_or_else(|| not_found(key))).await?;
+        match self.objects.state().unreadable.get(key) {
+            Some(true) => {
+                return Err(Error::PermissionDenied { path: key.into(), source: "another key".into() });
+            }
+            Some(false) => return Err(no_answer()),
+            None => {}
+        }
         let meta = about(key, &content)?;
         Ok(GetResult {
             payload: GetResultPayload::Stream(stream::iter([Ok(content)]).boxed()),

@@ -106,6 +106,15 @@ impl Folder {
         }
     }
 
+    /// Returns whether the folder refuses to send an upload.
+    pub(crate) async fn refuses(&self, name: &impl ToString) -> Result<bool, PlaceError> {
+        let place = self.at(name);
+        match hedged(limits::FOLDER_PATIENCE, || self.places.read(&place)).await {
+            Err(error) if error.remedy == Remedy::Wait => Err(error),
+            opened => Ok(opened.is_err()),
+        }
+    }
+
     /// Reads a piece, and keeps none of its changes.
     pub(crate) async fn read(&self, piece: PieceName) -> Result<Decoder, PlaceError> {
         self.read_until(piece, 0).await
