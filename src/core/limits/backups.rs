@@ -14,9 +14,12 @@ pub const BACKUP_PART_BYTES: usize = 8 << 20;
 pub const BACKUP_PARTS: u64 = 5_000;
 /// Maximum time to connect to an object store or a web server.
 pub const BACKUP_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time without an answer from an object store or a web server. A part must be uploaded in this time,
-/// which takes 1.1 Mbit/s.
+/// Maximum time without an answer from an object store or a web server. An upload also gets time for its bytes.
 pub const BACKUP_SILENCE: Duration = Duration::from_mins(1);
+/// Lowest speed of one upload, in bytes per second. A part and three attempts for a piece may share a link, which then
+/// needs 0.5 Mbit/s.
+#[cfg(feature = "clouds")]
+pub(crate) const BACKUP_REQUEST_SLOWEST: usize = 16 << 10;
 /// Number of times that a request to an object store is repeated after an error that may pass.
 pub const BACKUP_RETRIES: usize = 5;
 /// Maximum time between two of these attempts.

@@ -29,7 +29,7 @@ pub(crate) const PIECE_STALLED: Duration = Duration::from_secs(10);
 /// Time for which a folder must refuse its last piece before a new chain begins. It lets a changed permission take
 /// effect, and no change is uploaded meanwhile.
 pub(crate) const PIECE_REFUSED: Duration = Duration::from_secs(30);
-/// Lowest speed that uploads support, in bytes per second. [`super::BACKUP_SILENCE`] allows no less.
+/// Lowest speed that is expected of a link before a large piece has measured it, in bytes per second.
 pub(crate) const UPLOAD_SLOWEST: usize = 128 << 10;
 /// Time without an answer after which a small request to a folder is sent once more, beside the first one.
 pub(crate) const FOLDER_PATIENCE: Duration = Duration::from_secs(3);

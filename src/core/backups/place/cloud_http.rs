@@ -1,11 +1,15 @@
 //! The HTTP client below `object_store`.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use http::Method;
+use http_body_util::{BodyExt as _, StreamBody};
 use object_store::GetOptions;
-use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
+use object_store::client::{
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
+};
 
 use super::web;
 use crate::core::limits;
@@ -21,9 +25,32 @@ pub(super) fn download() -> GetOptions {
     options
 }
 
-/// Creates a client that limits the size of answers, and refuses what only looks like the list of a folder.
+/// Creates a client that limits the size and the time of answers, and refuses what only looks like the list of a folder.
 pub(super) fn client(allows_http: bool) -> Result<HttpClient, String> {
-    Ok(HttpClient::new(Checked(web::client(allows_http)?)))
+    let client = web::builder(allows_http)?.build().map_err(|error| web::causes(&error))?;
+    Ok(HttpClient::new(Checked(client)))
+}
+
+/// Returns the time within which the answer to a request of `bytes` bytes must begin. The progress of sending would say
+/// little, because the kernel and proxies buffer megabytes. TCP's own timeouts notice a dead link sooner.
+fn patience(bytes: usize) -> Duration {
+    limits::BACKUP_SILENCE + Duration::from_secs((bytes / limits::BACKUP_REQUEST_SLOWEST) as u64)
+}
+
+async fn within<T>(time: Duration, answer: impl Future<Output = T>) -> Result<T, HttpError> {
+    tokio::time::timeout(time, answer).await.map_err(|_| {
+        let reason = format!("timed out after {} s without an answer", time.as_secs());
+        HttpError::new_boxed(HttpErrorKind::Timeout, reason.into())
+    })
+}
+
+/// Returns a body that fails when the server falls silent.
+fn with_timeout(body: HttpResponseBody) -> HttpResponseBody {
+    let frames = futures::stream::try_unfold(body, |mut body| async move {
+        let frame = within(limits::BACKUP_SILENCE, body.frame()).await?.transpose()?;
+        Ok::<_, HttpError>(frame.map(|frame| (frame, body)))
+    });
+    HttpResponseBody::new(StreamBody::new(frames))
 }
 
 #[derive(Debug)]
@@ -44,7 +71,8 @@ impl HttpService for Checked {
             let is_list = request.method() == Method::GET
                 && query.any(|pair| pair == "list-type=2" || pair == "comp=list");
             let is_streamed = request.extensions().get::<Streamed>().is_some();
-            let answer = HttpService::call(&self.0, request).await?;
+            let time = patience(request.body().content_length());
+            let answer = within(time, HttpService::call(&self.0, request)).await??.map(with_timeout);
             let is_success = answer.status().is_success();
             if is_streamed && is_success {
                 return Ok(answer);
@@ -96,3 +124,7 @@ fn flaw(answer: &str) -> Option<&'static str> {
         None
     }
 }
+
+#[cfg(test)]
+#[path = "cloud_http_tests.rs"]
+mod tests;

@@ -29,16 +29,17 @@ pub(super) fn without_secrets(url: &str) -> String {
     }
 }
 
-/// Creates an HTTP client. It uses the proxy that `HTTPS_PROXY` and `NO_PROXY` select.
-pub(super) fn client(allows_http: bool) -> Result<reqwest::Client, String> {
-    let built = reqwest::Client::builder()
+/// Prepares an HTTP client, which waits for answers without a limit. It uses the proxy that `HTTPS_PROXY` and `NO_PROXY` select.
+pub(super) fn builder(allows_http: bool) -> Result<reqwest::ClientBuilder, String> {
+    Ok(reqwest::Client::builder()
         .tls_backend_preconfigured(tls::http_client(!allows_http)?)
         .https_only(!allows_http)
         .connect_timeout(limits::BACKUP_CONNECT_TIMEOUT)
-        .read_timeout(limits::BACKUP_SILENCE)
-        .user_agent(concat!("setstone/", env!("CARGO_PKG_VERSION")))
-        .build();
-    built.map_err(|error| causes(&error))
+        .user_agent(concat!("setstone/", env!("CARGO_PKG_VERSION"))))
+}
+
+fn client(allows_http: bool) -> Result<reqwest::Client, String> {
+    builder(allows_http)?.read_timeout(limits::BACKUP_SILENCE).build().map_err(|error| causes(&error))
 }
 
 /// Returns the text of an error with its causes. The error itself often says only that a request failed.
