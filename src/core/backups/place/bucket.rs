@@ -64,6 +64,19 @@ impl Bucket {
         Ok(state.store.insert(made.map_err(|reason| place.error(Remedy::Change, reason))?).clone())
     }
 
+    /// Returns the client for one upload in parts. Its further headers must not reach other requests, such as removals.
+    pub(super) fn store_for_parts(&self, place: &Place) -> Result<Arc<dyn Store>, PlaceError> {
+        let usual = self.store(place)?;
+        let state = self.state.lock();
+        match cloud_settings::options_for_parts(&state.variables) {
+            Some(options) if self.cloud == Cloud::Amazon && self.substitute.is_none() => {
+                cloud_settings::amazon(&state.variables, &self.name, options)
+                    .map_err(|reason| place.error(Remedy::Change, reason))
+            }
+            _ => Ok(usual),
+        }
+    }
+
     /// Returns whether a write was refused for lack of a checksum, as Object Lock does. Then all later writes have
     /// one. They have none at first, because not every store with the protocol of S3 accepts it.
     pub(super) fn learns_checksums(&self, error: &object_store::Error) -> bool {

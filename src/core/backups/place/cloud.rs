@@ -318,7 +318,7 @@ async fn begin(
     place: &Place,
     object: &Path,
 ) -> Result<Box<dyn MultipartUpload>, PlaceError> {
-    bucket.store(place)?.put_multipart(object).await.map_err(|error| bucket.failed(place, &error))
+    bucket.store_for_parts(place)?.put_multipart(object).await.map_err(|error| bucket.failed(place, &error))
 }
 
 /// The parts of an object that does not exist yet.

@@ -5,6 +5,9 @@
 
 use std::sync::Arc;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use http::{HeaderMap, HeaderValue};
+use md5::{Digest as _, Md5};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Aws};
 use object_store::azure::{AzureConfigKey as Azure, MicrosoftAzureBuilder};
 use object_store::client::{HttpClient, HttpConnector, StaticCredentialProvider};
@@ -59,7 +62,7 @@ pub(super) fn client(cloud: Cloud, variables: &Variables, bucket: &str) -> Resul
         return Err(format!("{bucket:?} is not the name of a bucket"));
     }
     match cloud {
-        Cloud::Amazon => amazon(variables, bucket),
+        Cloud::Amazon => amazon(variables, bucket, ClientOptions::new()),
         Cloud::Google => google(variables, bucket),
         Cloud::Azure => azure(variables, bucket),
     }
@@ -182,9 +185,37 @@ fn with_endpoint(builder: AmazonS3Builder, bucket: &str) -> Result<AmazonS3Build
     Ok(builder)
 }
 
-fn amazon(variables: &Variables, bucket: &str) -> Result<Arc<dyn Store>, String> {
+/// Returns options that add the key of SSE-C to every request, if uploads have checksums. S3 then needs the key to complete
+/// an upload in parts, and `object_store` leaves it out of that request.
+pub(super) fn options_for_parts(variables: &Variables) -> Option<ClientOptions> {
+    let get =
+        |wanted: &str| variables.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_str());
+    if get("AWS_SERVER_SIDE_ENCRYPTION")? != "sse-c" || !is_set(variables, "AWS_CHECKSUM_ALGORITHM") {
+        return None;
+    }
+    let key = get("AWS_SSE_CUSTOMER_KEY_BASE64")?;
+    let digest = BASE64_STANDARD.encode(Md5::digest(BASE64_STANDARD.decode(key).ok()?));
+    let mut headers = HeaderMap::new();
+    for (name, value) in [
+        ("x-amz-server-side-encryption-customer-algorithm", "AES256"),
+        ("x-amz-server-side-encryption-customer-key", key),
+        ("x-amz-server-side-encryption-customer-key-md5", digest.as_str()),
+    ] {
+        let mut value = HeaderValue::from_str(value).ok()?;
+        value.set_sensitive(true);
+        headers.insert(name, value);
+    }
+    Some(ClientOptions::new().with_default_headers(headers))
+}
+
+pub(super) fn amazon(
+    variables: &Variables,
+    bucket: &str,
+    options: ClientOptions,
+) -> Result<Arc<dyn Store>, String> {
     // Every store has the plain DELETE, and not all have DeleteObjects.
-    let mut builder = AmazonS3Builder::new().with_config(Aws::DisableBulkDelete, "true");
+    let mut builder =
+        AmazonS3Builder::new().with_client_options(options).with_config(Aws::DisableBulkDelete, "true");
     for (key, value) in settings(variables, "AWS_") {
         if matches!(key, Aws::AccessKeyId | Aws::Token | Aws::Region) {
             check_header(key, value)?;

@@ -242,6 +242,28 @@ async fn the_encryption_reaches_the_object_store() {
     assert!(mock.requests().is_empty(), "nothing is written without the encryption");
 }
 
+#[tokio::test]
+async fn the_key_of_a_customer_completes_an_upload_under_object_lock() {
+    let mock = Mock::start().await;
+    mock.fail(|request| {
+        let lacks_checksum =
+            request.method == "PUT" && !request.headers.contains_key("x-amz-checksum-sha256");
+        lacks_checksum.then(|| error(400, "InvalidRequest", "A checksum is required"))
+    });
+    let places =
+        mock.places(&[("AWS_SERVER_SIDE_ENCRYPTION", "sse-c"), ("AWS_SSE_CUSTOMER_KEY_BASE64", KEY)]);
+    save(&places, &place(OBJECT), b"large").await.unwrap();
+    places.remove(&place(OBJECT)).await.unwrap();
+    let requests = mock.requests();
+    let [begin, .., complete, remove] = &requests[..] else { panic!("{requests:?}") };
+    for suffix in ["algorithm", "key", "key-md5"] {
+        let name = format!("x-amz-server-side-encryption-customer-{suffix}");
+        assert_eq!(complete.headers.get(&name), Some(&begin.headers[&name]));
+        assert!(complete.headers["authorization"].contains(&name), "{name} is not signed");
+        assert!(!remove.headers.contains_key(&name));
+    }
+}
+
 /// Azure's writes are plain PUTs, which the server of S3 accepts.
 #[tokio::test]
 async fn the_key_of_a_customer_reaches_azure() {
