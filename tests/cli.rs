@@ -25,6 +25,8 @@ use harness::{Process, Signal};
 mod audit;
 #[path = "cli/backups.rs"]
 mod backups;
+#[path = "cli/blocked_log.rs"]
+mod blocked_log;
 #[path = "cli/changes.rs"]
 mod changes;
 #[path = "cli/clusters.rs"]

@@ -6,7 +6,7 @@
 //!
 //! | Files | Purpose |
 //! |---|---|
-//! | `serve`, `config`, `settings`, `services`, `signals` | run a member |
+//! | `serve`, `config`, `settings`, `services`, `signals`, `log_queue` | run a member |
 //! | `etcd` | run a member with etcd's command line |
 //! | `etcdctl`, `write_out` | commands, flags and variables of etcdctl; its output formats |
 //! | `get`, `put`, `del`, `txn`, `txn_script`, `watch`, `watch_lines`, `words`, `compact`, `lease`, `lock`, `lock_guard`, `elect` | read and write data |
@@ -54,6 +54,7 @@ mod limit;
 mod lock;
 mod lock_guard;
 mod log_level;
+mod log_queue;
 mod man;
 mod members;
 pub(crate) mod migrate;
@@ -341,7 +342,7 @@ fn run_parsed(call: &Call, out: &mut dyn Write) -> Result<Exit, Failure> {
 /// Runs the command that the arguments of the process name, and returns the exit code.
 pub fn main() -> ExitCode {
     crate::core::env::system_names::use_built_in_lookups();
-    // Standard output is not locked, because the log of `setstone etcd` may go there too.
+    // Standard output is not locked, because other threads may write there too.
     let mut out = std::io::BufWriter::new(std::io::stdout());
     let call = Call::new(std::env::args_os());
     let result = match etcd::emulated_arguments(std::env::args_os()) {
@@ -357,10 +358,12 @@ pub fn main() -> ExitCode {
         let _ = out.flush();
         if !failure.text.is_empty() {
             let message = crate::core::error::without_passwords(&failure.text);
-            eprintln!("setstone: {}", String::from_utf8_lossy(&text::for_output(message.as_bytes(), true)));
+            let message = text::for_output(message.as_bytes(), true);
+            log_queue::print_error(&format!("setstone: {}", String::from_utf8_lossy(&message)));
         }
         failure.exit
     });
+    log_queue::flush();
     call.exit_code(exit).into()
 }
 

@@ -13,10 +13,8 @@ use sd_notify::NotifyState;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::filter::Targets;
-use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::reload;
-use tracing_subscriber::util::TryInitError;
 
 use super::config::{self, Inputs};
 use super::exit::{Exit, Failure};
@@ -177,15 +175,13 @@ pub(super) fn log_filter(text: &str) -> Result<Targets, String> {
 
 /// Starts the log: writes every event that passes the filter to `writer`, as text or as JSON. `filter` is the
 /// text of the filter, and what [`log_filter`] made of it.
-pub(super) fn log_to<W>(
+pub(super) fn log_to(
     filter: (&str, Targets),
     in_json: bool,
     with_colours: bool,
-    writer: W,
-) -> Result<(), TryInitError>
-where
-    W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
-{
+    writer: impl std::io::Write + Send + 'static,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let writer = super::log_queue::start(writer)?;
     let log = tracing_subscriber::fmt::layer().with_ansi(with_colours).with_writer(writer);
     let (targets, handle) = reload::Layer::new(filter.1);
     let all = tracing_subscriber::registry().with(targets);
@@ -209,7 +205,7 @@ fn start_log(settings: &Process) -> Result<(), Failure> {
         Failure::new(Exit::Config, format!("invalid log filter {:?}: {error}", settings.log))
     })?;
     let with_colours = has_colours(std::io::stderr().is_terminal(), std::env::var_os("NO_COLOR").as_deref());
-    log_to((&settings.log, filter), settings.logs_json, with_colours, std::io::stderr)
+    log_to((&settings.log, filter), settings.logs_json, with_colours, std::io::stderr())
         .map_err(|error| Failure::new(Exit::Failed, format!("cannot start the log: {error}")))
 }
 

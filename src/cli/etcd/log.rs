@@ -2,26 +2,26 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::fd::AsFd as _;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
 
 use file_rotate::compression::Compression;
 use file_rotate::suffix::{AppendTimestamp, FileLimit};
 use file_rotate::{ContentLimit, FileRotate};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use tracing_subscriber::fmt::MakeWriter;
 
 use super::super::exit::{Exit, Failure};
 use super::super::serve;
 use super::options::Options;
 
 /// Destinations of the log.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Outputs {
     stderr: bool,
-    stdout: bool,
-    files: Vec<Arc<Mutex<dyn Write + Send>>>,
+    /// A descriptor of its own, so that a blocked write does not hold the lock of `io::stdout`, which the exit needs.
+    stdout: Option<File>,
+    files: Vec<Box<dyn Write + Send>>,
 }
 
 /// `--log-rotation-config-json`, with the names and defaults of etcd.
@@ -44,7 +44,7 @@ impl Rotation {
             (count, _) => FileLimit::MaxFiles(count as usize),
         };
         let size = (if self.maxsize == 0 { 100 } else { self.maxsize as usize }).saturating_mul(1 << 20);
-        // Compression would hold up the task that writes the next line, for seconds.
+        // Compression would hold up the next lines for seconds.
         FileRotate::new(
             path,
             AppendTimestamp::default(kept),
@@ -61,15 +61,15 @@ impl Outputs {
         for output in outputs {
             match output.as_str() {
                 "default" | "stderr" | "" => opened.stderr = true,
-                "stdout" => opened.stdout = true,
+                "stdout" => opened.stdout = Some(io::stdout().as_fd().try_clone_to_owned()?.into()),
                 path => {
                     let file = File::options().append(true).create(true).open(path);
                     let file =
                         file.map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))?;
                     opened.files.push(match rotation {
                         // The file was opened all the same, because the rotation would not report an error.
-                        Some(rotation) => Arc::new(Mutex::new(rotation.of(&std::path::absolute(path)?))),
-                        None => Arc::new(Mutex::new(file)),
+                        Some(rotation) => Box::new(rotation.of(&std::path::absolute(path)?)),
+                        None => Box::new(file),
                     });
                 }
             }
@@ -99,11 +99,10 @@ impl Write for Outputs {
         if self.stderr {
             io::stderr().write_all(bytes)?;
         }
-        if self.stdout {
-            io::stdout().write_all(bytes)?;
+        if let Some(stdout) = &mut self.stdout {
+            stdout.write_all(bytes)?;
         }
-        for file in &self.files {
-            let mut file = file.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        for file in &mut self.files {
             file.write_all(bytes)?;
         }
         Ok(line.len())
@@ -111,14 +110,6 @@ impl Write for Outputs {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
-    }
-}
-
-impl<'a> MakeWriter<'a> for Outputs {
-    type Writer = Self;
-
-    fn make_writer(&'a self) -> Self {
-        self.clone()
     }
 }
 

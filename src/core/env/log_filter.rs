@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 
@@ -24,6 +25,9 @@ struct State {
     /// Number of the latest change.
     change: u64,
 }
+
+/// Number of lines that passed the filter, but could not be written.
+pub(crate) static LOST_LINES: AtomicU64 = AtomicU64::new(0);
 
 static PROCESS: OnceLock<LogFilter> = OnceLock::new();
 

@@ -11,3 +11,9 @@ pub const LOG_LEVEL_LONGEST: Duration = Duration::from_hours(24);
 pub(crate) const CERTIFICATE_WARNING: Duration = Duration::from_hours(14 * 24);
 /// For a short-lived certificate, that time is its life divided by this. cert-manager renews when a third is left.
 pub(crate) const CERTIFICATE_WARNING_SHARE: u64 = 5;
+/// Size of the lines that may wait for the reader of the log, in bytes: about 20,000 lines, for bursts at level debug.
+#[cfg(feature = "cli")]
+pub(crate) const LOG_LINES_BYTES: usize = 4 << 20;
+/// Maximum time for which an exit or a panic waits for these lines. A reader that hangs must not prevent a restart.
+#[cfg(feature = "cli")]
+pub(crate) const LOG_LINES_WAIT: Duration = Duration::from_secs(1);

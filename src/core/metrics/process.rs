@@ -1,12 +1,14 @@
-//! Metrics of the process, with the names that all Prometheus clients use, and two that only etcd has.
+//! Metrics of the process, with the names that all Prometheus clients use, two that only etcd has, and one for its log.
 
 use std::fmt;
+use std::sync::atomic::Ordering;
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
+use crate::core::env::log_filter::LOST_LINES;
 use crate::core::env::process::{self, ProcessUse};
 
 /// Reads the values when the metrics are written.
@@ -52,6 +54,8 @@ impl Collector for Process {
             "Limit of the address space, in bytes",
             gauge(used.max_virtual_bytes),
         )?;
+        let lost = Some(LOST_LINES.load(Ordering::Relaxed));
+        write(e, "setstone_log_lines_lost", "Log lines that could not be written", counter(lost))?;
         write(e, "process_open_fds", "Open file descriptors", gauge(used.open_files))?;
         write(e, "process_max_fds", "Maximum number of open file descriptors", gauge(used.max_open_files))?;
         write(e, "os_fd_used", "Open file descriptors", gauge(used.open_files))?;
