@@ -24,6 +24,7 @@ fn certificates_are_read_as_people_save_them_and_mistakes_are_named() {
         ("reversed", format!("{}{cert}", ca.pem).into()),
         ("key", key.clone().into()),
         ("key.der", der(&key)),
+        ("mislabelled", pem("EC PRIVATE KEY", &der(&key)).into()),
         ("encrypted", pem("ENCRYPTED PRIVATE KEY", &[0x30, 0]).into()),
     ] {
         std::fs::write(path(name), content).unwrap();
@@ -47,6 +48,7 @@ fn certificates_are_read_as_people_save_them_and_mistakes_are_named() {
     assert_eq!([code(&put("cert", "key")), code(&put("cert.der", "key.der"))], [0, 0]);
     assert_fails(&put("reversed", "key"), 2, "wrong order");
     assert_fails(&put("ca", "key"), 2, "does not belong");
+    assert_fails(&put("cert", "mislabelled"), 2, "`openssl ec -in FILE");
     assert_fails(&put("cert", "encrypted"), 2, "the key is encrypted");
     assert_fails(
         &member.run(&["put", "k", "v", "--cacert", &ca, "--timeout", "3s"]),

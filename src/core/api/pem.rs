@@ -25,7 +25,10 @@ pub enum KeyError {
     #[error("the key is not in PEM")]
     NotPem,
     /// The key is for another signing method.
-    #[error("the key is not of a kind that the signing method takes")]
+    #[error(
+        "the key is not of a kind that the signing method takes; if a private key is encrypted or has a wrong label, \
+         convert it with `openssl pkey -in FILE -out new.key`"
+    )]
     Kind,
     /// The key is damaged or too weak.
     #[error("the key cannot be used: {0}")]

@@ -255,7 +255,12 @@ impl Signed {
 
 /// Reads a private key. Returns the signer and the public key that belongs to it.
 fn signer(method: Method, private: &[u8]) -> Result<(Signer, Vec<u8>), KeyError> {
-    let rejected = |error: ring::error::KeyRejected| KeyError::Rejected(error.to_string());
+    let rejected = |error: ring::error::KeyRejected| {
+        let command = if matches!(method, Method::Ecdsa(..)) { "ec -param_enc named_curve" } else { "pkey" };
+        KeyError::Rejected(format!(
+            "{error}; if it fits the signing method, convert it with `openssl {command} -in FILE -out new.key`"
+        ))
+    };
     let key = pem::private_key(private)?;
     Ok(match method {
         Method::Rsa(_, RsaPair(encoding, _)) => {

@@ -150,6 +150,7 @@ fn what_is_wrong_with_a_key_is_said() {
     assert!(matches!(said("ES256", None, Some(key!("ec384.pem"))), KeyError::Rejected(_)));
     assert!(matches!(said("ES256", None, Some(key!("rsa.pem"))), KeyError::Rejected(_)));
     assert_eq!(said("ES256", Some(key!("ec384.pub")), Some(key!("ec.pem"))), KeyError::Mismatch);
+    assert!(said("ES256", None, Some(key!("ec384.pem"))).to_string().contains("`openssl ec "));
     let torn = &key!("rsa.pub")[..100];
     assert_eq!(said("RS256", Some(torn), None), KeyError::NotPem);
 }

@@ -277,6 +277,10 @@ pub fn unusable(path: Option<&Path>, error: &rustls::Error) -> TlsError {
 
 const WRONG_ORDER: &str =
     "the chain of this key is in the wrong order; put its own certificate first, and the CAs after it";
+/// `openssl pkey` would not add the public half that ring needs, and that Java's keytool leaves out.
+const OTHER_FORM: &str = "the key has an unsupported form, kind or size; convert an ECDSA key with \
+    `openssl ec -in FILE -param_enc named_curve -out new.key`, and any other with `openssl pkey -in FILE -out new.key`. \
+    If that does not help, use ECDSA on P-256, or RSA with 2048 to 4096 bits";
 const OTHER_KEY: &str = "the key does not belong to the certificate; use the key that it was issued for";
 
 /// Returns the certificate that this side shows, after checking that the key belongs to it. rustls' own check
@@ -286,7 +290,8 @@ pub fn shown_key(
     provider: &CryptoProvider,
 ) -> Result<rustls::sign::CertifiedKey, rustls::Error> {
     let first = chain.first().ok_or(rustls::Error::NoCertificatesPresented)?;
-    let key = provider.key_provider.load_private_key(key)?;
+    let key =
+        provider.key_provider.load_private_key(key).map_err(|_| rustls::Error::General(OTHER_FORM.into()))?;
     let certified = verifiers::public_key(first)?;
     if let Some(public) = key.public_key().filter(|public| *public != certified) {
         let is_later =
