@@ -97,6 +97,9 @@ fn print_blank(root: &Path, as_json: bool, out: &mut dyn Write) -> Result<Exit, 
 fn scan_state(files: &Arc<dyn Files>, path: &Path, scratch: io::Result<PathBuf>) -> Result<String, String> {
     let lacks_room = match scratch.map(|scratch| offline::open_state(files, &Threads, path, &scratch)) {
         Ok(Err(EngineError::Io(error))) if error.kind() == io::ErrorKind::StorageFull => error,
+        Ok(Err(EngineError::Io(error))) if error.kind() == io::ErrorKind::PermissionDenied => {
+            return Ok(format!("NOT checked: {error}"));
+        }
         Err(error) => error,
         Ok(opened) => {
             let engine = opened.map_err(|error| error.to_string())?;

@@ -125,3 +125,37 @@ fn a_plain_number_for_our_own_time_means_seconds_in_the_file_of_etcd() {
     let refused = run(setstone(&["etcd", "--config-file", "c.yaml"]).current_dir(&folder));
     assert!(code(&refused) != 0 && harness::command::stderr(&refused).contains("59s"), "{refused:?}");
 }
+
+#[test]
+fn a_denied_volume_names_its_owner_and_is_not_given_up() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let (folder, user) = (tempfile::tempdir().unwrap(), rustix::process::geteuid());
+    let root = folder.path().join("data");
+    Member::start(&["--data-dir", root.to_str().unwrap()]).stop();
+    // Without its capabilities, root obeys the modes too.
+    let wrapper: &[&str] =
+        if user.is_root() { &["setpriv", "--bounding-set=-all", "--inh-caps=-all"] } else { &[] };
+    for path in ["identity", "lock", "log"].map(|name| root.join(name)) {
+        let before = std::fs::metadata(&path).unwrap().permissions();
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o000)).unwrap();
+        for (line, exit) in
+            [("serve --listen-client 127.0.0.1:0 --listen-admin none", 12), ("snapshot save -", 1)]
+        {
+            let mut command = harness::command::command("env", wrapper);
+            let done = run(command
+                .arg(setstone(&[]).get_program())
+                .args(line.split(' '))
+                .arg("--data-dir")
+                .arg(&root));
+            assert_fails(
+                &done,
+                exit,
+                &format!("{} belongs to user {} with mode 0", path.display(), user.as_raw()),
+            );
+            let said = harness::command::stderr(&done);
+            assert!(!said.contains("empty volume") && !said.contains("--salvage"), "{said}");
+        }
+        std::fs::set_permissions(&path, before).unwrap();
+    }
+}

@@ -13,7 +13,9 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::{
+    DirBuilderExt as _, FileExt, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
+};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::UNIX_EPOCH;
@@ -73,6 +75,33 @@ pub(crate) fn restrict_directory(directory: &Path) -> io::Result<()> {
         return Ok(());
     }
     fs::set_permissions(directory, fs::Permissions::from_mode(mode & !unwanted))
+}
+
+/// Adds to "Permission denied" who owns `path`, or the nearest directory above it that this process can see.
+fn with_owner(path: &Path) -> impl Fn(io::Error) -> io::Error {
+    move |error| {
+        if Errno::from_io_error(&error) != Some(Errno::ACCESS) {
+            return error;
+        }
+        let path = std::path::absolute(path).unwrap_or_default();
+        let Some((path, found)) = path.ancestors().find_map(|path| Some((path, fs::metadata(path).ok()?)))
+        else {
+            return error;
+        };
+        let (owner, user, mode) = (found.uid(), rustix::process::geteuid().as_raw(), found.mode() & 0o7777);
+        let cure = if owner == user {
+            "Check the mode, and any policy of SELinux or AppArmor"
+        } else {
+            "Run it as the owner, or give it access with chown or the pod's fsGroup"
+        };
+        let path = path.display();
+        io::Error::new(
+            error.kind(),
+            format!(
+                "{error}; {path} belongs to user {owner} with mode {mode:o}, and this process runs as user {user}. {cure}"
+            ),
+        )
+    }
 }
 
 /// Removes a directory, and fails unless it is empty.
@@ -142,7 +171,7 @@ pub(crate) fn in_home(path: &str) -> String {
 pub(crate) fn lock_for_reading(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
     let file = match fs::File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        opened => opened?,
+        opened => opened.map_err(with_owner(path))?,
     };
     RealLock::take(file, FlockOperation::NonBlockingLockShared).map(Some)
 }
@@ -249,7 +278,7 @@ impl Files for RealFiles {
                 options.write(true).create_new(true).mode(FILE_MODE);
             }
         }
-        Ok(Box::new(RealFile::new(options.open(path)?)))
+        Ok(Box::new(RealFile::new(options.open(path).map_err(with_owner(path))?)))
     }
 
     fn about(&self, path: &Path) -> io::Result<About> {
@@ -266,7 +295,7 @@ impl Files for RealFiles {
 
     fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(directory)? {
+        for entry in fs::read_dir(directory).map_err(with_owner(directory))? {
             names.push(entry?.file_name().to_string_lossy().into_owned());
         }
         names.sort_unstable();
@@ -274,11 +303,15 @@ impl Files for RealFiles {
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        path.try_exists()
+        path.try_exists().map_err(with_owner(path))
     }
 
     fn create_dir_all(&self, directory: &Path) -> io::Result<()> {
-        fs::DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(directory)
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(DIRECTORY_MODE)
+            .create(directory)
+            .map_err(with_owner(directory))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -290,11 +323,11 @@ impl Files for RealFiles {
     }
 
     fn is_linked(&self, file: &Path) -> io::Result<bool> {
-        Ok(std::os::unix::fs::MetadataExt::nlink(&fs::metadata(file)?) > 1)
+        Ok(fs::metadata(file)?.nlink() > 1)
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
+        fs::remove_file(path).map_err(with_owner(path.parent().unwrap_or(path)))
     }
 
     fn remove_dir_all(&self, directory: &Path) -> io::Result<()> {
@@ -302,7 +335,7 @@ impl Files for RealFiles {
     }
 
     fn sync_dir(&self, directory: &Path) -> io::Result<()> {
-        fs::File::open(directory)?.sync_all()
+        fs::File::open(directory).map_err(with_owner(directory))?.sync_all()
     }
 
     fn space(&self, path: &Path) -> io::Result<Space> {
@@ -326,7 +359,8 @@ impl Files for RealFiles {
             .create(true)
             .truncate(false)
             .mode(FILE_MODE)
-            .open(path)?;
+            .open(path)
+            .map_err(with_owner(path))?;
         RealLock::take(file, FlockOperation::NonBlockingLockExclusive)
     }
 }

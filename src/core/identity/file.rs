@@ -87,6 +87,13 @@ pub enum IdentityError {
     },
 }
 
+impl IdentityError {
+    /// Returns whether this process lacks a permission, which says nothing about the data.
+    pub(crate) fn is_denied(&self) -> bool {
+        matches!(self, Self::Io { error, .. } if error.kind() == io::ErrorKind::PermissionDenied)
+    }
+}
+
 /// The identity file of one data directory.
 #[derive(Clone, Debug)]
 pub struct IdentityFile {

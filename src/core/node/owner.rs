@@ -35,6 +35,7 @@ pub(super) fn identify(
         Err(error @ IdentityError::Format { .. }) if !file.is_damage(&error) => {
             return Err(Error::Disk(error.to_string()));
         }
+        Err(error) if error.is_denied() => return Err(Error::Disk(format!("{error}. Nothing was changed"))),
         Err(error) => {
             let advice = format!(
                 "If the cluster runs without this member, give it an empty volume, and it joins anew. Otherwise save \

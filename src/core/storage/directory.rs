@@ -291,7 +291,8 @@ fn explain(path: &Path) -> impl Fn(io::Error) -> DirectoryError + use<> {
         io::ErrorKind::WouldBlock => DirectoryError::Locked(path.clone()),
         io::ErrorKind::ReadOnlyFilesystem => DirectoryError::ReadOnly(path.clone()),
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => DirectoryError::Full(path.clone()),
-        io::ErrorKind::PermissionDenied => DirectoryError::Denied(path.clone()),
+        // An error with a text of its own names the owner.
+        io::ErrorKind::PermissionDenied if source.get_ref().is_none() => DirectoryError::Denied(path.clone()),
         _ => DirectoryError::Io { path: path.clone(), source },
     }
 }

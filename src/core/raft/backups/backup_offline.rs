@@ -130,6 +130,7 @@ impl Stopped {
             Ok(None) => {
                 return Err(OfflineError::Failed("it has no identity file: no member has used it".into()));
             }
+            Err(error) if error.is_denied() => return Err(OfflineError::Failed(error.to_string())),
             Err(error) => return Err(OfflineError::Damaged(error.to_string())),
         };
         let log = match log::scan(&*self.files, &self.root.join("log")).map_err(OfflineError::from) {
