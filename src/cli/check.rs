@@ -18,7 +18,7 @@ use crate::core::env::real_files::RealFiles;
 use crate::core::env::tasks::Threads;
 use crate::core::identity::{DiskIdentity, DiskState, IdentityFile};
 use crate::core::node::data_dir::{self, scratch};
-use crate::core::raft::machine::{Machine, content_check};
+use crate::core::raft::machine::{Machine, MachineError, content_check};
 use crate::core::storage::check::{self, Report};
 use crate::core::storage::engine::{EngineError, offline, state};
 
@@ -37,7 +37,8 @@ Example:
   setstone check /var/lib/setstone
 
 Exits with 11 if a process uses the directory, and with 12 if the identity, the log or a snapshot is
-damaged. A damaged state is reported, but loses no data while these are sound: the next start rebuilds it.")]
+damaged. A damaged state, or one that a kill left incomplete, loses no data while these are sound:
+the next start rebuilds it.")]
 pub(super) struct Arguments {
     /// The data directory
     #[arg(required = true)]
@@ -95,6 +96,7 @@ fn print_blank(root: &Path, as_json: bool, out: &mut dyn Write) -> Result<Exit, 
 
 /// Scans the directory of the engine. Returns a description of the state, or of the damage.
 fn scan_state(files: &Arc<dyn Files>, path: &Path, scratch: io::Result<PathBuf>) -> Result<String, String> {
+    let unusable = |error: MachineError| error.describe_state(state::was_interrupted(&**files, path));
     let lacks_room = match scratch.map(|scratch| offline::open_state(files, &Threads, path, &scratch)) {
         Ok(Err(EngineError::Io(error))) if error.kind() == io::ErrorKind::StorageFull => error,
         Ok(Err(EngineError::Io(error))) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -102,15 +104,15 @@ fn scan_state(files: &Arc<dyn Files>, path: &Path, scratch: io::Result<PathBuf>)
         }
         Err(error) => error,
         Ok(opened) => {
-            let engine = opened.map_err(|error| error.to_string())?;
-            let machine = Machine::load(engine).map_err(|error| error.to_string())?;
+            let engine = opened.map_err(|error| unusable(error.into()))?;
+            let machine = Machine::load(engine).map_err(unusable)?;
             let (revision, compacted) = machine.with_state(|state| (state.revision(), state.compacted()));
             let history =
                 if compacted < 0 { "never compacted".into() } else { format!("compacted up to {compacted}") };
             return Ok(format!("revision {revision}, {history}"));
         }
     };
-    let found = state::verify_history(&**files, path).map_err(|error| error.to_string())?;
+    let found = state::verify_history(&**files, path).map_err(|error| unusable(error.into()))?;
     Ok(format!(
         "{} pages of the history are sound, {} bytes; the rest was NOT checked, because TMPDIR takes no copy of it: \
          {lacks_room}",
@@ -161,9 +163,9 @@ impl Findings {
             None => Ok("none; the next start builds it".into()),
             Some(Ok(text)) => Ok(text.clone()),
             Some(Err(text)) if self.report.gap.is_some() => {
-                Err(format!("damaged, and no sound snapshot can rebuild it ({text})"))
+                Err(format!("{text}, and no sound snapshot can rebuild it"))
             }
-            Some(Err(text)) => Ok(format!("damaged; the next start rebuilds it ({text})")),
+            Some(Err(text)) => Ok(format!("{text}; the next start rebuilds it")),
         };
         lines.push(("state", state));
         lines

@@ -159,3 +159,31 @@ fn a_denied_volume_names_its_owner_and_is_not_given_up() {
         std::fs::set_permissions(&path, before).unwrap();
     }
 }
+
+#[test]
+fn a_partial_commit_is_called_damage_only_after_a_clean_stop() {
+    use ::setstone::storage::engine::{Batch, Engine as _, SledEngine};
+
+    for is_killed in [true, false] {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().to_str().unwrap();
+        let member = Member::start(&["--data-dir", root]);
+        member.must("put k v");
+        member.stop();
+        // One item of a further commit.
+        let small = SledEngine::open(&folder.path().join("state/sled"), 1 << 20).unwrap();
+        small.commit(Batch { puts: vec![("s-next".into(), "x".into())], deletes: vec![] }).unwrap();
+        small.close().unwrap();
+        if is_killed {
+            std::fs::remove_file(folder.path().join("state/closed-cleanly")).unwrap();
+        }
+        let checked = stdout(&output(&["check", root])).to_owned();
+        for said in [checked, Member::start(&["--data-dir", root]).stop()] {
+            assert_eq!(
+                (said.contains("incomplete"), said.contains("damaged")),
+                (is_killed, !is_killed),
+                "{said}"
+            );
+        }
+    }
+}

@@ -222,6 +222,7 @@ pub(crate) fn open(
 impl Parts {
     fn open(self, env: &Env, directory: &DataDirectory) -> Result<Opening, OpenError> {
         let path = directory.state();
+        let was_interrupted = state::was_interrupted(&*env.files, &path);
         let machine = match self.load(env, &path) {
             Ok(machine) if fits(&self.log, machine.applied()) => machine,
             Ok(machine) if self.is_behind(machine.applied())? => {
@@ -237,7 +238,7 @@ impl Parts {
             unusable => {
                 // Its files can be removed only after it is closed.
                 let why = unusable.map_or_else(
-                    |error| error.to_string(),
+                    |error| format!("it was {}", error.describe_state(was_interrupted)),
                     |machine| {
                         let _ = machine.engine().close();
                         "it does not fit the log".into()

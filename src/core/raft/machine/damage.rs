@@ -52,6 +52,17 @@ impl MachineError {
         }
     }
 
+    /// Describes a state that has failed to load with this error. `was_interrupted` means that it was not closed cleanly.
+    pub(crate) fn describe_state(&self, was_interrupted: bool) -> String {
+        let is_partial =
+            matches!(self, Self::Torn) || matches!(self, Self::Engine(error) if error.is_partial_commit());
+        if is_partial && was_interrupted {
+            "incomplete, because the member did not stop cleanly".into()
+        } else {
+            format!("damaged ({self})")
+        }
+    }
+
     /// Whether a page is not as it was written.
     pub(crate) fn is_damaged_page(&self) -> bool {
         matches!(self, Self::Engine(EngineError::Damaged(_)))

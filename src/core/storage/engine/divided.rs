@@ -53,6 +53,16 @@ impl Sum {
     }
 }
 
+/// The reason for a small state that is not that of one commit. [`EngineError`] is released, so it cannot be a variant.
+const PARTIAL_COMMIT: &str = "a part of the last changes is missing";
+
+impl EngineError {
+    /// Returns whether the files hold only a part of a commit, as a kill may leave them.
+    pub(crate) fn is_partial_commit(&self) -> bool {
+        matches!(self, Self::Damaged(reason) if reason == PARTIAL_COMMIT)
+    }
+}
+
 impl DividedEngine {
     /// Joins the pages in `directory` and an engine for the small state. `cache_bytes` is the size of the cache of
     /// pages.
@@ -70,7 +80,7 @@ impl DividedEngine {
 
     /// Checks the small state, and joins it with the pages that `open` returns for its last commit.
     pub(super) fn join(small: Arc<dyn Engine>, open: impl FnOnce(u64) -> Result<PageStore>) -> Result<Self> {
-        let damaged = || EngineError::Damaged("a part of the last changes is missing".into());
+        let damaged = || EngineError::Damaged(PARTIAL_COMMIT.into());
         let (mut commit, mut expected, mut digest) = (0, Sum::default(), Sum::default());
         if let Some(mut last) = small.get(COMMIT)? {
             commit = last.try_get_u64_le().map_err(|_| damaged())?;

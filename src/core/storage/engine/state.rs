@@ -132,6 +132,11 @@ fn open_small(files: &dyn Files, directory: &Path) -> Result<Arc<dyn Engine>> {
     Ok(Arc::new(SledEngine::open(directory, SMALL_CACHE_BYTES)?))
 }
 
+/// Returns whether the engine is known not to have been closed cleanly. Call it before [`open_state`].
+pub(crate) fn was_interrupted(files: &dyn Files, directory: &Path) -> bool {
+    matches!(files.exists(&marker(directory)), Ok(false))
+}
+
 /// Removes the marker durably. Returns whether there was a valid one.
 fn take_marker(files: &dyn Files, directory: &Path) -> io::Result<bool> {
     let path = marker(directory);
