@@ -15,6 +15,7 @@
 //! * `cluster/zones.rs`: a zone is down
 //! * `cluster/leases.rs`: leases survive changes of the leader
 //! * `cluster/backups.rs`: a backup is restored under load, or starts a cluster
+//! * `cluster/unnoticed.rs`: a client without retries runs through planned operations
 //! * `cluster/life`: a primary and a standby with all features, through drawn events
 
 #![allow(clippy::pedantic, clippy::type_complexity)]
@@ -53,6 +54,8 @@ mod second_day;
 #[path = "cluster/steps.rs"]
 mod steps;
 mod support;
+#[path = "cluster/unnoticed.rs"]
+mod unnoticed;
 #[path = "cluster/upgrade.rs"]
 mod upgrade;
 #[path = "cluster/volumes.rs"]

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 pub mod blocking;
+pub mod bystander;
 #[cfg(feature = "certificates")]
 pub mod certificates;
 pub mod command;

@@ -13,7 +13,7 @@ use setstone::client::{self, Client, Connection, Consistency, Endpoint, Remote, 
 use setstone::identity::Ordinal;
 use setstone::mvcc::KeyValue;
 use setstone::mvcc::command::{Put, Range};
-use setstone::playground::{Options, Playground, PodStatus};
+use setstone::playground::{Options, Playground, PodStatus, Status, WaitError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
@@ -63,6 +63,15 @@ impl World {
 
     pub async fn ready(&self) {
         self.playground.wait_ready(DEADLINE).await.unwrap();
+    }
+
+    /// Replaces one pod after the other.
+    pub async fn roll(&self, deadline: Duration) -> Result<(), WaitError> {
+        let playground = &self.playground;
+        let newest = playground.status().pods.iter().filter_map(|pod| pod.uid).max();
+        playground.restart_rolling().await.unwrap();
+        let is_done = |now: &Status| now.is_ready() && now.pods.iter().all(|pod| pod.uid > newest);
+        playground.wait_until(deadline, is_done).await.map(drop)
     }
 
     pub fn pod(&self, ordinal: Ordinal) -> PodStatus {

@@ -9,13 +9,8 @@ mod world;
 use std::path::PathBuf;
 use std::process::Command;
 
+use world::languages::{self, command};
 use world::session::{built, folder, session};
-
-fn command(program: &str, arguments: &[&str], language: &str) -> Command {
-    let mut command = Command::new(program);
-    command.args(arguments).current_dir(folder(language));
-    command
-}
 
 #[test]
 fn etcdctl() {
@@ -34,25 +29,14 @@ fn go() {
 
 #[test]
 fn java() {
-    let target = built("java");
-    let goals = ["--batch-mode", "--quiet", "compile", "dependency:copy-dependencies"];
-    let mut build = command("mvn", &goals, "java");
-    build.arg(format!("-DbuildDirectory={}", target.display()));
-    let mut run = Command::new("java");
-    run.arg("-cp").arg(format!("{0}/classes:{0}/dependency/*", target.display())).arg("Session");
-    session("java", vec![build], run);
+    let (prepare, run) = languages::java("Session");
+    session("java", prepare, run);
 }
 
 #[test]
 fn node() {
-    let target = built("node");
-    let mut copy = command("cp", &["-r", "package.json", "package-lock.json", "session.js"], "node");
-    copy.arg(&target);
-    let mut install = Command::new("npm");
-    install.args(["ci", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(&target);
-    let mut run = Command::new("node");
-    run.arg("session.js").current_dir(&target);
-    session("node", vec![copy, install], run);
+    let (prepare, run) = languages::node("node", "session.js");
+    session("node", prepare, run);
 }
 
 /// Returns the path of the first installed browser of the Chromium family.
@@ -67,32 +51,15 @@ fn chromium() -> Option<PathBuf> {
 #[ignore = "needs Chromium"]
 fn browser() {
     let chromium = chromium().expect("Chromium must be on the PATH");
-    let target = built("browser");
-    let mut copy = command("cp", &["package.json", "package-lock.json", "session.js"], "browser");
-    copy.arg(&target);
-    let mut install = Command::new("npm");
-    install.args(["ci", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(&target);
-    let mut run = Command::new("node");
-    run.arg("session.js").current_dir(&target).env("CHROMIUM", chromium);
-    session("browser", vec![copy, install], run);
+    let (prepare, mut run) = languages::node("browser", "session.js");
+    run.env("CHROMIUM", chromium);
+    session("browser", prepare, run);
 }
 
 /// Runs a session in Python, with its packages in a virtual environment.
 fn python(name: &str) {
-    let environment = built(&format!("python-{name}"));
-    let create = {
-        let mut create = Command::new("python3");
-        create.args(["-m", "venv"]).arg(&environment);
-        create
-    };
-    let bin = environment.join("bin");
-    let mut install = Command::new(bin.join("pip"));
-    install
-        .args(["install", "--quiet", "--disable-pip-version-check", "--no-deps", "-r"])
-        .arg(folder("python").join(format!("{name}.txt")));
-    let mut run = Command::new(bin.join("python"));
-    run.arg("-u").arg(folder("python").join(format!("{name}_session.py")));
-    session(&format!("python-{name}"), vec![create, install], run);
+    let (prepare, run) = languages::python(name, &format!("{name}_session.py"));
+    session(&format!("python-{name}"), prepare, run);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use setstone::identity::Ordinal;
 use tokio::time::{Instant, timeout};
 
 use super::clients::FIXED;
-use super::schedule::{Event, Round};
+use super::schedule::{Event, RestartBy, Round};
 use super::site::{MOST_PODS, PODS, Site};
 use super::{Life, SECOND, insist, pass, say};
 
@@ -68,7 +68,7 @@ async fn strike(life: &Life, site: &Site, event: Event, length: Duration, dice: 
             insist("the promotion", async || life.sites[new].operate(promote).await).await;
             life.primary.send_replace(new);
         }
-        Event::Restart => restart(site, dice).await,
+        Event::Restart => restart(site, life.round().restart).await,
         Event::Scale => {
             site.world.playground.scale(dice.one_of(&[3, MOST_PODS])).await.unwrap();
             pass(length).await;
@@ -109,14 +109,14 @@ async fn strike(life: &Life, site: &Site, event: Event, length: Duration, dice: 
     }
 }
 
-async fn restart(site: &Site, dice: &mut Dice) {
+async fn restart(site: &Site, way: RestartBy) {
     let playground = &site.world.playground;
-    let way = dice.one_of(&["rollout", "rollout", "deletion", "kill"]);
-    say(format!("all pods restart by a {way}"));
     match way {
-        "rollout" => site.roll().await,
-        "deletion" => playground.delete_all().await.unwrap(),
-        _ => drop(futures::future::join_all((0..MOST_PODS).map(|pod| playground.kill(pod))).await),
+        RestartBy::Rollout => site.roll().await,
+        RestartBy::Deletion => playground.delete_all().await.unwrap(),
+        RestartBy::Kill => {
+            drop(futures::future::join_all((0..MOST_PODS).map(|pod| playground.kill(pod))).await)
+        }
     }
 }
 

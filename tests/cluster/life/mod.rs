@@ -8,6 +8,7 @@
 //! | `clients`, `ledger` | the application; nothing is lost (pure) |
 //! | `green` | green is true |
 //! | `operator` | red ends |
+//! | `unnoticed` | applications notice nothing |
 //! | `growth` | nothing grows with age |
 //!
 //! All of these run in one task, so they share their state through cells.
@@ -25,6 +26,7 @@ mod site;
 #[path = "../../cli/store_servers.rs"]
 #[allow(dead_code)]
 mod store_servers;
+mod unnoticed;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -164,14 +166,24 @@ impl Life {
 
     async fn rounds(&self, dice: &mut Dice, end: Instant, record: &Path) {
         let chosen = schedule::parse(&std::env::var("LIFE_EVENTS").unwrap_or_default());
+        let is_drawn = chosen.is_empty();
         let (mut chosen, mut growth) = (chosen.into_iter().cycle(), growth::Growth::default());
         let coverage = || Coverage::of(&harness::files::text(record));
         green::verify(self).await;
         growth.check(self).await;
+        // Few drawn rounds have only planned events.
+        if is_drawn {
+            for event in schedule::UNNOTICED {
+                unnoticed::happen(self, Round { events: vec![event], seed: dice.roll(), ..Round::default() })
+                    .await;
+            }
+            green::verify(self).await;
+            growth.check(self).await;
+        }
         while Instant::now() < end {
             let events = chosen.next().unwrap_or_else(|| coverage().draw(dice));
             let line = schedule::name(&events) + "\n";
-            events::happen(self, Round::draw(dice, events)).await;
+            unnoticed::happen(self, Round::draw(dice, events)).await;
             green::verify(self).await;
             growth.check(self).await;
             // Lives that run side by side share the file.
@@ -184,7 +196,7 @@ impl Life {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[ignore = "needs the last two releases, versitygw, the right to mount, and half an hour"]
+#[ignore = "needs the last two releases, versitygw, BYSTANDER, the right to mount, and half an hour"]
 async fn a_long_life_keeps_the_promises_of_the_manual() {
     let (seed, begin) = (number("LIFE_SEED", 0), Instant::now());
     let end = begin + Duration::from_mins(number("LIFE_MINUTES", 25));

@@ -42,6 +42,9 @@ const ALL: [Event; 14] = [
     LinkOutage,
 ];
 
+/// The planned events within one cluster.
+pub const UNNOTICED: [Event; 4] = [Restart, Scale, Secrets, Upkeep];
+
 impl Event {
     /// Returns whether the manual allows it to lose acknowledged writes.
     pub fn may_lose(self) -> bool {
@@ -57,6 +60,15 @@ impl Event {
     }
 }
 
+/// How a `Restart` ends the pods. Only a rollout keeps a quorum.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RestartBy {
+    #[default]
+    Rollout,
+    Deletion,
+    Kill,
+}
+
 /// One event, or two at once.
 #[derive(Clone, Debug, Default)]
 pub struct Round {
@@ -65,13 +77,28 @@ pub struct Round {
     pub at_standby: bool,
     /// The pod that keeps its disk, unless the loss is total.
     pub survivor: Ordinal,
+    pub restart: RestartBy,
     /// Seed of the events' details.
     pub seed: u64,
 }
 
 impl Round {
     pub fn draw(dice: &mut Dice, events: Vec<Event>) -> Self {
-        Self { events, at_standby: dice.chance(35), survivor: dice.below(3) as Ordinal, seed: dice.roll() }
+        let restart =
+            dice.one_of(&[RestartBy::Rollout, RestartBy::Rollout, RestartBy::Deletion, RestartBy::Kill]);
+        Self {
+            events,
+            at_standby: dice.chance(35),
+            survivor: dice.below(3) as Ordinal,
+            restart,
+            seed: dice.roll(),
+        }
+    }
+
+    /// Returns whether the manual promises that clients see no error.
+    pub fn is_unnoticed(&self) -> bool {
+        self.events.iter().all(|event| UNNOTICED.contains(event))
+            && (self.restart == RestartBy::Rollout || !self.events.contains(&Restart))
     }
 
     pub fn may_lose(&self) -> bool {

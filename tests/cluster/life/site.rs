@@ -14,7 +14,7 @@ use harness::status::MemberStatus;
 use harness::{Process, Volume};
 use setstone::client::{Credentials, Options, Remote};
 use setstone::identity::Ordinal;
-use setstone::playground::{PodManagement, Status};
+use setstone::playground::PodManagement;
 use tokio::time::{Instant, timeout};
 
 use super::link::Link;
@@ -170,11 +170,7 @@ impl Site {
 
     /// Replaces one pod after the other.
     pub async fn roll(&self) {
-        let playground = &self.world.playground;
-        let newest = playground.status().pods.iter().filter_map(|pod| pod.uid).max();
-        playground.restart_rolling().await.unwrap();
-        let is_done = |now: &Status| now.is_ready() && now.pods.iter().all(|pod| pod.uid > newest);
-        playground.wait_until(PATIENCE, is_done).await.expect("RED DOES NOT END");
+        self.world.roll(PATIENCE).await.expect("RED DOES NOT END");
     }
 
     pub fn start_follower(&self) {

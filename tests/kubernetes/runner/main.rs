@@ -8,22 +8,24 @@
 //! records its calls. A failed row ends its group, and the logs of the pods, the events and the objects are
 //! saved as text. `CLUSTER` is the script that started the cluster. Without it, rows that need more than
 //! `kubectl` are skipped and listed. These images must be on the nodes: `setstone:dev`, `setstone:next`
-//! (another image), `setstone-load:dev`, `counters:dev`.
+//! (another image), `setstone-load:dev`, `bystander:dev`, `counters:dev`.
 //!
 //! Four groups run at a time. A group that changes nodes, the name server or the API server affects all
-//! others, and so does `lists`, which fills the machine. These groups run at the end, one by one, and so does
-//! `embedded`. The groups of `tour` run only by name. They cover the daily operation of an installation in a few
+//! others, and so does `lists`, which fills the machine. These groups run at the end, one by one, and so do
+//! `embedded` and `paced`. The groups of `tour` run only by name. They cover the daily operation of an installation in a few
 //! minutes.
 //!
 //! * `kubectl`: processes with a deadline
 //! * `world`: one installation
 //! * `report`: rows, and what is saved after a failure
+//! * `bystander`: a client without retries
 //! * `certificates`: certificate authorities and their certificates
 //! * `pods`, `scaling`, `volumes`, `outside`, `zones`, `limits`, `lists`, `embedded`, `tls`, `tour`: the groups
 
 #![allow(clippy::pedantic)]
 #![allow(clippy::indexing_slicing, clippy::disallowed_methods, clippy::disallowed_types)]
 
+mod bystander;
 mod certificates;
 mod embedded;
 mod kubectl;
@@ -65,7 +67,7 @@ const fn alone(name: &'static str, steps: fn(&mut Run) -> Step) -> Group {
 }
 
 /// The groups in the order of their start, long ones first.
-const GROUPS: [Group; 21] = [
+const GROUPS: [Group; 22] = [
     // Short versions of all others, which run only by name.
     beside_others("tour", tour::unoptimized),
     beside_others("tour-ordered", tour::ordered),
@@ -87,6 +89,8 @@ const GROUPS: [Group; 21] = [
     alone("lists", lists::lists),
     // Its pods are not optimized, and an election on a busy machine would leave outcomes unknown.
     alone("embedded", embedded::embedded),
+    // An election on a busy machine would fail calls.
+    alone("paced", pods::paced),
     alone("nodes", outside::nodes),
     alone("zones", zones::zones),
     alone("dns", outside::dns),

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::bystander::unnoticed;
 use super::kubectl::Tool;
 use super::report::{ANYTHING, NO_FAILURES, Run, SHORT_GAP};
 use super::scaling;
@@ -166,6 +167,27 @@ pub fn parallel(run: &mut Run) -> Step {
     come_and_go(run)?;
     delete_all(run, "Parallel")?;
     run.check()
+}
+
+/// The settings that `k8s/README.md` recommends for clients that list the pods' names.
+pub fn paced(run: &mut Run) -> Step {
+    first_install(run, "k8s/base", "first install, Parallel with minReadySeconds", LONG, &|object| {
+        if object["kind"] == "StatefulSet" {
+            object["spec"]["podManagementPolicy"] = json!("Parallel");
+            object["spec"]["minReadySeconds"] = json!(NAMES_KEPT.as_secs());
+        }
+    })?;
+    let world = run.world()?;
+    let names = [0, 1, 2].map(|pod| format!("{}.{APP}-peers:2379", world.name(pod)));
+    let took = unnoticed(world, &[format!("names={}", names.join(","))], || {
+        rollout(world, &["rollout", "restart", "statefulset/setstone"])
+    })?;
+    run.fact("a paced rollout, with a client that lists the pods", took, "no call failed");
+    if took < Some(2 * NAMES_KEPT) {
+        Err("the rollout has not waited between the pods".into())
+    } else {
+        Ok(())
+    }
 }
 
 /// Pods without volumes. A replaced pod joins as a new member.

@@ -234,6 +234,7 @@ fn keep(world: &World, directory: &PathBuf) -> Step {
     write("objects.yaml", world.kubectl.run(&["get", objects, "-o", "yaml"]))?;
     write("kubernetes-events.txt", world.kubectl.run(&["get", "events", "--sort-by=.lastTimestamp"]))?;
     write("load.txt", world.seen(0).map(|seen| format!("{seen:#?}")))?;
+    write("bystander.log", world.kubectl.run(&["logs", "bystander"]))?;
     for pod in world.pods()? {
         let name = pod.name.as_str();
         write(&format!("{name}.log"), world.kubectl.run(&["logs", name]))?;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::bystander::unnoticed;
 use super::pods::{first_install, prod, rollout};
 use super::report::{ANYTHING, Allowed, Run};
 use super::world::{Step, World};
@@ -16,7 +17,8 @@ const NO_FAILURES: Allowed = Allowed { gap: None, no_failures: true };
 /// Timeout that only catches a hang.
 const HANG: Duration = Duration::from_secs(300);
 
-/// The tour for an unoptimized binary on a busy machine. Requests may time out there, but no answer may be wrong.
+/// The tour for an unoptimized binary on a busy machine. Requests of the load may time out there, but no answer may
+/// be wrong.
 pub fn unoptimized(run: &mut Run) -> Step {
     first_install(run, "k8s/base", "tour: first install", HANG, &|_| ())?;
     run.world()?.start_load(None)?;
@@ -34,8 +36,11 @@ pub fn unoptimized(run: &mut Run) -> Step {
     run.check()
 }
 
+/// Rolls the pods, which a client of the Service must not notice.
 fn to_next_image(world: &World) -> Step<Option<Duration>> {
-    rollout(world, &["set", "image", "statefulset/setstone", "setstone=docker.io/setstone:next"])
+    unnoticed(world, &[format!("service={}:2379", world.service()?)], || {
+        rollout(world, &["set", "image", "statefulset/setstone", "setstone=docker.io/setstone:next"])
+    })
 }
 
 /// Pods that start one after another.

@@ -24,12 +24,13 @@ const ANSWER: Duration = Duration::from_secs(3);
 /// A cluster whose processes end with this value. If the test fails, the ends of their logs are printed.
 pub struct Cluster {
     root: PathBuf,
+    store: Vec<String>,
     network: [u8; 2],
     members: Vec<Member>,
 }
 
 /// Returns the command that starts a member.
-fn store() -> Vec<String> {
+pub fn store() -> Vec<String> {
     if let Ok(command) = std::env::var("SETSTONE_STORE") {
         return command.split_whitespace().map(str::to_owned).collect();
     }
@@ -80,10 +81,15 @@ fn spawn(member: &mut Member, initial: &str, state: &str) {
 impl Cluster {
     /// Starts three members, and waits until all serve. `name` is used for their directory.
     pub fn start(name: &str) -> Self {
+        Self::start_with(name, store())
+    }
+
+    /// Like [`Self::start`], with this command for the members.
+    pub fn start_with(name: &str, store: Vec<String>) -> Self {
         let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(&root).unwrap();
-        let mut cluster = Self { root, network: free_network(), members: Vec::new() };
+        let mut cluster = Self { root, store, network: free_network(), members: Vec::new() };
         for _ in 0..3 {
             cluster.another();
         }
@@ -93,9 +99,14 @@ impl Cluster {
 
     /// Starts the stopped members, and waits until all serve.
     pub fn restart(&mut self) {
+        self.start_in_state("new");
+    }
+
+    /// Like [`Self::restart`], with this value of `--initial-cluster-state`.
+    pub fn start_in_state(&mut self, state: &str) {
         let initial = initial_cluster(&self.members);
         for member in self.members.iter_mut().filter(|member| member.process.is_none()) {
-            spawn(member, &initial, "new");
+            spawn(member, &initial, state);
         }
         for member in &self.members {
             until(&format!("{} serves", member.name), || post(member, "/v3/kv/range", r#"{"key":"AA=="}"#));
@@ -104,7 +115,7 @@ impl Cluster {
 
     /// Prepares another member. [`Self::start_added`] starts its process once the session has added it.
     pub fn another(&mut self) -> &Member {
-        let (number, [a, b], store) = (self.members.len() as u8, self.network, store());
+        let (number, [a, b], store) = (self.members.len() as u8, self.network, &self.store);
         let program: Vec<&str> = store.iter().map(String::as_str).collect();
         let mut member = Member::new(&program, &self.root, &format!("m{number}"));
         [member.client, member.peer] =
@@ -146,6 +157,19 @@ impl Cluster {
         let leader = self.leader();
         self.members[leader].kill();
         leader
+    }
+
+    /// Sends SIGTERM to a member, and waits for its end.
+    pub async fn terminate(&mut self, index: usize) {
+        let mut process = self.members[index].process.take().unwrap();
+        process.signal(harness::Signal::TERM);
+        process.ended().await;
+    }
+
+    /// Waits until a removed member ends by itself, and deletes its data.
+    pub async fn erase_removed(&mut self, index: usize) {
+        self.members[index].process.take().unwrap().ended().await;
+        fs::remove_dir_all(&self.members[index].data).unwrap();
     }
 
     /// Returns all ports of all members.

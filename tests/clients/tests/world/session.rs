@@ -45,14 +45,20 @@ pub fn run(command: &mut Command, log: &Path, deadline: Duration) {
     assert!(status.success(), "{command:?} ended with {status}:\n{}", tail(log));
 }
 
+/// Runs the commands that prepare a program. Returns the folder of its logs.
+pub fn prepare(name: &str, commands: Vec<Command>) -> PathBuf {
+    let folder = built(&format!("{name}-log"));
+    for (number, mut command) in commands.into_iter().enumerate() {
+        run(&mut command, &folder.join(format!("prepare-{number}.log")), PREPARE);
+    }
+    folder
+}
+
 /// Runs the commands of `prepare`, starts a cluster, and runs `program` against it. Prints the successful
 /// scenarios and their times.
 pub fn session(name: &str, prepare: Vec<Command>, mut program: Command) {
     let begin = Instant::now();
-    let folder = built(&format!("{name}-log"));
-    for (number, mut command) in prepare.into_iter().enumerate() {
-        run(&mut command, &folder.join(format!("prepare-{number}.log")), PREPARE);
-    }
+    let folder = self::prepare(name, prepare);
     let prepared = begin.elapsed();
     let begin = Instant::now();
     let cluster = Arc::new(Mutex::new(Cluster::start(name)));
