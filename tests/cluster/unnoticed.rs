@@ -50,7 +50,11 @@ async fn a_client_without_retries_notices_no_planned_operation() {
     for (what, script) in [
         ("hand-overs", "for pod in 0 1 2 0 1 2; do setstone members lead setstone-$pod; done"),
         // The watchers have long passed this revision.
-        ("upkeep", "test -e saved || setstone compact 2; setstone defrag; setstone snapshot save saved"),
+        (
+            "upkeep",
+            "test -e saved || setstone compact 2; setstone defrag; \
+             setstone snapshot save saved --endpoints ${SETSTONE_ENDPOINTS%%,*}",
+        ),
         (
             "changes of another user",
             "setstone role add other; echo word | setstone user add other; setstone user grant-role other other; \
