@@ -12,7 +12,9 @@ pub(crate) const HAND_OVER_STEPS: u32 = 4;
 pub(crate) const DEPARTURE_DELAY: Duration = Duration::from_millis(2_500);
 /// Time for the calls of a member to end after that. One of them may be the request for the removal, which cannot end.
 pub(crate) const DEPARTURE_CALLS: Duration = HTTP1_NOTICE.saturating_add(Duration::from_millis(200));
-/// Time for which the leader waits for both.
+/// The same on slow ground, in election steps.
+pub(crate) const DEPARTURE_STEPS: u32 = 3;
+/// Time for which the leader waits for the whole drain.
 pub(crate) const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Time after which a drained member that was not removed restarts, to serve again.
 pub(crate) const DEPARTURE_PATIENCE: Duration = Duration::from_secs(20);

@@ -73,7 +73,10 @@ impl Drain {
             sleep(self.delay.min(limits::DEPARTURE_DELAY)).await;
             self.refuse();
         }
-        timeout(limits::DEPARTURE_CALLS, self.finish_requests()).await.ok();
+        let step = self.gate.consensus().map_or(Duration::ZERO, |consensus| consensus.times().election_step);
+        timeout(limits::DEPARTURE_CALLS.max(step * limits::DEPARTURE_STEPS), self.finish_requests())
+            .await
+            .ok();
         drop(drained);
         sleep(limits::DEPARTURE_PATIENCE).await;
         StartError::Disk("the removal of this member was not completed; the next start serves again".into())

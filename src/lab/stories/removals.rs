@@ -9,9 +9,10 @@ use super::Cluster;
 use super::connections::member_id;
 use crate::client::Kv;
 use crate::core::limits;
-use crate::core::proto::etcdserverpb::MemberRemoveRequest;
 use crate::core::proto::etcdserverpb::cluster_client::ClusterClient;
-use crate::lab::world::{advance, apply, assert_took, story};
+use crate::core::proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use crate::core::proto::etcdserverpb::{MemberRemoveRequest, MoveLeaderRequest};
+use crate::lab::world::{PEER_PORTS, advance, apply, assert_took, story};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -46,6 +47,19 @@ async fn a_removed_member_first_answers_every_write_that_it_has_accepted() {
         assert_took(begin, limits::DEPARTURE_DELAY..=5 * SECOND);
         cluster.shutdown().await;
     }
+}
+
+#[apply(story!)]
+async fn a_new_leader_drains_a_member_that_has_not_answered_it_yet() {
+    let cluster = Cluster::start(3).await;
+    let old = cluster.leader().await;
+    let (new, distant) = ((old + 1) % 3, (old + 2) % 3);
+    let (target_id, id) = (member_id(&cluster, new).await, member_id(&cluster, distant).await);
+    cluster.link(new, distant, PEER_PORTS[0], |link| link.requests.delay = SECOND / 4);
+    MaintenanceClient::new(cluster.channel(old)).move_leader(MoveLeaderRequest { target_id }).await.unwrap();
+    assert_eq!(remove(&cluster, id, new).await.unwrap(), 2);
+    assert!(cluster.outside.env().network.connect(cluster.address(distant)).await.is_err());
+    cluster.shutdown().await;
 }
 
 #[apply(story!)]

@@ -141,11 +141,14 @@ impl Consensus {
     /// Lets members finish the calls of their clients, which they could not do after their removal. Fails if the facts
     /// that allowed the removal have changed meanwhile.
     async fn drain(&self, leaving: &BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
-        let running = leaving & &seen.answering;
-        if running.is_empty() {
-            return Ok(());
-        }
         let (_changing, admissions) = (Arc::clone(&self.inner.changing), self.admissions());
+        let liveness = &self.inner.liveness;
+        let first_answers = liveness.last_vote.left_of(liveness.election_max + liveness.slack());
+        if !first_answers.is_zero() && !leaving.is_subset(&seen.answering) {
+            // A new leader has heard only from a majority, which may lack its predecessor.
+            tokio::time::sleep(first_answers).await;
+        }
+        let running = leaving & &self.members_seen().ok_or(Error::NoLeader)?.answering;
         // A member before 0.6.0 does not know the call. No failure prevents the removal.
         let drained = join_all(running.into_iter().map(|id| self.request_drain(id)));
         tokio::time::timeout(limits::DEPARTURE_TIMEOUT, drained).await.ok();
