@@ -63,6 +63,18 @@ async fn a_new_leader_drains_a_member_that_has_not_answered_it_yet() {
 }
 
 #[apply(story!)]
+async fn a_removal_completes_if_its_caller_gives_up_during_the_drain() {
+    let cluster = Cluster::with(3, |config| config.drain_delay = 3 * SECOND).await;
+    let leader = cluster.leader().await;
+    let leaving = (leader + 1) % 3;
+    let id = member_id(&cluster, leaving).await;
+    tokio::time::timeout(SECOND, remove(&cluster, id, leader)).await.unwrap_err();
+    let ended = cluster.node(leaving).failed().await;
+    assert!(ended.to_string().contains("the disk is lost"), "{ended}");
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
 async fn a_drained_member_that_the_quorum_needs_stays_and_serves_again() {
     let mut cluster = Cluster::with(3, |config| config.drain_delay = 3 * SECOND).await;
     let leader = cluster.leader().await;

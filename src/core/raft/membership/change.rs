@@ -10,6 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
 use openraft::{ChangeMembers, Instant as _};
+use tokio::sync::oneshot;
 
 use crate::core::env::simulated::{self, Seen};
 use crate::core::error::Error;
@@ -98,9 +99,7 @@ impl Consensus {
     /// As [`Consensus::add_learner`].
     pub async fn set_voters(&self, voters: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
         let before: BTreeSet<_> = seen.configs.iter().flatten().copied().collect();
-        self.drain(&(&before - &voters), seen).await?;
-        self.report_voters(&voters);
-        self.change(ChangeMembers::ReplaceAllVoters(voters), false, seen).await
+        self.remove(&before - &voters, ChangeMembers::ReplaceAllVoters(voters), seen).await
     }
 
     /// Makes `voters` the only voters, by a joint change. Keeps the previous voters that are not among them
@@ -109,7 +108,6 @@ impl Consensus {
     /// # Errors
     /// As [`Consensus::add_learner`].
     pub async fn demote_others(&self, voters: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
-        self.report_voters(&voters);
         self.change(ChangeMembers::ReplaceAllVoters(voters), true, seen).await
     }
 
@@ -123,8 +121,7 @@ impl Consensus {
     /// # Errors
     /// As [`Consensus::add_learner`].
     pub async fn remove_learners(&self, ids: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
-        self.drain(&ids, seen).await?;
-        self.change(ChangeMembers::RemoveNodes(ids), false, seen).await
+        self.remove(ids.clone(), ChangeMembers::RemoveNodes(ids), seen).await
     }
 
     /// Changes the name, address and URLs of a member.
@@ -138,10 +135,36 @@ impl Consensus {
         self.change(ChangeMembers::SetNodes(nodes([(id, node)])), false, seen).await
     }
 
-    /// Lets members finish the calls of their clients, which they could not do after their removal. Fails if the facts
-    /// that allowed the removal have changed meanwhile.
+    /// Drains members, and makes the change that removes them, unless the facts that allowed it have changed meanwhile. A
+    /// drain cannot be undone, so this continues if the caller gives up.
+    async fn remove(
+        &self,
+        leaving: BTreeSet<NodeId>,
+        change: ChangeMembers<NodeId, Arc<PeerNode>>,
+        seen: &MembersSeen,
+    ) -> Result<(), Error> {
+        let (changing, admissions) = (Arc::clone(&self.inner.changing), self.admissions());
+        let (this, seen) = (self.clone(), seen.clone());
+        let removal = async move {
+            let _changing = changing;
+            this.drain(&leaving, &seen).await?;
+            let fit = |seen: &MembersSeen| &(&seen.answering & &seen.caught_up) - &leaving;
+            let now = this.members_seen().ok_or(Error::NoLeader)?;
+            if !fit(&seen).is_subset(&fit(&now)) || admissions != this.admissions() {
+                return Err(Error::Invalid("the other members have changed during the drain".into()));
+            }
+            this.change(change, false, &seen).await
+        };
+        let (report, outcome) = oneshot::channel();
+        self.spawn(async move {
+            let removed = tokio::time::timeout(limits::MEMBERSHIP_CHANGE_TIMEOUT, removal).await;
+            report.send(removed.unwrap_or(Err(Error::TimedOut))).ok();
+        });
+        outcome.await.map_err(|_| Error::Stopped)?
+    }
+
+    /// Lets members finish the calls of their clients, which they could not do after their removal.
     async fn drain(&self, leaving: &BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
-        let (_changing, admissions) = (Arc::clone(&self.inner.changing), self.admissions());
         let liveness = &self.inner.liveness;
         let first_answers = liveness.last_vote.left_of(liveness.election_max + liveness.slack());
         if !first_answers.is_zero() && !leaving.is_subset(&seen.answering) {
@@ -152,12 +175,7 @@ impl Consensus {
         // A member before 0.6.0 does not know the call. No failure prevents the removal.
         let drained = join_all(running.into_iter().map(|id| self.request_drain(id)));
         tokio::time::timeout(limits::DEPARTURE_TIMEOUT, drained).await.ok();
-        let fit = |seen: &MembersSeen| &(&seen.answering & &seen.caught_up) - leaving;
-        let now = self.members_seen().ok_or(Error::NoLeader)?;
-        if fit(seen).is_subset(&fit(&now)) && admissions == self.admissions() {
-            return Ok(());
-        }
-        Err(Error::Invalid("the other members have changed during the drain".into()))
+        Ok(())
     }
 
     async fn request_drain(&self, member: NodeId) {
@@ -173,6 +191,9 @@ impl Consensus {
         seen: &MembersSeen,
     ) -> Result<(), Error> {
         let _changing = Arc::clone(&self.inner.changing);
+        if let ChangeMembers::ReplaceAllVoters(voters) = &change {
+            self.report_voters(voters);
+        }
         let follows = |at| [Precondition::LastMembershipLogId { last_membership_log_id: at }];
         let (raft, mut at) = (&self.inner.raft, seen.at);
         // openraft skips the joint step where the quorums intersect. `tests/membership_model` checks starts and
