@@ -218,6 +218,10 @@ impl WatchCall {
 
     /// Creates or denies a watcher. An error ends the stream.
     async fn create(&mut self, create: &pb::WatchCreateRequest) -> Result<(), Failure> {
+        // The client's calls may go to another cluster by now, and its new watchers must follow them.
+        if self.answers.visitor().is_some_and(|visitor| visitor.reconnection.is_requested()) {
+            return Err(texts::STOPPED.into());
+        }
         // As in etcd, an empty key stands for the smallest one.
         let key = if create.key.is_empty() { b"\0" } else { create.key.as_ref() };
         let may_read = |state: &State, by: By<'_>| state.auth().may_read(by, key, &create.range_end);

@@ -50,9 +50,15 @@ impl Reconnection {
         }
     }
 
+    /// Returns whether the client should use a new connection.
+    pub(crate) fn is_requested(&self) -> bool {
+        self.requested.is_cancelled()
+    }
+
     /// Makes an HTTP/1 response the last one of its connection, if the client should reconnect.
     pub(crate) fn announce<B>(&self, response: &mut Response<B>) {
-        let is_due = self.draining.iter().chain([&self.requested]).any(CancellationToken::is_cancelled);
+        let is_due =
+            self.is_requested() || self.draining.as_ref().is_some_and(CancellationToken::is_cancelled);
         if is_due && response.status() != StatusCode::SWITCHING_PROTOCOLS {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
