@@ -425,7 +425,7 @@ async fn lock_directory(config: &MemberConfig, env: &Env) -> Result<DataDirector
     };
     let files = env.files.clone();
     blocking(env, move || {
-        DataDirectory::open(files, &root).map_err(|error| match error {
+        DataDirectory::open_naming_owner(files, &root).map_err(|error| match error {
             DirectoryError::Locked { .. } => StartError::Locked(error.to_string()),
             _ => StartError::Disk(error.to_string()),
         })

@@ -90,6 +90,16 @@ pub struct DataDirectory {
 impl DataDirectory {
     /// Creates the directory if necessary, and locks it. Blocks.
     pub fn open(files: Arc<dyn Files>, root: &Path) -> Result<Self, DirectoryError> {
+        Self::open_naming_owner(files, root).map_err(|error| match error {
+            DirectoryError::Io { path, source } if source.kind() == io::ErrorKind::PermissionDenied => {
+                DirectoryError::Denied(path)
+            }
+            other => other,
+        })
+    }
+
+    /// The same, but a denial names the owner, for which the released [`DirectoryError::Denied`] has no field.
+    pub(crate) fn open_naming_owner(files: Arc<dyn Files>, root: &Path) -> Result<Self, DirectoryError> {
         if !files.exists(root).map_err(explain(root))? {
             files.create_dir_all(root).map_err(explain(root))?;
             files.sync_dir(parent_of(root)).map_err(explain(root))?;
