@@ -42,8 +42,9 @@ const ALL: [Event; 14] = [
     LinkOutage,
 ];
 
-/// The planned events within one cluster.
-pub const UNNOTICED: [Event; 4] = [Restart, Scale, Secrets, Upkeep];
+/// The planned events within one cluster. The restart is last, so that the upkeep's memory does not raise the first
+/// samples, against which `growth` measures a trend.
+pub const UNNOTICED: [Event; 4] = [Upkeep, Secrets, Scale, Restart];
 
 impl Event {
     /// Returns whether the manual allows it to lose acknowledged writes.
