@@ -74,10 +74,13 @@ func main() {
 			w := &worker{config: config, client: client, key: "/app/bystander/" + name}
 			names = append(names, name)
 			loops = append(loops, func() {
-				for range time.Tick(kind.pause) {
+				for {
+					begin := time.Now()
 					ctx, cancel := context.WithTimeout(context.Background(), patience)
 					report(name, kind.step(w, ctx))
 					cancel()
+					// Sets the rate. It falls on a slow machine, so that the bystander does not overload the members.
+					time.Sleep(max(kind.pause, min(3*time.Since(begin), 10*kind.pause)))
 				}
 			})
 		}
