@@ -75,6 +75,11 @@ pub(super) struct Context {
 }
 
 impl Context {
+    /// Returns whether this member has dismissed its clients, and ends their reads, because its disk is sick.
+    pub(super) fn has_dismissed_for_disk(&self) -> bool {
+        self.dismissal.is_active() && self.store.sick_disk().is_some()
+    }
+
     /// Waits until the member has started, but only in its first seconds. Later, the reason helps a client more.
     pub(super) async fn wait_for_short_start(&self) {
         if !self.store.is_caught_up() {

@@ -1,6 +1,7 @@
 //! etcd's KV service.
 
 use bytes::Bytes;
+use tonic::Code;
 
 use super::context::Context;
 use super::permission::{self, Caller, Permit};
@@ -106,9 +107,14 @@ pub(super) async fn txn(
     if txn.is_read_only() {
         caller.account.note_reads(&txn);
         let mut timed = api.metrics.request(Some(RequestKind::ReadonlyTxn));
-        let answer = read_txn(api, caller, answers, txn, serializable).await;
+        let answer = read_txn(api, caller, answers, &txn, serializable).await;
         timed.ends(answer.is_ok());
-        return answer;
+        // etcd's Go client repeats no transaction. So if the dismissal has ended this one, the leader runs it.
+        if !(answer.as_ref().is_err_and(|failure| failure.code == Code::Unavailable)
+            && api.has_dismissed_for_disk())
+        {
+            return answer;
+        }
     }
     write(api, caller, answers, Command::Txn(txn), size).await
 }
@@ -118,18 +124,18 @@ async fn read_txn(
     api: &Context,
     caller: &Caller,
     answers: &Answers,
-    txn: Txn,
+    txn: &Txn,
     serializable: bool,
 ) -> Result<Answer, Failure> {
     if !serializable || api.store.lacks_answered_write() {
         api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     }
-    let may_run = |state: &State, by: By<'_>| state.may_run_txn(by, &txn);
+    let may_run = |state: &State, by: By<'_>| state.may_run_txn(by, txn);
     let permit = Permit::ask(api, caller, may_run).await?;
     // As in etcd, a transaction without keys needs no user.
     let is_empty = txn.compares.is_empty() && txn.success.is_empty() && txn.failure.is_empty();
     let permit = (!is_empty).then_some(permit);
-    if mvcc::returns_pairs(&txn) {
+    if mvcc::returns_pairs(txn) {
         wait_for_memory(answers).await?;
     }
     let answer = Box::pin(again_if(is_replaced, || async {

@@ -225,7 +225,11 @@ async fn user_of_simple_token(api: &Context, access: &AccessState, token: &str) 
         tokio::select! {
             biased;
             () = api.store.applied(index) => Ok(()),
-            caught_up = api.paced_barrier.wait(&api.store) => caught_up.map_err(not_caught_up),
+            caught_up = api.paced_barrier.wait(&api.store) => match caught_up {
+                // After a refused token, etcd's Go client logs in at another member, and repeats even a write.
+                Err(_) if api.has_dismissed_for_disk() => Ok(()),
+                caught_up => caught_up.map_err(not_caught_up),
+            },
         }
     })
     .await?;

@@ -236,6 +236,7 @@ impl WatchCall {
                 Err(Failure { code: Code::Unavailable | Code::ResourceExhausted, .. }) => {
                     return Err(texts::STOPPED.into());
                 }
+                Err(_) if self.dismissed.is_cancelled() => return Err(texts::STOPPED.into()),
                 Err(failure) => {
                     refusals::count(&self.api, &failure, false);
                     self.session.deny(texts::watch_denied(&failure));

@@ -86,6 +86,45 @@ async fn a_dismissal_answers_waiting_writes_and_ends_waiting_reads() {
 }
 
 #[apply(story!)]
+async fn a_dismissal_lets_the_leader_answer_a_read_only_transaction() {
+    let (cluster, sick, sound) = start(3, FOLLOWER, false).await;
+    hang(&cluster, sick).await;
+    Kv::put(&cluster.connection(sound), "k", "").await.unwrap();
+    let is_absent = pb::Compare {
+        key: "k".into(),
+        target_union: Some(pb::compare::TargetUnion::Version(0)),
+        ..pb::Compare::default()
+    };
+    let txn = pb::TxnRequest { compare: vec![is_absent], ..pb::TxnRequest::default() };
+    assert!(!KvClient::new(cluster.channel(sick)).txn(txn).await.unwrap().into_inner().succeeded);
+    recover(cluster, sick, 1).await;
+}
+
+#[apply(story!)]
+async fn a_dismissal_makes_a_writer_with_a_newer_token_log_in_again() {
+    let (cluster, sick, sound) = start(3, FOLLOWER, false).await;
+    let client = cluster.client();
+    client.user_add("root", Some("root")).await.unwrap();
+    client.role_add("root").await.unwrap();
+    client.user_grant_role("root", "root").await.unwrap();
+    client.auth_enable().await.unwrap();
+    advance(SECOND).await;
+    cluster.stall_disk(sick);
+    let mut auth = pb::auth_client::AuthClient::new(cluster.channel(sound));
+    let mut put = tonic::Request::new(pb::PutRequest { key: "k".into(), ..pb::PutRequest::default() });
+    // The first logins make the disk hang.
+    for _ in 0..3 {
+        let login = pb::AuthenticateRequest { name: "root".into(), password: "root".into() };
+        let token = auth.authenticate(login).await.unwrap().into_inner().token;
+        put.metadata_mut().insert("token", token.parse().unwrap());
+    }
+    let refused = KvClient::new(cluster.channel(sick)).put(put).await.unwrap_err();
+    assert_eq!(refused.message(), "etcdserver: invalid auth token");
+    cluster.resume_disks();
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
 async fn a_write_that_the_hung_leader_has_proposed_is_not_sent_again() {
     let (cluster, sick, _) = start(3, LEADER, false).await;
     cluster.stall_disk(sick);
