@@ -125,6 +125,16 @@ async fn a_dismissal_makes_a_writer_with_a_newer_token_log_in_again() {
 }
 
 #[apply(story!)]
+async fn a_hung_member_that_keeps_its_clients_grants_a_lease_before_it_expires() {
+    let (cluster, sick, _) = start(3, FOLLOWER, true).await;
+    hang(&cluster, sick).await;
+    let client = cluster.connection(sick);
+    client.grant(7, 3).await.unwrap();
+    renew(&client, 7, 4).await;
+    recover(cluster, sick, 0).await;
+}
+
+#[apply(story!)]
 async fn a_write_that_the_hung_leader_has_proposed_is_not_sent_again() {
     let (cluster, sick, _) = start(3, LEADER, false).await;
     cluster.stall_disk(sick);

@@ -22,7 +22,7 @@ use crate::core::identity::{Level, NodeId};
 use crate::core::limits::{self, Threshold};
 use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc::check;
-use crate::core::mvcc::command::{Command, Request};
+use crate::core::mvcc::command::{Command, Outcome, Request};
 use crate::core::raft::adapters::state_machine::wait_applied;
 use crate::core::raft::callers::CallerKind;
 use crate::core::raft::codec::{self, Inbound, Outbound, Stamp};
@@ -212,7 +212,7 @@ impl Consensus {
                 Err(Error::NoLeader) => {}
                 Err(error) => return Err(error),
                 Ok(sent) => {
-                    self.wait_for_own_apply(caller, sent.0.index, deadline).await;
+                    self.wait_for_own_apply(caller, &sent.0, deadline).await;
                     return Ok(sent);
                 }
             }
@@ -226,16 +226,22 @@ impl Consensus {
 
     /// Waits until this member has applied a committed write. The client may send a serializable read here next, and must
     /// find what it wrote. The write is done in any case, so a follower that lags must not turn it into an error.
-    async fn wait_for_own_apply(&self, caller: CallerKind, index: u64, deadline: Instant) {
+    async fn wait_for_own_apply(&self, caller: CallerKind, write: &Applied, deadline: Instant) {
+        let index = write.index;
         let (machine, clients) = (&self.inner.machine, &self.inner.remote_clients);
         if machine.applied().is_some_and(|applied| applied.index >= index) {
             return;
         }
+        // A new lease already ages at the leader, and its owner cannot renew it before this answer.
+        let is_grant =
+            write.reply.as_ref().is_ok_and(|reply| matches!(reply.outcome, Outcome::Granted { .. }));
+        let is_sick = async { self.watch_sickness().wait_for(Option::is_some).await.is_ok() };
         let _applying = running::enter(Stage::Apply);
         tokio::select! {
             biased;
             _ = tokio::time::timeout_at(deadline, wait_applied(machine, index)) => {}
             () = clients.dismissed(caller) => clients.note_early_answer(index),
+            true = is_sick, if is_grant => {}
         }
     }
 
