@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use harness::frames::{SETTINGS, skip_to, unlimited_greeting};
+use harness::frames::{SETTINGS, headers, skip_to, unlimited_greeting};
 use harness::ports::connect_from;
 use harness::web::{Connection, Reply, get, request};
 use setstone::client::Kv;
@@ -240,6 +240,8 @@ async fn peers_have_larger_windows_than_clients() {
     {
         let mut stream = TcpStream::connect(port).await.unwrap();
         stream.write_all(&unlimited_greeting()).await.unwrap();
+        // This member waits for its peer, so its client port sends settings only after a request.
+        stream.write_all(&headers(1, "/etcdserverpb.KV/Range")).await.unwrap();
         let settings = skip_to(&mut stream, SETTINGS).await;
         let window = settings.chunks(6).find_map(|setting| setting.strip_prefix(&INITIAL_WINDOW_SIZE));
         assert_eq!(window, Some(&expected.to_be_bytes()[..]));
