@@ -30,7 +30,7 @@ impl Calls {
             self.bytes_read += line.len();
             match line.trim_end().split_once(' ') {
                 Some(("workers", names)) => {
-                    self.succeeded.extend(names.split(' ').map(|name| (name.into(), 0)))
+                    self.succeeded.extend(names.split(' ').map(|name| (name.into(), 0)));
                 }
                 Some(("ok", name)) => *self.succeeded.get_mut(name).expect("the list of workers") += 1,
                 Some(("failed", error)) => *self.failed.entry(error.into()).or_default() += 1,

@@ -146,7 +146,6 @@ impl Consensus {
         let (changing, admissions) = (Arc::clone(&self.inner.changing), self.admissions());
         let (this, seen) = (self.clone(), seen.clone());
         let removal = async move {
-            let _changing = changing;
             this.drain(&leaving, &seen).await?;
             let fit = |seen: &MembersSeen| &(&seen.answering & &seen.caught_up) - &leaving;
             let now = this.members_seen().ok_or(Error::NoLeader)?;
@@ -158,6 +157,7 @@ impl Consensus {
         let (report, outcome) = oneshot::channel();
         self.spawn(async move {
             let removed = tokio::time::timeout(limits::MEMBERSHIP_CHANGE_TIMEOUT, removal).await;
+            drop(changing);
             report.send(removed.unwrap_or(Err(Error::TimedOut))).ok();
         });
         outcome.await.map_err(|_| Error::Stopped)?

@@ -336,7 +336,7 @@ async fn a_joint_change_looks_abandoned_only_when_its_caller_has_gone() {
         wait_for("a committed membership", || leader.members_seen().filter(|seen| seen.committed)).await;
     let voters = [at, (at + 1) % 3].map(|member| cluster.members[member].id).into();
     // The future is polled once, so it proposes the first step and never the second.
-    let mut change = Box::pin(leader.set_voters(voters, &seen));
+    let mut change = Box::pin(leader.demote_others(voters, &seen));
     assert!(futures::poll!(&mut change).is_pending());
     let is_joint = || leader.machine().applied_membership().membership().get_joint_config().len() == 2;
     wait_for("the first step to be applied", || is_joint().then_some(())).await;
