@@ -12,12 +12,14 @@
 mod circles;
 #[path = "layering/planted.rs"]
 mod planted;
+#[path = "layering/spawns.rs"]
+mod spawns;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Everyone may import these.
-const LEAVES: [&str; 11] = [
+const LEAVES: [&str; 12] = [
     "env",
     "limits",
     "budget",
@@ -26,6 +28,7 @@ const LEAVES: [&str; 11] = [
     "identity",
     "status",
     "problems",
+    "supervisor",
     "compression",
     "sha256",
     "json",
@@ -63,6 +66,7 @@ fn allowed() -> Allowed {
         ("error", vec![]),
         ("status", vec![]),
         ("problems", vec![]),
+        ("supervisor", vec![]),
         ("budget", vec![]),
         ("compression", vec![]),
         ("sha256", vec![]),

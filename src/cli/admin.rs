@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 use super::exit::{Exit, Failure};
 use crate::client::Endpoint;
-use crate::core::status::{LocatedMember, MemberStatus, Survival, Timing};
+use crate::core::status::{DutyStatus, LocatedMember, MemberStatus, Survival, Timing};
 use crate::core::transport::http1::Requests;
 
 /// Maximum size of a response, in bytes.
@@ -97,7 +97,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
             .find(|member| is_there(&member.id) && !member.name.is_empty())
             .map(|member| member.name.clone())
     };
-    let sections: [(&str, Vec<String>); 9] = [
+    let sections: [(&str, Vec<String>); 10] = [
         ("start", vec![start.decided.clone()]),
         ("last stop", last_stop.collect()),
         (
@@ -117,6 +117,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         ),
         ("members", status.scale.iter().map(|line| super::named::with_names(line, pod_at)).collect()),
         ("locations", status.survival.iter().flat_map(|is| &is.locations).map(located).collect()),
+        ("duties", duties(&status.duties)),
         ("may fail", status.survival.iter().map(may_fail).collect()),
     ];
     for (title, lines) in sections {
@@ -125,6 +126,22 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Returns a line for each duty that fails or is late, and one for all others. `--json` has every row.
+fn duties(all: &[DutyStatus]) -> Vec<String> {
+    let line = |duty: &DutyStatus| {
+        let last = duty.seconds_since_success.map_or("none".into(), |seconds| format!("{seconds} s ago"));
+        let error = duty.last_error.as_ref().map_or(String::new(), |error| format!("; {error}"));
+        format!("{}: {} s late; last success: {last}{error}", duty.name, duty.late_seconds)
+    };
+    let is_notable =
+        |duty: &&DutyStatus| duty.last_error.is_some() || duty.late_seconds > duty.patience_seconds / 4;
+    let mut lines: Vec<_> = all.iter().filter(is_notable).map(line).collect();
+    if lines.len() < all.len() {
+        lines.push(format!("{} on time", all.len() - lines.len()));
+    }
+    lines
 }
 
 /// Returns the line about where a member runs.

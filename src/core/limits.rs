@@ -16,7 +16,7 @@
 //! * `embedded`: the threads and restarts of an embedded member
 //! * `etcd_files`: the data directory of an etcd
 //! * `changes`: uploads between full backups
-//! * `time`: timeouts on slow links and disks
+//! * `time`: timeouts on slow links and disks; `duties`: when a duty is overdue
 //! * `votes`: the survey of the members, and exchanges of votes
 //! * `digest`: verification and comparison of the content
 //! * `sharing`: usage, load, limits of prefixes, the audit log
@@ -29,6 +29,7 @@ mod changes;
 mod connections;
 mod descriptors;
 mod digest;
+mod duties;
 mod embedded;
 #[cfg(feature = "cli")]
 mod etcd_files;
@@ -62,6 +63,7 @@ pub(crate) use changes::*;
 pub(crate) use connections::*;
 pub(crate) use descriptors::*;
 pub(crate) use digest::*;
+pub(crate) use duties::*;
 pub(crate) use embedded::*;
 #[cfg(feature = "cli")]
 pub(crate) use etcd_files::*;

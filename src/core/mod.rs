@@ -41,6 +41,7 @@ pub(crate) mod settings;
 pub(crate) mod sha256;
 pub(crate) mod status;
 pub(crate) mod storage;
+pub(crate) mod supervisor;
 pub(crate) mod traces;
 pub(crate) mod transport;
 pub(crate) mod watch;

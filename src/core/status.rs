@@ -71,6 +71,9 @@ parts! {
         /// What the folder of backups has that this member lacks, while there is no leader.
         pub folder_note: Option<String>,
         pub certificates: Vec<Certificate>,
+        /// The periodic tasks that run. Peers get only the problems that follow from them.
+        pub duties: Vec<DutyStatus>,
+        pub failed_tasks: Vec<FailedTask>,
         /// Whether this is only the part that every user may see.
         pub partial: bool,
         /// Derived from the other fields; the most severe one comes first.
@@ -85,6 +88,28 @@ parts! {
         pub member: Option<String>,
         pub text: String,
         pub next_step: String,
+    }
+
+    /// The row of a periodic task.
+    pub struct DutyStatus {
+        pub name: String,
+        /// `None` if it has done no work since the member started.
+        pub seconds_since_success: Option<u64>,
+        /// Time until its next round; 0 if that is due or runs.
+        pub due_in_seconds: u64,
+        /// Time for which it has been due without progress.
+        pub late_seconds: u64,
+        /// It is overdue if it is later than this.
+        pub patience_seconds: u64,
+        /// `None` unless its last round has failed.
+        pub last_error: Option<String>,
+    }
+
+    /// A task that has panicked.
+    pub struct FailedTask {
+        pub name: String,
+        /// The message of the panic.
+        pub panic: String,
     }
 
     /// How far a store is behind the one that it follows.

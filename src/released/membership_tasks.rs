@@ -18,6 +18,7 @@ use crate::core::membership::{
     WishRefusal,
 };
 use crate::core::metrics::Metrics;
+use crate::core::supervisor::Duty;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Size {
@@ -93,7 +94,7 @@ impl SizeKeeper {
                 released.send_if_modified(|size| std::mem::replace(size, next) != *size);
             }
         };
-        futures::join!(keeper.run(cancel), pass_on);
+        futures::join!(keeper.run(Duty::default(), cancel), pass_on);
     }
 }
 
@@ -173,7 +174,7 @@ impl Reconciler {
             seen: self.seen,
             metrics: self.metrics,
         };
-        reconciler.run(cancel).await;
+        reconciler.run(Duty::default(), cancel).await;
     }
 }
 

@@ -129,6 +129,7 @@ impl Consensus {
             metrics: parts.metrics,
             may_compress: false,
             audit: None,
+            supervisor: crate::core::supervisor::Supervisor::default(),
         };
         Self::launch(parts).await.map_err(StartError::into_public)
     }

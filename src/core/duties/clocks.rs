@@ -11,6 +11,7 @@ use crate::core::env::Clock;
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::core::raft::Consensus;
+use crate::core::supervisor::Task;
 
 /// Returns the least number of milliseconds by which a peer's clock is ahead; negative if it is behind. The peer read
 /// `theirs` between two readings of this member, so a slow link proves nothing.
@@ -44,6 +45,7 @@ pub(crate) async fn run(consensus: Consensus, clock: Arc<dyn Clock>) {
             }
         }
         consensus.metrics().changes.clock_difference.set((largest / 1_000) as i64);
+        consensus.duty(Task::Clocks).succeeded(limits::CLOCK_LOOK_INTERVAL);
         sleep(limits::CLOCK_LOOK_INTERVAL).await;
     }
 }

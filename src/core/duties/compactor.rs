@@ -11,6 +11,7 @@ use crate::core::limits;
 use crate::core::mvcc::command::{Command, Compact, Refusal, Request};
 use crate::core::proto::disks::{RevisionSample, Timers};
 use crate::core::raft::Consensus;
+use crate::core::supervisor::Task;
 
 /// Number of revisions that are recorded in each period, or in each hour if the period is longer.
 const SAMPLES: u32 = 10;
@@ -53,7 +54,7 @@ impl Periodic {
 
 /// Compacts periodically until consensus ends.
 pub(super) async fn run(consensus: Consensus, mode: AutoCompaction, progress: Progress) {
-    let machine = consensus.machine();
+    let (machine, duty) = (consensus.machine(), consensus.duty(Task::AutoCompaction));
     let may_compact = || consensus.is_leader() && !machine.follows();
     match mode {
         AutoCompaction::Periodic(period) => loop {
@@ -62,42 +63,48 @@ pub(super) async fn run(consensus: Consensus, mode: AutoCompaction, progress: Pr
                 machine.with_state(|state| (state.restored(), state.revision(), state.compacted()));
             periodic.record(&mut progress.timers(), content, revision);
             let due = periodic.due(&progress.timers(), compacted);
+            let pause = periodic.interval().min(limits::AUTO_COMPACTION_CHECK);
             if let Some(to) = due.filter(|_| may_compact()) {
                 simulated::tell(|| Seen::Compacts { revision: to, kept: period.as_millis() as u64 });
-                if compact(&consensus, to).await {
+                let compacted = compact(&consensus, to).await;
+                duty.ended(&compacted, pause);
+                if compacted.is_ok() {
                     let mut timers = progress.timers();
                     timers.compacted = timers.now;
                 }
+            } else {
+                duty.rests(pause);
             }
             // Revisions are recorded on a schedule, as in etcd; no event replaces the clock.
-            tokio::time::sleep(periodic.interval().min(limits::AUTO_COMPACTION_CHECK)).await;
+            tokio::time::sleep(pause).await;
         },
         AutoCompaction::Revision(kept) => {
             let keep_newest = || async {
                 let figures = machine.figures();
                 let to = figures.revision.saturating_sub(kept);
-                if may_compact() && to > figures.compacted.max(0) {
-                    compact(&consensus, to).await;
+                let is_due = may_compact() && to > figures.compacted.max(0);
+                if is_due {
+                    compact(&consensus, to).await?;
                 }
+                Ok(is_due)
             };
-            progress
-                .every(limits::AUTO_COMPACTION_REVISION_INTERVAL, |timers| &mut timers.compacted, keep_newest)
-                .await;
+            let interval = limits::AUTO_COMPACTION_REVISION_INTERVAL;
+            progress.every(interval, |timers| &mut timers.compacted, &duty, keep_newest).await;
         }
     }
 }
 
-/// Compacts the store at `revision`. Returns whether it is compacted there.
-async fn compact(consensus: &Consensus, revision: i64) -> bool {
+/// Compacts the store at `revision`.
+async fn compact(consensus: &Consensus, revision: i64) -> Result<(), String> {
     let command = Command::Compact(Compact { revision, physical: false });
     match consensus.propose(Request::anonymous(command)).await {
         Ok(_) | Err(Error::Refused(Refusal::Compacted)) => {
             tracing::info!(revision, "automatic compaction is done");
-            true
+            Ok(())
         }
         Err(error) => {
             tracing::warn!(%error, revision, "automatic compaction failed; it will be retried");
-            false
+            Err(error.to_string())
         }
     }
 }

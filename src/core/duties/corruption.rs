@@ -22,6 +22,7 @@ use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Request};
 use crate::core::raft::Consensus;
 use crate::core::raft::store::{Store as _, StoreHash};
+use crate::core::supervisor::Task;
 
 /// Interval between attempts of the comparison at start, while no other member can be compared.
 const RETRY: Duration = Duration::from_secs(1);
@@ -125,22 +126,40 @@ impl UnclearRounds {
 
 /// Compares the digests periodically while this member leads.
 pub(crate) async fn digests_periodically(consensus: Consensus) {
-    let mut unclear = UnclearRounds::default();
+    let (duty, mut unclear) = (consensus.duty(Task::Digests), UnclearRounds::default());
+    duty.rests(limits::DIGESTS_INTERVAL);
     loop {
         tokio::time::sleep(limits::DIGESTS_INTERVAL).await;
         let (verdict, cause) = compare_digests(&consensus).await;
+        if verdict != Verdict::NotCompared {
+            duty.succeeded(limits::DIGESTS_INTERVAL);
+        } else if consensus.machine().figures().is_compacting() {
+            // There is no new digest until the records are removed.
+            duty.rests(limits::DIGESTS_INTERVAL);
+        } else if compares_digests(&consensus) && has_other_voters(&consensus) {
+            duty.failed(&verdict);
+        } else {
+            duty.rests(limits::DIGESTS_INTERVAL);
+        }
         if unclear.is_due(&verdict) {
             raise_alarm(&consensus, &verdict, cause).await;
         }
     }
 }
 
-/// Runs one comparison of the digests, if this member leads, all members have digests, and no alarm has stopped
-/// them all.
+/// Returns whether this member leads, all members have digests, and no alarm has stopped them all.
+fn compares_digests(consensus: &Consensus) -> bool {
+    consensus.is_leader() && consensus.level() >= Level::DIGESTS && !consensus.machine().is_corrupt()
+}
+
+/// Returns whether a comparison must be possible. A learner may still lack the store.
+fn has_other_voters(consensus: &Consensus) -> bool {
+    consensus.membership().is_some_and(|membership| membership.voters().any(|id| id != consensus.id()))
+}
+
+/// Runs one comparison of the digests, if that is this member's task.
 async fn compare_digests(consensus: &Consensus) -> (Verdict, Cause) {
-    let is_due =
-        consensus.is_leader() && consensus.level() >= Level::DIGESTS && !consensus.machine().is_corrupt();
-    let Some(membership) = consensus.membership().filter(|_| is_due) else {
+    let Some(membership) = consensus.membership().filter(|_| compares_digests(consensus)) else {
         return (Verdict::NotCompared, Cause::Held);
     };
     let quarantined = consensus.machine().cluster().alarms.quarantined();
@@ -184,20 +203,23 @@ pub(super) async fn at_start(consensus: Consensus) {
 
 /// Compares the stores periodically while this member leads.
 pub(super) async fn periodically(consensus: Consensus, interval: Duration, progress: Progress) {
+    let duty = consensus.duty(Task::Hashes);
     let check = || async {
         if !consensus.is_leader() {
-            return;
+            return Ok(false);
         }
+        duty.begins_step(consensus.slowest_pass());
         let verdict = compare(&consensus).await;
-        let is_alone = consensus.membership().is_some_and(|membership| membership.ids().len() == 1);
-        if verdict == Verdict::NotCompared && !is_alone {
+        if verdict == Verdict::NotCompared && has_other_voters(&consensus) {
             tracing::warn!(
                 "the stores were not compared, because no other member sent a hash of the same revisions"
             );
+            return Err(verdict.to_string());
         }
         raise_alarm(&consensus, &verdict, Cause::Held).await;
+        Ok(true)
     };
-    progress.every(interval, |timers| &mut timers.compared, check).await;
+    progress.every(interval, |timers| &mut timers.compared, &duty, check).await;
 }
 
 /// Runs one comparison now, and raises the alarm if the stores differ.

@@ -10,6 +10,7 @@ use crate::core::mvcc::Measure;
 use crate::core::mvcc::command::{Command, Compact, Request};
 use crate::core::raft::Consensus;
 use crate::core::raft::store::Store as _;
+use crate::core::supervisor::Task;
 
 /// Returns the size of the indexes at which a member surveys its history. A follower begins later, so that it seldom acts
 /// unless it has less memory than the leader.
@@ -42,9 +43,11 @@ impl Futile {
 /// Watches the size of the indexes until consensus ends.
 pub(crate) async fn run(consensus: Consensus) {
     let (mut applied, mut futile) = (consensus.machine().watch_applied(), None);
+    let duty = consensus.duty(Task::IndexMemory);
     loop {
         let checked = check(&consensus, &mut futile).await;
         consensus.room().headroom.set_index_limit(None);
+        duty.ended(&checked, limits::QUOTA_CHECK_INTERVAL);
         if let Err(error) = checked {
             tracing::debug!(%error, "no memory was freed; this will be retried");
             sleep(limits::QUOTA_CHECK_INTERVAL).await;
@@ -80,6 +83,7 @@ async fn check(consensus: &Consensus, futile: &mut Option<Futile>) -> Result<(),
     // A member that lags may not know the last compaction, and one that is cut off would survey in vain.
     consensus.barrier().await?;
     let started = Instant::now();
+    consensus.duty(Task::IndexMemory).begins_step(consensus.slowest_pass());
     let survey = machine.survey(Measure::Memory).await?;
     let Some(survey) = survey.filter(|survey| survey.used() >= threshold) else { return Ok(()) };
     let (used, live) = (survey.used(), survey.live());

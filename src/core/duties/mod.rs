@@ -45,6 +45,7 @@ use crate::config::{Maintenance, Tuning};
 use crate::core::backups::folder::Folder;
 use crate::core::env::simulated;
 use crate::core::raft::Consensus;
+use crate::core::supervisor::Task;
 
 /// Starts the background tasks of a member. They end with consensus. Returns the uploads, if there are any.
 pub(crate) fn start(
@@ -57,25 +58,26 @@ pub(crate) fn start(
     let maintenance = &tuning.maintenance;
     if maintenance.disk_reserve_bytes > 0 {
         let (reserve, segment) = (maintenance.disk_reserve_bytes, tuning.log_segment_bytes);
-        consensus.spawn(space::monitor(consensus.clone(), volume.clone(), reserve, segment));
+        consensus.spawn(Task::Space, space::monitor(consensus.clone(), volume.clone(), reserve, segment));
     }
-    consensus.spawn(scrub::run(consensus.clone(), volume.clone()));
+    consensus.spawn(Task::Scrub, scrub::run(consensus.clone(), volume.clone()));
     if maintenance.auto_compaction.is_some() || maintenance.corrupt_check_interval.is_some() {
-        consensus.spawn(start_timed(consensus.clone(), maintenance.clone(), volume));
+        consensus.spawn(Task::Timers, start_timed(consensus.clone(), maintenance.clone(), volume));
     }
     if compact_near_quota {
         quota::start(consensus, maintenance.quota());
-        consensus.spawn(memory::run(consensus.clone()));
+        consensus.spawn(Task::IndexMemory, memory::run(consensus.clone()));
     } else {
-        consensus.spawn(quota::defragment_standby(consensus.clone(), maintenance.quota()));
+        consensus
+            .spawn(Task::Defragmentation, quota::defragment_standby(consensus.clone(), maintenance.quota()));
     }
-    consensus.spawn(corruption::digests_periodically(consensus.clone()));
+    consensus.spawn(Task::Digests, corruption::digests_periodically(consensus.clone()));
     if maintenance.corrupt_check_at_start {
-        consensus.spawn(corruption::at_start(consensus.clone()));
+        consensus.spawn(Task::Job, corruption::at_start(consensus.clone()));
     }
     // Nobody reads the warning in a simulation, and further messages would change what each seed does.
     if !simulated::is_running() {
-        consensus.spawn(clocks::run(consensus.clone(), surroundings.clock.clone()));
+        consensus.spawn(Task::Clocks, clocks::run(consensus.clone(), surroundings.clock.clone()));
     }
     let Some(settings) = &maintenance.backups else {
         uploads::end_reports(consensus);
@@ -89,20 +91,22 @@ pub(crate) fn start(
         progress: std::sync::Arc::default(),
     };
     if member.world.keeping.changes {
-        consensus.spawn(member.clone().keep_looking());
+        consensus.spawn(Task::FolderWatch, member.clone().keep_looking());
     }
-    consensus.spawn(tenure::run(member.clone()));
-    consensus.spawn(backups::run(member.clone(), settings.clone()));
+    consensus.spawn(Task::Tenure, tenure::run(member.clone()));
+    consensus.spawn(Task::Backups, backups::run(member.clone(), settings.clone()));
     Some(member)
 }
 
-/// Starts the duties whose periods may be longer than the life of a process.
+/// Starts the duties whose periods may be longer than the life of a process, and keeps their timers.
 async fn start_timed(consensus: Consensus, maintenance: Maintenance, volume: Volume) {
-    let progress = progress::Progress::resume(&consensus, volume).await;
+    let progress = progress::Progress::resume(&consensus, &volume).await;
     if let Some(mode) = maintenance.auto_compaction {
-        consensus.spawn(compactor::run(consensus.clone(), mode, progress.clone()));
+        consensus.spawn(Task::AutoCompaction, compactor::run(consensus.clone(), mode, progress.clone()));
     }
     if let Some(interval) = maintenance.corrupt_check_interval {
-        consensus.spawn(corruption::periodically(consensus.clone(), interval, progress));
+        consensus
+            .spawn(Task::Hashes, corruption::periodically(consensus.clone(), interval, progress.clone()));
     }
+    progress.keep_saving(consensus, volume).await;
 }

@@ -18,6 +18,7 @@ use crate::core::proto::disks::Timers;
 use crate::core::raft::Consensus;
 use crate::core::raft::store::Store as _;
 use crate::core::storage::{read_small_file, replace_file};
+use crate::core::supervisor::{Duty, Task};
 
 const FILE: &str = "timers";
 
@@ -32,14 +33,11 @@ impl Volume {
         (crc32c::crc32c(body).to_le_bytes() == *sum).then(|| body.to_vec())
     }
 
-    /// Replaces a file in the data directory. Other duties report a volume that is full or fails.
-    pub(super) async fn save(&self, name: &str, body: &[u8]) {
+    /// Replaces a file in the data directory.
+    pub(super) async fn save(&self, name: &str, body: &[u8]) -> std::io::Result<()> {
         let (files, path) = (self.files.clone(), self.directory.join(name));
         let bytes = [body, &crc32c::crc32c(body).to_le_bytes()].concat();
-        if let Ok(Err(error)) = run_blocking(&*self.tasks, move || replace_file(&*files, &path, &bytes)).await
-        {
-            tracing::debug!(%error, name, "the progress of a duty was not saved");
-        }
+        run_blocking(&*self.tasks, move || replace_file(&*files, &path, &bytes)).await?
     }
 }
 
@@ -57,10 +55,11 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Resumes the timers of this volume, or else those of a peer, and saves them until consensus ends.
-    pub(super) async fn resume(consensus: &Consensus, volume: Volume) -> Self {
+    /// Resumes the timers of this volume, or else those of a peer.
+    pub(super) async fn resume(consensus: &Consensus, volume: &Volume) -> Self {
         // An old state would make the samples look like those of another content.
         while consensus.barrier().await.is_err() {
+            consensus.duty(Task::Timers).rests(limits::HEARTBEAT);
             sleep(limits::HEARTBEAT).await;
         }
         let cluster_id = consensus.mine().cluster.0;
@@ -74,19 +73,21 @@ impl Progress {
             found = offered.into_iter().flatten().filter(is_ours).max_by_key(|timers| timers.now);
         }
         let timers = found.unwrap_or(Timers { cluster_id, ..Timers::default() });
-        let progress = Self { resumed: (Instant::now(), timers.now), timers: Arc::new(Mutex::new(timers)) };
-        consensus.spawn(progress.clone().keep_saving(consensus.clone(), volume));
-        progress
+        Self { resumed: (Instant::now(), timers.now), timers: Arc::new(Mutex::new(timers)) }
     }
 
-    async fn keep_saving(self, consensus: Consensus, volume: Volume) {
+    /// Saves the timers until consensus ends.
+    pub(super) async fn keep_saving(self, consensus: Consensus, volume: Volume) {
+        let duty = consensus.duty(Task::Timers);
         loop {
             let timers = self.timers().clone();
             consensus.offer_timers(timers.clone());
-            volume.save(FILE, &timers.encode_to_vec()).await;
+            let saved = volume.save(FILE, &timers.encode_to_vec()).await;
             // A short run loses only a small part of its time, too.
-            let pause = self.resumed.0.elapsed() / 16;
-            sleep(pause.clamp(limits::PROGRESS_SAVE_MIN, limits::PROGRESS_SAVE_MAX)).await;
+            let pause =
+                (self.resumed.0.elapsed() / 16).clamp(limits::PROGRESS_SAVE_MIN, limits::PROGRESS_SAVE_MAX);
+            duty.ended(&saved, pause);
+            sleep(pause).await;
         }
     }
 
@@ -97,21 +98,34 @@ impl Progress {
         timers
     }
 
-    /// Runs `duty` whenever `interval` has passed since the time in the field `last`. A run that a restart has
-    /// interrupted is repeated.
-    pub(super) async fn every<F: Future<Output = ()>>(
+    /// Runs `round` whenever `interval` has passed since the time in the field `last`. A round that has failed, or that a
+    /// restart has interrupted, is repeated sooner. A round returns whether it had work.
+    pub(super) async fn every<F: Future<Output = Result<bool, String>>>(
         &self,
         interval: Duration,
         last: fn(&mut Timers) -> &mut u64,
-        duty: impl Fn() -> F,
+        duty: &Duty,
+        round: impl Fn() -> F,
     ) {
+        let before = *last(&mut self.timers());
+        let mut pause = interval.saturating_sub(between(before, self.timers().now));
+        duty.rests(pause);
         loop {
-            let before = *last(&mut self.timers());
-            let passed = between(before, self.timers().now);
-            sleep(interval.saturating_sub(passed)).await;
-            duty().await;
+            sleep(pause).await;
+            let started = Instant::now();
+            match round().await {
+                Ok(true) => duty.succeeded(interval),
+                Ok(false) => duty.rests(interval),
+                Err(error) => {
+                    duty.failed(&error);
+                    let rest = started.elapsed() * limits::DUTY_RETRY_REST;
+                    pause = rest.max(limits::DUTY_RETRY).min(interval);
+                    duty.begins_step(pause);
+                    continue;
+                }
+            }
             let now = self.timers().now;
-            *last(&mut self.timers()) = now;
+            (*last(&mut self.timers()), pause) = (now, interval);
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::core::mvcc::role::Role;
 use crate::core::mvcc::{Measure, Survey};
 use crate::core::raft::Consensus;
 use crate::core::raft::store::Store as _;
+use crate::core::supervisor::Task;
 
 /// Starts the tasks. `quota` is in bytes; a negative number means none.
 pub(super) fn start(consensus: &Consensus, quota: i64) {
@@ -30,9 +31,9 @@ pub(super) fn start(consensus: &Consensus, quota: i64) {
         logged: None,
         compactions: 0,
     };
-    consensus.spawn(keeper.run());
-    consensus.spawn(survey_for_clients(consensus.clone(), quota));
-    consensus.spawn(defragment(consensus.clone(), quota));
+    consensus.spawn(Task::Quota, keeper.run());
+    consensus.spawn(Task::QueueCapacity, survey_for_clients(consensus.clone(), quota));
+    consensus.spawn(Task::Defragmentation, defragment(consensus.clone(), quota));
 }
 
 /// Defragments while the cluster follows another one, for a member without the setting. An operator defragments a primary
@@ -40,11 +41,14 @@ pub(super) fn start(consensus: &Consensus, quota: i64) {
 pub(super) async fn defragment_standby(consensus: Consensus, quota: i64) {
     let (mut role, quota) =
         (consensus.machine().watch_role(), Quota(u64::try_from(quota).unwrap_or(u64::MAX)));
-    while role.wait_for(|(role, _)| *role != Role::Primary).await.is_ok() {
+    loop {
+        consensus.duty(Task::Defragmentation).rests(limits::DUTY_RETRY);
+        let is_primary = role.borrow_and_update().0 == Role::Primary;
         tokio::select! {
             biased;
             _ = role.changed() => {}
-            () = defragment(consensus.clone(), quota) => {}
+            () = sleep(limits::DUTY_RETRY), if is_primary => {}
+            () = defragment(consensus.clone(), quota), if !is_primary => {}
         }
     }
 }
@@ -67,9 +71,13 @@ struct Keeper {
 impl Keeper {
     async fn run(mut self) {
         let mut applied = self.consensus.machine().watch_applied();
+        let duty = self.consensus.duty(Task::Quota);
         loop {
             applied.mark_unchanged();
-            let pause = self.check().await.unwrap_or_else(|error| {
+            let checked = self.check().await;
+            let report = |pause: &Option<_>| duty.succeeded(pause.unwrap_or(limits::QUOTA_CHECK_INTERVAL));
+            let pause = checked.inspect(report).unwrap_or_else(|error| {
+                duty.failed(&error);
                 tracing::debug!(%error, "no room was made below the quota; this will be retried");
                 Some(limits::QUOTA_CHECK_INTERVAL)
             });
@@ -108,6 +116,7 @@ impl Keeper {
             // Only the source decides about compactions.
             Step::Survey if machine.follows() => Ok(None),
             Step::Survey => {
+                self.consensus.duty(Task::Quota).begins_step(self.consensus.slowest_pass());
                 let started = Instant::now();
                 let Some(survey) = machine.survey(Measure::Quota).await? else {
                     return Ok(Some(Duration::ZERO));
@@ -224,7 +233,14 @@ async fn defragment(consensus: Consensus, quota: Quota) {
     };
     // The part of the files that is not in use, and that the last defragmentation did not give back.
     let mut overhead = 0;
+    let (duty, mut has_failed) = (consensus.duty(Task::Defragmentation), false);
     loop {
+        // A failed round is repeated only when the files have grown, but stays due while they are too large.
+        has_failed =
+            has_failed && sizes().is_none_or(|(files, unused)| quota.should_defragment(files, unused));
+        if !has_failed {
+            duty.rests(limits::QUOTA_CHECK_INTERVAL);
+        }
         sleep(limits::QUOTA_CHECK_INTERVAL).await;
         consensus.note_standby_excess();
         if !machine.is_settled() || machine.figures().is_compacting() {
@@ -235,7 +251,11 @@ async fn defragment(consensus: Consensus, quota: Quota) {
         if !quota.should_defragment(files, unused - overhead) {
             continue;
         }
-        match consensus.defragment().await {
+        duty.begins_step(consensus.slowest_pass());
+        let done = consensus.defragment().await;
+        duty.ended(&done, limits::QUOTA_CHECK_INTERVAL);
+        has_failed = done.is_err();
+        match done {
             Ok(()) => tracing::debug!(files, unused, "defragmented the store near the quota"),
             Err(error) => tracing::warn!(%error, "the store was not defragmented; run `setstone defrag`"),
         }

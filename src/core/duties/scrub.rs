@@ -15,6 +15,7 @@ use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::raft::Consensus;
 use crate::core::raft::snapshot::Scrubbed;
+use crate::core::supervisor::Task;
 
 /// File with the key at which an interrupted pass over the pages continues.
 const FILE: &str = "scrub";
@@ -39,7 +40,8 @@ fn pause(took: Duration, is_damaged: bool) -> Duration {
 /// Runs rounds until consensus ends, or until this member stops for a repair.
 pub(super) async fn run(consensus: Consensus, volume: Volume) {
     let (machine, metrics) = (consensus.machine(), &consensus.metrics().damage);
-    let mut took = Duration::ZERO;
+    let (duty, mut took) = (consensus.duty(Task::Scrub), Duration::ZERO);
+    duty.rests(limits::SCRUB_PAUSE);
     loop {
         let is_urgent = tokio::select! {
             () = tokio::time::sleep(pause(took, machine.is_damaged())) => machine.is_damaged(),
@@ -61,9 +63,15 @@ pub(super) async fn run(consensus: Consensus, volume: Volume) {
                     return;
                 }
             }
-            Err(Finding::Unknown(reason)) => tracing::warn!(reason, "the state could not be verified"),
+            Err(Finding::Unknown(reason)) => {
+                tracing::warn!(reason, "the state could not be verified");
+                duty.failed(&reason);
+                took = Duration::ZERO;
+                continue;
+            }
         }
         took = started.elapsed();
+        duty.succeeded(pause(took, machine.is_damaged()));
     }
 }
 
@@ -129,7 +137,8 @@ impl Round<'_> {
         let (mut is_saved, mut next, mut since) = (!first.is_empty(), Some(first), Instant::now());
         while let Some(from) = next {
             if !self.is_urgent && since.elapsed() >= limits::SCRUB_SAVE_INTERVAL {
-                self.volume.save(FILE, &from).await;
+                // The pass continues even on a full volume.
+                let _ = self.volume.save(FILE, &from).await;
                 (is_saved, since) = (true, Instant::now());
             }
             let machine = self.consensus.machine().clone();
@@ -141,7 +150,7 @@ impl Round<'_> {
             self.rest(limits::SCRUB_STEP_BYTES).await;
         }
         if is_saved {
-            self.volume.save(FILE, &[]).await;
+            let _ = self.volume.save(FILE, &[]).await;
         }
         Ok(())
     }
@@ -187,6 +196,7 @@ impl Round<'_> {
 
     /// Waits as long as `bytes` take at the scrub's rate.
     async fn rest(&mut self, bytes: u64) {
+        self.consensus.duty(Task::Scrub).progressed();
         if self.is_urgent {
             return;
         }

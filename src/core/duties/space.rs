@@ -27,6 +27,7 @@ use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::core::raft::{Consensus, RoomForCopies, Spare};
+use crate::core::supervisor::Task;
 
 /// Volume of a member's data.
 #[derive(Clone)]
@@ -201,6 +202,7 @@ impl Monitor {
                 room.set_for_copies(RoomForCopies { spare: None, ..room.for_copies() });
                 room.note_check(u64::MAX);
                 tracing::warn!(%error, "the free space of the volume could not be read");
+                self.consensus.duty(Task::Space).failed(&error);
                 return limits::DISK_LOOK_TIMEOUT;
             }
         };
@@ -249,6 +251,7 @@ impl Monitor {
         if is_wanted || (usage.is_tight(space.free, floor) && may_cut()) {
             self.reclaim(usage).await;
         }
+        self.consensus.duty(Task::Space).succeeded(limits::DISK_LOOK_INTERVAL);
         check_interval(space.free, needed)
     }
 

@@ -25,6 +25,7 @@ use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange, Failing, 
 use crate::core::mvcc::timeline::{TIMELINE_LEVEL, Timeline};
 use crate::core::raft::Consensus;
 use crate::core::raft::store::Store as _;
+use crate::core::supervisor::Task;
 
 /// The world of the uploads.
 #[derive(Clone)]
@@ -100,7 +101,7 @@ pub(super) fn has_reported(consensus: &Consensus, uploads: Uploads) -> bool {
 /// Ends the failures that were reported before backups were switched off. No upload would end them.
 pub(super) fn end_reports(consensus: &Consensus) {
     let member = consensus.clone();
-    consensus.spawn(async move {
+    consensus.spawn(Task::OldReports, async move {
         let is_due = || Uploads::ALL.into_iter().any(|uploads| has_reported(&member, uploads));
         loop {
             if is_due() && member.barrier().await.is_ok() && is_due() {

@@ -22,6 +22,7 @@ use super::survival::Survey;
 use crate::core::identity::{NodeId, OrdinalRange};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
+use crate::core::supervisor::Duty;
 
 /// Members that asked to be retired, with the time of their last request. An entry expires when the member
 /// stops asking, because it restarted or is gone.
@@ -132,7 +133,7 @@ pub(crate) struct Reconciler {
 
 impl Reconciler {
     /// Runs until `cancel`. After a failed change it plans again from the current view.
-    pub(crate) async fn run(self, cancel: CancellationToken) {
+    pub(crate) async fn run(self, duty: Duty, cancel: CancellationToken) {
         let mut looks = interval(limits::RECONCILE_INTERVAL);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut silent = SilentMembers::default();
@@ -154,6 +155,7 @@ impl Reconciler {
                 steadiness.interrupt();
                 self.publish(Vec::new());
                 self.metrics.set_leader_waits(&[]);
+                duty.rests(limits::RECONCILE_INTERVAL);
                 continue;
             };
             let ages = learners.look(&view);
@@ -162,12 +164,16 @@ impl Reconciler {
             let step = next_step(&view, &observed);
             self.publish(explain::view(&view, step.as_ref().map(|(change, _)| change)));
             self.metrics.set_leader_waits(&explain::waits(&view));
-            let Some((change, text)) = step else { continue };
+            let Some((change, text)) = step else {
+                duty.succeeded(limits::RECONCILE_INTERVAL);
+                continue;
+            };
             let text = text.unwrap_or_else(|| explain::change(&view, &change, &ages));
             let changing = timeout(limits::MEMBERSHIP_CHANGE_TIMEOUT, self.lead.change(change.clone()));
             let Some(outcome) = cancel.run_until_cancelled(changing).await else { return };
             match outcome {
                 Ok(Ok(())) => {
+                    duty.succeeded(limits::RECONCILE_INTERVAL);
                     self.metrics.learners_promoted.0.inc_by(explain::promotions(&view, &change) as u64);
                     tracing::info!("{text}");
                     cancel.run_until_cancelled(self.journal.tell_change(&text)).await;
@@ -176,6 +182,7 @@ impl Reconciler {
                     if logged.as_ref() != Some(&reason) {
                         tracing::warn!(wanted = text, reason, "the membership was not changed; trying again");
                     }
+                    duty.failed(&reason);
                     logged = Some(reason);
                 }
                 Err(_) => tracing::warn!(wanted = text, "the change of the membership is not committed yet"),

@@ -16,6 +16,7 @@ use crate::core::identity::OrdinalRange;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 use crate::core::status::{UnreadableCause, UnreadableSet};
+use crate::core::supervisor::Duty;
 
 /// Source of the desired size.
 #[derive(Clone)]
@@ -171,11 +172,11 @@ pub(crate) struct SizeKeeper {
 
 impl SizeKeeper {
     /// Reads the source until `cancel`.
-    pub(crate) async fn run(self, cancel: CancellationToken) {
-        cancel.run_until_cancelled(self.keep()).await;
+    pub(crate) async fn run(self, duty: Duty, cancel: CancellationToken) {
+        cancel.run_until_cancelled(self.keep(&duty)).await;
     }
 
-    async fn keep(&self) {
+    async fn keep(&self, duty: &Duty) {
         let mut failures = Failures::default();
         loop {
             let size = match &self.source {
@@ -188,6 +189,12 @@ impl SizeKeeper {
                 SizeSource::StatefulSet(api) => self.read(api.as_ref(), &mut failures).await,
             };
             self.metrics.stateful_set_unreadable.set(size.unreadable.is_some().into());
+            if matches!(size.desired, Desired::Unknown(_)) {
+                // That is a problem of its own, which an operator may accept.
+                duty.rests(limits::OWNER_INTERVAL_FOLLOWER);
+            } else {
+                duty.succeeded(limits::OWNER_INTERVAL_FOLLOWER);
+            }
             self.size.send_if_modified(|old| {
                 let changed = *old != size;
                 if old.desired != size.desired
@@ -234,6 +241,16 @@ impl SizeKeeper {
             if !follows || begin.elapsed() >= limits::OWNER_INTERVAL_FOLLOWER {
                 return;
             }
+        }
+    }
+}
+
+impl Drop for SizeKeeper {
+    /// After a panic, the leader must not add or remove members by the last size that was read.
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let reason = "the task that reads it has panicked";
+            self.size.send_modify(|size| size.desired = Desired::Unknown(reason.into()));
         }
     }
 }
@@ -331,7 +348,7 @@ mod tests {
             metrics: Metrics::new(),
         };
         let cancel = CancellationToken::new();
-        let running = tokio::spawn(keeper.run(cancel.clone()));
+        let running = tokio::spawn(keeper.run(Duty::default(), cancel.clone()));
         let may_found = sizes.wait_for(|size| size.requested().is_some() && size.shows_new_volume());
         let may_found = timeout(Duration::from_mins(10), may_found).await.is_ok();
         let stopping = Instant::now();

@@ -39,6 +39,7 @@ use crate::core::raft::{self, Gate, Opened, Sender};
 use crate::core::storage::engine::state::EngineKind;
 use crate::core::storage::log::{self, Options};
 use crate::core::storage::{DataDirectory, Log, etcd_files};
+use crate::core::supervisor::Task;
 
 /// The node's disk. Shared by the starter, the membership service and the node.
 pub(super) struct LocalDisk {
@@ -439,7 +440,9 @@ impl LocalDisk {
 /// the cluster can start on the disk.
 pub(super) async fn keep_level(disk: Arc<LocalDisk>, consensus: raft::Consensus) {
     loop {
-        if let Err(error) = disk.store_level(consensus.level()) {
+        let stored = disk.store_level(consensus.level());
+        consensus.duty(Task::LevelFile).ended(&stored, LEVEL_INTERVAL);
+        if let Err(error) = stored {
             tracing::warn!(%error, "cannot store the cluster's level; trying again");
         }
         // The level rises once for each upgrade, which does not justify a notification for each applied

@@ -67,6 +67,11 @@ impl Node {
         AdminService::new(&self.life, self.executor.clone())
     }
 
+    #[cfg(test)]
+    pub(crate) fn supervisor(&self) -> crate::core::supervisor::Supervisor {
+        self.life.instance().supervisor.clone()
+    }
+
     /// Returns the bound ports.
     pub fn addresses(&self) -> Addresses {
         self.life.instance().addresses

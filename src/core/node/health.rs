@@ -1,5 +1,7 @@
 //! Readiness and liveness, with reasons. Collects the facts from which `membership::ready` decides.
 
+mod report;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -15,30 +17,22 @@ use super::leaderless;
 use super::pods::Pods;
 use crate::config::{Cluster, MemberConfig};
 use crate::core::api::{Clause, Probe, Report};
-use crate::core::env::kubernetes::PodManagement;
-use crate::core::identity::{Level, Membership, NodeId, Ordinal};
+use crate::core::identity::{Membership, NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::membership::ready::{self, Look};
 use crate::core::membership::{
     Action, Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival,
 };
-use crate::core::mvcc::alarm::{Alarm, AlarmKind};
-use crate::core::mvcc::role::{self, Succession};
-use crate::core::problems;
 use crate::core::raft::Gate;
-use crate::core::raft::store::{MemberInfo, Store};
+use crate::core::raft::store::Store;
 use crate::core::status::{self, Location, MemberStatus};
 use crate::core::storage::Log;
+use crate::core::supervisor::Supervisor;
 use crate::core::transport::dismissal::Dismissal;
 
 /// Interval between evaluations of readiness. Changes of the leader and of the start decision trigger
 /// additional ones. Each evaluation wakes an idle member.
 const INTERVAL: Duration = Duration::from_millis(250);
-
-/// What `setstone status` says in a set with `OrderedReady`.
-const ORDERED_READY: &str = "OrderedReady: while one pod is down, as on a dead node, Kubernetes recreates none after it. To \
-    switch, delete the StatefulSet with --cascade=orphan, and create it with podManagementPolicy: Parallel \
-    (k8s/README.md, \"Switch to Parallel\")";
 
 /// The health of a member.
 pub(super) struct Health {
@@ -49,6 +43,7 @@ pub(super) struct Health {
     scale: watch::Receiver<Vec<String>>,
     size: watch::Receiver<Size>,
     pods: Pods,
+    supervisor: Supervisor,
     /// The newest survey of the members; empty before the first.
     pub(super) survey: watch::Sender<Survey>,
     /// The zone in this member's settings.
@@ -112,11 +107,12 @@ pub(super) struct Sources {
     pub(super) scale: watch::Receiver<Vec<String>>,
     pub(super) size: watch::Receiver<Size>,
     pub(super) pods: Pods,
+    pub(super) supervisor: Supervisor,
 }
 
 impl Health {
     pub(super) fn new(sources: Sources, config: &MemberConfig, ready: watch::Sender<bool>) -> Self {
-        let Sources { gate, disk, start, scale, size, pods } = sources;
+        let Sources { gate, disk, start, scale, size, pods, supervisor } = sources;
         let inner = Inner {
             read_index: None,
             leaderless_since: Some(Instant::now()),
@@ -133,6 +129,7 @@ impl Health {
             survey: watch::Sender::default(),
             zone: configured_zone(config),
             pods,
+            supervisor,
             name: config.name.clone(),
             serving,
             ready,
@@ -146,7 +143,7 @@ impl Health {
     /// Returns the status of this member, and of each other one that answers.
     pub(super) async fn statuses(&self, membership: &Membership) -> BTreeMap<Ordinal, MemberStatus> {
         let mut statuses = self.pods.statuses(membership).await;
-        statuses.insert(self.gate.position().member.ordinal(), self.status(&self.evaluate()));
+        statuses.insert(self.gate.position().member.ordinal(), self.status_for_peers());
         statuses
     }
 
@@ -364,171 +361,6 @@ impl Health {
         let Some(book) = self.pods.book() else { return Vec::new() };
         let silent = start.answers.pods.iter().filter(|(_, asked)| asked.described().is_none());
         silent.filter_map(|(name, _)| book.trouble(&book.directory().find(name)?)).collect()
-    }
-
-    fn status(&self, readiness: &Readiness) -> MemberStatus {
-        let (position, start) = (self.gate.position(), self.start.borrow());
-        let member = |member: MemberInfo| status::ListedMember {
-            id: member.id.to_string(),
-            member_id: format!("{:x}", self.gate.member_ids().member(member.id)),
-            name: member.name,
-            peer_urls: member.peer_urls,
-            client_urls: member.client_urls,
-            learner: member.is_learner,
-            leader: position.leader == Some(member.id),
-        };
-        let condition = |clause: &ready::Clause| status::Condition {
-            name: clause.name.into(),
-            holds: clause.holds,
-            detail: clause.detail.clone(),
-        };
-        let (decided, hint) = self.decision(&start);
-        let last_stop = self.disk.last_stop();
-        let size = self.size.borrow().clone();
-        let is_ordered = size.management == PodManagement::OrderedReady;
-        problems::added_to(MemberStatus {
-            name: self.name.clone(),
-            version: env!("CARGO_PKG_VERSION").into(),
-            ready: readiness.ready,
-            serving: readiness.serving,
-            clauses: readiness.clauses.iter().map(condition).collect(),
-            start: status::StartDecision { decided, hint },
-            request: self.disk.unfulfilled_request(),
-            unreached: self.connection_errors(&start),
-            last_stop: last_stop.map(|stop| status::StopDecision { start: stop.boot, decided: stop.decided }),
-            scale: self.scale.borrow().clone(),
-            pod_management: (is_ordered && !start.answers.pods.is_empty()).then(|| ORDERED_READY.into()),
-            unreadable_stateful_set: size.unreadable,
-            disk: self.disk_status(),
-            memory: self.memory_status(),
-            standby_full: self.gate.consensus().and_then(crate::core::raft::Consensus::standby_excess),
-            times: self.gate.consensus().map(timing),
-            members: self.gate.members().into_iter().map(member).collect(),
-            location: self.location(position.member.ordinal()),
-            survival: self.survival(),
-            certificates: self.disk.metrics.certificates.status(self.now()),
-            newest_level: Level::NEWEST.0,
-            consensus: status::ConsensusStatus {
-                leader: position.leader.map(|id| id.to_string()),
-                term: position.term,
-                purged_index: self
-                    .gate
-                    .consensus()
-                    .and_then(|consensus| Some(consensus.log().purged()?.index)),
-                last_index: position.last_index,
-                committed_index: position.committed_index,
-                applied_index: position.applied_index,
-                revision: position.revision,
-                compacted_revision: position.compacted,
-                failure: position.failure,
-            },
-            ..self.cluster_status(position.leader.map(|_| position.term))
-        })
-    }
-
-    /// Returns the fields of the status that come from the replicated state. `led` is the term of the leader, if one is known.
-    fn cluster_status(&self, led: Option<u64>) -> MemberStatus {
-        let machine = self.gate.consensus().map(crate::core::raft::Consensus::machine);
-        let (figures, conditions) =
-            machine.map(|machine| (machine.figures(), machine.conditions())).unwrap_or_default();
-        let folder_note = {
-            let inner = self.inner.lock();
-            inner.leaderless_since.and(inner.folder_note.clone())
-        };
-        let Succession { demotion, obstacle, .. } = conditions.succession.clone();
-        let obstacle =
-            obstacle.filter(|it| it.at.abs_diff(self.now() as i64) <= limits::STANDBY_REPORT_SECONDS);
-        let raised = |alarm: Alarm| status::RaisedAlarm {
-            kind: alarm.kind.name().into(),
-            member: alarm.member.to_string(),
-            full_volume: machine.is_some_and(|machine| machine.full_volumes().contains(&alarm.member)),
-            text: self.describe(alarm),
-        };
-        let raised_alarms: Vec<_> =
-            self.gate.alarms().into_iter().map(|alarm| raised(self.as_raised(alarm))).collect();
-        let failures = conditions.failures.iter().map(|(uploads, failing)| failing.text(*uploads));
-        MemberStatus {
-            alarms: raised_alarms.iter().map(|alarm| alarm.text.clone()).collect(),
-            raised_alarms,
-            backup_failures: failures.chain(folder_note.clone()).collect(),
-            failing_uploads: conditions.failing_uploads(),
-            folder_note,
-            level: figures.level.0,
-            level_held_back: led.and_then(|term| conditions.level_held_back(term)).map(Into::into),
-            follows: figures.follows.map(|cluster| format!("{cluster:x}")),
-            role: machine.map(|machine| machine.watch_role().borrow().0.name().into()),
-            primary: demotion.map(|it| role::describe(it.primary, &it.address)),
-            obstacle: obstacle
-                .map(|it| status::FollowerObstacle { two_primaries: it.two_primaries, text: it.text }),
-            lag: figures.follows.map(|_| conditions.standby.lag(self.now() as i64)),
-            ..MemberStatus::default()
-        }
-    }
-
-    /// Returns an alarm with the number that its client gave, unless that names a present or former member.
-    fn as_raised(&self, alarm: Alarm) -> Alarm {
-        let cluster =
-            self.gate.consensus().map(|consensus| consensus.machine().cluster()).unwrap_or_default();
-        match cluster.admissions.get(&alarm.member.ordinal()) {
-            Some(newest) if alarm.member <= newest.id => alarm,
-            _ => Alarm { member: NodeId(self.gate.member_ids().member(alarm.member)), ..alarm },
-        }
-    }
-
-    /// Returns the seconds since 1970.
-    fn now(&self) -> u64 {
-        self.disk.env.clock.unix_millis() / 1_000
-    }
-
-    /// Returns an alarm with its effect.
-    fn describe(&self, alarm: Alarm) -> String {
-        let stops_all = self.gate.consensus().is_none_or(|consensus| consensus.machine().is_corrupt());
-        if alarm.kind == AlarmKind::Corrupt && !stops_all {
-            return format!("CORRUPT of {}: that member serves no client until it is replaced", alarm.member);
-        }
-        alarm.to_string()
-    }
-
-    fn memory_status(&self) -> Option<status::MemoryStatus> {
-        let machine = self.gate.consensus()?.machine();
-        Some(status::MemoryStatus {
-            index_bytes: machine.figures().index_bytes,
-            index_room_bytes: machine.index_room()?,
-        })
-    }
-
-    fn disk_status(&self) -> status::DiskStatus {
-        let (disk, used) = (self.disk.disk(), self.gate.disk_use());
-        status::DiskStatus {
-            is: if self.disk.is_loading() { "being opened".into() } else { disk.what.to_string() },
-            cluster: disk.cluster.to_string(),
-            node: disk.node_id.to_string(),
-            boot: disk.boot.number,
-            state_bytes: self.gate.consensus().map_or(0, |consensus| consensus.machine().file_bytes()),
-            log_bytes: used.log,
-            snapshot_bytes: used.snapshots,
-            free_bytes: self
-                .gate
-                .consensus()
-                .map_or(0, |consensus| consensus.metrics().disk_free_bytes.get()),
-            sick: self.gate.sick_disk(),
-        }
-    }
-}
-
-/// Returns the measurements and timeouts of a member.
-fn timing(consensus: &crate::core::raft::Consensus) -> status::Timing {
-    let times = consensus.times();
-    let millis = |time: Duration| (time.as_secs_f64() * 1e4).round() / 10.0;
-    let peers = times.peers.iter().map(|peer| status::PeerTiming {
-        id: peer.id.to_string(),
-        round_trip_millis: (!peer.round_trip.is_zero()).then(|| millis(peer.round_trip)),
-        timeout_millis: millis(peer.timeout),
-    });
-    status::Timing {
-        flush_millis: millis(times.flush),
-        election_step_millis: millis(times.election_step),
-        peers: peers.collect(),
     }
 }
 

@@ -17,6 +17,7 @@ use crate::core::env::kubernetes::Kubernetes;
 use crate::core::error::{Error, StartError};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
+use crate::core::supervisor::catch_panic;
 
 /// What an instance starts from.
 pub(super) struct Plan {
@@ -67,7 +68,12 @@ impl Life {
         });
         if plan.restarts {
             let config = for_restarts(plan.config, first.addresses);
-            tokio::spawn(life.clone().supervise(Plan { config, ..plan }));
+            let (life, restarts) = (life.clone(), Box::pin(life.clone().supervise(Plan { config, ..plan })));
+            tokio::spawn(async move {
+                if let Err(panic) = catch_panic(restarts).await {
+                    life.fail(Error::Start(format!("a restart has panicked: {panic}")).into());
+                }
+            });
         }
         Ok(life)
     }

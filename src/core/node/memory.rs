@@ -7,6 +7,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::MemberConfig;
 use crate::core::budget::Budget;
 use crate::core::limits;
+use crate::core::supervisor::Duty;
 
 /// The sizes that do not change while a member runs, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -51,10 +52,14 @@ pub(super) async fn follow(
     budget: Budget,
     sizes: Sizes,
     read: fn() -> io::Result<Option<u64>>,
+    duty: Duty,
     closing: CancellationToken,
 ) {
     while closing.run_until_cancelled(tokio::time::sleep(limits::MEMORY_LIMIT_INTERVAL)).await.is_some() {
+        // Some containers hide the limit, which is no fault.
+        duty.rests(limits::MEMORY_LIMIT_INTERVAL);
         let Ok(limit) = read() else { continue };
+        duty.succeeded(limits::MEMORY_LIMIT_INTERVAL);
         budget.set_index_room(sizes.index_room(limit));
         let (before, bytes) = (budget.memory_bytes(), sizes.budget(limit));
         if bytes != before {

@@ -84,6 +84,7 @@ pub(crate) use world::real as real_world;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
+use futures::FutureExt as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -104,6 +105,7 @@ use crate::core::limits;
 use crate::core::membership::{Journal, Operator, SizeSource};
 use crate::core::metrics::Metrics;
 use crate::core::raft::Gate;
+use crate::core::supervisor::{Supervisor, Task};
 use crate::core::watch::Hub;
 
 /// One run of a member, from the opening of its disk to its closing. A restart inside the process makes a new one.
@@ -115,6 +117,7 @@ struct Instance {
     metrics: Metrics,
     config: MemberConfig,
     addresses: Addresses,
+    supervisor: Supervisor,
     tasks: TaskTracker,
     /// Cancelled when new client requests are rejected.
     refusing: CancellationToken,
@@ -159,6 +162,11 @@ pub struct Addresses {
 }
 
 impl Instance {
+    /// Starts a task, which must end when `closing` is cancelled.
+    fn spawn(&self, task: Task, work: impl Future + Send + 'static) {
+        self.supervisor.spawn(task, &self.tasks, work.map(drop).boxed());
+    }
+
     /// Tells all tasks to end.
     fn cancel(&self) {
         self.refusing.cancel();

@@ -12,7 +12,6 @@ use tokio::time::{Instant, timeout};
 use tonic::{Code, Request, Response, Status};
 
 use super::disk::LocalDisk;
-use crate::core::api::Probe;
 use crate::core::discovery::{AddressBook, Directory, Path, Peer, PeerChannels, Presence};
 use crate::core::identity::{Membership, Ordinal, OrdinalRange};
 use crate::core::limits;
@@ -196,14 +195,17 @@ fn silence(book: &AddressBook, peer: &Peer) -> String {
 pub(super) struct Reporter {
     /// The name under which the others ask for this pod.
     name: String,
-    probe: Arc<dyn Probe>,
+    status: Arc<dyn Fn() -> MemberStatus + Send + Sync>,
 }
 
 /// Returns the service that reports what `probe` does.
-pub(super) fn reporter(channels: Option<&PeerChannels>, probe: Arc<dyn Probe>) -> ReportsServer<Reporter> {
+pub(super) fn reporter(
+    channels: Option<&PeerChannels>,
+    status: impl Fn() -> MemberStatus + Send + Sync + 'static,
+) -> ReportsServer<Reporter> {
     let directory = channels.map(|channels| channels.book().directory());
     let name = directory.map(|directory| directory.name_of(&directory.own())).unwrap_or_default();
-    ReportsServer::new(Reporter { name, probe })
+    ReportsServer::new(Reporter { name, status: Arc::new(status) })
 }
 
 #[tonic::async_trait]
@@ -213,7 +215,9 @@ impl Reports for Reporter {
         if *asked != self.name {
             return Err(Status::failed_precondition(format!("{} answers at its address", self.name)));
         }
-        Ok(Response::new(ReportResponse { status: self.probe.report().status.to_string() }))
+        Ok(Response::new(ReportResponse {
+            status: serde_json::to_string(&(self.status)()).unwrap_or_default(),
+        }))
     }
 }
 

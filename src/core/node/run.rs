@@ -36,6 +36,7 @@ use crate::core::proto::peer::membership_server::MembershipServer;
 use crate::core::proto::peer::reports_server::ReportsServer;
 use crate::core::raft::boots::Boots;
 use crate::core::raft::{Consensus, Dial, Gate, Parts, Service};
+use crate::core::supervisor::{Supervisor, Task};
 use crate::core::transport::Door;
 use crate::core::transport::addresses::Addresses;
 use crate::core::watch::Hub;
@@ -64,14 +65,16 @@ pub(super) struct Runner {
     pub(super) root: Option<RootPassword>,
     pub(super) metrics: Metrics,
     pub(super) state: watch::Receiver<StartState>,
+    pub(super) supervisor: Supervisor,
     pub(super) failure: watch::Sender<Option<StartError>>,
 }
 
 impl Runner {
     /// Runs until `cancel`, or until this member has failed.
     pub(super) async fn run(mut self, drain: Drain, cancel: CancellationToken) {
-        let departure = self.service.departure();
+        let (departure, supervisor) = (self.service.departure(), self.supervisor.clone());
         tokio::select! {
+            panic = supervisor.failed() => drop(self.failure.send_replace(Some(Error::Storage(panic).into()))),
             error = drain.before_removal(departure) => drop(self.failure.send_replace(Some(error))),
             result = self.follow() => {
                 if let Err(error) = result {
@@ -173,6 +176,7 @@ impl Runner {
             metrics: self.metrics.clone(),
             may_compress: self.compresses,
             audit: self.audit.clone(),
+            supervisor: self.supervisor.clone(),
         })
         .await?;
         let surroundings = duties::Surroundings {
@@ -189,11 +193,11 @@ impl Runner {
         {
             self.uploads.get_or_init(|| uploads);
         }
-        consensus.spawn(disk::keep_level(self.disk.clone(), consensus.clone()));
+        consensus.spawn(Task::LevelFile, disk::keep_level(self.disk.clone(), consensus.clone()));
         self.service.set(consensus.clone());
         self.gate.open(consensus.clone());
         if self.root.is_some() {
-            consensus.spawn(auth::warn_of_unused_password(self.gate.clone()));
+            consensus.spawn(Task::Job, auth::warn_of_unused_password(self.gate.clone()));
         }
         if founding.is_some() {
             consensus.campaign().await?;

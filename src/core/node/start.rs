@@ -24,8 +24,8 @@ use super::{
 use crate::config::{Cluster, Data, MemberConfig, SizeFrom};
 use crate::core::api::{self, Api, Authenticator};
 use crate::core::audit::Audit;
+use crate::core::env::Env;
 use crate::core::env::kubernetes::Kubernetes;
-use crate::core::env::{Env, simulated};
 use crate::core::error::StartError;
 use crate::core::limits;
 use crate::core::membership::{
@@ -37,6 +37,7 @@ use crate::core::proto::peer::membership_server::MembershipServer;
 use crate::core::raft::{Gate, Service};
 use crate::core::storage::DataDirectory;
 use crate::core::storage::directory::DirectoryError;
+use crate::core::supervisor::{Supervisor, Task};
 use crate::core::transport::phases::Phases;
 
 /// What an instance is built on. Building it cannot fail any more.
@@ -44,6 +45,7 @@ struct Base {
     config: MemberConfig,
     env: Env,
     lasting: Lasting,
+    supervisor: Supervisor,
     addresses: Addresses,
     place: Neighbourhood,
     gate: Gate,
@@ -88,6 +90,7 @@ impl Base {
             gate: gate.clone(),
             disk: disk.clone(),
             start: state.clone(),
+            supervisor: self.supervisor.clone(),
             scale: seen.subscribe(),
             size: size_keeper.size.subscribe(),
             pods: pods::Pods::new(disk.clone(), state.clone(), place.channels.clone()),
@@ -155,8 +158,20 @@ impl Base {
     /// Returns the instance, and the tasks that it runs once its disk is loaded.
     fn build(self) -> (Instance, MembershipParts, run::Runner) {
         let (membership, health) = self.membership();
-        let Self { config, env, lasting, addresses, place, gate, disk, source, root, audit, etcd_peers } =
-            self;
+        let Self {
+            config,
+            env,
+            lasting,
+            supervisor,
+            addresses,
+            place,
+            gate,
+            disk,
+            source,
+            root,
+            audit,
+            etcd_peers,
+        } = self;
         let Lasting { metrics, watches } = lasting;
         let (failure, failed) = watch::channel(None);
         let hub = watched::hub(memory::budget(&config), &config.tuning, env.random.clone(), metrics.clone());
@@ -181,6 +196,7 @@ impl Base {
             root,
             metrics: metrics.clone(),
             state: membership.state.clone(),
+            supervisor: supervisor.clone(),
             failure,
         };
         let instance = Instance {
@@ -191,6 +207,7 @@ impl Base {
             metrics,
             config,
             addresses,
+            supervisor,
             tasks: TaskTracker::new(),
             refusing: CancellationToken::new(),
             closing: CancellationToken::new(),
@@ -215,11 +232,12 @@ impl Base {
 impl Instance {
     pub(super) async fn start(
         config: MemberConfig,
-        env: Env,
+        mut env: Env,
         kubernetes: Option<Arc<dyn Kubernetes>>,
         lasting: Lasting,
     ) -> Result<Self, StartError> {
-        let metrics = &lasting.metrics;
+        let (metrics, supervisor) = (&lasting.metrics, Supervisor::default());
+        env.tasks = supervisor.threads(env.tasks);
         // Take the lock first, so that a second process on the same data directory gets an error about the
         // directory, not about a port.
         let directory = lock_directory(&config, &env).await?;
@@ -242,13 +260,25 @@ impl Instance {
         metrics.follows_resize.set(matches!(source, SizeSource::Setting | SizeSource::NoToken).into());
         let root = RootPassword::read(&config, &env).await?;
 
-        let base =
-            Base { config, env, lasting, addresses, place, gate, disk, source, root, audit, etcd_peers };
+        let base = Base {
+            config,
+            env,
+            lasting,
+            supervisor,
+            addresses,
+            place,
+            gate,
+            disk,
+            source,
+            root,
+            audit,
+            etcd_peers,
+        };
         let (node, membership, runner) = base.build();
         if let Some(auditing) = auditing {
-            node.tasks.spawn(auditing.run(node.closing.clone()));
+            node.spawn(Task::Audit, auditing.run(node.closing.clone()));
         }
-        secure.keep(&node.env, &node.tasks, &node.closing);
+        secure.keep(&node);
         let answerer = membership.starter.answerer().into_server();
         node.serve(ports, &secure, authenticator, &answerer, &runner.service);
         if let Err(error) = node.load_disk().await {
@@ -274,37 +304,41 @@ impl Instance {
         kubernetes: Option<Arc<dyn Kubernetes>>,
     ) {
         let MembershipParts { starter, journal_keeper, size_keeper, publisher, reconciler, .. } = membership;
-        let Self { config, env, disk, tasks, .. } = self;
+        let Self { config, env, disk, supervisor, .. } = self;
         let closing = || self.closing.clone();
         if let Some(place) = &config.seed {
             let quota = config.tuning.maintenance.quota();
             let seed = seed::Seed::new(place.clone(), config, disk.volume().directory, env, quota);
             disk.set_seed(seed.clone());
-            tasks.spawn(seed.run(starter.wake(), closing()));
+            self.spawn(Task::Seed, seed.run(starter.wake(), closing()));
         }
         self.compare_with_backups();
-        tasks.spawn(simulated::stoppable(starter.run(closing())));
-        tasks.spawn(simulated::stoppable(runner.run(Drain::of(self), closing())));
-        tasks.spawn(remove_retired(env.clone(), disk.clone(), self.health.watch_serving(), closing()));
-        tasks.spawn(simulated::stoppable(journal_keeper.run(closing())));
+        self.spawn(Task::Starter, starter.run(closing()));
+        self.spawn(Task::Runner, runner.run(Drain::of(self), closing()));
+        self.spawn(
+            Task::Job,
+            remove_retired(env.clone(), disk.clone(), self.health.watch_serving(), closing()),
+        );
+        self.spawn(Task::Events, journal_keeper.run(closing()));
         if let Some(limit) = config.memory_limit {
-            tasks.spawn(memory::follow(
-                self.hub.budget().clone(),
-                memory::Sizes::of(config),
-                limit,
-                closing(),
-            ));
+            let (budget, duty) = (self.hub.budget().clone(), supervisor.duty(Task::MemoryLimit));
+            self.spawn(
+                Task::MemoryLimit,
+                memory::follow(budget, memory::Sizes::of(config), limit, duty, closing()),
+            );
         }
-        tasks.spawn(simulated::stoppable(closing().run_until_cancelled_owned(publisher.run())));
+        self.spawn(Task::Publisher, closing().run_until_cancelled_owned(publisher.run()));
         if let (Some(channels), Some(kubernetes)) = (&self.channels, kubernetes.clone()) {
             let (book, closing) = (channels.book().clone(), closing());
-            tasks.spawn(simulated::stoppable(async move { book.follow_pods(&*kubernetes, closing).await }));
+            self.spawn(Task::PodAddresses, async move { book.follow_pods(&*kubernetes, closing).await });
         }
-        tasks.spawn(simulated::stoppable(size_keeper.run(closing())));
-        tasks.spawn(simulated::stoppable(reconciler.run(closing())));
+        if !matches!(self.source, SizeSource::Fixed) {
+            self.spawn(Task::Size, size_keeper.run(supervisor.duty(Task::Size), closing()));
+        }
+        self.spawn(Task::Membership, reconciler.run(supervisor.duty(Task::Membership), closing()));
         let (gate, health, metrics) = (self.gate.clone(), self.health.clone(), self.metrics.clone());
-        let surveyor = Surveyor { gate, health, kubernetes, metrics };
-        tasks.spawn(simulated::stoppable(closing().run_until_cancelled_owned(surveyor.run())));
+        let surveyor = Surveyor { gate, health, kubernetes, metrics, duty: supervisor.duty(Task::Survey) };
+        self.spawn(Task::Survey, closing().run_until_cancelled_owned(surveyor.run()));
     }
 
     /// Serves the ports. Probes and peers get answers while the disk is still being opened.
@@ -339,31 +373,33 @@ impl Instance {
         self.health.bind_dismissal(api.dismissal());
         self.api.get_or_init(|| api.clone());
         let (tasks, closing) = (&self.tasks, &self.closing);
-        let door = run::peer_door(&self.metrics);
+        let (door, health) = (run::peer_door(&self.metrics), self.health.clone());
         let services = run::PeerServices {
             raft: service.clone(),
             membership: membership.clone(),
-            reports: pods::reporter(self.channels.as_ref(), self.health.clone()),
+            reports: pods::reporter(self.channels.as_ref(), move || health.status_for_peers()),
         };
         for listener in ports.peer {
             let peers =
                 secure.peer.clone().zip(self.channels.as_ref().map(|channels| channels.book().clone()));
             let (door, services) = (door.clone(), services.clone());
             let (tasks, closing) = (tasks.clone(), closing.clone());
-            self.tasks.spawn(run::serve_peers(listener, door, peers, services, tasks, closing));
+            self.spawn(Task::PeerPort, run::serve_peers(listener, door, peers, services, tasks, closing));
         }
         for (listener, has_tls) in ports.admin.into_iter().zip(ports.admin_has_tls) {
             let (api, closing, tls) =
                 (api.clone(), closing.clone(), secure.client.clone().filter(|_| has_tls));
-            tasks.spawn(async move { api.serve_admin(listener, tls, closing, Duration::ZERO).await });
+            self.spawn(Task::AdminPort, async move {
+                api.serve_admin(listener, tls, closing, Duration::ZERO).await
+            });
         }
         // No request takes longer. Clients that stay connected after that are not waited for.
         let drain = self.config.grace_period.min(limits::REQUEST_TIMEOUT + limits::STOP_STEP);
         for (listener, has_tls) in ports.client.into_iter().zip(ports.client_has_tls) {
             let (api, tls) = (api.clone(), secure.client.clone().filter(|_| has_tls));
-            tasks.spawn(async move { api.serve_client(listener, tls, drain).await });
+            self.spawn(Task::ClientPort, async move { api.serve_client(listener, tls, drain).await });
         }
-        tasks.spawn(simulated::stoppable(self.health.clone().keep(closing.clone())));
+        self.spawn(Task::Readiness, self.health.clone().keep(closing.clone()));
     }
 
     /// Stops what a failed start has already started.

@@ -14,6 +14,7 @@ use crate::core::metrics::Metrics;
 use crate::core::raft::store::Store as _;
 use crate::core::raft::{Consensus, Gate};
 use crate::core::status::{Location, MemberStatus};
+use crate::core::supervisor::Duty;
 
 /// Task that keeps the survey in [`Health`] up to date.
 pub(super) struct Surveyor {
@@ -21,12 +22,21 @@ pub(super) struct Surveyor {
     pub(super) health: Arc<Health>,
     pub(super) kubernetes: Option<Arc<dyn Kubernetes>>,
     pub(super) metrics: Metrics,
+    pub(super) duty: Duty,
+}
+
+impl Drop for Surveyor {
+    /// After a panic, no vote may move because of an old survey.
+    fn drop(&mut self) {
+        self.health.survey.send_replace(Survey::default());
+    }
 }
 
 impl Surveyor {
     /// Runs until it is dropped.
     pub(super) async fn run(self) {
         self.gate.opened().await;
+        self.duty.progressed();
         let (mut pause, mut processes) = (limits::SURVEY_INTERVAL_CHANGED, Vec::new());
         let (mut listed, mut listed_at) = (BTreeMap::new(), Instant::now());
         loop {
@@ -43,6 +53,7 @@ impl Surveyor {
             }
             self.health.survey.send_modify(|survey| *survey = next(survey, &membership, &statuses, &listed));
             self.metrics.survival.set(self.health.survival());
+            self.duty.succeeded(pause);
             // Nothing announces that a member has fallen silent or sick.
             sleep(pause).await;
         }

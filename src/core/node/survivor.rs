@@ -10,6 +10,7 @@ use super::disk::LocalDisk;
 use crate::core::backups::folder::Folder;
 use crate::core::limits;
 use crate::core::membership::{Disk, Local as _};
+use crate::core::supervisor::Task;
 
 impl Instance {
     /// Starts the comparisons, if the member makes backups.
@@ -29,7 +30,7 @@ impl Instance {
                 }
             }
         };
-        self.tasks.spawn(self.closing.clone().run_until_cancelled_owned(comparing));
+        self.spawn(Task::FolderComparison, self.closing.clone().run_until_cancelled_owned(comparing));
     }
 }
 

@@ -4,9 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
+use super::Instance;
 use crate::config::{Cluster, MemberConfig};
 use crate::core::api::ClientTls;
 use crate::core::discovery::{AddressBook, Speaker};
@@ -15,6 +14,7 @@ use crate::core::env::{Env, Stream};
 use crate::core::error::StartError;
 use crate::core::limits;
 use crate::core::metrics::Metrics;
+use crate::core::supervisor::Task;
 use crate::core::transport::Refusals;
 use crate::core::transport::tls::{Acceptor, Connector, Material};
 
@@ -95,10 +95,14 @@ impl Secure {
         self.peer.as_ref().map(|peer| peer.connector.clone())
     }
 
-    /// Reloads changed files until `closing`.
-    pub(super) fn keep(&self, env: &Env, tasks: &TaskTracker, closing: &CancellationToken) {
-        for material in &self.kept {
-            tasks.spawn(material.clone().keep(env.tasks.clone(), closing.clone()));
+    /// Reloads changed files until the instance closes.
+    pub(super) fn keep(&self, node: &Instance) {
+        if !self.kept.is_empty() {
+            let (tasks, duty) = (node.env.tasks.clone(), node.supervisor.duty(Task::Certificates));
+            node.spawn(
+                Task::Certificates,
+                Material::keep_all(self.kept.clone(), tasks, duty, node.closing.clone()),
+            );
         }
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::Instance;
 use crate::core::env::system_names::SystemNames;
+use crate::core::supervisor::Task;
 use crate::core::traces::Tracer;
 
 impl Instance {
@@ -16,7 +17,7 @@ impl Instance {
             env.names = Arc::new(SystemNames::default());
         }
         let (tracer, exporter) = Tracer::new(traces, &env, self.metrics.lost_spans.clone());
-        self.tasks.spawn(exporter.run(self.closing.clone()));
+        self.spawn(Task::Traces, exporter.run(self.closing.clone()));
         Some(tracer)
     }
 }

@@ -35,6 +35,7 @@ macro_rules! codes {
 codes! {
     NoLeader "no_leader" Critical Member
         "if this lasts, start the missing members, and check their connections on the peer port";
+    TaskFailed "task_failed" Critical Member "restart the member, and report the panic in its log as a bug";
     NeedsOperator "needs_operator" Critical Member "see docs/disasters.md";
     StorageFailed "storage_failed" Critical Member "read the member's log, and check its volume";
     NoSpace "no_space" Critical Cluster
@@ -52,6 +53,7 @@ codes! {
     NoAnswer "no_answer" Warning Caller "check that the member runs, and that you can reach it";
     Incomplete "incomplete" Warning Member
         "ask a member of Setstone 0.5.0 or later, as a user with the role root";
+    DutyOverdue "duty_overdue" Warning Member "read the member's log; if that shows no cause, restart the member";
     NotServing "not_serving" Warning Member "if this lasts, read the member's log";
     MemberDown "member_down" Warning Cluster "run `setstone status` at that member, or start it";
     DiskSick "disk_sick" Warning Member "check the volume and its node";

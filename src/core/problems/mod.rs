@@ -1,6 +1,7 @@
 //! The list of problems, derived from the status. Pure. `codes` has their kinds.
 
 mod codes;
+mod tasks;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ pub(crate) fn added_to(status: MemberStatus) -> MemberStatus {
     problems.extend(status.survival.iter().flat_map(|survival| of_survival(survival, &status.name)));
     problems.extend(of_role(&status));
     problems.extend(of_stateful_set(&status));
+    problems.extend(tasks::of_tasks(&status));
     problems.extend(of_unknown(&status));
     problems.sort_by_key(|problem| Reverse(problem.severity));
     MemberStatus { problems, ..status }

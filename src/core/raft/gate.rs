@@ -38,6 +38,7 @@ use crate::core::mvcc::restore::RestoreMode;
 use crate::core::mvcc::role::RoleChange;
 use crate::core::proto::content::Head;
 use crate::core::proto::standby::{FeedRequest, RoleState};
+use crate::core::supervisor::Task;
 
 /// The store of a node, which opens when consensus starts. Cheap to clone.
 #[derive(Clone, Default)]
@@ -110,7 +111,7 @@ impl Gate {
         if let Some(consensus) = self.consensus() {
             // Before a client needs it, so that this member can answer local reads if it loses its quorum later.
             let gate = self.clone();
-            consensus.spawn(async move { gate.catch_up().await });
+            consensus.spawn(Task::Job, async move { gate.catch_up().await });
         }
         self.inner.is_open.send_replace(true);
     }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -33,7 +34,7 @@ use super::types::{self, Raft};
 use crate::config::Tuning;
 use crate::core::audit::Audit;
 use crate::core::compression::COMPRESSION_LEVEL;
-use crate::core::env::{Clock, Random, simulated};
+use crate::core::env::{Clock, Random};
 use crate::core::error::Error;
 use crate::core::identity::{Level, Membership, NodeId, Ordinal};
 use crate::core::limits;
@@ -41,6 +42,7 @@ use crate::core::metrics::Metrics;
 use crate::core::mvcc::cluster::{Admission, ByHand, Mark};
 use crate::core::proto::peer::Envelope;
 use crate::core::storage::{self, Log};
+use crate::core::supervisor::{Duty, Supervisor, Task};
 
 /// Everything that [`Consensus::launch`] needs.
 pub(crate) struct Parts {
@@ -72,6 +74,7 @@ pub(crate) struct Parts {
     pub(crate) may_compress: bool,
     /// Gets a line for each lease that expires.
     pub(crate) audit: Option<Audit>,
+    pub(crate) supervisor: Supervisor,
 }
 
 /// A running member. Cheap to clone.
@@ -122,6 +125,7 @@ pub(super) struct Inner {
     /// The timers of this member's duties, for new members.
     pub(super) offered_timers: parking_lot::Mutex<crate::core::proto::disks::Timers>,
     pub(super) peers: PeerChannels,
+    pub(super) supervisor: Supervisor,
     pub(super) tasks: TaskTracker,
     pub(super) cancel: CancellationToken,
 }
@@ -186,20 +190,34 @@ impl Consensus {
         &self.inner.followers
     }
 
+    /// Returns the row in which a periodic task reports its rounds.
+    pub(crate) fn duty(&self, task: Task) -> Duty {
+        self.inner.supervisor.duty(task)
+    }
+
+    /// Returns the time in which a slow disk reads all of this member's state.
+    pub(crate) fn slowest_pass(&self) -> Duration {
+        snapshot::slowest_pass(self.machine().figures().history_bytes)
+    }
+
     /// Runs a task until it ends or consensus stops.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.spawn_boxed(Box::pin(task));
+    pub(crate) fn spawn(&self, task: Task, work: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(task, Box::pin(work));
     }
 
     /// One type for all tasks, so that the code around them is compiled once.
-    fn spawn_boxed(&self, mut task: BoxFuture<'static, ()>) {
+    fn spawn_boxed(&self, task: Task, mut work: BoxFuture<'static, ()>) {
         let cancel = self.inner.cancel.clone();
-        self.inner.tasks.spawn(simulated::stoppable(async move {
-            tokio::select! {
-                () = &mut task => {}
-                () = cancel.cancelled() => {}
-            }
-        }));
+        self.inner.supervisor.spawn(
+            task,
+            &self.inner.tasks,
+            Box::pin(async move {
+                tokio::select! {
+                    () = &mut work => {}
+                    () = cancel.cancelled() => {}
+                }
+            }),
+        );
     }
 }
 

@@ -16,6 +16,7 @@ use crate::core::env::run_blocking;
 use crate::core::identity::{NodeId, is_same_or_older};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
+use crate::core::supervisor::Task;
 
 /// Time between two checks of the log's size.
 const LOG_SIZE_INTERVAL: Duration = Duration::from_millis(500);
@@ -41,13 +42,15 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut tried, mut pause) = (Instant::now(), Duration::ZERO);
     let (mut newest, mut saved_before) = (consensus.snapshots().newest_index(), 0);
+    let (duty, mut was_due) = (consensus.duty(Task::Snapshots), false);
     loop {
         ticks.tick().await;
         consensus.snapshots().remove_unheld().await;
         let old = consensus.last_old_write().await;
         let saved = consensus.machine().saved_in_log();
         if std::mem::replace(&mut newest, consensus.snapshots().newest_index()) != newest {
-            saved_before = saved;
+            (saved_before, was_due) = (saved, false);
+            duty.succeeded(LOG_SIZE_INTERVAL);
         }
         // Old writes are kept for no peer, but a repair may have no other source.
         let is_sound = !consensus.snapshots().is_damaged() && !consensus.machine().is_damaged();
@@ -63,7 +66,16 @@ pub(super) async fn watch_log_size(consensus: Consensus, tuning: Tuning) {
         if !consensus.snapshots().has_failed() {
             pause = Duration::ZERO;
         }
-        if is_due && tried.elapsed() >= pause && !consensus.machine().is_damaged() {
+        let is_due = is_due && !consensus.machine().is_damaged();
+        if !is_due {
+            duty.rests(LOG_SIZE_INTERVAL);
+        } else if !was_due {
+            duty.begins_step(consensus.slowest_pass());
+        } else if consensus.snapshots().has_failed() {
+            duty.failed(&"the volume has no room for a snapshot, or the state is damaged");
+        }
+        was_due = is_due;
+        if is_due && tried.elapsed() >= pause {
             if !consensus.make_snapshot().await {
                 return;
             }
@@ -209,20 +221,24 @@ impl Consensus {
 
 /// Copies the key index now and then, so that a start after a kill is short.
 pub(super) async fn copy_index(consensus: Consensus) {
+    let duty = consensus.duty(Task::IndexCopy);
     let mut ticks = tokio::time::interval(INDEX_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let machine = consensus.machine();
         if !machine.is_index_copy_due(When::Serving) {
+            duty.rests(INDEX_INTERVAL);
             continue;
         }
+        duty.begins_step(consensus.slowest_pass());
         let copied = machine.copy_index_slowly(&**consensus.snapshots().tasks()).await;
         machine.resume_compaction();
         match copied {
             // A restore has replaced the content, which gets a copy of its own.
-            Ok(()) | Err(MachineError::Torn) => {}
+            Ok(()) | Err(MachineError::Torn) => duty.succeeded(INDEX_INTERVAL),
             Err(error) => {
+                duty.failed(&error);
                 tracing::info!(%error, "the key index was not copied; a start after a kill takes longer");
                 // The usual cause is a full disk, and no event announces that it has room again.
                 tokio::time::sleep(FULL_DISK_INTERVAL).await;
@@ -233,6 +249,7 @@ pub(super) async fn copy_index(consensus: Consensus) {
 
 /// Fits the cache of pairs to the budget, and removes it when it is idle.
 pub(super) async fn trim_cache(consensus: Consensus) {
+    let duty = consensus.duty(Task::Cache);
     loop {
         // No event announces that ranges have stopped, and the budget changes with every call.
         tokio::time::sleep(CACHE_INTERVAL).await;
@@ -241,12 +258,14 @@ pub(super) async fn trim_cache(consensus: Consensus) {
             // Fails only if the member stops.
             let _ = run_blocking(&**consensus.snapshots().tasks(), move || machine.trim_pair_cache()).await;
         }
+        duty.succeeded(CACHE_INTERVAL);
     }
 }
 
 /// Removes compacted records and replaced contents from the engine in bounded steps. Writes can run between two
 /// steps.
 pub(super) async fn compact(consensus: Consensus) {
+    let duty = consensus.duty(Task::Compaction);
     let mut ticks = tokio::time::interval(COMPACTION_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -262,17 +281,20 @@ pub(super) async fn compact(consensus: Consensus) {
             match consensus.machine().compaction_step() {
                 Ok(true) => {
                     has_removed = true;
+                    duty.succeeded(Duration::ZERO);
                     metrics.compaction_step_millis.observe(millis(step));
                     tokio::task::yield_now().await;
                 }
                 Ok(false) => break,
-                Err(MachineError::Unreadable) => {
+                Err(error @ MachineError::Unreadable) => {
+                    duty.failed(&error);
                     tracing::warn!("compaction has met damage, and waits for the repair");
                     // The scrub stops this member in its turn. Without a sound copy, a later compaction may succeed.
                     tokio::time::sleep(limits::SCRUB_PAUSE).await;
                 }
                 Err(error) => {
                     tracing::error!(%error, "the state could not be compacted; the store grows until a restart");
+                    duty.failed(&error);
                     return;
                 }
             }
@@ -282,7 +304,9 @@ pub(super) async fn compact(consensus: Consensus) {
             metrics.last_compaction.set(i64::try_from(seconds).unwrap_or(i64::MAX));
             metrics.compaction_millis.observe(millis(started));
         }
+        duty.rests(COMPACTION_INTERVAL);
         if consensus.machine().has_space_to_return() {
+            duty.begins_step(consensus.slowest_pass());
             if let Err(error) = consensus.defragment_engine().await {
                 tracing::warn!(%error, "the space of the replaced content was not returned; run `setstone defrag`");
             }
@@ -297,6 +321,7 @@ fn millis(since: Instant) -> f64 {
 
 /// Removes the metrics of former peers. It repeats, because a late message brings them back.
 pub(super) async fn forget_former_peers(consensus: Consensus) {
+    let duty = consensus.duty(Task::FormerPeers);
     loop {
         tokio::time::sleep(FORMER_PEERS_INTERVAL).await;
         let (members, removed) = (consensus.membership().unwrap_or_default().ids(), consensus.removed());
@@ -305,6 +330,7 @@ pub(super) async fn forget_former_peers(consensus: Consensus) {
             let peer = NodeId(id);
             !members.contains(&peer) && members.union(&removed).any(|other| is_same_or_older(peer, *other))
         });
+        duty.succeeded(FORMER_PEERS_INTERVAL);
     }
 }
 

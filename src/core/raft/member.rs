@@ -65,6 +65,7 @@ use crate::core::mvcc::{HashForm, State};
 use crate::core::proto::content::Head;
 use crate::core::proto::standby::{FeedRequest, RoleState};
 use crate::core::seams::consensus;
+use crate::core::supervisor::Task;
 
 /// The settings of openraft. Section "Consensus" of `docs/design/write.md` gives the measurements behind
 /// them.
@@ -150,13 +151,13 @@ fn start_queues(
     let space = (room.clone(), move || full.is_full(&machine, &of));
     let proposing =
         proposer::run(liveness.clone(), proposals_queue, space, parts.metrics.clone(), times, cancel.clone());
-    tasks.spawn(simulated::stoppable(proposing));
+    parts.supervisor.spawn(Task::Proposer, tasks, proposing.boxed());
 
     let [forwards, forwarded_questions] = [Lane::Data, Lane::Heartbeat].map(|lane| {
         let (forwards, queue) = mpsc::channel(limits::PROPOSER_QUEUE_REQUESTS);
-        let forwarding =
-            forward::run((peers.clone(), lane), queue, room.clone(), tasks.clone(), cancel.clone());
-        tasks.spawn(simulated::stoppable(forwarding));
+        let owner = (parts.supervisor.clone(), tasks.clone());
+        let forwarding = forward::run((peers.clone(), lane), queue, room.clone(), owner, cancel.clone());
+        parts.supervisor.spawn(Task::Forwarder, tasks, forwarding.boxed());
         forwards
     });
 
@@ -236,37 +237,42 @@ impl Consensus {
             backups: Arc::new(Semaphore::new(limits::SNAPSHOT_CLIENTS)),
             offered_timers: parking_lot::Mutex::default(),
             peers,
+            supervisor: parts.supervisor,
             tasks,
             cancel,
         };
         let consensus = Self { inner: Arc::new(inner) };
-        consensus.spawn(timers::watch_votes(consensus.clone(), leader_changes));
-        consensus.spawn(read_index::run(consensus.clone(), readers, parts.tuning.election_max));
+        consensus.spawn(Task::Votes, timers::watch_votes(consensus.clone(), leader_changes));
+        consensus
+            .spawn(Task::ReadIndex, read_index::run(consensus.clone(), readers, parts.tuning.election_max));
         consensus.start_tasks(lease_questions, &parts.tuning);
         Ok(consensus)
     }
 
     fn start_tasks(&self, lease_questions: mpsc::Receiver<PendingQuestion>, tuning: &Tuning) {
         lease_keeper::start(self, lease_questions, tuning);
-        self.spawn(self.inner.peers.commits.clone().pass_on(self.raft().clone(), self.log().clone()));
-        self.spawn(housekeeping::watch_log_size(self.clone(), tuning.clone()));
-        self.spawn(housekeeping::compact(self.clone()));
-        self.spawn(housekeeping::trim_cache(self.clone()));
-        self.spawn(housekeeping::forget_former_peers(self.clone()));
-        self.spawn(housekeeping::copy_index(self.clone()));
-        self.spawn(housekeeping::watch_leader(self.clone(), self.inner.metrics.clone()));
-        self.spawn(disk_watch::run(self.clone()));
-        self.spawn(hand_over::while_unfit(self.clone()));
-        self.spawn(failover::run(self.clone()));
-        self.spawn(mark_writer::run(self.clone()));
-        self.spawn(reach::watch_leader(self.clone()));
-        self.spawn(reach::watch_large_packets(self.clone()));
-        self.spawn(reach::hand_over_if_cut_off(self.clone()));
-        self.spawn(stall::hand_over_if_stalled(self.clone()));
-        self.spawn(levels::run(self.clone(), tuning.level_delay));
-        self.spawn(restore::abandon_idle(self.clone()));
-        self.spawn(timers::send_heartbeats(self.clone(), tuning.heartbeat));
-        self.spawn(timers::hold_elections(self.clone(), tuning.heartbeat));
+        self.spawn(
+            Task::Commits,
+            self.inner.peers.commits.clone().pass_on(self.raft().clone(), self.log().clone()),
+        );
+        self.spawn(Task::Snapshots, housekeeping::watch_log_size(self.clone(), tuning.clone()));
+        self.spawn(Task::Compaction, housekeeping::compact(self.clone()));
+        self.spawn(Task::Cache, housekeeping::trim_cache(self.clone()));
+        self.spawn(Task::FormerPeers, housekeeping::forget_former_peers(self.clone()));
+        self.spawn(Task::IndexCopy, housekeeping::copy_index(self.clone()));
+        self.spawn(Task::LeaderChanges, housekeeping::watch_leader(self.clone(), self.inner.metrics.clone()));
+        self.spawn(Task::DiskWatch, disk_watch::run(self.clone()));
+        self.spawn(Task::UnfitLeader, hand_over::while_unfit(self.clone()));
+        self.spawn(Task::Failover, failover::run(self.clone()));
+        self.spawn(Task::Marks, mark_writer::run(self.clone()));
+        self.spawn(Task::LeaderReach, reach::watch_leader(self.clone()));
+        self.spawn(Task::LargePackets, reach::watch_large_packets(self.clone()));
+        self.spawn(Task::CutOffLeader, reach::hand_over_if_cut_off(self.clone()));
+        self.spawn(Task::StalledLeader, stall::hand_over_if_stalled(self.clone()));
+        self.spawn(Task::Level, levels::run(self.clone(), tuning.level_delay));
+        self.spawn(Task::IdleRestores, restore::abandon_idle(self.clone()));
+        self.spawn(Task::Heartbeats, timers::send_heartbeats(self.clone(), tuning.heartbeat));
+        self.spawn(Task::Elections, timers::hold_elections(self.clone(), tuning.heartbeat));
     }
 
     /// Creates the cluster with `members` as its voters. Call it once in the life of a cluster, on one

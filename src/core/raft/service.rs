@@ -45,6 +45,7 @@ use crate::core::proto::peer::{
     SnapshotChunk, SnapshotOffsetRequest, SnapshotOffsetResponse, StoreHash, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse, hash_response,
 };
+use crate::core::supervisor::Task;
 
 /// The service. It gets consensus when that starts.
 #[derive(Clone, Default)]
@@ -273,7 +274,7 @@ impl Raft for Service {
         let complete = snapshot::receive(consensus.snapshots(), head, level, &mut chunks).await?;
         // The installation outlasts the call, which openraft ends at any moment, also for a new address of this member.
         let (member, (answer, answered)) = (consensus.clone(), oneshot::channel());
-        consensus.spawn(async move {
+        consensus.spawn(Task::Job, async move {
             let install =
                 |vote, snapshot| member.raft().install_full_snapshot(vote, snapshot).map_err(stopped);
             drop(answer.send(complete.install(member.machine(), member.committed(), install).await));
@@ -301,7 +302,7 @@ impl Raft for Service {
         // Ends with the follower's stream. Later answers go into a channel without a reader.
         let leader = consensus.clone();
         let PeerTraffic { sent, received, .. } = traffic;
-        consensus.spawn(async move {
+        consensus.spawn(Task::Job, async move {
             let mut next = Some(first);
             while let Some(message) = next {
                 received.inc_by(message.encoded_len() as u64);

@@ -22,6 +22,8 @@ mod restarts;
 mod restores;
 mod space;
 mod stateful_sets;
+#[cfg(feature = "clouds")]
+mod tasks;
 #[cfg(all(feature = "cli", feature = "clouds"))]
 mod thresholds;
 mod tokens;

@@ -17,7 +17,7 @@ use crate::core::status::{MemberStatus, UnreadableCause};
 use crate::lab::world::{MOMENT, PATIENCE, advance, apply, story};
 
 /// An API server with a new set of this size, or with the error that the test sets.
-struct ApiServer(Mutex<Option<SetError>>, u16);
+pub(super) struct ApiServer(pub(super) Mutex<Option<SetError>>, pub(super) u16);
 
 impl Kubernetes for ApiServer {
     fn stateful_set(&self) -> BoxFuture<'_, Result<StatefulSet, SetError>> {

@@ -121,7 +121,7 @@ impl Folder {
     }
 
     /// Prepares members that upload their changes here.
-    fn prepare(&self, size: u16, change: impl Fn(&mut MemberConfig)) -> Cluster {
+    pub(super) fn prepare(&self, size: u16, change: impl Fn(&mut MemberConfig)) -> Cluster {
         let mut cluster = Cluster::new(size);
         for (config, host) in cluster.configs.iter_mut().zip(&cluster.world.hosts) {
             config.places = Some(self.places(&host.files, Arc::new(host.tasks.clone())));

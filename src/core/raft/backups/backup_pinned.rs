@@ -19,6 +19,7 @@ use crate::core::raft::handle::Consensus;
 use crate::core::raft::machine::{Machine, MachineError};
 use crate::core::raft::snapshot::slowest_pass;
 use crate::core::raft::store::backup::Backup;
+use crate::core::supervisor::Task;
 
 /// Time between two checks whether compaction waits.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -37,7 +38,7 @@ impl Consensus {
             file: Arc::downgrade(&file),
             _done: done.clone().drop_guard(),
         });
-        self.spawn(async move {
+        self.spawn(Task::Job, async move {
             done.run_until_cancelled(wait_until_in_the_way(&machine)).await;
             drop(file);
         });

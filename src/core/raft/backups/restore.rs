@@ -22,6 +22,7 @@ use crate::core::proto::content::{Head, Item};
 use crate::core::raft::codec;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::store::Items;
+use crate::core::supervisor::Task;
 
 impl Consensus {
     /// Replaces the content, as `Store::restore` describes.
@@ -128,7 +129,7 @@ impl Consensus {
     /// Abandons a restore in the background. If this fails, the leader does so when the restore is idle.
     fn abandon_restore(&self, id: u64) {
         let consensus = self.clone();
-        self.spawn(async move {
+        self.spawn(Task::Job, async move {
             let abandon = RestoreCommand::Abandon { id, pieces: u64::MAX };
             if let Err(error) = consensus.propose_restore(&Principal::member(), &abandon).await {
                 tracing::debug!(%error, "an interrupted restore is still open");
@@ -307,11 +308,13 @@ pub(in crate::core::raft) async fn abandon_idle(consensus: Consensus) {
     let mut ticks = tokio::time::interval(limits::RESTORE_LOOK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut seen: Option<((u64, u64), Instant)> = None;
+    let duty = consensus.duty(Task::IdleRestores);
     loop {
         ticks.tick().await;
         let open = consensus.machine().with_state(State::restoring).filter(|_| consensus.is_leader());
         let Some(open) = open else {
             seen = None;
+            duty.rests(limits::RESTORE_LOOK_INTERVAL);
             continue;
         };
         let since = seen.filter(|(before, _)| *before == open).map_or_else(Instant::now, |(_, since)| since);
@@ -322,8 +325,11 @@ pub(in crate::core::raft) async fn abandon_idle(consensus: Consensus) {
             let abandon = RestoreCommand::Abandon { id, pieces };
             if let Err(error) = consensus.propose_restore(&Principal::member(), &abandon).await {
                 tracing::debug!(%error, "the restore is still open; trying again");
+                duty.failed(&error);
+                continue;
             }
         }
+        duty.succeeded(limits::RESTORE_LOOK_INTERVAL);
     }
 }
 

@@ -14,6 +14,7 @@ use crate::core::mvcc::command::{Command, Request};
 use crate::core::raft::codec;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::types::EntryPayload;
+use crate::core::supervisor::Task;
 
 /// Shortest time between two entries with marks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -24,19 +25,24 @@ pub(in crate::core::raft) async fn run(consensus: Consensus) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // The last entry with marks. It must not cause the next one.
     let mut marked = 0;
+    let duty = consensus.duty(Task::Marks);
     loop {
         ticks.tick().await;
         let applied = consensus.machine().applied().map_or(0, |id| id.index);
         if !consensus.is_leader() || applied <= marked {
+            duty.rests(INTERVAL);
             continue;
         }
         let marks = consensus.acknowledged();
         if marks.is_empty() {
+            duty.rests(INTERVAL);
             continue;
         }
         let command = Command::Cluster(ClusterCommand::Marks(marks));
         let deadline = tokio::time::Instant::now() + limits::REQUEST_TIMEOUT;
-        match consensus.propose_until(Request::anonymous(command), deadline).await {
+        let written = consensus.propose_until(Request::anonymous(command), deadline).await;
+        duty.ended(&written, INTERVAL);
+        match written {
             Ok(applied) => marked = applied.index,
             Err(error) => {
                 tracing::debug!(%error, "the marks were not written; the next leader writes its own");

@@ -23,6 +23,7 @@ use crate::core::raft::handle::Consensus;
 use crate::core::raft::messages::boots::Sender;
 use crate::core::raft::peers::connections::{Dial, Lane};
 use crate::core::raft::snapshot;
+use crate::core::supervisor::Task;
 
 /// Beginning of the refusal of a sound member to offer a state that it does not have yet. Members without `Stays` give no
 /// other quick sign that they are sound.
@@ -184,7 +185,7 @@ impl Consensus {
     pub(crate) fn tell(&self, text: &str) -> oneshot::Receiver<()> {
         let (consensus, event) = (self.clone(), self.content_event(text));
         let (stored, waiting) = oneshot::channel();
-        self.spawn(async move {
+        self.spawn(Task::Job, async move {
             let note = || Request::anonymous(Command::Cluster(ClusterCommand::Note(event.clone())));
             // An event that is proposed twice is stored once.
             while consensus.propose_until(note(), Instant::now() + limits::REQUEST_TIMEOUT).await.is_err() {

@@ -29,6 +29,7 @@ use crate::core::raft::handle::Consensus;
 use crate::core::raft::lease_timers::lease_book::{Answer, LeaseBook, Tenure};
 use crate::core::raft::lease_timers::lease_queue::{Lead, PendingQuestion};
 use crate::core::raft::store::LeaseQuestion;
+use crate::core::supervisor::Task;
 
 /// Maximum time to sleep, because a timer may be centuries away.
 const LONGEST_SLEEP: Duration = Duration::from_hours(1);
@@ -49,8 +50,8 @@ pub(in crate::core::raft) fn start(
 ) {
     let book = Arc::clone(&consensus.inner.lease_book);
     let keeper = Keeper { consensus: consensus.clone(), book, checkpoint: tuning.lease_checkpoint };
-    consensus.spawn(keeper.clone().answer(questions));
-    consensus.spawn(keeper.lead());
+    consensus.spawn(Task::LeaseRenewals, keeper.clone().answer(questions));
+    consensus.spawn(Task::LeaseExpiry, keeper.lead());
 }
 
 /// Returns the time until the next checkpoint of a leader that has led for `led`. It doubles up to `interval`, so that
@@ -282,7 +283,7 @@ impl Keeper {
             asked.refuse(Error::NoLeader);
         }
         if !pending.is_empty() {
-            self.consensus.spawn(self.clone().renew_pending(lead, pending));
+            self.consensus.spawn(Task::LeaseRenewals, self.clone().renew_pending(lead, pending));
         }
     }
 

@@ -20,6 +20,7 @@ use crate::core::proto::departures::DrainRequest;
 use crate::core::proto::departures::departures_client::DeparturesClient;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::types::{EntryPayload, LogId, Membership, Metrics, PeerNode, TypeConfig, nodes};
+use crate::core::supervisor::Task;
 
 /// What the leader knows about the members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -155,7 +156,7 @@ impl Consensus {
             this.change(change, false, &seen).await
         };
         let (report, outcome) = oneshot::channel();
-        self.spawn(async move {
+        self.spawn(Task::Job, async move {
             let removed = tokio::time::timeout(limits::MEMBERSHIP_CHANGE_TIMEOUT, removal).await;
             drop(changing);
             report.send(removed.unwrap_or(Err(Error::TimedOut))).ok();

@@ -17,6 +17,7 @@ use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange, HeldLevel
 use crate::core::mvcc::old_conditions::{self, RAISED};
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::messages::peer_levels::TooOld;
+use crate::core::supervisor::Task;
 
 /// Time between two checks of the leader whether the level can rise.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -109,11 +110,15 @@ pub(in crate::core::raft) async fn run(consensus: Consensus, length: Duration) {
     let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut delay, mut next_event) = (None, Instant::now());
+    let duty = consensus.duty(Task::Level);
     loop {
         ticks.tick().await;
         consensus.adopt_conditions().await;
         let (before, now) = (delay.take(), Instant::now());
-        let Some(readers) = consensus.readers() else { continue };
+        let Some(readers) = consensus.readers() else {
+            duty.rests(INTERVAL);
+            continue;
+        };
         // A new leader has not heard from all members yet.
         let is_first = before.is_none();
         let delay = delay.insert(Delay::after(before, readers, now));
@@ -121,6 +126,8 @@ pub(in crate::core::raft) async fn run(consensus: Consensus, length: Duration) {
             Ok(level) => {
                 if let Err(error) = consensus.raise_level(level).await {
                     tracing::debug!(%error, "the level was not raised; trying again");
+                    duty.failed(&error);
+                    continue;
                 }
             }
             Err(reason) if !is_first && now >= next_event => {
@@ -130,6 +137,7 @@ pub(in crate::core::raft) async fn run(consensus: Consensus, length: Duration) {
             }
             Err(_) => {}
         }
+        duty.succeeded(INTERVAL);
     }
 }
 

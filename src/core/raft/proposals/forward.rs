@@ -31,6 +31,7 @@ use crate::core::raft::peers::commits::ToldCommits;
 use crate::core::raft::peers::connections::{Lane, PeerChannels};
 use crate::core::raft::space::room::{Growth, Room};
 use crate::core::raft::store::LeaseQuestion;
+use crate::core::supervisor::{Supervisor, Task};
 
 /// Maximum number of messages that wait for the connection. Further requests wait in the queue before it.
 const MESSAGES_IN_FLIGHT: usize = 16;
@@ -141,7 +142,7 @@ pub(crate) async fn run(
     (peers, lane): (PeerChannels, Lane),
     mut queue: mpsc::Receiver<Forwarded>,
     room: Arc<Room>,
-    tasks: TaskTracker,
+    (supervisor, tasks): (Supervisor, TaskTracker),
     cancel: CancellationToken,
 ) {
     let mut current: Option<(NodeId, mpsc::Sender<PendingForward>)> = None;
@@ -163,7 +164,8 @@ pub(crate) async fn run(
         let (link, requests) = mpsc::channel(limits::BATCH_REQUESTS);
         // The channel is new, so it has room for one request.
         let _ = link.try_send(pending);
-        tasks.spawn(serve((peers.clone(), lane), leader, requests, room.clone(), cancel.clone()));
+        let serving = serve((peers.clone(), lane), leader, requests, room.clone(), cancel.clone());
+        supervisor.spawn(Task::Forwarder, &tasks, Box::pin(serving));
         current = Some((leader, link));
     }
     queue.close();

@@ -11,6 +11,7 @@ use crate::core::mvcc::command::{Command, Compact, Refusal, Request};
 use crate::core::raft::codec;
 use crate::core::raft::store::Store as _;
 use crate::core::raft::types::{Entry, EntryPayload};
+use crate::core::supervisor::Task;
 
 /// Makes the store of a member differ, as if it had applied another entry than the others.
 pub(super) fn deviate(member: &Member) {
@@ -168,7 +169,7 @@ async fn a_digest_that_differs_raises_the_alarm_and_replaces_nothing() {
     deviate(other);
     let wrong = other.consensus.machine().with_state(crate::core::mvcc::State::digest);
     // Without a write in between, and without a setting.
-    consensus.spawn(crate::core::duties::digests_periodically(consensus.clone()));
+    consensus.spawn(Task::Digests, crate::core::duties::digests_periodically(consensus.clone()));
     let alarm = Alarm { kind: AlarmKind::Corrupt, member: other.id };
     assert_eq!(alarms(&cluster).await, [alarm]);
     assert_eq!(other.consensus.machine().with_state(crate::core::mvcc::State::digest), wrong);

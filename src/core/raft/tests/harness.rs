@@ -171,6 +171,7 @@ impl Member {
             metrics: metrics.clone(),
             may_compress: setup.may_compress,
             audit: None,
+            supervisor: crate::core::supervisor::Supervisor::default(),
         };
         let consensus = Consensus::launch(parts).await.unwrap();
         let server = serve(&host, &consensus, setup.unknown_calls);

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use super::harness::*;
 use crate::core::duties::free_memory;
 use crate::core::limits::MEMORY_WAIT;
+use crate::core::supervisor::Task;
 
 #[apply(story!)]
 async fn a_write_waits_for_memory_only_while_compaction_lags_and_is_not_refused() {
@@ -17,7 +18,7 @@ async fn a_write_waits_for_memory_only_while_compaction_lags_and_is_not_refused(
     }
     let mut pin = Some(consensus.machine().pin_for_backup().unwrap());
     consensus.machine().own_share().budget().set_index_room(2_000);
-    consensus.spawn(free_memory(consensus.clone()));
+    consensus.spawn(Task::IndexMemory, free_memory(consensus.clone()));
     for wait in [MEMORY_WAIT, Duration::ZERO] {
         advance(MOMENT).await;
         let begin = Instant::now();

@@ -18,6 +18,7 @@ use crate::core::raft::machine::quota_alarm;
 use crate::core::raft::space::headroom::Reservation;
 use crate::core::raft::store::Store;
 use crate::core::status::QuotaUse;
+use crate::core::supervisor::Task;
 
 impl Consensus {
     /// Refuses a command that an alarm forbids, or for which this member has no room. A command that passes
@@ -242,7 +243,7 @@ impl Consensus {
     /// Logs an event about a new NOSPACE alarm, and names the largest prefixes in it.
     pub(crate) fn tell_no_space(&self, text: String) {
         let consensus = self.clone();
-        self.spawn(async move {
+        self.spawn(Task::Job, async move {
             let largest = <dyn Store>::largest_prefixes(&consensus, consensus.machine().own_share()).await;
             if !largest.is_empty() {
                 tracing::warn!("the alarm NOSPACE is raised{largest}");

@@ -19,6 +19,7 @@ use crate::core::env::{Clock, Files, Tasks, files};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
 use crate::core::metrics::certificates::InUse;
+use crate::core::supervisor::Duty;
 
 /// Certificates and their rustls configurations, kept up to date. Cheap to clone; clones share the
 /// configurations.
@@ -72,13 +73,19 @@ impl Material {
 
     /// Checks the files for changes until `stop` is cancelled.
     pub async fn keep(self, tasks: Arc<dyn Tasks>, stop: CancellationToken) {
+        Self::keep_all(vec![self], tasks, Duty::default(), stop).await;
+    }
+
+    /// The same for all ports of a member.
+    pub(crate) async fn keep_all(all: Vec<Self>, tasks: Arc<dyn Tasks>, duty: Duty, stop: CancellationToken) {
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = tokio::time::sleep(limits::TLS_LOOK_INTERVAL) => {}
             }
-            let material = self.clone();
-            tasks.blocking(Box::new(move || material.reload())).await;
+            let all = all.clone();
+            tasks.blocking(Box::new(move || all.iter().for_each(Self::reload))).await;
+            duty.succeeded(limits::TLS_LOOK_INTERVAL);
         }
     }
 

@@ -1,0 +1,56 @@
+//! In the core, only the supervisor starts a task that outlives a call or a connection.
+
+use std::path::Path;
+
+use super::{code, sources};
+
+/// The other places that start a task or thread: the file's name, their number in it, and who notices a panic.
+const EXCEPTIONS: &[(&str, usize, &str)] = &[
+    ("registry.rs", 2, "the supervisor"),
+    ("env/tasks.rs", 2, "the supervisor wraps the work of threads; the caller awaits a job"),
+    ("env/workers.rs", 1, "the program, which waits for the threads of its member"),
+    ("env/late_answers.rs", 1, "the caller of one lookup"),
+    ("node/life.rs", 2, "the program: these restart and stop the member, with its supervisor"),
+    ("node/mod.rs", 1, "the next start, which waits for the disk to close"),
+    ("node/etcd_peers.rs", 1, "nobody: it only logs a hint until the disk has an identity"),
+    ("membership/service.rs", 1, "the caller"),
+    ("api/queue.rs", 1, "the caller"),
+    ("api/snapshot.rs", 1, "nobody: a timer of one call"),
+    ("api/log_level.rs", 1, "nobody: a timer of one call"),
+    ("api/slow.rs", 1, "nobody: a timer for one line of the log"),
+    ("transport/calls.rs", 1, "the client of the call"),
+    ("transport/server.rs", 1, "the client of the connection"),
+    ("transport/http1.rs", 1, "the owner of the connection"),
+];
+
+/// Counts the calls that spawn something without naming a task of the list.
+fn unsupervised(source: &str) -> usize {
+    let product = source.split("\nmod tests {").next().unwrap();
+    let code: String = code(product).split_whitespace().collect();
+    let calls = code.split(".spawn").skip(1).chain(code.split("::spawn").skip(1));
+    let named = ["(Task::", "(task,", "_boxed(task,", "_thread("];
+    calls.filter(|rest| !named.iter().any(|start| rest.starts_with(start))).count()
+}
+
+#[test]
+fn only_the_supervisor_starts_lasting_tasks() {
+    let (root, mut files) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("src/core"), Vec::new());
+    sources(&root, &mut files);
+    files.retain(|file| !file.strip_prefix(&root).unwrap().to_string_lossy().contains("tests"));
+    for (name, ..) in EXCEPTIONS {
+        assert!(files.iter().any(|file| file.ends_with(name)), "{name} is gone");
+    }
+    files.retain(|file| {
+        let allowed = EXCEPTIONS.iter().find(|(name, ..)| file.ends_with(name)).map_or(0, |row| row.1);
+        unsupervised(&std::fs::read_to_string(file).unwrap()) != allowed
+    });
+    assert!(files.is_empty(), "start tasks through the supervisor (docs/design/tasks.md): {files:#?}");
+}
+
+#[test]
+fn every_way_to_spawn_is_counted() {
+    for source in ["tokio::spawn(f)", "use tokio::task::spawn;", "tasks\n.spawn(f)", "set.spawn_local(f)"] {
+        assert_eq!(unsupervised(source), 1, "{source}");
+    }
+    assert_eq!(unsupervised("consensus.spawn(\n    Task::Scrub, f)"), 0);
+}
