@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout};
 use super::Cluster;
 use super::stateful_sets::ApiServer;
 use super::uploads::Folder;
-use crate::client::{Client as _, Put};
+use crate::client::Kv as _;
 use crate::config::{AutoCompaction, Identity, MemberConfig, SizeFrom, Tls, Traces};
 use crate::core::limits;
 use crate::core::node::Node;
@@ -75,7 +75,7 @@ async fn the_panic_of_any_task_fails_the_member_or_the_check_at_once() {
         assert_eq!(failure.is_ok(), task.is_vital(), "{task:?}: {failure:?}");
         assert!(reports(&node, Code::TaskFailed, task), "{task:?}: {:?}", problems(&node));
         if !task.is_vital() && !matches!(task, Task::Seed | Task::Job) {
-            node.client().put(Put::new("still", "serves")).await.unwrap();
+            node.client().put("still", "serves").await.unwrap();
         }
         if task == Task::Size {
             let scale = status(&node).scale.concat();
@@ -118,7 +118,7 @@ async fn no_duty_of_a_sound_cluster_is_late() {
     cluster.start_all().await;
     for round in 0..15 {
         if round < 5 {
-            cluster.node(0).client().put(Put::new("key", "value")).await.unwrap();
+            cluster.node(0).client().put("key", "value").await.unwrap();
         }
         advance(MINUTE / 6 + MOMENT).await;
         for duty in (0..3).flat_map(|member| status(cluster.node(member)).duties) {
