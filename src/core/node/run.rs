@@ -74,7 +74,11 @@ impl Runner {
     pub(super) async fn run(mut self, drain: Drain, cancel: CancellationToken) {
         let (departure, supervisor) = (self.service.departure(), self.supervisor.clone());
         tokio::select! {
-            panic = supervisor.failed() => drop(self.failure.send_replace(Some(Error::Storage(panic).into()))),
+            panic = supervisor.failed() => {
+                // The other tasks must not carry on without that one, as a leader without its leases would.
+                self.gate.consensus().inspect(|consensus| consensus.cancel_tasks());
+                self.failure.send_replace(Some(Error::Storage(panic).into()));
+            }
             error = drain.before_removal(departure) => drop(self.failure.send_replace(Some(error))),
             result = self.follow() => {
                 if let Err(error) = result {

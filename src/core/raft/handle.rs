@@ -205,6 +205,11 @@ impl Consensus {
         self.spawn_boxed(task, Box::pin(work));
     }
 
+    /// Tells all tasks and queues of consensus to end.
+    pub(crate) fn cancel_tasks(&self) {
+        self.inner.cancel.cancel();
+    }
+
     /// One type for all tasks, so that the code around them is compiled once.
     fn spawn_boxed(&self, task: Task, mut work: BoxFuture<'static, ()>) {
         let cancel = self.inner.cancel.clone();

@@ -292,7 +292,7 @@ impl Consensus {
 
     /// Stops consensus: first the queues and tasks, then openraft, then the log.
     pub async fn shutdown(&self) {
-        self.inner.cancel.cancel();
+        self.cancel_tasks();
         self.inner.machine.own_writes().forget();
         self.inner.tasks.close();
         self.inner.tasks.wait().await;
