@@ -208,13 +208,17 @@ pub(super) async fn periodically(consensus: Consensus, interval: Duration, progr
         if !consensus.is_leader() {
             return Ok(false);
         }
-        duty.begins_step(consensus.slowest_pass());
+        let members = consensus.membership().unwrap_or_default().ids().len() as u32;
+        duty.begins_step((limits::CORRUPT_CHECK_TIMEOUT + consensus.slowest_pass()) * members);
+        let compacted = consensus.machine().figures().compacted;
         let verdict = compare(&consensus).await;
         if verdict == Verdict::NotCompared && has_other_voters(&consensus) {
             tracing::warn!(
                 "the stores were not compared, because no other member sent a hash of the same revisions"
             );
-            return Err(verdict.to_string());
+            // Compactions may follow each other faster than a large store is read. The digests cover that store.
+            let was_overtaken = consensus.machine().figures().compacted != compacted;
+            return if was_overtaken { Ok(false) } else { Err(verdict.to_string()) };
         }
         raise_alarm(&consensus, &verdict, Cause::Held).await;
         Ok(true)
@@ -250,13 +254,11 @@ async fn compare(consensus: &Consensus) -> Verdict {
     let Some(membership) = consensus.membership() else { return Verdict::NotCompared };
     let mut hashes = BTreeMap::from([(me, mine)]);
     for member in membership.ids().into_iter().filter(|id| *id != me) {
-        let asked = consensus.hash_of(member, mine.hash_revision);
-        match tokio::time::timeout(limits::CORRUPT_CHECK_TIMEOUT, asked).await {
-            Ok(Ok(hash)) => {
+        match consensus.hash_of(member, mine.hash_revision).await {
+            Ok(hash) => {
                 hashes.insert(member, hash);
             }
-            Ok(Err(error)) => tracing::debug!(%member, %error, "the member's store was not compared"),
-            Err(_) => tracing::debug!(%member, "the member's store was not compared: the request timed out"),
+            Err(error) => tracing::debug!(%member, %error, "the member's store was not compared"),
         }
     }
     let verdict = evaluate(&comparable(mine, &hashes), &membership, &BTreeSet::new());

@@ -120,6 +120,7 @@ impl Progress {
                     duty.failed(&error);
                     let rest = started.elapsed() * limits::DUTY_RETRY_REST;
                     pause = rest.max(limits::DUTY_RETRY).min(interval);
+                    // One failure is no problem, however long the pause.
                     duty.begins_step(pause);
                     continue;
                 }

@@ -233,12 +233,9 @@ async fn defragment(consensus: Consensus, quota: Quota) {
     };
     // The part of the files that is not in use, and that the last defragmentation did not give back.
     let mut overhead = 0;
-    let (duty, mut has_failed) = (consensus.duty(Task::Defragmentation), false);
+    let (duty, mut retry) = (consensus.duty(Task::Defragmentation), None);
     loop {
-        // A failed round is repeated only when the files have grown, but stays due while they are too large.
-        has_failed =
-            has_failed && sizes().is_none_or(|(files, unused)| quota.should_defragment(files, unused));
-        if !has_failed {
+        if retry.is_none() {
             duty.rests(limits::QUOTA_CHECK_INTERVAL);
         }
         sleep(limits::QUOTA_CHECK_INTERVAL).await;
@@ -249,16 +246,22 @@ async fn defragment(consensus: Consensus, quota: Quota) {
         let Some((files, unused)) = sizes() else { continue };
         overhead = unused.min(overhead);
         if !quota.should_defragment(files, unused - overhead) {
+            retry = None;
+            continue;
+        }
+        // Repeated attempts must not take the last space from the log.
+        if retry.is_some_and(|at| Instant::now() < at || consensus.room().is_low()) {
             continue;
         }
         duty.begins_step(consensus.slowest_pass());
         let done = consensus.defragment().await;
         duty.ended(&done, limits::QUOTA_CHECK_INTERVAL);
-        has_failed = done.is_err();
-        match done {
-            Ok(()) => tracing::debug!(files, unused, "defragmented the store near the quota"),
-            Err(error) => tracing::warn!(%error, "the store was not defragmented; run `setstone defrag`"),
+        retry = done.is_err().then(|| Instant::now() + limits::DUTY_RETRY);
+        if let Err(error) = done {
+            tracing::warn!(%error, "the store was not defragmented; this will be retried");
+        } else {
+            tracing::debug!(files, unused, "defragmented the store near the quota");
+            overhead = sizes().map_or(unused, |(_, unused)| unused);
         }
-        overhead = sizes().map_or(unused, |(_, unused)| unused);
     }
 }

@@ -42,11 +42,14 @@ pub(super) async fn run(consensus: Consensus, volume: Volume) {
     let (machine, metrics) = (consensus.machine(), &consensus.metrics().damage);
     let (duty, mut took) = (consensus.duty(Task::Scrub), Duration::ZERO);
     duty.rests(limits::SCRUB_PAUSE);
+    // The metrics of an embedded member outlive the restart that has repaired it.
+    metrics.damaged.set(machine.is_damaged().into());
     loop {
         let is_urgent = tokio::select! {
             () = tokio::time::sleep(pause(took, machine.is_damaged())) => machine.is_damaged(),
             () = machine.wait_suspected() => true,
         };
+        duty.progressed();
         let (started, removed) = (Instant::now(), machine.with_state(State::physically_compacted));
         match (Round { consensus: &consensus, volume: &volume, is_urgent }).run().await {
             Ok(()) => {
@@ -70,7 +73,8 @@ pub(super) async fn run(consensus: Consensus, volume: Volume) {
                 continue;
             }
         }
-        took = started.elapsed();
+        // A paced round takes long, and a repair must not wait ten times as long.
+        took = if machine.is_damaged() && !is_urgent { Duration::ZERO } else { started.elapsed() };
         duty.succeeded(pause(took, machine.is_damaged()));
     }
 }

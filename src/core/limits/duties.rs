@@ -10,5 +10,8 @@ pub(crate) const DUTY_PATIENCE_LONG: Duration = Duration::from_mins(5);
 pub(crate) const DUTY_RETRY: Duration = Duration::from_secs(30);
 /// It also waits this many times as long as the failed round took, which may have read the whole store.
 pub(crate) const DUTY_RETRY_REST: u32 = 8;
-/// Number of failed rounds in a row after which progress no longer counts. Each round may fail at its last step.
+/// Time for which the removal of compacted records may wait for readers, such as a slow backup.
+pub(crate) const COMPACTION_BLOCKED: Duration = Duration::from_hours(1);
+/// Number of failed rounds in a row after which progress counts only in a round that gets further. Each round may fail at
+/// its last step.
 pub(crate) const DUTY_FAILED_ROUNDS: u32 = 2;

@@ -265,7 +265,7 @@ pub(super) async fn trim_cache(consensus: Consensus) {
 /// Removes compacted records and replaced contents from the engine in bounded steps. Writes can run between two
 /// steps.
 pub(super) async fn compact(consensus: Consensus) {
-    let duty = consensus.duty(Task::Compaction);
+    let (duty, mut is_blocked) = (consensus.duty(Task::Compaction), false);
     let mut ticks = tokio::time::interval(COMPACTION_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -280,7 +280,7 @@ pub(super) async fn compact(consensus: Consensus) {
             let step = Instant::now();
             match consensus.machine().compaction_step() {
                 Ok(true) => {
-                    has_removed = true;
+                    (has_removed, is_blocked) = (true, false);
                     duty.succeeded(Duration::ZERO);
                     metrics.compaction_step_millis.observe(millis(step));
                     tokio::task::yield_now().await;
@@ -304,7 +304,12 @@ pub(super) async fn compact(consensus: Consensus) {
             metrics.last_compaction.set(i64::try_from(seconds).unwrap_or(i64::MAX));
             metrics.compaction_millis.observe(millis(started));
         }
-        duty.rests(COMPACTION_INTERVAL);
+        let was_blocked = std::mem::replace(&mut is_blocked, consensus.machine().figures().is_compacting());
+        if !is_blocked {
+            duty.rests(COMPACTION_INTERVAL);
+        } else if !was_blocked {
+            duty.begins_step(limits::COMPACTION_BLOCKED);
+        }
         if consensus.machine().has_space_to_return() {
             duty.begins_step(consensus.slowest_pass());
             if let Err(error) = consensus.defragment_engine().await {

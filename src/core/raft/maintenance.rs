@@ -43,7 +43,9 @@ impl Consensus {
 
     /// Asks another member for the hash of its store, as [`Self::hash_for_members`].
     pub(crate) async fn hash_of(&self, member: NodeId, revision: i64) -> Result<StoreHash, Error> {
-        self.inner.peers.hash(member, revision).await
+        let limit = crate::core::limits::CORRUPT_CHECK_TIMEOUT + self.slowest_pass();
+        let hash = tokio::time::timeout(limit, self.inner.peers.hash(member, revision, limit)).await;
+        hash.unwrap_or(Err(Error::TimedOut))
     }
 
     /// Rewrites the engine's files without dead data. Reads and writes continue.

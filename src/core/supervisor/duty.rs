@@ -25,6 +25,10 @@ struct Row {
     due: Duration,
     /// Time until which the present round is known to work.
     works_until: Duration,
+    /// Time of the present round's first step.
+    began: Option<Duration>,
+    /// Length of the longest round since the last success.
+    longest_failure: Duration,
     /// Number of failed rounds in a row.
     failures: u32,
     error: Option<String>,
@@ -56,16 +60,21 @@ impl Duty {
 
     /// Announces a step that reports no progress, and may take this long.
     pub(crate) fn begins_step(&self, longest: Duration) {
-        let mut row = self.row.lock();
-        if row.failures < limits::DUTY_FAILED_ROUNDS {
-            row.works_until = self.created.elapsed().saturating_add(longest);
+        let (now, mut row) = (self.created.elapsed(), self.row.lock());
+        // A round may begin early.
+        row.due = row.due.min(now);
+        let took = now.saturating_sub(*row.began.get_or_insert(now));
+        if row.failures < limits::DUTY_FAILED_ROUNDS || took > 2 * row.longest_failure {
+            row.works_until = now.saturating_add(longest);
         }
     }
 
     /// Reports a failed round. The duty stays due.
     pub(crate) fn failed(&self, error: &dyn Display) {
         let (error, mut row) = (shortened(&error.to_string()), self.row.lock());
-        row.works_until = row.works_until.min(self.created.elapsed());
+        let now = self.created.elapsed();
+        let took = now.saturating_sub(row.began.take().unwrap_or(now));
+        (row.works_until, row.longest_failure) = (row.works_until.min(now), row.longest_failure.max(took));
         (row.failures, row.error) = (row.failures.saturating_add(1), Some(error));
     }
 
@@ -123,6 +132,11 @@ mod tests {
         for expected in [1, 1, 2, 3] {
             duty.begins_step(60 * MINUTE);
             duty.failed(&"at the last step");
+            assert_eq!(late_after(&duty, 1).await, expected);
+        }
+        // This round gets further than those.
+        for expected in [4, 1, 1] {
+            duty.progressed();
             assert_eq!(late_after(&duty, 1).await, expected);
         }
     }

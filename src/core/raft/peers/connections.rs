@@ -250,11 +250,11 @@ impl PeerChannels {
     }
 
     /// Asks a member for the hash of its store.
-    pub(crate) async fn hash(&self, of: NodeId, revision: i64) -> Result<StoreHash, Error> {
+    pub(crate) async fn hash(&self, of: NodeId, revision: i64, limit: Duration) -> Result<StoreHash, Error> {
         use peer::hash_response::Outcome;
         let (mut client, envelope) = self.connect(of, Lane::Data)?;
         let request = peer::HashRequest { envelope: Some(envelope), revision };
-        let request = with_deadline(request, limits::CORRUPT_CHECK_TIMEOUT);
+        let request = with_deadline(request, limit);
         let response = client.hash(request).await.map_err(|status| {
             self.note_refusal(of, &status);
             Error::NotServing(status.message().to_owned())
