@@ -27,6 +27,9 @@ pub const BACKUP_BACKOFF: Duration = Duration::from_secs(4);
 /// Minimum of that time. All attempts together then last some seconds, which outlasts a burst of refusals.
 #[cfg(feature = "clouds")]
 pub(crate) const BACKUP_BACKOFF_MIN: Duration = Duration::from_millis(250);
+/// Maximum number of times that a part is signed and sent, each with those repetitions. Its failure costs the whole backup.
+#[cfg(feature = "clouds")]
+pub(crate) const BACKUP_PART_ATTEMPTS: usize = 3;
 /// Time without a change after which an incomplete file without a lock counts as left behind. It is far above
 /// [`SNAPSHOT_STALL`], for which a living writer may pause.
 pub(crate) const BACKUP_PART_IDLE: Duration = Duration::from_hours(1);

@@ -318,7 +318,8 @@ async fn begin(
     place: &Place,
     object: &Path,
 ) -> Result<Box<dyn MultipartUpload>, PlaceError> {
-    bucket.store_for_parts(place)?.put_multipart(object).await.map_err(|error| bucket.failed(place, &error))
+    let begun = bucket.store_for_parts(place)?.put_multipart_opts(object, cloud_http::upload()).await;
+    begun.map_err(|error| bucket.failed(place, &error))
 }
 
 /// The parts of an object that does not exist yet.

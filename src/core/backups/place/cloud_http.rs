@@ -1,15 +1,17 @@
 //! The HTTP client below `object_store`.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use http::Method;
+use http::{Method, StatusCode};
 use http_body_util::{BodyExt as _, StreamBody};
-use object_store::GetOptions;
 use object_store::client::{
     HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
 };
+use object_store::retry::{RetryContext, RetryFailure, RetryPolicy};
+use object_store::{GetOptions, PutMultipartOptions};
 
 use super::web;
 use crate::core::limits;
@@ -23,6 +25,33 @@ pub(super) fn download() -> GetOptions {
     let mut options = GetOptions::default();
     options.extensions.insert(Streamed);
     options
+}
+
+/// Returns the options for an upload in parts.
+pub(super) fn upload() -> PutMultipartOptions {
+    PutMultipartOptions::default().with_retry_policy(Arc::new(PartRetries))
+}
+
+/// Sends a part again, with a new signature. `object_store` repeats a request only in its first minute, and a part may take
+/// longer than that to fail.
+#[derive(Debug)]
+struct PartRetries;
+
+#[tonic::async_trait]
+impl RetryPolicy for PartRetries {
+    async fn retry(&self, context: RetryContext) -> bool {
+        repeats_part(context.failure, context.attempt, context.elapsed)
+    }
+}
+
+fn repeats_part(failure: RetryFailure, attempts: usize, elapsed: Duration) -> bool {
+    let may_pass = match failure {
+        // Amazon S3 answers a stalled upload with 400.
+        RetryFailure::Status(StatusCode::BAD_REQUEST) => elapsed >= limits::BACKUP_SILENCE,
+        RetryFailure::Status(status) => web::may_pass(status),
+        _ => true,
+    };
+    may_pass && attempts < limits::BACKUP_PART_ATTEMPTS
 }
 
 /// Creates a client that limits the size and the time of answers, and refuses what only looks like the list of a folder.

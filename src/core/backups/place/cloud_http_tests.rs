@@ -55,3 +55,18 @@ async fn a_stalled_download_times_out() {
     assert_eq!(body.bytes().await.unwrap_err().kind(), HttpErrorKind::Timeout);
     assert_eq!(begin.elapsed().as_secs(), limits::BACKUP_SILENCE.as_secs());
 }
+
+#[test]
+fn a_part_is_repeated_however_late_it_fails_unless_it_is_refused() {
+    let status = |code| RetryFailure::Status(StatusCode::from_u16(code).unwrap());
+    for (failure, attempts, seconds, expected) in [
+        (RetryFailure::Transport(HttpErrorKind::Interrupted), 1, 500, true),
+        (status(503), 2, 500, true),
+        (status(503), 3, 500, false),
+        (status(400), 1, 500, true),
+        (status(400), 1, 0, false),
+        (status(403), 1, 500, false),
+    ] {
+        assert_eq!(repeats_part(failure, attempts, Duration::from_secs(seconds)), expected, "{failure:?}");
+    }
+}

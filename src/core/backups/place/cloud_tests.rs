@@ -306,6 +306,16 @@ async fn a_lasting_refusal_of_too_many_requests_needs_no_change() {
     assert_eq!(mock.requests().len(), 1 + limits::BACKUP_RETRIES);
 }
 
+/// `object_store` gives up after some errors, as it does after a minute.
+#[tokio::test]
+async fn a_part_is_sent_again_after_the_client_has_given_it_up() {
+    let (mock, mut fault) = (Mock::start().await, first(1 + limits::BACKUP_RETRIES, 503));
+    mock.fail(move |request| request.query.get("partNumber").and_then(|_| fault(request)));
+    let places = mock.places(&[]);
+    save(&places, &place(OBJECT), &small()).await.unwrap();
+    assert_eq!(places.get(&place(OBJECT), 9).await.unwrap(), small());
+}
+
 /// `object_store` gives up after some breaks, as it does after a minute.
 #[tokio::test]
 async fn a_download_continues_for_as_long_as_it_gets_on() {
