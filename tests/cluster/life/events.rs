@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use super::clients::FIXED;
 use super::schedule::{Event, RestartBy, Round};
 use super::site::{MOST_PODS, PODS, Site};
-use super::{Life, SECOND, insist, pass, say};
+use super::{Life, PATIENCE, SECOND, insist, pass, say};
 
 /// Prefix of the keys that fill the quota.
 const JUNK: &str = "/app/junk/";
@@ -19,7 +19,7 @@ const JUNK: &str = "/app/junk/";
 pub async fn happen(life: &Life, round: Round) {
     let site = if round.at_standby { life.standby() } else { life.primary() };
     say(format!("=== {round:?} at {}", site.name));
-    life.round.replace(round.clone());
+    life.past.borrow_mut().push((Instant::now(), life.round.replace(round.clone())));
     let mut dice = Dice(round.seed);
     let length = dice.between(5, 40) as u32 * SECOND;
     let lasts = |event: &Event| {
@@ -101,12 +101,34 @@ async fn strike(life: &Life, site: &Site, event: Event, length: Duration, dice: 
             site.awaits_members.set(false);
         }
         Event::BucketOutage => site.bucket.fail(length, dice.chance(50)).await,
+        Event::SlowBucket => slow_bucket(life, site, length).await,
         Event::LinkOutage => {
             let is_silent = dice.chance(50);
             futures::future::join_all(life.sites.iter().map(|site| site.source.fail(length, is_silent)))
                 .await;
         }
     }
+}
+
+/// Makes the uploads slower than the writes. Unless another event may stop those, that lasts until every member reports it.
+async fn slow_bucket(life: &Life, site: &Site, length: Duration) {
+    let begin = Instant::now();
+    let is_reported = async || {
+        let statuses = site.statuses().await;
+        let all = statuses.iter().all(|status| status.problems.iter().any(|one| one.code == "uploads_fail"));
+        all && !statuses.is_empty() && site.green_since.get().is_none()
+    };
+    site.throttle.set_slow(true);
+    pass(length).await;
+    while life.round().events.len() == 1 && !is_reported().await {
+        assert!(
+            begin.elapsed() < PATIENCE / 2,
+            "GREEN IS FALSE: {} does not report its slow bucket",
+            site.name
+        );
+        pass(SECOND).await;
+    }
+    site.throttle.set_slow(false);
 }
 
 async fn restart(site: &Site, way: RestartBy) {

@@ -4,13 +4,13 @@ use std::error::Error;
 use std::time::Duration;
 
 use harness::command::run_async;
-use harness::status::MemberStatus;
+use harness::status::{MemberStatus, Problem, Severity};
 use harness::{Member, Volume};
 use setstone::client::{Kv as _, Remote};
 use tokio::time::Instant;
 
 use super::site::{Site, VOLUME, member_flags, quota};
-use super::{Life, PATIENCE, SECOND, clients, insist, pass, say};
+use super::{Life, PATIENCE, SECOND, causes, clients, insist, pass, say};
 
 /// Time for which the check must pass before it promises anything; `docs/monitoring.md` states it.
 const GREEN: Duration = Duration::from_secs(30);
@@ -31,6 +31,7 @@ pub async fn monitor(life: &Life, site: &Site) {
             site.green_since.set(output.status.success().then(Instant::now));
             say(format!("{} is {}", site.name, if output.status.success() { "green" } else { "red" }));
         }
+        check_causes(life, site, &output.stdout);
         let Some(since) = site.green_since.get() else { continue };
         let status = MemberStatus::of(&harness::command::json(&output)[0]["status"]).unwrap();
         if site.name != life.primary().name || client.put("/app/probe", "").await.is_ok() {
@@ -61,6 +62,28 @@ pub async fn monitor(life: &Life, site: &Site) {
             "GREEN IS FALSE: {} lags by {lag:?}, and has revision {has}, not {due}",
             site.name
         );
+    }
+}
+
+/// Checks that this round or a recent one explains each problem in the output of `status`.
+fn check_causes(life: &Life, site: &Site, output: &[u8]) {
+    // Until the first green, a problem may be one that the release has reported.
+    if life.checked.borrow().is_empty() {
+        return;
+    }
+    let past = life.past.borrow();
+    let recent = past.iter().filter(|(end, _)| end.elapsed() < causes::LINGERS);
+    let rounds = Vec::from_iter(recent.map(|(_, round)| round.clone()).chain([life.round()]));
+    // While no pod exists, the command has no endpoints, and prints no document.
+    for member in serde_json::from_slice::<Vec<serde_json::Value>>(output).unwrap_or_default() {
+        for problem in serde_json::from_value::<Vec<Problem>>(member["problems"].clone()).unwrap() {
+            assert!(
+                problem.severity == Severity::Info
+                    || rounds.iter().any(|round| causes::explains(round, &problem.code)),
+                "RED WITHOUT A CAUSE: {} has {problem:?} after {rounds:?}",
+                site.name
+            );
+        }
     }
 }
 

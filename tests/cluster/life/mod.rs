@@ -2,17 +2,19 @@
 //!
 //! | File | Has |
 //! |---|---|
-//! | `site`, `certificates`, `link` | one region: its pods, volumes, bucket and follower |
+//! | `site`, `certificates`, `link`, `throttle` | one region: its pods, volumes, bucket and follower |
 //! | `schedule` | which events a round has (pure) |
 //! | `events` | what operators and the world do |
 //! | `clients`, `ledger` | the application; nothing is lost (pure) |
 //! | `green` | green is true |
+//! | `causes` | red has a cause (pure) |
 //! | `operator` | red ends |
 //! | `unnoticed` | applications notice nothing |
 //! | `growth` | nothing grows with age |
 //!
 //! All of these run in one task, so they share their state through cells.
 
+mod causes;
 mod certificates;
 mod clients;
 mod events;
@@ -26,6 +28,7 @@ mod site;
 #[path = "../../cli/store_servers.rs"]
 #[allow(dead_code)]
 mod store_servers;
+mod throttle;
 mod unnoticed;
 
 use std::cell::{Cell, RefCell};
@@ -58,6 +61,8 @@ struct Life {
     /// Number of the application's password.
     password: Cell<u32>,
     round: RefCell<Round>,
+    /// The earlier rounds, each with its end.
+    past: RefCell<Vec<(Instant, Round)>>,
     /// The clients that have not succeeded since the last round.
     idle: RefCell<BTreeSet<&'static str>>,
     ledger: RefCell<Ledger>,
@@ -132,6 +137,7 @@ impl Life {
             primary: watch::Sender::new(0),
             password: Cell::new(0),
             round: RefCell::default(),
+            past: RefCell::default(),
             idle: RefCell::default(),
             ledger: RefCell::default(),
             pen: Mutex::new(()),
@@ -179,6 +185,9 @@ impl Life {
             }
             green::verify(self).await;
             growth.check(self).await;
+            let slow = Round { events: vec![Event::SlowBucket], seed: dice.roll(), ..Round::default() };
+            events::happen(self, slow).await;
+            green::verify(self).await;
         }
         while Instant::now() < end {
             let events = chosen.next().unwrap_or_else(|| coverage().draw(dice));

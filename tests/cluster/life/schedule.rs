@@ -20,12 +20,13 @@ pub enum Event {
     LostDisk,
     LostZone,
     BucketOutage,
+    SlowBucket,
     LinkOutage,
 }
 
 use Event::*;
 
-const ALL: [Event; 14] = [
+const ALL: [Event; 15] = [
     Restore,
     Recover,
     Switchover,
@@ -39,6 +40,7 @@ const ALL: [Event; 14] = [
     LostDisk,
     LostZone,
     BucketOutage,
+    SlowBucket,
     LinkOutage,
 ];
 
@@ -159,12 +161,12 @@ impl fmt::Display for Coverage {
 #[test]
 fn major_pairs_come_first_and_none_repeats_before_all_are_covered() {
     let (mut dice, mut record) = (Dice(1), String::new());
-    for drawn in 0..91 {
+    for drawn in 0..105 {
         let coverage = Coverage::of(&record);
         let pair =
             std::iter::repeat_with(|| coverage.draw(&mut dice)).find(|events| events.len() == 2).unwrap();
-        assert_eq!(pair[0].is_major(), drawn < 46);
+        assert_eq!(pair[0].is_major(), drawn < 50);
         record += &(name(&pair) + "\n");
     }
-    assert!(Coverage::of(&record).to_string().starts_with("91 pairs are covered"));
+    assert!(Coverage::of(&record).to_string().starts_with("105 pairs are covered"));
 }

@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout};
 
 use super::link::Link;
 use super::store_servers::{Cloud, ObjectStore};
+use super::throttle::Throttle;
 use super::{PATIENCE, SECOND, certificates, number, say};
 use crate::world::{World, ask_admin};
 
@@ -74,6 +75,8 @@ pub struct Site {
     pub source: Link,
     /// Path to its bucket.
     pub bucket: Link,
+    /// The end of that path.
+    pub throttle: Throttle,
     /// Start of the time in which `status --check` has always passed.
     pub green_since: Cell<Option<Instant>>,
     /// Whether members are away that the operator expects back.
@@ -95,7 +98,8 @@ impl Site {
     /// Creates the pods. They wait for [`Self::install`], because the certificates need their addresses.
     pub async fn new(root: &Path, name: &'static str, role: &str) -> Self {
         let (folder, store, bucket) = (root.join(name), ObjectStore::start(Cloud::Amazon), Link::new());
-        bucket.connect(store.address.parse().unwrap());
+        let throttle = Throttle::start(store.address.parse().unwrap()).await;
+        bucket.connect(throttle.address);
         let world = World::begin(&[], |options| {
             let script = r#"cd "$0"; test -e setstone || exit 0; . "./$SETSTONE_POD_NAME.sh""#;
             options.binary = "sh".into();
@@ -113,6 +117,7 @@ impl Site {
             folder,
             source: Link::new(),
             bucket,
+            throttle,
             green_since: Cell::new(None),
             awaits_members: Cell::new(false),
             overwritten: Cell::new(SystemTime::now()),
