@@ -68,6 +68,8 @@ parts! {
         pub raised_alarms: Vec<RaisedAlarm>,
         /// With `folder_note`, these are the `backup_failures`.
         pub failing_uploads: FailingUploads,
+        /// Why this member could not remove old backups, if it has made the newest one.
+        pub backup_removal_error: Option<String>,
         /// What the folder of backups has that this member lacks, while there is no leader.
         pub folder_note: Option<String>,
         pub certificates: Vec<Certificate>,

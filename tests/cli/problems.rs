@@ -27,14 +27,14 @@ fn a_problem_shows_on_both_ports_in_the_gauge_and_for_the_page_until_it_ends() {
     let gauge = || member.process.metric(r#"setstone_problems{code="backups_fail",severity="warning"}"#);
     let ports = [["--admin", &member.admin], ["--endpoints", &member.endpoint]];
     for port in &ports {
-        until_check(port, 1, &["backup_unusable", "backups_fail"]);
+        until_check(port, 1, &["backups_fail"]);
         let plain = output(&[&["status"], &port[..]].concat());
         assert!(
-            code(&plain) == 0 && stdout(&plain).starts_with("critical backup_unusable (setstone-0)"),
+            code(&plain) == 0 && stdout(&plain).starts_with("warning backups_fail (setstone-0)"),
             "{plain:?}"
         );
     }
-    for (codes, exit) in [("backup_unusable,backups_fail", 0), ("backups_fail", 1)] {
+    for (codes, exit) in [("backup_unusable,backups_fail", 0), ("backup_unusable", 1)] {
         assert_eq!(check(&["--admin", &member.admin, "--accept", codes]).0, exit);
     }
     // Measurements may change between the two calls.
@@ -42,8 +42,8 @@ fn a_problem_shows_on_both_ports_in_the_gauge_and_for_the_page_until_it_ends() {
         let status = member.process.http("/status").json();
         (json(&member.run(&["status", "--json"]))[0]["status"] == status).then_some(status)
     });
-    assert!(status["problems"][1]["text"].as_str().unwrap().contains("secret-folder"), "{status}");
-    assert_eq!(member.process.http("/pods").json()["problems"][1]["code"], "backups_fail");
+    assert!(status["problems"][0]["text"].as_str().unwrap().contains("secret-folder"), "{status}");
+    assert_eq!(member.process.http("/pods").json()["problems"][0]["code"], "backups_fail");
     assert_eq!(gauge(), 1.0);
 
     for line in ["user add root:pw", "user grant-role root root", "user add ann:pw", "auth enable"] {

@@ -106,6 +106,13 @@ impl Schedule {
         }
     }
 
+    /// Notes that a backup was damaged. If it has counted as the newest one, the next look decides anew what is due.
+    pub(super) fn lost(&mut self, name: Name, now: Instant) {
+        if self.newest == Some(name) {
+            *self = Self::new(self.every, now);
+        }
+    }
+
     /// Notes a backup of this member.
     pub(super) fn made(&mut self, name: Name, taken: Instant) {
         (self.newest, self.due, self.pause) = (Some(name), taken + self.every, Duration::ZERO);

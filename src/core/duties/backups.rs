@@ -23,6 +23,7 @@ use crate::core::mvcc::conditions::Uploads;
 use crate::core::raft::backup::Backup;
 use crate::core::raft::store::Store;
 use crate::core::sha256::Sha256;
+use crate::core::supervisor::{Duty, Task};
 
 /// The member that makes backups.
 trait Member: Send + Sync {
@@ -38,6 +39,8 @@ trait Member: Send + Sync {
     fn report<'a>(&'a self, failure: Option<&'a str>) -> BoxFuture<'a, ()>;
     /// Returns whether the cluster still has this member's report of a failure.
     fn has_reported_failure(&self) -> bool;
+    /// Returns why backups fail, if any member has reported that.
+    fn known_failure(&self) -> Option<String>;
     /// Returns whether this member must make a backup at once, if the newest one has this revision.
     fn has_jumped_since(&self, backup: i64) -> bool;
     /// Waits until one of these two holds.
@@ -90,6 +93,10 @@ impl Member for Uploading {
         has_reported(&self.consensus, Uploads::Backups)
     }
 
+    fn known_failure(&self) -> Option<String> {
+        self.failure(Uploads::Backups).map(|(failing, _)| failing.reason)
+    }
+
     fn has_jumped_since(&self, backup: i64) -> bool {
         let figures = self.consensus.machine().figures();
         // With changes, a jump begins a chain, and that asks for its backup.
@@ -115,7 +122,7 @@ impl Member for Uploading {
 enum Failure {
     #[error(transparent)]
     Place(#[from] PlaceError),
-    /// The folder could not be listed, so no backup was begun.
+    /// The folder could not be listed, or took no label, so no backup was begun.
     #[error(transparent)]
     NoFolder(PlaceError),
     #[error("the store could not be read: {0}")]
@@ -131,8 +138,8 @@ enum Failure {
 /// Makes backups until consensus ends.
 pub(super) async fn run(member: Uploading, settings: Backups) {
     let (world, metrics) = (member.world.clone(), member.consensus.metrics().clone());
-    let unbased = member.progress.unbased.clone();
-    Keeper { unbased, ..Keeper::new(member, settings, world, metrics) }.run().await;
+    let (unbased, duty) = (member.progress.unbased.clone(), member.consensus.duty(Task::Backups));
+    Keeper { duty, unbased, ..Keeper::new(member, settings, world, metrics) }.run().await;
 }
 
 /// A backup that was written, or begun.
@@ -151,6 +158,7 @@ struct Keeper<M> {
     world: Surroundings,
     folder: Folder,
     metrics: Metrics,
+    duty: Duty,
     /// A chain of changes for which this member makes a backup out of turn.
     unbased: Unbased,
     schedule: Schedule,
@@ -160,6 +168,10 @@ struct Keeper<M> {
     doubtful: Option<Written>,
     /// The last backup that has failed its verification. It may still be in the folder.
     suspect: Option<Name>,
+    /// That backup, if the folder has refused to send it. It is read again while it is the newest, and delays no other one.
+    refused: Option<Written>,
+    /// A label that could not be written. It tests the folder before the store is read again.
+    probe: Option<Note>,
 }
 
 impl<M: Member> Keeper<M> {
@@ -174,17 +186,25 @@ impl<M: Member> Keeper<M> {
             world,
             folder,
             metrics,
+            duty: Duty::default(),
             unbased,
             schedule,
             unverified: None,
             doubtful: None,
             suspect: None,
+            refused: None,
+            probe: None,
         }
     }
 
     async fn run(mut self) {
         loop {
-            let pause = self.step().await;
+            let pause = self.step().await.min(limits::BACKUP_REST_MAX);
+            self.duty.rests(pause);
+            // The condition is a problem already, so the row only shows it.
+            if let Some(reason) = self.member.known_failure() {
+                self.duty.failed(&reason);
+            }
             tokio::select! {
                 () = sleep(pause) => {}
                 () = self.unbased.was_set() => {}
@@ -192,6 +212,11 @@ impl<M: Member> Keeper<M> {
                 () = self.member.wait_for_need(self.schedule.revision()), if pause > limits::BACKUP_RETRY => {}
             }
         }
+    }
+
+    /// Gives the next step of a backup its time.
+    fn note_progress(&self) {
+        self.duty.begins_step(limits::BACKUP_STEP);
     }
 
     /// Returns whether a backup is needed before it is due.
@@ -257,16 +282,23 @@ impl<M: Member> Keeper<M> {
     }
 
     async fn take_turn(&mut self, rank: u32) -> Result<(), Failure> {
+        self.note_progress();
         let mut catalog = self.look().await.map_err(Failure::NoFolder)?;
         // Another member may have made one.
         if self.unverified.is_none() && self.until_turn(rank).is_zero() {
             self.unverified = Some(self.make(&mut catalog).await?);
+        } else if self.unverified.is_none() {
+            self.unverified = self.refused.take().filter(|it| Some(it.name) == self.schedule.newest());
         }
         if let Some(made) = self.confirm().await?
             && let Err(error) = self.remove_old(&made).await
         {
-            self.metrics.backup_failures.inc();
+            // A bucket may be append-only on purpose.
+            if error.remedy == Remedy::Wait {
+                self.metrics.backup_failures.inc();
+            }
             tracing::warn!(%error, "old uploads could not be removed; the next backup tries again");
+            *self.metrics.changes.removal_error.lock() = Some(error.to_string());
         }
         Ok(())
     }
@@ -281,16 +313,21 @@ impl<M: Member> Keeper<M> {
             Ok(()) => {}
             // A backup that cannot be read may be sound, and may be the only one.
             Err(Failure::Place(error)) => {
-                self.unverified = (error.remedy == Remedy::Wait).then_some(written);
+                let retry =
+                    if error.remedy == Remedy::Wait { &mut self.unverified } else { &mut self.refused };
+                *retry = Some(written);
                 return Err(Failure::Unverified(error));
             }
             Err(failure) => {
                 // The failure matters more than whether this works.
                 let _ = self.folder.places.remove(&place).await;
+                self.schedule.lost(name, Instant::now());
                 return Err(failure);
             }
         }
         self.schedule.made(name, written.taken);
+        self.duty.succeeded(limits::BACKUP_STEP);
+        *self.metrics.changes.removal_error.lock() = None;
         let has_timeline = self.member.id().0.timeline != 0;
         self.unbased.end_if(|chain| chain.precedes(&name) || has_timeline && chain.revision <= name.revision);
         self.metrics.backup_time.set(name.seconds as i64);
@@ -319,6 +356,7 @@ impl<M: Member> Keeper<M> {
         };
         let mut result = Ok(());
         for old in backups {
+            self.note_progress();
             let place = folder.at(&old);
             match folder.places.remove(&place).await {
                 Ok(()) => {
@@ -333,9 +371,11 @@ impl<M: Member> Keeper<M> {
         // This takes minutes in an object store, which a chain without a backup must not wait.
         let parts = folder.decide(&mut catalog, |catalog| old_parts(catalog, own)).await?;
         for old in parts.into_iter().take_while(|_| self.unbased.get().is_none()) {
+            self.note_progress();
             folder.places.remove_folder(&folder.at(&old)).await?;
         }
         for old in notes {
+            self.note_progress();
             folder.places.remove(&folder.at(&old)).await?;
         }
         result
@@ -357,6 +397,10 @@ impl<M: Member> Keeper<M> {
             Ok(line.newest_backup())
         };
         let newest = self.folder.decide(&mut catalog, newest).await?;
+        if newest != self.schedule.newest() {
+            // The member that has made it reports its own removals.
+            *self.metrics.changes.removal_error.lock() = None;
+        }
         self.schedule.saw(newest, Instant::now(), self.world.clock.unix_millis());
         if let Some(name) = newest {
             let file = catalog.files.iter().find(|file| file.name == name.to_string());
@@ -368,6 +412,9 @@ impl<M: Member> Keeper<M> {
 
     /// Writes a backup under a new name.
     async fn make(&mut self, catalog: &mut Catalog) -> Result<Written, Failure> {
+        if let Some(label) = self.probe {
+            self.folder.note(&label).await.map_err(Failure::NoFolder)?;
+        }
         let is_out_of_turn = !self.schedule.is_due(Instant::now());
         let (backup, label) = self.member.backup().await?;
         let ((own, member), taken) = (self.member.id(), backup.taken);
@@ -387,12 +434,16 @@ impl<M: Member> Keeper<M> {
         let note = (label.timeline != 0).then_some(Note::Label(name, label));
         if let Some(note) = &note {
             self.member.introduce(catalog).await?;
-            self.folder.note(note).await?;
+            if let Err(error) = self.folder.note(note).await {
+                self.probe = Some(*note);
+                return Err(Failure::NoFolder(error));
+            }
         }
         // A backup without its label looks like a fork. So the label of a failed upload stays until the folder was listed
         // without that backup.
-        if let Some(old) = self.doubtful.take().and_then(|begun| begun.label).filter(|old| Some(*old) != note)
-        {
+        let unused = [self.doubtful.take().and_then(|begun| begun.label), self.probe.take()];
+        let unused: Vec<Note> = unused.into_iter().filter(|old| *old != note).flatten().collect();
+        for old in unused {
             // If this fails too, retention removes the label.
             let _ = self.folder.places.remove(&self.folder.at(&old)).await;
         }
@@ -409,6 +460,7 @@ impl<M: Member> Keeper<M> {
         let mut upload = self.folder.places.create(place, backup.padded()).await?;
         let copy = async {
             while let Some(piece) = backup.next().await? {
+                self.note_progress();
                 written.add(&piece.blob);
                 upload.write(&piece.blob).await?;
             }
@@ -422,6 +474,7 @@ impl<M: Member> Keeper<M> {
         let mut content = self.folder.places.read(place).await?;
         let mut read = Sum::default();
         while let Some(bytes) = content.next().await {
+            self.note_progress();
             read.add(&bytes?);
         }
         if read.result() == written.result() { Ok(()) } else { Err(Failure::Differs(place.clone())) }

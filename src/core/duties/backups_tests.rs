@@ -54,6 +54,10 @@ impl Member for Fake {
         self.has_reported_failure
     }
 
+    fn known_failure(&self) -> Option<String> {
+        None
+    }
+
     fn has_jumped_since(&self, _: i64) -> bool {
         false
     }

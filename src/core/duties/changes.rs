@@ -128,14 +128,17 @@ impl Tenure<'_> {
         if piece::differ(fields.after, self.blocking(move |machine| mark_at(machine, last.to)).await?) {
             return Ok(Found::Forked(closed));
         }
+        // The writes have waited for their backup under earlier leaders too.
+        let age = Duration::from_millis(member.now().saturating_sub(last.part.chain.millis));
+        let since = Instant::now().checked_sub(age).unwrap_or(self.began);
         if !is_based {
-            member.progress.unbased.set(last.part.chain, self.began);
+            member.progress.unbased.set(last.part.chain, since);
         } else if let Some(older) = backup.filter(|backup| !last.part.chain.precedes(backup))
             && member.folder.refuses(&older).await?
         {
             // The leader that began this chain has not completed its backup.
             member.progress.unbased.distrust(backup);
-            member.progress.unbased.set(last.part.chain, self.began);
+            member.progress.unbased.set(last.part.chain, since);
         }
         Ok(Found::Open(Tip::after(&last, &fields, self.term)))
     }

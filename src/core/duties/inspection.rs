@@ -12,6 +12,7 @@ use crate::core::backups::folder::{Lineage, Verdict, audit};
 use crate::core::backups::place::PlaceError;
 use crate::core::limits;
 use crate::core::mvcc::State;
+use crate::core::mvcc::conditions::Uploads;
 
 /// The lists of parts that the next inspection takes as they are.
 #[derive(Default)]
@@ -50,14 +51,16 @@ impl Tenure<'_> {
         let (mut next_mend, mut pause) = (Instant::now(), limits::AUDIT_INTERVAL);
         loop {
             while !self.is_settled() {
+                // The uploads or the backup that it waits for have their own rows.
+                self.duty.rests(limits::AUDIT_RETRY);
+                self.standing.lock().unreadable = None;
                 sleep(limits::UPLOAD_POLL * 10).await;
             }
             let mut next = Instant::now() + limits::AUDIT_INTERVAL;
-            let verdict = match self.ask_in_time(own, &mut remembered).await {
-                Ok(Some(verdict)) => Ok(verdict),
-                Ok(None) => return,
-                Err(error) => Err(error),
-            };
+            let Some(verdict) = self.ask_in_time(own, &mut remembered).await.transpose() else { return };
+            if verdict.is_ok() {
+                self.standing.lock().unreadable = None;
+            }
             doubts = if matches!(verdict, Ok(Verdict::Sound { .. })) { 0 } else { doubts + 1 };
             let has_twin = matches!(verdict, Ok(Verdict::Sound { has_twin: true, .. } | Verdict::Foreign(_)));
             let is_first_backup_due =
@@ -65,14 +68,17 @@ impl Tenure<'_> {
             match verdict {
                 Ok(Verdict::Sound { .. }) => {
                     (self.standing.lock().restore, pause) = (Restore::Works, limits::AUDIT_INTERVAL);
+                    self.duty.succeeded(limits::AUDIT_INTERVAL);
                 }
                 // Uploads and removals go on during a list, and one request may fail.
                 _ if doubts == 1 || !self.is_settled() => {
                     (remembered, next) = (Remembered::default(), Instant::now());
                 }
-                Ok(Verdict::Broken(_)) if is_first_backup_due => next = Instant::now() + limits::AUDIT_RETRY,
-                Ok(Verdict::Broken(why)) => {
-                    self.standing.lock().fail(format!("{}: {why}", self.member.folder.place));
+                Ok(Verdict::NoBackup | Verdict::Broken(_)) if is_first_backup_due => {
+                    next = Instant::now() + limits::AUDIT_RETRY;
+                }
+                Ok(lack @ (Verdict::NoBackup | Verdict::Broken(_))) => {
+                    self.note_lack(lack).await;
                     if Instant::now() >= next_mend {
                         (next_mend, pause) =
                             (Instant::now() + pause, (2 * pause).min(limits::MEND_PAUSE_MAX));
@@ -80,9 +86,9 @@ impl Tenure<'_> {
                         (next, doubts) = (Instant::now() + limits::AUDIT_RETRY, 0);
                     }
                 }
-                Ok(Verdict::Foreign(why)) => self.standing.lock().fail(why),
+                Ok(Verdict::Foreign(why)) => self.note_unusable(why),
                 Err(error) => {
-                    self.standing.lock().fail(error.to_string());
+                    self.note_unreadable(error.to_string());
                     next = Instant::now() + limits::AUDIT_RETRY;
                 }
             }
@@ -91,6 +97,19 @@ impl Tenure<'_> {
                 () = self.users_have_changed(), if has_twin => return,
                 () = sleep_until(next) => {}
             }
+        }
+    }
+
+    /// Notes that the folder lacks uploads. A first backup that takes long is no loss, and ends its report itself.
+    async fn note_lack(&self, verdict: Verdict) {
+        let (place, had_uploads) = (&self.member.folder.place, self.standing.lock().expected.revision > 0);
+        if let Verdict::Broken(why) = verdict {
+            self.note_unusable(format!("{place}: {why}"));
+        } else if had_uploads {
+            self.note_unusable(format!("{place}: it has no full backup of this cluster"));
+        } else if self.member.failure(Uploads::Backups).is_none() {
+            let why = format!("{place}: the first full backup is not complete yet");
+            self.member.report(Uploads::Backups, Some(&why)).await;
         }
     }
 
@@ -133,7 +152,7 @@ impl Tenure<'_> {
         if let Ok(answer) = timeout(limits::AUDIT_INTERVAL, &mut answer).await {
             return answer;
         }
-        self.standing.lock().fail(format!("{} does not answer", self.member.folder.place));
+        self.note_unreadable(format!("{} does not answer", self.member.folder.place));
         answer.await
     }
 

@@ -9,6 +9,7 @@
 //! * `corruption`: comparison of the members' stores
 //! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one
 //! * `tenure`: the leader's part in that folder, with `changes` and `inspection`; `uploads`: what all these share
+//! * `upload_proof`: whether changes are uploaded; on every member
 //! * `role_notes`: what the folder must know about the role of the cluster
 //! * `failures`: when a lasting failure of these is reported again
 //! * `clocks`: comparison of the members' clocks
@@ -30,6 +31,7 @@ mod role_notes;
 mod scrub;
 mod space;
 mod tenure;
+mod upload_proof;
 mod uploads;
 
 #[cfg(test)]

@@ -23,6 +23,9 @@ use crate::core::mvcc::conditions::{Failing, Uploads};
 use crate::core::mvcc::timeline::Timeline;
 use crate::core::raft::machine::View;
 use crate::core::raft::store::Store as _;
+use crate::core::supervisor::{Duty, Task};
+
+const SLOW: &str = "the folder is slow, or does not answer";
 
 /// Why uploads do not go on.
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +61,8 @@ pub(super) struct Standing {
     /// Since when every attempt to take over has ended with the folder's refusal of its last piece.
     pub(super) refused_since: Option<Instant>,
     pub(super) restore: Restore,
+    /// Since when the folder cannot be inspected, and why.
+    pub(super) unreadable: Option<(Instant, String)>,
     /// Whether the chain must end, because the folder has lost some of it.
     pub(super) must_mend: bool,
 }
@@ -75,12 +80,15 @@ pub(super) enum Restore {
 /// Does a leader's part whenever this member leads, until consensus ends.
 pub(super) async fn run(member: Uploading) {
     let (consensus, mut last_term) = (&member.consensus, None);
+    let duty = consensus.duty(Task::Tenure);
     loop {
+        duty.rests(limits::AUDIT_INTERVAL);
         let (leader, term) = consensus.leader_and_term();
         if member.leads(term) {
             let (began, start) = (Instant::now(), OnceLock::new());
             Tenure {
                 member: &member,
+                duty: &duty,
                 term,
                 is_first_of_term: last_term.replace(term) != Some(term),
                 began,
@@ -99,6 +107,7 @@ pub(super) async fn run(member: Uploading) {
         tokio::select! {
             // A quarantine may end.
             () = sleep(limits::PIECE_INTERVAL), if leader == Some(consensus.id()) => {}
+            () = sleep(limits::AUDIT_INTERVAL) => {}
             is_running = consensus.wait_for_leader_change(leader) => if !is_running { return },
         }
     }
@@ -107,6 +116,8 @@ pub(super) async fn run(member: Uploading) {
 /// The work of one leader in one timeline.
 pub(super) struct Tenure<'a> {
     pub(super) member: &'a Uploading,
+    /// The row of the inspection.
+    pub(super) duty: &'a Duty,
     pub(super) term: u64,
     is_first_of_term: bool,
     pub(super) began: Instant,
@@ -234,10 +245,11 @@ impl Tenure<'_> {
     fn unusable_for(&self) -> Option<Duration> {
         // The report may be that of an earlier leader.
         let told = self.member.failure(Uploads::Restore).map(|(_, age)| age);
-        match &self.standing.lock().restore {
-            Restore::NotAsked => told,
-            Restore::Works => None,
-            Restore::Fails(since, _) => told.max(Some(since.elapsed())),
+        let standing = self.standing.lock();
+        match (&standing.restore, &standing.unreadable) {
+            (Restore::Fails(since, _), _) | (_, Some((since, _))) => told.max(Some(since.elapsed())),
+            (Restore::NotAsked, None) => told,
+            (Restore::Works, None) => None,
         }
     }
 
@@ -245,7 +257,7 @@ impl Tenure<'_> {
     pub(super) fn waiting_for(&self) -> Duration {
         let age_after = |revision| self.member.progress.backlog.lock().age_after(revision, Instant::now());
         if self.standing.lock().uploaded.is_some() {
-            return age_after(i64::MIN).map_or(Duration::ZERO, |(age, _)| age);
+            return self.member.backlog_age();
         }
         let Some((failing, told)) = self.member.failure(Uploads::Changes) else {
             return self.began.elapsed();
@@ -278,15 +290,21 @@ impl Tenure<'_> {
                     tracing::warn!(failure, after, "changes are not uploaded; trying again");
                     member.consensus.metrics().backup_failures.inc();
                 }
-                let has_caught_up = !member.world.keeping.changes || waiting < limits::PIECE_LATE;
-                was_stuck = stuck.is_some() || was_stuck && !has_caught_up;
-                if let Some((after, why)) = &stuck {
-                    member.report_failure(Uploads::Changes, *after, why).await;
+                let has_caught_up = !member.world.keeping.changes
+                    || waiting < limits::PIECE_LATE && member.progress.unbased.get().is_none();
+                let is_stuck = stuck.is_some();
+                was_stuck = is_stuck || was_stuck && !has_caught_up;
+                if let Some((after, why)) = stuck.or_else(|| self.why_behind()) {
+                    member.report_failure(Uploads::Changes, after, &why).await;
                 } else if has_caught_up {
                     member.report(Uploads::Changes, None).await;
                 }
-                self.report_restore(stuck.is_some()).await;
+                self.report_restore(is_stuck).await;
                 member.report(Uploads::Retention, member.world.keeping.mistake().as_deref()).await;
+            }
+            if !matches!(*self.standing.lock(), Standing { restore: Restore::Works, unreadable: None, .. }) {
+                let kinds = [Uploads::Restore, Uploads::Changes, Uploads::Backups];
+                member.mirror_failure(&kinds, self.duty, limits::AUDIT_INTERVAL);
             }
             sleep(limits::PIECE_INTERVAL).await;
         }
@@ -299,36 +317,62 @@ impl Tenure<'_> {
         let told = self.member.failure(Uploads::Changes).and_then(|(failing, _)| failing.after);
         let standing = self.standing.lock();
         let silence = standing.last_piece.map_or(self.began, |(at, ..)| at).elapsed().min(waiting);
-        let why = standing
-            .failure
-            .as_deref()
-            .or((silence >= limits::PIECE_STALLED).then_some("the folder is slow, or does not answer"))?;
+        let why = standing.failure.as_deref().or((silence >= limits::PIECE_STALLED).then_some(SLOW))?;
         Some((standing.uploaded.or(told), why.to_owned()))
     }
 
-    async fn report_restore(&self, is_stuck: bool) {
-        let has_begun = self.member.progress.own.lock().is_some();
-        let restore = {
-            let mut standing = self.standing.lock();
-            let is_late = !has_begun && self.began.elapsed() >= limits::PIECE_LATE;
-            if let Some(why) = standing.failure.clone().filter(|_| is_late) {
-                standing.fail(why);
-            }
-            standing.restore.clone()
-        };
-        match restore {
-            Restore::Works => self.member.report(Uploads::Restore, None).await,
-            // One event tells of an outage.
-            Restore::Fails(_, why) if !is_stuck => self.member.report(Uploads::Restore, Some(&why)).await,
-            Restore::Fails(..) | Restore::NotAsked => {}
+    /// Returns the same, if a restore would lose old writes although the uploads make progress.
+    fn why_behind(&self) -> Option<(Option<i64>, String)> {
+        // Until its first piece, a new process takes the waiting changes to be as old as the last upload.
+        if !self.member.world.keeping.changes || self.began.elapsed() < limits::PIECE_LATE {
+            return None;
         }
+        if self.waiting_for() >= limits::UPLOAD_LAG_MAX {
+            return Some((Some(self.standing.lock().uploaded?), SLOW.into()));
+        }
+        let (_, since) = self.member.progress.unbased.get()?;
+        (since.elapsed() >= limits::UPLOAD_LAG_MAX)
+            .then(|| (None, "they cannot be restored until their full backup is complete".into()))
     }
-}
 
-impl Standing {
+    async fn report_restore(&self, is_stuck: bool) {
+        let is_late = self.member.progress.own.lock().is_none() && self.began.elapsed() >= limits::PIECE_LATE;
+        let failure = self.standing.lock().failure.clone();
+        if let Some(why) = failure.filter(|_| is_late) {
+            self.note_unreadable(why);
+        }
+        let known = {
+            let mut standing = self.standing.lock();
+            // One event tells of an outage, also in the moment after its end.
+            if let Some((since, _)) = standing.unreadable.as_mut().filter(|_| is_stuck) {
+                *since = Instant::now();
+            }
+            (standing.unreadable.clone(), standing.restore.clone())
+        };
+        let failure = match known {
+            (Some((since, why)), _) if since.elapsed() >= limits::FOLDER_UNREADABLE => Some(why),
+            (_, Restore::Fails(_, why)) => Some(why),
+            (None, Restore::Works) => None,
+            (_, Restore::Works | Restore::NotAsked) => return,
+        };
+        self.member.report(Uploads::Restore, failure.as_deref()).await;
+    }
+
+    /// Notes that the folder does not tell what a restore would give.
+    pub(super) fn note_unreadable(&self, why: String) {
+        self.duty.failed(&why);
+        let unreadable = &mut self.standing.lock().unreadable;
+        if unreadable.is_none() {
+            tracing::warn!(failure = why, "the folder of backups cannot be inspected; trying again");
+        }
+        *unreadable = Some((unreadable.as_ref().map_or_else(Instant::now, |(since, _)| *since), why));
+    }
+
     /// Notes that a restore would not give the newest upload.
-    pub(super) fn fail(&mut self, why: String) {
-        let since = match &self.restore {
+    pub(super) fn note_unusable(&self, why: String) {
+        self.duty.failed(&why);
+        let mut standing = self.standing.lock();
+        let since = match &standing.restore {
             Restore::Fails(since, known) if are_alike(known, &why) => *since,
             restore => {
                 let failing = Failing { reason: why.clone(), ..Failing::default() };
@@ -336,6 +380,6 @@ impl Standing {
                 if let Restore::Fails(since, _) = restore { *since } else { Instant::now() }
             }
         };
-        self.restore = Restore::Fails(since, why);
+        standing.restore = Restore::Fails(since, why);
     }
 }

@@ -25,7 +25,7 @@ use crate::core::mvcc::conditions::{CONDITIONS_LEVEL, ConditionChange, Failing, 
 use crate::core::mvcc::timeline::{TIMELINE_LEVEL, Timeline};
 use crate::core::raft::Consensus;
 use crate::core::raft::store::Store as _;
-use crate::core::supervisor::Task;
+use crate::core::supervisor::{Duty, Task};
 
 /// The world of the uploads.
 #[derive(Clone)]
@@ -192,8 +192,14 @@ impl Uploading {
         self.progress.looked.notify_one();
     }
 
-    /// Looks at the state each second, until consensus ends.
+    /// Looks at the state and at the uploads of its changes, until consensus ends.
     pub(super) async fn keep_looking(self) {
+        let duty = self.consensus.duty(Task::FolderWatch);
+        // A slow list must delay no look, and a look waits while a large snapshot is installed.
+        futures::future::join(self.look_each_second(), self.prove_uploads(&duty)).await;
+    }
+
+    async fn look_each_second(&self) {
         loop {
             // A member that is cut off does not learn when changes are made.
             if self.consensus.leader_is_alive() || self.uploads() {
@@ -285,6 +291,16 @@ impl Uploading {
         let failing = self.consensus.machine().conditions().failures.remove(&uploads)?;
         let age = Duration::from_millis(self.now().abs_diff(failing.since));
         Some((failing, age))
+    }
+
+    /// Returns whether the cluster knows of a failure of these kinds. That is a problem already, so the row then shows its
+    /// reason and is not late.
+    pub(super) fn mirror_failure(&self, kinds: &[Uploads], duty: &Duty, next_in: Duration) -> bool {
+        let failures = self.consensus.machine().conditions().failures;
+        let Some(failing) = kinds.iter().find_map(|kind| failures.get(kind)) else { return false };
+        duty.rests(next_in);
+        duty.failed(&failing.reason);
+        true
     }
 
     /// Tells the cluster that uploads fail, or that they work, unless it knows that.

@@ -26,6 +26,22 @@ pub(crate) const CLOCK_SKEW: Duration = Duration::from_mins(1);
 pub(crate) const UPLOAD_REASON_INTERVAL: Duration = Duration::from_secs(10);
 /// Time without an uploaded piece after which waiting changes become an event, although no request has failed yet.
 pub(crate) const PIECE_STALLED: Duration = Duration::from_secs(10);
+/// Age of a write that a restore would lose, at which uploads count as failing in spite of progress. `status --check`
+/// promises 30 s; the rest is for a change of the leader.
+pub(crate) const UPLOAD_LAG_MAX: Duration = Duration::from_secs(20);
+/// Interval at which a member updates its row for the uploads of changes.
+pub(crate) const UPLOAD_PROOF_INTERVAL: Duration = Duration::from_secs(2);
+/// Time for which the row of the inspection may be late. Two inspections fit into it.
+pub(crate) const AUDIT_PATIENCE: Duration = Duration::from_secs(30);
+/// Interval at which a follower lists a folder again that lacks the uploads of its leader.
+pub(crate) const UPLOAD_PROOF_RETRY: Duration = Duration::from_secs(5);
+/// Time for which the leader must fail to read a folder before that counts as unusable. A short outage may leave requests
+/// without an answer for a further minute.
+pub(crate) const FOLDER_UNREADABLE: Duration = Duration::from_mins(2);
+/// Maximum time for which the task of full backups rests without renewing its row.
+pub(crate) const BACKUP_REST_MAX: Duration = Duration::from_secs(30);
+/// Time for one step of a full backup. A part may take 9.5 minutes on the slowest link.
+pub(crate) const BACKUP_STEP: Duration = Duration::from_mins(10);
 /// Time for which a folder must refuse its last piece before a new chain begins. It lets a changed permission take
 /// effect, and no change is uploaded meanwhile.
 pub(crate) const PIECE_REFUSED: Duration = Duration::from_secs(30);

@@ -1,5 +1,8 @@
 //! Metrics of the changes that the leader uploads between full backups.
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
@@ -16,6 +19,8 @@ pub(crate) struct ChangeMetrics {
     pub(crate) unusable: Gauge,
     /// `setstone_clock_difference_seconds`: largest difference between the clocks of the leader and a follower.
     pub(crate) clock_difference: Gauge,
+    /// Why this member could not remove old uploads after the newest backup. The status shows it.
+    pub(crate) removal_error: Arc<Mutex<Option<String>>>,
 }
 
 impl ChangeMetrics {
@@ -34,6 +39,7 @@ impl ChangeMetrics {
                 "setstone_clock_difference_seconds",
                 "Largest difference between this member's clock and that of its leader or followers, in whole seconds",
             ),
+            removal_error: Arc::default(),
         }
     }
 }

@@ -76,6 +76,8 @@ codes! {
     PeerUnreached "peer_unreached" Info Member "if that peer runs, check DNS, the peer port and the certificates";
     RequestUnfulfilled "request_unfulfilled" Info Member "repeat the command if it is still needed";
     FolderIsAhead "folder_is_ahead" Info Member "consider this before a recovery (docs/disasters.md)";
+    OldBackupsStay "old_backups_stay" Info Member
+        "unless the folder is append-only on purpose, allow the members to delete in it";
     LevelHeldBack "level_held_back" Info Cluster "finish the upgrade of all members, and wait for --level-delay";
     OrderedReady "ordered_ready" Info Cluster
         "delete the StatefulSet with --cascade=orphan, and create it with podManagementPolicy: Parallel (k8s/README.md, \"Switch to Parallel\")";

@@ -82,6 +82,13 @@ fn of_member(status: &MemberStatus) -> Vec<Problem> {
             status.request.as_ref().map(|what| format!("an operator's request, {what}")),
         ),
         (Code::FolderIsAhead, status.folder_note.clone()),
+        (
+            Code::OldBackupsStay,
+            status
+                .backup_removal_error
+                .as_ref()
+                .map(|why| format!("old backups could not be removed: {why}")),
+        ),
     ];
     let overdue = status.certificates.iter().filter(|certificate| certificate.overdue);
     single

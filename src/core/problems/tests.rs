@@ -51,6 +51,7 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("peer_unreached", json!({ "unreached": [""] })),
         ("request_unfulfilled", json!({ "request": "" })),
         ("folder_is_ahead", json!({ "folderNote": "" })),
+        ("old_backups_stay", json!({ "backupRemovalError": "" })),
         ("level_held_back", json!({ "levelHeldBack": "" })),
         ("ordered_ready", json!({ "podManagement": "" })),
         ("incomplete", json!({ "newestLevel": 0 })),

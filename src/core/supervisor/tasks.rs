@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::core::limits::{DUTY_PATIENCE, DUTY_PATIENCE_LONG};
+use crate::core::limits::{AUDIT_PATIENCE, DUTY_PATIENCE, DUTY_PATIENCE_LONG, UPLOAD_LAG_MAX};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -102,9 +102,9 @@ tasks! {
     Clocks "clock-check" Duty(DUTY_PATIENCE);
 
     // Backups.
-    Backups "backups" Other;
-    Tenure "uploads" Other;
-    FolderWatch "folder-watch" Other;
+    Backups "backups" Duty(DUTY_PATIENCE);
+    Tenure "backup-folder" Duty(AUDIT_PATIENCE);
+    FolderWatch "backup-changes" Duty(UPLOAD_LAG_MAX);
     OldReports "old-backup-reports" Other;
 
     // Any task that does one job and ends, such as recording an event.

@@ -4,6 +4,7 @@
 //! * `histories`: copies, heirs, and every revision of a random program
 //! * `losses`: total losses
 //! * `outages`: a store that is away, or has lost objects
+//! * `problems`: what `status --check` says, and when
 //! * `refusals`: uploads that a new leader cannot read
 //! * `volumes`: seeds that are larger than the volume
 
@@ -11,6 +12,7 @@ mod answers;
 mod histories;
 mod losses;
 mod outages;
+mod problems;
 mod refusals;
 mod volumes;
 

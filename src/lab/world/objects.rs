@@ -84,6 +84,9 @@ struct State {
     is_away: bool,
     is_read_only: bool,
     is_write_once: bool,
+    is_append_only: bool,
+    /// A suffix of keys, and the delay of their changes.
+    slow: Option<(&'static str, Duration)>,
 }
 
 fn no_answer() -> Error {
@@ -112,6 +115,9 @@ impl State {
         let missing = || not_found(key);
         match change {
             Change::Put(content) => self.store(key, content.clone())?,
+            Change::Delete if self.is_append_only => {
+                return Err(Error::PermissionDenied { path: key.into(), source: "append-only".into() });
+            }
             Change::Delete => drop(self.objects.remove(key).ok_or_else(missing)?),
             Change::Begin(upload) => drop(self.uploads.insert(*upload, BTreeMap::new())),
             Change::Part(upload, number, part) => {
@@ -175,6 +181,8 @@ impl Objects {
             is_away: false,
             is_read_only: false,
             is_write_once: false,
+            is_append_only: false,
+            slow: None,
         })))
     }
 
@@ -211,6 +219,18 @@ impl Objects {
     #[cfg(test)]
     pub(crate) fn set_read_only(&self, is_read_only: bool) {
         self.state().is_read_only = is_read_only;
+    }
+
+    /// Refuses to remove objects, or ends that.
+    #[cfg(test)]
+    pub(crate) fn set_append_only(&self, is_append_only: bool) {
+        self.state().is_append_only = is_append_only;
+    }
+
+    /// Delays each change of the keys with a suffix by a time, or ends that.
+    #[cfg(test)]
+    pub(crate) fn set_slow(&self, slow: Option<(&'static str, Duration)>) {
+        self.state().slow = slow;
     }
 
     /// Refuses to replace objects from now on, as a retention policy does.
@@ -304,6 +324,10 @@ impl Client {
 
     async fn change(&self, key: &Path, change: Change) -> Result<PutResult> {
         let (key, random): (&str, _) = (key.as_ref(), self.reach().await?);
+        let slow = self.objects.state().slow;
+        if let Some((_, delay)) = slow.filter(|(suffix, _)| key.ends_with(suffix)) {
+            sleep(delay).await;
+        }
         let mishap = self.objects.state().planned_mishap(key, &change).or(random);
         let apply = || self.objects.state().apply(key, &change);
         let answer = match mishap {

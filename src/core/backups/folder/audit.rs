@@ -28,6 +28,8 @@ pub(crate) enum Verdict {
         /// Whether the folder also has a copy of this cluster with the same keys.
         has_twin: bool,
     },
+    /// It finds no full backup of this cluster.
+    NoBackup,
     /// The cluster's own uploads are incomplete. A new full backup mends that.
     Broken(String),
     /// It refuses to choose, or gives another history. That needs an operator.
@@ -40,7 +42,7 @@ pub(crate) fn audit(catalog: &Catalog, own: Branch, expected: Expected) -> Resul
     let line = Line::whole(&lineage, own)?;
     let stretch = match Undecided::caught(line.newest())? {
         Ok(Some(stretch)) => stretch,
-        Ok(None) => return Ok(Verdict::Broken("it has no full backup of this cluster".into())),
+        Ok(None) => return Ok(Verdict::NoBackup),
         Err(why) => return Ok(Verdict::Broken(why)),
     };
     let (revision, backup) = (stretch.revision(), stretch.backup.revision);

@@ -12,7 +12,7 @@ use super::decoder::Decoder;
 use super::lineage::Lineage;
 use super::names::{Descent, Part, PieceName};
 use super::notes::{self, Note};
-use crate::core::backups::place::{Place, PlaceError, Places, Remedy};
+use crate::core::backups::place::{Listing, Place, PlaceError, Places, Remedy};
 use crate::core::limits;
 
 /// Makes a request that may be repeated. If it gets no answer within `patience`, an equal one runs beside it, and the
@@ -46,6 +46,11 @@ impl Folder {
         self.place.join(&name.to_string())
     }
 
+    /// Lists the folder, but none of its subfolders.
+    pub(crate) async fn contents(&self) -> Result<Listing, PlaceError> {
+        hedged(limits::FOLDER_PATIENCE, || self.places.contents(&self.place)).await
+    }
+
     /// Returns the names in the folder, with the pieces of its ends.
     pub(crate) async fn catalog(&self) -> Result<Catalog, PlaceError> {
         self.catalog_with(BTreeMap::new()).await
@@ -56,7 +61,7 @@ impl Folder {
         &self,
         mut listed: BTreeMap<Part, Vec<PieceName>>,
     ) -> Result<Catalog, PlaceError> {
-        let listing = hedged(limits::FOLDER_PATIENCE, || self.places.contents(&self.place)).await?;
+        let listing = self.contents().await?;
         let mut catalog = Catalog::new(listing.files, &listing.folders);
         // A note is written before the uploads that need it, so it is listed after them.
         if listing.folders.iter().any(|name| name == notes::FOLDER) {

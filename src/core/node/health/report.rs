@@ -111,6 +111,7 @@ impl Health {
             raised_alarms,
             backup_failures: failures.chain(folder_note.clone()).collect(),
             failing_uploads: conditions.failing_uploads(),
+            backup_removal_error: self.disk.metrics.changes.removal_error.lock().clone(),
             folder_note,
             level: figures.level.0,
             level_held_back: led.and_then(|term| conditions.level_held_back(term)).map(Into::into),

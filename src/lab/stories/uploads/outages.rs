@@ -236,6 +236,8 @@ async fn a_folder_that_has_lost_all_its_full_backups_is_mended() {
     let folder = Folder::new();
     let cluster = folder.found(1, full_backups_only).await;
     put(&cluster, "a", "2").await;
+    // Until the leader has seen a backup, it takes the next one for the first.
+    advance(limits::AUDIT_RETRY).await;
     folder.lose("");
     is_mended(&folder, &cluster).await;
 }

@@ -287,10 +287,13 @@ impl World {
         self.introduce(site);
         site.has_begun &= !self.bucket.catalog().is_continued(site.branch());
         self.work(site);
-        if matches!(self.verdict(site), Verdict::Broken(_)) {
+        if matches!(self.verdict(site), Verdict::NoBackup | Verdict::Broken(_)) {
             self.begin_chain(site);
             let verdict = self.verdict(site);
-            assert!(!matches!(verdict, Verdict::Broken(_)), "a new backup mends nothing: {verdict:?}");
+            assert!(
+                !matches!(verdict, Verdict::NoBackup | Verdict::Broken(_)),
+                "a new backup mends nothing: {verdict:?}"
+            );
         }
     }
 
