@@ -18,7 +18,7 @@ const THREAD: &str = "log-output";
 static PROCESS: OnceLock<Arc<Queue>> = OnceLock::new();
 
 /// Where a line goes.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Destination {
     Log,
     Stderr,
@@ -42,6 +42,17 @@ struct Waiting {
 }
 
 impl Waiting {
+    /// Returns the position for a new line; `None` if there is no room.
+    fn position(&self, destination: Destination) -> Option<usize> {
+        let has_room = self.bytes < limits::LOG_LINES_BYTES;
+        if destination == Destination::Log || self.bytes < limits::LOG_BACKLOG_BYTES {
+            return has_room.then_some(self.lines.len());
+        }
+        // The process may end before the output catches up, so an error overtakes the log.
+        let errors = self.lines.iter().take_while(|(to, _)| *to == Destination::Stderr).count();
+        (has_room || errors < limits::LOG_ERRORS).then_some(errors)
+    }
+
     fn count_loss(&mut self) {
         self.lost += 1;
         LOST_LINES.fetch_add(1, Ordering::Relaxed);
@@ -51,11 +62,9 @@ impl Waiting {
 impl Queue {
     fn push(&self, destination: Destination, line: &[u8]) {
         let mut waiting = self.waiting.lock();
-        if waiting.bytes >= limits::LOG_LINES_BYTES {
-            return waiting.count_loss();
-        }
+        let Some(position) = waiting.position(destination) else { return waiting.count_loss() };
         waiting.bytes += line.len();
-        waiting.lines.push_back((destination, line.to_vec()));
+        waiting.lines.insert(position, (destination, line.to_vec()));
         self.filled.notify_one();
     }
 
@@ -125,7 +134,7 @@ fn report_panic(panic: &PanicHookInfo<'_>) {
     flush();
 }
 
-/// Prints a line on standard error, after the waiting lines of the log.
+/// Prints a line on standard error, after the waiting lines of the log unless these are many.
 pub(super) fn print_error(text: &str) {
     match PROCESS.get() {
         Some(queue) => queue.push(Destination::Stderr, format!("{text}\n").as_bytes()),
@@ -164,6 +173,17 @@ mod tests {
             assert_eq!(queue.write_next(&mut output), lost);
         }
         assert_eq!(LOST_LINES.load(Ordering::Relaxed), 4);
+    }
+
+    #[test]
+    fn errors_overtake_a_full_queue_and_are_limited() {
+        let queue = Queue::default();
+        queue.push(Destination::Log, &vec![b'x'; limits::LOG_LINES_BYTES]);
+        for number in 0..limits::LOG_ERRORS {
+            queue.push(Destination::Stderr, &number.to_le_bytes());
+            assert!(queue.waiting.lock().lines[number].1 == number.to_le_bytes());
+        }
+        assert_eq!(queue.waiting.lock().position(Destination::Stderr), None);
     }
 
     /// The hook belongs to the whole process, so the test runs itself in another one.

@@ -17,3 +17,9 @@ pub(crate) const LOG_LINES_BYTES: usize = 4 << 20;
 /// Maximum time for which an exit or a panic waits for these lines. A reader that hangs must not prevent a restart.
 #[cfg(feature = "cli")]
 pub(crate) const LOG_LINES_WAIT: Duration = Duration::from_secs(1);
+/// Size of waiting lines from which a fatal error or a panic overtakes them, in bytes: the capacity of a pipe.
+#[cfg(feature = "cli")]
+pub(crate) const LOG_BACKLOG_BYTES: usize = 64 << 10;
+/// Number of such messages that a full queue still takes: one for each task of a member, with a margin.
+#[cfg(feature = "cli")]
+pub(crate) const LOG_ERRORS: usize = 100;
