@@ -265,7 +265,8 @@ serviceAccount:
   annotations: {}
 # The pods need a token to read their StatefulSet. null means true with rbac.create, and otherwise leaves it to the
 # ServiceAccount. false leaves out the token and the alert SetstoneStatefulSetUnreadable: then run
-# `setstone members resize` before each change of replicaCount.
+# `setstone members resize` before each change of replicaCount, and give `setstone status --check` the flag
+# `--accept stateful_set_unreadable`.
 automountServiceAccountToken: null
 # Lets the pods read their StatefulSet, among others. Without it the membership does not follow replicaCount.
 rbac:
