@@ -258,10 +258,7 @@ fn commit_hashes_are_only_in_the_pages_on_upgrades_and_security() {
 /// `tests/manifests` compares the metrics that have etcd's names with etcd's.
 #[test]
 fn every_metric_of_our_own_is_in_a_page() {
-    let manual = pages().into_iter().filter(|(page, _)| {
-        page == "SECURITY.md" || Path::new(page).parent().is_some_and(|folder| folder == Path::new("docs"))
-    });
-    let manual: String = manual.map(|(_, text)| text).collect();
+    let manual = std::fs::read_to_string(root().join("docs/reference/metrics.md")).unwrap();
     let documented: BTreeSet<&str> = words(&manual).collect();
     let sources = sources(&["src/core"], "rs");
     let registries = sources.iter().filter(|(path, _)| path.starts_with("src/core/metrics"));
@@ -275,7 +272,10 @@ fn every_metric_of_our_own_is_in_a_page() {
         ["", "_total", "_info"].iter().any(|suffix| documented.contains(&*format!("{name}{suffix}")))
     };
     let missing: Vec<_> = names.into_iter().filter(|name| !is_documented(name)).collect();
-    assert!(missing.is_empty(), "add these to docs/monitoring.md: {missing:#?}");
+    assert!(
+        missing.is_empty(),
+        "give these a series in metrics::documentation_tests, and run it: {missing:#?}"
+    );
 }
 
 #[test]

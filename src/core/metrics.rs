@@ -27,6 +27,8 @@ pub(crate) mod certificates;
 mod changes;
 mod cluster;
 mod damage;
+#[cfg(test)]
+mod documentation_tests;
 mod isolation;
 mod member_labels;
 mod peers;

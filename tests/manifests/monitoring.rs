@@ -101,7 +101,7 @@ fn alerts_and_dashboard_ask_for_metrics_that_exist() {
 #[test]
 fn each_metric_of_etcd_is_exported_with_its_labels_or_listed_as_missing() {
     let exported = metrics(&exported());
-    let page = std::fs::read_to_string(root().join("docs/monitoring.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/reference/metrics.md")).unwrap();
     let missing = page.split("## etcd's metrics that do not exist").nth(1).unwrap();
     // The second column may name what exists instead.
     let missing = missing.lines().filter_map(|row| row.split('|').nth(1)).flat_map(|cell| cell.split('`'));
