@@ -10,6 +10,7 @@
 //! * `backups`, `restore`, `restore_keys`: backups, and restores of them
 //! * `storage`: compression, and the cost of snapshots
 //! * `migrate`, `standby`: the move of a live etcd; a standby and its feed
+//! * `problems`: when a fault counts as a problem
 //! * `quota`: compaction near the quota
 //! * `repair`: the scrub, and the repair of a damaged state
 //! * `descriptors`: file descriptors
@@ -39,6 +40,7 @@ mod large;
 #[cfg(feature = "cli")]
 mod migrate;
 mod names;
+mod problems;
 mod quota;
 mod repair;
 mod restore;
@@ -73,6 +75,7 @@ pub use large::*;
 #[cfg(feature = "cli")]
 pub(crate) use migrate::*;
 pub use names::*;
+pub(crate) use problems::*;
 pub(crate) use quota::*;
 pub(crate) use repair::*;
 pub use restore::*;

@@ -42,6 +42,8 @@ parts! {
         pub times: Option<Timing>,
         pub alarms: Vec<String>,
         pub members: Vec<ListedMember>,
+        /// `None` if every desired pod is a member, or if no size is desired.
+        pub missing_members: Option<MissingMembers>,
         pub location: Location,
         /// `None` before this member has asked the others.
         pub survival: Option<Survival>,
@@ -72,6 +74,9 @@ parts! {
         pub backup_removal_error: Option<String>,
         /// What the folder of backups has that this member lacks, while there is no leader.
         pub folder_note: Option<String>,
+        /// Why the audit log loses lines, or has just lost some.
+        pub audit_loss: Option<String>,
+        pub unusable_certificates: Vec<UnusableCertificate>,
         pub certificates: Vec<Certificate>,
         /// The periodic tasks that run. Peers get only the problems that follow from them.
         pub duties: Vec<DutyStatus>,
@@ -177,6 +182,22 @@ parts! {
         pub overdue: bool,
     }
 
+    /// TLS files that have changed and cannot be used. The port keeps the previous ones.
+    pub struct UnusableCertificate {
+        pub port: String,
+        pub error: String,
+        /// Time for which they have been unusable.
+        pub seconds: u64,
+    }
+
+    /// Desired pods that are not members.
+    pub struct MissingMembers {
+        pub count: usize,
+        pub first_ordinal: u16,
+        /// Time for which no pod has been joining.
+        pub seconds: u64,
+    }
+
     /// A clause of readiness.
     pub struct Condition {
         pub name: String,
@@ -216,6 +237,8 @@ parts! {
         /// 0 if the volume is not checked.
         pub free_bytes: i64,
         pub sick: Option<String>,
+        /// Whether the state is known to be damaged, and not repaired.
+        pub damaged: bool,
     }
 
     #[derive(Copy, Eq)]

@@ -98,6 +98,7 @@ fn a_sink_without_a_reader_delays_neither_calls_nor_the_stop() {
     let put = format!("put {} x", "\x01".repeat(120_000));
     (0..26).for_each(|_| drop(member.must(&put)));
     assert!(member.process.metric("setstone_audit_lost_lines_total") > 0.0);
+    assert!(member.must("status").contains("warning audit_lines_lost"));
     assert!(member.stop().contains("lines of the audit log are being lost"));
 }
 

@@ -65,9 +65,17 @@ impl Audit {
         clock: Arc<dyn Clock>,
         metrics: &Metrics,
     ) -> (Self, Box<dyn Work>) {
-        let queue = Arc::new(Queue::new(clock, metrics.sharing.audit_lost_lines.clone()));
+        let queue = Arc::new(Queue::new(clock, metrics));
         let prefixes = prefixes.iter().cloned().map(Bytes::from).collect();
         (Self { queue: queue.clone(), prefixes }, Box::new(Writer::new(queue, sink)))
+    }
+
+    /// Keeps the report of lost lines up to date, also while no call writes a line. Runs until it is dropped.
+    pub(crate) async fn review_losses(self) {
+        loop {
+            tokio::time::sleep(limits::AUDIT_LOSS_RETRY).await;
+            self.queue.review_loss();
+        }
     }
 
     /// Adds a line, unless it is about keys outside of the prefixes. Never waits for the sink.

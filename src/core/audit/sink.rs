@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::{Action, Subject};
 use crate::core::env::{Clock, Work};
 use crate::core::limits;
+use crate::core::metrics::Metrics;
 
 /// The lines that wait.
 #[derive(Debug)]
@@ -20,6 +21,8 @@ pub(super) struct Queue {
     waiting: Mutex<Waiting>,
     changed: Notify,
     all_lost: Counter,
+    /// The reason that the status reports.
+    loss: Arc<Mutex<Option<String>>>,
 }
 
 #[derive(Debug, Default)]
@@ -28,12 +31,15 @@ struct Waiting {
     /// Number of lines that were lost since the last note about it in the sink.
     lost: u64,
     warned: Option<Instant>,
+    /// Whether the writer should try that note, even without another line.
+    is_note_due: bool,
     is_closed: bool,
 }
 
 impl Queue {
-    pub(super) fn new(clock: Arc<dyn Clock>, all_lost: Counter) -> Self {
-        Self { clock, waiting: Mutex::default(), changed: Notify::new(), all_lost }
+    pub(super) fn new(clock: Arc<dyn Clock>, metrics: &Metrics) -> Self {
+        let (all_lost, loss) = (metrics.sharing.audit_lost_lines.clone(), metrics.sharing.audit_loss.clone());
+        Self { clock, waiting: Mutex::default(), changed: Notify::new(), all_lost, loss }
     }
 
     pub(super) fn push(&self, line: &[u8]) {
@@ -56,9 +62,21 @@ impl Queue {
         waiting.lost += lines;
         if waiting.warned.is_none_or(|at| at.elapsed() >= limits::AUDIT_WARNING_INTERVAL) {
             waiting.warned = Some(Instant::now());
+            *self.loss.lock() = Some(reason.to_string());
             let lost = waiting.lost;
             drop(waiting);
             tracing::warn!(lost, %reason, "lines of the audit log are being lost; check its file or its reader");
+        }
+    }
+
+    /// Ends the report of a loss once the sink has taken the note about it, which proves that it works again.
+    pub(super) fn review_loss(&self) {
+        let mut waiting = self.waiting.lock();
+        if waiting.lost > 0 {
+            waiting.is_note_due = true;
+            self.changed.notify_one();
+        } else if waiting.warned.is_none_or(|at| at.elapsed() >= limits::AUDIT_LOSS_MEMORY) {
+            *self.loss.lock() = None;
         }
     }
 
@@ -110,7 +128,7 @@ impl Work for Writer {
             loop {
                 let (has_lines, is_closed) = {
                     let waiting = queue.waiting.lock();
-                    (!waiting.lines.is_empty(), waiting.is_closed)
+                    (!waiting.lines.is_empty() || waiting.is_note_due, waiting.is_closed)
                 };
                 if has_lines || is_closed {
                     return has_lines;
@@ -121,6 +139,7 @@ impl Work for Writer {
     }
 
     fn step(&mut self) {
+        self.queue.waiting.lock().is_note_due = false;
         let lines = std::mem::take(&mut self.queue.waiting.lock().lines);
         match self.write(&lines) {
             Ok(()) => {

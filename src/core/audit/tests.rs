@@ -128,3 +128,27 @@ async fn a_narrowed_log_has_ranges_that_reach_its_prefix() {
     let keys: Vec<_> = rig.lines().iter().map(|line| line["keys"][0]["key"].clone()).collect();
     assert_eq!(keys, ["m/1", "b", "c"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_is_reported_until_the_sink_works_although_no_line_follows() {
+    let mut rig = Rig::new(0, &[]);
+    let is_reported_after = async |rig: &mut Rig, seconds| {
+        let writes = async {
+            while rig.writer.wait().await {
+                rig.writer.step();
+            }
+        };
+        let both = futures::future::join(writes, rig.audit.clone().review_losses());
+        assert!(tokio::time::timeout(std::time::Duration::from_secs(seconds), both).await.is_err());
+        rig.metrics.sharing.audit_loss.lock().is_some()
+    };
+    rig.log(&put("k"));
+    assert!(is_reported_after(&mut rig, 605).await);
+    rig.disk.0.lock().1 = usize::MAX;
+    assert!(!is_reported_after(&mut rig, 21).await);
+    assert_eq!(rig.lines()[0]["lines"], 1);
+
+    rig.audit.queue.push(&vec![0; limits::AUDIT_QUEUE_BYTES + 1]);
+    assert!(is_reported_after(&mut rig, 29).await, "a short loss is seen too");
+    assert!(!is_reported_after(&mut rig, 11).await);
+}

@@ -9,9 +9,10 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
+use tokio::time::Instant;
 
 use crate::core::limits;
-use crate::core::status::Certificate;
+use crate::core::status::{Certificate, UnusableCertificate};
 
 /// Name of the metric with [`Validity::start`].
 pub(crate) const START: &str = "setstone_certificate_start_time_seconds";
@@ -48,9 +49,15 @@ impl Validity {
 /// The certificates of one port, by the label `use`. The port replaces them when its files change.
 pub(crate) type InUse = Arc<Mutex<Vec<(&'static str, Validity)>>>;
 
+/// Since when, and why, the changed files of one port cannot be used.
+pub(crate) type Unusable = Arc<Mutex<Option<(Instant, String)>>>;
+
 /// The certificates of all ports. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Certificates(Arc<Mutex<BTreeMap<&'static str, InUse>>>);
+pub(crate) struct Certificates(
+    Arc<Mutex<BTreeMap<&'static str, InUse>>>,
+    Arc<Mutex<BTreeMap<&'static str, Unusable>>>,
+);
 
 impl Certificates {
     /// Returns all certificates, as the status has them at the time `now`.
@@ -61,6 +68,21 @@ impl Certificates {
         }
         all.sort_by(|one, other| (&one.port, &one.usage).cmp(&(&other.port, &other.usage)));
         all
+    }
+
+    /// Returns the ports whose files cannot be used.
+    pub(crate) fn unusable(&self) -> Vec<UnusableCertificate> {
+        let ports = self.1.lock();
+        let unusable = ports.iter().filter_map(|(port, unusable)| {
+            let (since, error) = unusable.lock().clone()?;
+            Some(UnusableCertificate { port: (*port).into(), error, seconds: since.elapsed().as_secs() })
+        });
+        unusable.collect()
+    }
+
+    /// Reports the state of a port's files from now on.
+    pub(crate) fn report_files(&self, port: &'static str, unusable: Unusable) {
+        self.1.lock().insert(port, unusable);
     }
 
     /// Reports these certificates for a port, instead of earlier ones.

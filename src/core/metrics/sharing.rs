@@ -1,7 +1,9 @@
 //! Metrics of the limits of prefixes, and of the audit log. None names a key or a user.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
@@ -16,6 +18,8 @@ pub(crate) struct SharingMetrics {
     pub(crate) limit_refusals: Counter,
     /// `setstone_audit_lost_lines_total`: lines that did not reach the audit log.
     pub(crate) audit_lost_lines: Counter,
+    /// For the status: why the audit log loses lines, or has just lost some.
+    pub(crate) audit_loss: Arc<Mutex<Option<String>>>,
 }
 
 impl SharingMetrics {
@@ -27,6 +31,7 @@ impl SharingMetrics {
                 "setstone_prefix_limit_refusals",
                 "Writes in the cluster that the limit of a prefix refused",
             ),
+            audit_loss: Arc::default(),
             audit_lost_lines: r
                 .counter("setstone_audit_lost_lines", "Lines that did not reach the audit log"),
         }

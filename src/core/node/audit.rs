@@ -38,7 +38,7 @@ impl Auditing {
 
     /// Waits for `closing`, and then for the last lines.
     pub(super) async fn run(mut self, closing: CancellationToken) {
-        closing.cancelled().await;
+        closing.run_until_cancelled(self.audit.clone().review_losses()).await;
         self.audit.close();
         if tokio::time::timeout(limits::AUDIT_STOP, &mut self.written).await.is_err() {
             tracing::warn!("the sink of the audit log is blocked, so its last lines are lost");

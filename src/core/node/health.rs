@@ -1,5 +1,6 @@
 //! Readiness and liveness, with reasons. Collects the facts from which `membership::ready` decides.
 
+mod arrivals;
 mod report;
 
 use std::collections::BTreeMap;
@@ -12,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::arrivals::Arrivals;
 use super::disk::LocalDisk;
 use super::leaderless;
 use super::pods::Pods;
@@ -46,6 +48,7 @@ pub(super) struct Health {
     supervisor: Supervisor,
     /// The newest survey of the members; empty before the first.
     pub(super) survey: watch::Sender<Survey>,
+    arrivals: Mutex<Arrivals>,
     /// The zone in this member's settings.
     zone: Option<String>,
     name: String,
@@ -127,6 +130,7 @@ impl Health {
             scale,
             size,
             survey: watch::Sender::default(),
+            arrivals: Mutex::default(),
             zone: configured_zone(config),
             pods,
             supervisor,
@@ -145,6 +149,15 @@ impl Health {
         let mut statuses = self.pods.statuses(membership).await;
         statuses.insert(self.gate.position().member.ordinal(), self.status_for_peers());
         statuses
+    }
+
+    /// Compares the members of the newest survey with the desired pods.
+    pub(super) fn note_arrivals(&self, membership: &Membership) {
+        // A member that does not serve may have an old membership.
+        let is_serving = *self.serving.borrow();
+        let size = if is_serving { self.size.borrow().clone() } else { Size::default() };
+        let well = self.survey.borrow().well.clone();
+        self.arrivals.lock().note(&size.desired, &membership.ids(), &well, Instant::now());
     }
 
     /// Returns what the cluster survives; `None` before the first survey.

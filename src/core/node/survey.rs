@@ -52,6 +52,7 @@ impl Surveyor {
                 (listed, listed_at) = (self.list().await.unwrap_or_default(), Instant::now());
             }
             self.health.survey.send_modify(|survey| *survey = next(survey, &membership, &statuses, &listed));
+            self.health.note_arrivals(&membership);
             self.metrics.survival.set(self.health.survival());
             self.duty.succeeded(pause);
             // Nothing announces that a member has fallen silent or sick.

@@ -38,6 +38,8 @@ codes! {
     TaskFailed "task_failed" Critical Member "restart the member, and report the panic in its log as a bug";
     NeedsOperator "needs_operator" Critical Member "see docs/disasters.md";
     StorageFailed "storage_failed" Critical Member "read the member's log, and check its volume";
+    StateDamaged "state_damaged" Critical Member
+        "if another member is sound, wait for the repair; otherwise see docs/operating.md, \"Repair\"";
     NoSpace "no_space" Critical Cluster
         "make room, and run `setstone alarm disarm` (docs/errors.md, \"A full store\")";
     Corrupt "corrupt" Critical Cluster
@@ -56,6 +58,8 @@ codes! {
     DutyOverdue "duty_overdue" Warning Member "read the member's log; if that shows no cause, restart the member";
     NotServing "not_serving" Warning Member "if this lasts, read the member's log";
     MemberDown "member_down" Warning Cluster "run `setstone status` at that member, or start it";
+    MembersMissing "members_missing" Warning Cluster
+        "start them (`kubectl describe pods` says why they wait), or lower the desired size";
     DiskSick "disk_sick" Warning Member "check the volume and its node";
     MemoryShort "memory_short" Warning Member
         "give it more memory, or compact the history at the primary (docs/operating.md, \"Memory for keys and history\")";
@@ -73,6 +77,9 @@ codes! {
     StandbyFull "standby_full" Warning Member
         "raise its --quota-backend-bytes, or compact the primary and run `setstone defrag` here";
     CertificateExpires "certificate_expires" Warning Member "replace it";
+    CertificateUnusable "certificate_unusable" Warning Member
+        "correct the files before the member restarts, because it cannot start with them";
+    AuditLinesLost "audit_lines_lost" Warning Member "check the file of --audit-log, or its reader";
     PeerUnreached "peer_unreached" Info Member "if that peer runs, check DNS, the peer port and the certificates";
     RequestUnfulfilled "request_unfulfilled" Info Member "repeat the command if it is still needed";
     FolderIsAhead "folder_is_ahead" Info Member "consider this before a recovery (docs/disasters.md)";

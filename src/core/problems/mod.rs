@@ -1,6 +1,7 @@
 //! The list of problems, derived from the status. Pure. `codes` has their kinds.
 
 mod codes;
+mod faults;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ use crate::core::status::{
 pub(crate) fn added_to(status: MemberStatus) -> MemberStatus {
     let mut problems = [of_service(&status), of_member(&status), of_cluster(&status)].concat();
     problems.extend(status.survival.iter().flat_map(|survival| of_survival(survival, &status.name)));
+    problems.extend(faults::of_faults(&status));
     problems.extend(of_role(&status));
     problems.extend(of_stateful_set(&status));
     problems.extend(tasks::of_tasks(&status));

@@ -153,6 +153,11 @@ impl Keyring {
         }
     }
 
+    /// Returns why the last check could not use the files. Blocks while a check runs.
+    pub fn failure(&self) -> Option<String> {
+        self.0.last_read.lock().logged_error.clone()
+    }
+
     /// Returns the configuration for accepting connections, or `None` for a client.
     pub fn server(&self) -> Option<Arc<ServerConfig>> {
         self.0.configurations.read().server.clone()

@@ -40,6 +40,8 @@ impl Health {
             detail: clause.detail.clone(),
         };
         let (decided, hint) = self.decision(&start);
+        let audit_loss = self.disk.metrics.sharing.audit_loss.lock().clone();
+        let missing_members = self.arrivals.lock().missing(tokio::time::Instant::now());
         let last_stop = self.disk.last_stop();
         let size = self.size.borrow().clone();
         let is_ordered = size.management == PodManagement::OrderedReady;
@@ -66,6 +68,9 @@ impl Health {
             certificates: self.disk.metrics.certificates.status(self.now()),
             duties: self.supervisor.duties(),
             failed_tasks: self.supervisor.failed_tasks(),
+            unusable_certificates: self.disk.metrics.certificates.unusable(),
+            audit_loss,
+            missing_members,
             newest_level: Level::NEWEST.0,
             consensus: status::ConsensusStatus {
                 leader: position.leader.map(|id| id.to_string()),
@@ -172,6 +177,7 @@ impl Health {
                 .consensus()
                 .map_or(0, |consensus| consensus.metrics().disk_free_bytes.get()),
             sick: self.gate.sick_disk(),
+            damaged: self.disk.metrics.damage.damaged.get() != 0,
         }
     }
 }

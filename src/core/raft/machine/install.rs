@@ -104,6 +104,10 @@ impl Machine {
         drop(state);
         self.applied.send_replace(applied);
         self.publish(Published::Jumped(revision));
+        if self.is_damaged() {
+            // Only the scrub ends the report of damage, and its next round may be hours away.
+            self.suspect_damage();
+        }
         Ok(())
     }
 

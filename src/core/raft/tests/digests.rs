@@ -169,3 +169,18 @@ async fn compaction_removes_a_damaged_page_of_dead_records() {
     drop(machine);
     assert_eq!(open().with_state(State::digest), digest);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_that_replaces_a_damaged_state_wakes_the_scrub() {
+    for is_damaged in [false, true] {
+        let ((_, machine), mut items) = (filled(), Vec::new());
+        let mut add = |key: &Bytes, value: &Bytes| {
+            items.push(Ok((key.clone(), value.clone())));
+            Ok(())
+        };
+        machine.pin().visit(&mut add).unwrap();
+        machine.set_damaged(is_damaged);
+        machine.install(&mut items.into_iter()).unwrap();
+        assert_eq!(futures::FutureExt::now_or_never(machine.wait_suspected()).is_some(), is_damaged);
+    }
+}

@@ -68,3 +68,28 @@ fn of_the_trusted_certificates_the_one_that_is_due_first_counts() {
     append(&trusted, &make("long", 1, 299));
     expect(299);
 }
+
+#[tokio::test(start_paused = true)]
+async fn files_are_unusable_from_their_first_error_until_they_are_corrected() {
+    let directory = tempfile::tempdir().unwrap();
+    let make = |name| self_signed(directory.path(), name, days(1, 900));
+    let (material, metrics) = (material(&port(&make("own"), &make("ca"))), Metrics::new());
+    material.report("peer", &metrics);
+    let unusable_for = async || {
+        tokio::time::advance(Duration::from_secs(20)).await;
+        material.reload();
+        metrics.certificates.unusable().pop().map(|files| files.seconds)
+    };
+    let key = directory.path().join("own.key");
+    let previous = std::fs::read(&key).unwrap();
+    std::fs::copy(directory.path().join("ca.key"), &key).unwrap();
+    assert_eq!(unusable_for().await, Some(0));
+    std::fs::remove_file(&key).unwrap();
+    assert_eq!(unusable_for().await, Some(20));
+    std::fs::write(&key, previous).unwrap();
+    assert_eq!(unusable_for().await, None);
+    std::fs::write(&key, "nonsense").unwrap();
+    assert_eq!(unusable_for().await, Some(0));
+    make("own");
+    assert_eq!(unusable_for().await, None);
+}

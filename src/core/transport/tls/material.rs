@@ -11,6 +11,7 @@ use setstone_client::internal::tls::{
     CertifiedKey, Clients, Configurations, Contents, Keyring, Now, Recipe, Servers, certified_key, client,
     shown_key, trust, unusable,
 };
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::expiry::Used;
@@ -18,13 +19,13 @@ use super::{Allowed, Identity, KeyPair, Tls, TlsError, self_signed};
 use crate::core::env::{Clock, Files, Tasks, files};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
-use crate::core::metrics::certificates::InUse;
+use crate::core::metrics::certificates::{InUse, Unusable};
 use crate::core::supervisor::Duty;
 
 /// Certificates and their rustls configurations, kept up to date. Cheap to clone; clones share the
 /// configurations.
 #[derive(Clone, Debug)]
-pub struct Material(Keyring, InUse);
+pub struct Material(Keyring, InUse, Unusable);
 
 impl From<Material> for Keyring {
     fn from(material: Material) -> Self {
@@ -63,12 +64,13 @@ impl Material {
     fn new(port: Port, clock: Arc<dyn Clock>) -> Result<Self, TlsError> {
         port.tls.validate().map_err(TlsError::Settings)?;
         let in_use = port.in_use.clone();
-        Ok(Self(Keyring::new(port, clock)?, in_use))
+        Ok(Self(Keyring::new(port, clock)?, in_use, Unusable::default()))
     }
 
     /// Reports the dates of the certificates as those of `port`, also after their files have changed.
     pub(crate) fn report(&self, port: &'static str, metrics: &Metrics) {
         metrics.certificates.report(port, self.1.clone());
+        metrics.certificates.report_files(port, self.2.clone());
     }
 
     /// Checks the files for changes until `stop` is cancelled.
@@ -93,6 +95,9 @@ impl Material {
     /// files.
     pub(super) fn reload(&self) {
         self.0.reload();
+        let (failure, mut state) = (self.0.failure(), self.2.lock());
+        let since = state.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+        *state = failure.map(|error| (since, error));
     }
 
     /// Returns the configuration for accepting connections.

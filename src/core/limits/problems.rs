@@ -1,0 +1,12 @@
+//! Times after which a fault counts as a problem in the status, or ends as one.
+
+use std::time::Duration;
+
+/// Time for a desired pod to become a member: to be scheduled, attach its volume, pull the image and start.
+pub(crate) const ARRIVAL_PATIENCE: Duration = Duration::from_mins(1);
+/// Time for which the TLS files of a port may be unusable. A rotation replaces them one after the other.
+pub(crate) const ROTATION_PATIENCE: Duration = Duration::from_secs(30);
+/// Interval at which an audit log that has lost lines tries its sink again, if no call writes a line.
+pub(crate) const AUDIT_LOSS_RETRY: Duration = Duration::from_secs(10);
+/// Least time for which the status reports lost audit lines, so that a sink which fails now and then is seen.
+pub(crate) const AUDIT_LOSS_MEMORY: Duration = Duration::from_secs(30);
