@@ -35,6 +35,24 @@ tests:
       - {expr: ALERTS, eval_time: 2h, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
 
+  - name: problems that last, beside one that passes, one that needs no person, and two whose alerts are turned off
+    interval: 1m
+    input_series:
+      - {series: 'setstone_problems{job="s", instance="0", code="memory_short", severity="warning"}', values: 1x20 0x9}
+      - {series: 'setstone_problems{job="s", instance="0", code="of_a_later_version", severity="critical"}', values: 2x20 0x9}
+      - {series: 'setstone_problems{job="s", instance="0", code="certificate_unusable", severity="warning"}', values: 1x13 0x16}
+      - {series: 'setstone_problems{job="s", instance="0", code="ordered_ready", severity="info"}', values: 1x30}
+      - {series: 'setstone_problems{job="s", instance="0", code="stateful_set_unreadable", severity="warning"}', values: 1x30}
+      - {series: 'setstone_problems{job="s", instance="0", code="quorum_in_one_location", severity="warning"}', values: 1x30}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 14m, exp_samples: []}
+      - expr: count by (alertname, instance, code, severity) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SetstoneProblem", instance="0", code="memory_short", severity="warning"}', value: 1}
+          - {labels: '{alertname="SetstoneProblem", instance="0", code="of_a_later_version", severity="warning"}', value: 1}
+      - {expr: ALERTS, eval_time: 21m, exp_samples: []}
+
   - name: all pods of one cluster are gone, and one pod of another
     interval: 1m
     input_series:
@@ -351,6 +369,7 @@ tests:
         eval_time: 9m
         exp_samples:
           - {labels: '{alertname="SetstoneStandbyHalted", job="old"}', value: 1}
+          - {labels: '{alertname="SetstoneProblem", job="other"}', value: 1}
     alert_rule_test:
       # The text must neither blame the new primary nor advise a second one.
       - alertname: SetstoneStandbyHalted

@@ -52,6 +52,22 @@ groups:
         annotations:
           summary: The data of {{ $labels.instance }} is damaged, and was not repaired.
           description: The member needs a sound member to repair it. Its log names the file; docs/operating.md tells what to do.
+      - alert: SetstoneProblem
+        # The codes that are left out have alerts of their own. If you turn one of those off, this one stays quiet too.
+        expr: |
+          max by (namespace, job, instance, code) (setstone_problems{
+            code!~"no_leader|needs_operator|state_damaged|no_space|corrupt",
+            code!~"backup_unusable|standby_halted|two_primaries|not_serving|member_down",
+            code!~"members_missing|disk_sick|quorum_in_one_location|stateful_set_unreadable|backups_fail",
+            code!~"uploads_fail|demoted|standby_lags|certificate_expires|audit_lines_lost",
+            severity!="info"
+          }) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The member {{ $labels.instance }} has reported the problem {{ $labels.code }} for 15 minutes.
+          description: "`setstone status` in its pod names the cause and the next step. docs/errors.md lists the codes."
       - alert: SetstoneDiskSick
         expr: max by (namespace, job, instance) (setstone_disk_sick) == 1
         # A hung disk fails the liveness probe, and the kubelet restarts the container after 90 s.

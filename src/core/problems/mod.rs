@@ -1,5 +1,7 @@
 //! The list of problems, derived from the status. Pure. `codes` has their kinds.
 
+#[cfg(test)]
+mod alert_tests;
 mod codes;
 mod faults;
 mod tasks;
