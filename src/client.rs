@@ -112,8 +112,11 @@
 // * `local_watch`: watches, which continue after a restart
 // * `embedded`: `Client` for the member in this process
 // * `users`, `backup`: what else the embedded client can do
+// * `cluster_calls`: remote calls that the commands and the standby share
 
 mod backup;
+#[cfg(feature = "cli")]
+pub(crate) mod cluster_calls;
 #[cfg(test)]
 mod daily_tests;
 mod embedded;

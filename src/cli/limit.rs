@@ -11,10 +11,9 @@ use super::exit::{Exit, Failure};
 use super::text::Encoding;
 use super::{Global, output};
 use crate::client::Remote;
+use crate::client::cluster_calls::{list_limits, prefix_limits};
 use crate::core::error::Error;
-use crate::core::proto::sharing::{
-    Limit, LimitsResponse, ListLimitsRequest, RemoveLimitRequest, SetLimitRequest,
-};
+use crate::core::proto::sharing::{Limit, LimitsResponse, RemoveLimitRequest, SetLimitRequest};
 use crate::core::settings::values;
 
 /// Limit the keys and bytes of a prefix
@@ -74,7 +73,7 @@ pub(super) async fn run(
             let request = SetLimitRequest { prefix: encoding.decode(prefix)?, max_keys, max_bytes };
             internal::call(&client, "/setstone.sharing.v1.Sharing/SetLimit", true, request).await?
         }
-        Command::List => list(&client).await?,
+        Command::List => list_limits(&client).await?,
         Command::Remove { prefix } => {
             let request = RemoveLimitRequest { prefix: encoding.decode(prefix)? };
             internal::call(&client, "/setstone.sharing.v1.Sharing/RemoveLimit", true, request).await?
@@ -96,22 +95,9 @@ pub(super) async fn run(
     Ok(Exit::Ok)
 }
 
-async fn list(cluster: &Remote) -> Result<LimitsResponse, Error> {
-    internal::call(cluster, "/setstone.sharing.v1.Sharing/ListLimits", false, ListLimitsRequest {}).await
-}
-
-/// Returns a cluster's limits; `None` for etcd, and for a version without limits.
-pub(super) async fn all(cluster: &Remote) -> Result<Option<Vec<Limit>>, Error> {
-    match list(cluster).await {
-        // While a member lacks the call, the cluster is below the level of limits.
-        Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => Ok(None),
-        answer => Ok(Some(answer?.limits)),
-    }
-}
-
 /// Returns the number of a cluster's limits.
 pub(super) async fn count(cluster: &Remote) -> Result<usize, Error> {
-    Ok(all(cluster).await?.map_or(0, |limits| limits.len()))
+    Ok(prefix_limits(cluster).await?.map_or(0, |limits| limits.len()))
 }
 
 /// Returns the table of limits with their use.

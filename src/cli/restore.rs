@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use clap::Args;
 use futures::StreamExt as _;
-use prost::Message as _;
 use serde_json::json;
 
 use super::exit::{Exit, Failure};
@@ -15,12 +14,12 @@ use super::restore_keys::{self, Wish};
 use super::saved::Moment;
 use super::{Global, output};
 use crate::cli::progress::Working;
-use crate::client::content::{Head, Item};
+use crate::client::cluster_calls::leader;
 use crate::client::{Answer, Client, Connection};
 use crate::core::backups::folder::names::{Descent, time};
 use crate::core::backups::folder::{At, Folder, Saved};
 use crate::core::backups::place::{Place, PlaceError, Places};
-use crate::core::backups::{self, BackupError, Content, Survey};
+use crate::core::backups::{self, Content, Survey};
 use crate::core::env::Clock as _;
 use crate::core::env::clock::SystemClock;
 use crate::core::env::tasks::Threads;
@@ -104,11 +103,7 @@ pub(super) async fn run(
     if !yes && !confirm(&survey, &connection).await? {
         return Err(Failure::new(Exit::Failed, "nothing was changed"));
     }
-    let head = *content.head();
-    let answer = upload(&connection, head, None, content, Arc::new(Threads), |error| {
-        Error::Invalid(error.to_string())
-    })
-    .await?;
+    let answer = upload(&connection, content).await?;
     if let Err(error) = note_descent(place, &saved, answer.header.cluster).await {
         eprintln!("Warning: the folder does not learn where this cluster's content comes from: {error}");
     }
@@ -146,43 +141,18 @@ async fn note_descent(place: &Place, saved: &Saved, cluster: ClusterId) -> Resul
     Ok(())
 }
 
-/// Replaces the content of the cluster, and shows the progress. `follow` is that of [`Connection::restore`], and
-/// `unreadable` describes an error of `content`.
-pub(super) async fn upload(
-    connection: &Connection,
-    head: Head,
-    follow: Option<u64>,
-    content: Box<dyn Content>,
-    tasks: Arc<dyn crate::core::env::Tasks>,
-    unreadable: impl Fn(&BackupError) -> Error,
-) -> Result<Answer<()>, Error> {
+/// Replaces the content of the cluster, and shows the progress.
+async fn upload(connection: &Connection, content: Box<dyn Content>) -> Result<Answer<()>, Error> {
+    let head = *content.head();
     let bar = output::progress_bar(head.bytes);
-    let items = backups::stream(content, tasks).map(|portion| {
-        let portion = portion.map_err(|error| unreadable(&error))?;
-        // A surveyed content has the size that the quota counts, and a followed one that of its file.
-        let size = |item: &Item| {
-            if follow.is_some() { item.encoded_len() as u64 } else { backups::counted_bytes(item) }
-        };
-        bar.inc(portion.iter().map(size).sum());
+    let items = backups::stream(content, Arc::new(Threads)).map(|portion| {
+        let portion = portion.map_err(|error| Error::Invalid(error.to_string()))?;
+        bar.inc(portion.iter().map(backups::counted_bytes).sum());
         Ok(portion)
     });
-    let restored = connection.restore(head, follow, std::pin::pin!(items)).await;
+    let restored = connection.restore(head, None, std::pin::pin!(items)).await;
     bar.finish_and_clear();
     restored
-}
-
-/// Returns the endpoint of the leader, or the first one that answers: an empty cluster can only be restored
-/// into through its leader for the first minutes.
-pub(super) async fn leader(connections: &[Connection]) -> Result<Connection, Error> {
-    let (mut answering, mut last) = (None, Error::NoLeader);
-    for connection in connections.iter().cloned() {
-        match connection.status().await {
-            Ok(status) if status.value.leader == Some(status.header.member) => return Ok(connection),
-            Ok(_) => answering = answering.or(Some(connection)),
-            Err(error) => last = error,
-        }
-    }
-    answering.ok_or(last)
 }
 
 /// Asks whether the content may be replaced.

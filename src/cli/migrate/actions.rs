@@ -6,15 +6,14 @@ use futures::FutureExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::cut_over::{CutOver, Interrupt, Moved};
-use super::errors::{PAUSE, failure};
+use super::cut_over::{CutOver, Moved};
+use super::errors::{Failure, Interrupt, PAUSE};
 use super::mover::Mover;
 use super::old::{Kind, Old};
 use super::progress::Progress;
 use super::switchover::Switchover;
 use super::target::Target;
 use super::{follower, load, roles, standby, verdict};
-use crate::cli::exit::{Exit, Failure};
 use crate::client::Refusal;
 use crate::core::backups::folder::names::time;
 use crate::core::error::Error;
@@ -74,7 +73,7 @@ pub(super) struct Actions {
     pub cut_over: CutOver,
     pub progress: Progress,
     /// Handles the signals that end a command from then on.
-    pub interrupt: Box<dyn Fn() -> std::io::Result<Interrupt>>,
+    pub interrupt: Box<dyn Fn() -> Result<Interrupt, Failure>>,
 }
 
 impl Actions {
@@ -82,7 +81,9 @@ impl Actions {
     async fn mover(&mut self, old: &Old) -> Result<Option<Mover>, Error> {
         match standby::agree(old, &mut self.to, &self.progress).await? {
             Kind::WithRole => Ok(None),
-            Kind::Etcd | Kind::WithoutRole => Mover::new(old.clone(), self.to.clone()).await.map(Some),
+            Kind::Etcd | Kind::WithoutRole => {
+                Mover::new(old.clone(), self.to.clone(), &self.progress).await.map(Some)
+            }
         }
     }
 
@@ -99,7 +100,7 @@ impl Actions {
     /// Tries what a promotion needs, or with `is_cut_over` what `--cut-over` does.
     pub(super) async fn check(&mut self, old: &Old, is_cut_over: bool) -> Result<Done, Error> {
         let mover = if is_cut_over && self.is_copy(old).await? {
-            Some(Mover::new(old.clone(), self.to.clone()).await?)
+            Some(Mover::new(old.clone(), self.to.clone(), &self.progress).await?)
         } else {
             self.mover(old).await?
         };
@@ -173,19 +174,18 @@ impl Actions {
 
     /// Runs `--cut-over`.
     pub(super) async fn copy_or_cut_over(&mut self, old: &Old) -> Result<Done, Failure> {
-        if !self.is_copy(old).await.map_err(failure)? {
+        if !self.is_copy(old).await? {
             // An operator who moves an etcd has declared it the original, so a wrong copy of it is replaced.
             return Box::pin(self.cut_over(old, true)).await;
         }
-        let mut mover = Mover::new(old.clone(), self.to.clone()).await.map_err(failure)?;
+        let mut mover = Mover::new(old.clone(), self.to.clone(), &self.progress).await?;
         // Before the load, because a cluster that follows refuses a second attempt.
-        mover
-            .retry(limits::MIGRATE_PATIENCE, async |mover| self.cut_over.check_leases(mover).await)
-            .await
-            .map_err(failure)?;
+        mover.retry(limits::MIGRATE_PATIENCE, async |mover| self.cut_over.check_leases(mover).await).await?;
         let moved = Box::pin(self.cut_over.run(&mut mover, (self.interrupt)()?)).await;
-        let moved =
-            moved.map_err(|failed| Failure { text: format!("{}. {OPEN_A_COPY}", failed.text), ..failed })?;
+        let moved = moved.map_err(|failed| {
+            let text = format!("{}. {OPEN_A_COPY}", failed.text(&self.progress));
+            if failed.is_outcome_unknown() { Failure::Unknown(text) } else { Failure::Failed(text) }
+        })?;
         mover.to.remove_notes().await;
         let mut done = Done::of_move(moved);
         if matches!(moved, Moved::ByThisCommand(_)) {
@@ -196,28 +196,28 @@ impl Actions {
 
     /// Opens the cluster without a loss. With `mends`, a wrong copy of an etcd is replaced.
     async fn cut_over(&mut self, old: &Old, mends: bool) -> Result<Done, Failure> {
-        let Some(mut mover) = self.mover(old).await.map_err(failure)? else {
-            let (theirs, ours) = (old.role().await.map_err(failure)?, self.to.role().await.map_err(failure)?);
+        let Some(mut mover) = self.mover(old).await? else {
+            let (theirs, ours) = (old.role().await?, self.to.role().await?);
             if let Some(done) = Done::of_promotion(&ours).filter(|_| ours.predecessor() == theirs.cluster) {
-                return check_closed(old, ours.cluster).await.map(|()| done);
+                return check_closed(old, &self.progress, ours.cluster).await.map(|()| done);
             }
-            load::enlist(&mut self.to, &self.progress).await.map_err(failure)?;
+            load::enlist(&mut self.to, &self.progress).await?;
             let mut switchover = Switchover::new(old, self.to.clone(), &self.progress);
             let opened = Box::pin(switchover.run(self.cut_over.limit, (self.interrupt)()?)).await?;
-            let revision = opened.promotion.ok_or_else(|| failure(was_replaced()))?.revision;
+            let revision = opened.promotion.ok_or_else(was_replaced)?.revision;
             // Another command may have opened the cluster, and left the source alone.
             if !switchover.has_closed_source(&opened) {
-                check_closed(old, opened.cluster).await?;
+                check_closed(old, &self.progress, opened.cluster).await?;
             }
             return Ok(Done::of_promotion(&opened).unwrap_or_else(|| Done::by_another(revision)));
         };
-        let (kind, theirs) = old.probe().await.map_err(failure)?;
-        verdict::check_primary(&theirs).map_err(failure)?;
+        let (kind, theirs) = old.probe().await?;
+        verdict::check_primary(&theirs)?;
         mover.mends = mends && kind == Kind::Etcd;
         let moved = Box::pin(self.cut_over.run(&mut mover, (self.interrupt)()?)).await?;
         mover.to.remove_notes().await;
         if matches!(moved, Moved::ByAnother(_)) && !mover.mends {
-            check_closed(old, mover.to.state().await?.header.cluster.0).await?;
+            check_closed(old, &self.progress, mover.to.state().await?.header.cluster.0).await?;
         }
         Ok(Done::of_move(moved))
     }
@@ -230,9 +230,9 @@ impl Actions {
         {
             let Some(old) = old else { return Ok(done) };
             if !is_forced {
-                check_closed(old, ours.cluster).await?;
+                check_closed(old, &self.progress, ours.cluster).await?;
             } else if let Ok((_, theirs)) = old.probe().await {
-                verdict::check_given_up(ours, &theirs).map_err(failure)?;
+                verdict::check_given_up(ours, &theirs)?;
             }
             return Ok(done);
         }
@@ -241,7 +241,7 @@ impl Actions {
             role.as_ref().and_then(|ours| ours.promotion).map_or(0, |promotion| promotion.revision);
         let interrupt = (self.interrupt)()?;
         if role.is_none_or(|role| role.is_primary()) {
-            Last::of(&mut self.to).await.map_err(failure)?;
+            Last::of(&mut self.to).await?;
         }
         if let Some(old) = old {
             let (failed, theirs) = match old.probe().await {
@@ -249,7 +249,7 @@ impl Actions {
                     Ok(done) => return Ok(done),
                     Err(failed) => (failed, old.probe().await.ok().map(|(_, theirs)| theirs)),
                 },
-                Err(error) => (failure(error), None),
+                Err(error) => (error.into(), None),
             };
             if interrupt.now_or_never().is_some() {
                 return Err(failed);
@@ -257,10 +257,10 @@ impl Actions {
             self.check_force(failed, theirs.as_ref(), is_forced).await?;
             used = theirs.map_or(used, |theirs| theirs.revision.max(used));
         }
-        let last = Last::of(&mut self.to).await.map_err(failure)?;
+        let last = Last::of(&mut self.to).await?;
         // A source that claims an absurd revision must not keep the cluster closed.
         let used = used.clamp(last.revision, last.revision + limits::STANDBY_LONGEST_JUMP / 2);
-        let revision = force(&self.to, used).await.map_err(failure)?;
+        let revision = force(&self.to, used).await?;
         self.to.remove_notes().await;
         let stored = self.to.role().await.ok().as_ref().and_then(Done::of_promotion);
         Ok(stored.unwrap_or_else(|| last.forced(revision)))
@@ -286,7 +286,7 @@ impl Actions {
         let is_sound =
             theirs.is_some_and(|it| it.is_writable() && is_own(it)) && !found.is_halted && !found.is_foreign;
         let has_primary = theirs.is_some_and(|it| !it.is_primary());
-        let why = &failed.text;
+        let why = failed.text(&self.progress);
         let text = match (is_forced, is_sound) {
             (true, false) => {
                 self.progress.tell(&format!("The source is left as it is: {why}"));
@@ -296,7 +296,7 @@ impl Actions {
             (true, true) => {
                 format!("{why}. The source still accepts writes; to give it up, fence it or omit --from")
             }
-            (false, _) if is_sound || has_primary || failed.exit == Exit::OutcomeUnknown => {
+            (false, _) if is_sound || has_primary || failed.is_outcome_unknown() => {
                 return Err(failed);
             }
             (false, _) => {
@@ -306,7 +306,7 @@ impl Actions {
                 )
             }
         };
-        Err(Failure::new(Exit::Failed, text))
+        Err(Failure::Failed(text))
     }
 
     /// Closes a primary in favour of another one. It keeps its data.
@@ -359,16 +359,16 @@ impl Actions {
 }
 
 /// Refuses to report the promotion of an open cluster unless its source is known to be closed.
-async fn check_closed(old: &Old, cluster: u64) -> Result<(), Failure> {
+async fn check_closed(old: &Old, progress: &Progress, cluster: u64) -> Result<(), Failure> {
     let (_, theirs) = old.probe().await.map_err(|error| {
-        let why = failure(error).text;
+        let why = Failure::from(error).text(progress);
         let text = format!(
             "this cluster accepts writes, and the source may do so too: {why}. Try again, or fence the source and run \
              --promote --force"
         );
-        Failure::new(Exit::Failed, text)
+        Failure::Failed(text)
     })?;
-    verdict::check_closed(cluster, &theirs).map_err(failure)
+    verdict::check_closed(cluster, &theirs).map_err(Failure::from)
 }
 
 fn follows_none() -> Error {

@@ -14,8 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::errors::may_pass;
 use super::old::Old;
-use crate::core::env::Random as _;
-use crate::core::env::random::SystemRandom;
 use crate::core::error::Error;
 use crate::core::limits;
 
@@ -46,7 +44,7 @@ impl Block {
                 return Err(another());
             }
         }
-        let id = MARK | (SystemRandom.next_u64() & !MARK_BITS & !PULSE);
+        let id = MARK | (old.local().random.next_u64() & !MARK_BITS & !PULSE);
         Ok(Self { old: old.clone(), id, abandoned })
     }
 

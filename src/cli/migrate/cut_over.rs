@@ -5,15 +5,13 @@
 
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::block::Block;
-use super::errors::{PAUSE, cannot, failure};
+use super::errors::{Failure, Interrupt, PAUSE, cannot};
 use super::hashes::{self, Hashes};
 use super::mover::{End, Mover};
 use super::{descent, preflight, renewals};
-use crate::cli::exit::{Exit, Failure};
 use crate::client::Refusal;
 use crate::core::error::Error;
 use crate::core::limits::{self, MIGRATE_PATIENCE};
@@ -49,9 +47,6 @@ enum Attempt {
     /// The cluster is closed, and must load another snapshot for this reason.
     Load(String),
 }
-
-/// Waits for a signal, and returns the failure that it causes.
-pub(super) type Interrupt = LocalBoxFuture<'static, Failure>;
 
 impl CutOver {
     /// Runs the preflight alone. Returns what it has found out about the stores.
@@ -89,7 +84,7 @@ impl CutOver {
             let (block, end) = tokio::select! {
                 biased;
                 reason = &mut interrupt => return Err(reason),
-                prepared = Box::pin(self.prepare(mover, load.take())) => prepared.map_err(failure)?,
+                prepared = Box::pin(self.prepare(mover, load.take())) => prepared?,
             };
             let attempt = match end {
                 End::Opened(revision) => Attempt::Open(Moved::ByAnother(revision)),
@@ -104,7 +99,7 @@ impl CutOver {
             }
         }
         let why = load.unwrap_or_default();
-        Err(Failure::new(Exit::Failed, format!("{why}, although the cluster has loaded other snapshots")))
+        Err(Failure::Failed(format!("{why}, although the cluster has loaded other snapshots")))
     }
 
     /// Runs the preflight, and brings the cluster near the etcd. With a reason in `load`, it loads a snapshot first.
@@ -172,7 +167,8 @@ impl CutOver {
         let attempt = block.with_pulse(Box::pin(self.attempt(mover, block, interrupt))).await;
         let failed = match &attempt {
             Attempt::Open(_) | Attempt::Unknown(_) => return attempt,
-            Attempt::Failed(Failure { text, .. }) | Attempt::Load(text) => text.clone(),
+            Attempt::Failed(failure) => failure.text(&mover.progress),
+            Attempt::Load(text) => text.clone(),
         };
         let left = match (block.clear().await, attempt) {
             (Ok(()), attempt @ Attempt::Load(_)) => return attempt,
@@ -184,7 +180,7 @@ impl CutOver {
             (Ok(()), _) => "The etcd accepts writes again".into(),
             (Err(error), _) => format!("The etcd may still refuse writes ({error}). {UNBLOCK}"),
         };
-        Attempt::Failed(Failure::new(Exit::Failed, format!("{failed}. {left}")))
+        Attempt::Failed(Failure::Failed(format!("{failed}. {left}")))
     }
 
     /// Waits until both stores are equal, and opens the cluster.
@@ -203,13 +199,13 @@ impl CutOver {
             Some(Ok(End::Reached(revision))) => self.open(mover, revision).await,
             Some(Ok(End::Opened(revision))) => Attempt::Open(Moved::ByAnother(revision)),
             Some(Ok(End::Load(why))) => Attempt::Load(why),
-            Some(Err(error)) => Attempt::Failed(failure(error)),
+            Some(Err(error)) => Attempt::Failed(error.into()),
             None => {
                 let (seconds, why) = (self.limit.as_secs_f64(), &mover.obstacle);
                 let text = format!(
                     "the cut-over did not succeed within {seconds} s: {why}. The cluster takes no writes"
                 );
-                Attempt::Failed(Failure::new(Exit::Failed, text))
+                Attempt::Failed(Failure::Failed(text))
             }
         }
     }
@@ -244,7 +240,7 @@ impl CutOver {
                 let text = format!(
                     "the cluster refused to open, because the etcd changed after revision {revision}"
                 );
-                return Attempt::Failed(Failure::new(Exit::Failed, text));
+                return Attempt::Failed(Failure::Failed(text));
             }
             Ok(Err(error)) => error.to_string(),
             Err(_) => mover.obstacle.clone(),
@@ -257,7 +253,7 @@ impl CutOver {
              is at that revision or above and follows no longer, the move is complete. To go back to the etcd, stop \
              the cluster for good, and then run `etcdctl alarm disarm` on the etcd"
         );
-        Attempt::Unknown(Failure::new(Exit::OutcomeUnknown, text))
+        Attempt::Unknown(Failure::Unknown(text))
     }
 }
 

@@ -2,22 +2,58 @@
 
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use tonic::Code;
 
-use crate::cli::exit::{Exit, Failure};
+use super::progress::Progress;
 use crate::client::Refusal;
-use crate::core::error::{Error, ErrorKind};
+use crate::core::error::{Error, ErrorKind, shortened, without_passwords};
 
 /// Pause after an error that may pass, and between two looks at what another process does.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
 
-/// Returns the failure of a move. What is invalid is not the request of the user.
-pub(super) fn failure(error: Error) -> Failure {
-    match error {
-        Error::Invalid(text) => Failure::new(Exit::Failed, text),
-        error => error.into(),
+/// Why a command has failed.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// A call has failed.
+    Call(Error),
+    /// The text says why, and what is left behind.
+    Failed(String),
+    /// A step may have taken effect. The text says how to go on.
+    Unknown(String),
+}
+
+impl Failure {
+    pub(super) fn is_outcome_unknown(&self) -> bool {
+        match self {
+            Self::Call(error) => error.is_outcome_unknown(),
+            Self::Failed(_) => false,
+            Self::Unknown(_) => true,
+        }
+    }
+
+    /// Returns the message, without passwords.
+    pub(super) fn text(&self, progress: &Progress) -> String {
+        let text = match self {
+            Self::Call(error) => &progress.explain(error),
+            Self::Failed(text) | Self::Unknown(text) => text,
+        };
+        shortened(&without_passwords(text))
     }
 }
+
+/// In this part, [`Error::Invalid`] carries a complete message, and does not mean the request of the user.
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Invalid(text) => Self::Failed(text),
+            error => Self::Call(error),
+        }
+    }
+}
+
+/// Waits for a signal, and returns the failure that it causes.
+pub(super) type Interrupt = LocalBoxFuture<'static, Failure>;
 
 /// Returns a function that adds to an error what was tried.
 pub(super) fn cannot(what: &'static str) -> impl Fn(Error) -> Error {

@@ -13,14 +13,11 @@ use super::backlog::{self, Next, Reader};
 use super::descent::{self, Break};
 use super::errors::{PAUSE, cannot, may_pass, needs_snapshot};
 use super::intake::{self, Lag};
-use super::local::now;
 use super::old::Old;
 use super::progress::Progress;
 use super::target::Target;
 use super::{load, roles, verdict};
 use crate::client::Refusal;
-use crate::core::env::Random as _;
-use crate::core::env::random::SystemRandom;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::conditions::Standby;
@@ -82,7 +79,7 @@ impl Follower<'_> {
             (self.failing_since, self.needs_snapshot) = (None, None);
             return Ok(None);
         }
-        let (at, mut lag) = (now(), Lag::default());
+        let (at, mut lag) = (self.to.local.now(), Lag::default());
         let (feed, load) = self.open(&ours).await?;
         lag.add(at, feed.state.clone());
         let (lag, (writer, reader)) = (RefCell::new(lag), backlog::new(&self.to.local));
@@ -214,7 +211,7 @@ impl Follower<'_> {
         portion.repeat.compacted = theirs.compacted;
         loop {
             let last = portion.repeat.changes.last().map_or(0, |change| change.revision.main);
-            let (handover, next) = (portion.handover, SystemRandom.next_u64());
+            let (handover, next) = (portion.handover, self.to.local.random.next_u64());
             ours.revision = ours.revision.max(last);
             portion.found = lag.borrow_mut().findings(index, ours.revision);
             (portion.cursor, portion.next) = (std::mem::replace(&mut ours.cursor, next), next);

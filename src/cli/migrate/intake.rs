@@ -8,7 +8,6 @@ use tokio::time::{sleep, timeout};
 
 use super::backlog::Writer;
 use super::errors::{PAUSE, cannot, may_pass, needs_snapshot};
-use super::local::now;
 use super::old::Old;
 use super::roles::Feed;
 use super::samples::Samples;
@@ -76,7 +75,7 @@ pub(super) async fn run(
 async fn keep_looking(source: &Old, ours: &RoleState, lag: &RefCell<Lag>) -> Result<Infallible, Error> {
     loop {
         sleep(limits::STANDBY_LOOK).await;
-        let at = now();
+        let at = source.local().now();
         match source.role().await {
             Ok(theirs)
                 if theirs.cluster != ours.follows || theirs.revision < lag.borrow().theirs.revision =>

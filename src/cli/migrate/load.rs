@@ -1,5 +1,7 @@
 //! Loads a snapshot of the etcd into the cluster.
 
+use futures::StreamExt as _;
+use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
 use super::descent::{self, Break};
@@ -7,10 +9,10 @@ use super::errors::PAUSE;
 use super::old::Old;
 use super::progress::Progress;
 use super::target::Target;
-use crate::cli::restore::{self, leader};
+use crate::client::cluster_calls::leader;
 use crate::client::content::Head;
 use crate::client::{Answer, AuthStatus, Following, Refusal};
-use crate::core::backups::{self, BackupError, Content};
+use crate::core::backups::{self, Content};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::conditions::Standby;
@@ -120,10 +122,16 @@ pub(super) async fn upload(
             Head { auth_enabled: true, auth_revision: head.auth_revision.saturating_add(OWN_ROOT), ..head };
     }
     let connection = leader(to.remote().connections()).await?;
-    let unreadable = |error: &BackupError| Error::Invalid(format!("the snapshot of the etcd: {error}"));
-    let loaded =
-        restore::upload(&connection, head, Some(source), content, to.local.tasks.clone(), unreadable).await;
-    let revision = loaded?.header.revision;
+    let revision = {
+        let sent = progress.upload(head.bytes);
+        let items = backups::stream(content, to.local.tasks.clone()).map(|items| {
+            let items =
+                items.map_err(|error| Error::Invalid(format!("the snapshot of the etcd: {error}")))?;
+            sent(items.iter().map(|item| item.encoded_len() as u64).sum());
+            Ok(items)
+        });
+        connection.restore(head, Some(source), std::pin::pin!(items)).await?.header.revision
+    };
     if source != NO_SOURCE {
         progress.tell(&format!("loaded revision {revision}; following the etcd from there"));
     }

@@ -3,21 +3,22 @@
 use std::sync::Arc;
 
 use crate::core::backups::place::{Places, Spool};
-use crate::core::env::clock::SystemClock;
-use crate::core::env::tasks::Threads;
-use crate::core::env::{Clock as _, Tasks, run_blocking};
+use crate::core::env::{Clock, Random, Tasks, run_blocking};
 use crate::core::error::Error;
 
-/// Temporary files and threads.
+/// Temporary files, threads, the time and randomness.
 #[derive(Clone, Debug)]
 pub(super) struct Local {
     pub spool: Spool,
     pub tasks: Arc<dyn Tasks>,
+    pub clock: Arc<dyn Clock>,
+    pub random: Arc<dyn Random>,
 }
 
 impl Local {
-    pub(super) fn real() -> Self {
-        Self { spool: Spool::temporary(), tasks: Arc::new(Threads) }
+    /// Returns the seconds since 1970.
+    pub(super) fn now(&self) -> i64 {
+        i64::try_from(self.clock.unix_millis() / 1_000).unwrap_or(0)
     }
 
     pub(super) fn places(&self) -> Places {
@@ -31,9 +32,4 @@ impl Local {
     ) -> Result<T, Error> {
         run_blocking(&*self.tasks, job).await.map_err(|_| Error::Stopped)?
     }
-}
-
-/// Returns the seconds since 1970.
-pub(super) fn now() -> i64 {
-    i64::try_from(SystemClock.unix_millis() / 1_000).unwrap_or(0)
 }

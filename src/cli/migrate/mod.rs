@@ -62,27 +62,34 @@ mod switchover;
 #[cfg(test)]
 mod switchover_tests;
 mod target;
+mod terminal;
 mod verdict;
 
 use std::io::Write;
 use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::actions::{Actions, Done};
-use self::cut_over::{CutOver, Interrupt};
-use self::errors::failure;
+use self::cut_over::CutOver;
+use self::errors::Interrupt;
 use self::local::Local;
 use self::old::Old;
-use self::progress::Progress;
 use self::target::Target;
+use self::terminal::Terminal;
 use super::exit::{Exit, Failure};
 use super::signals::Signals;
 use super::tls::TlsOptions;
 use super::{Global, credentials, duration, output};
 use crate::client::{Options, Remote};
+use crate::core::backups::place::Spool;
+use crate::core::env::clock::SystemClock;
+use crate::core::env::random::SystemRandom;
+use crate::core::env::tasks::Threads;
 use crate::core::limits;
 
 /// Move a live etcd into this cluster, or keep it as a standby of another one
@@ -180,7 +187,7 @@ pub(super) async fn run(
     let mut signals = arguments.standby.then(|| Signals::new(false)).transpose()?;
     let done = tokio::select! {
         Some(_) = async { Some(signals.as_mut()?.next().await) } => return Ok(Exit::Ok),
-        done = execute(arguments, old.as_ref(), to, Box::new(interrupt)) => done?,
+        done = execute(arguments, old.as_ref(), to, Box::new(|| interrupt().map_err(|error| errors::Failure::Failed(error.to_string())))) => done?,
     };
     if global.json {
         output::print_json(out, &done.json)?;
@@ -195,14 +202,26 @@ async fn execute(
     arguments: &Arguments,
     old: Option<&Old>,
     to: Target,
-    interrupt: Box<dyn Fn() -> std::io::Result<Interrupt>>,
+    interrupt: Box<dyn Fn() -> Result<Interrupt, errors::Failure>>,
 ) -> Result<Done, Failure> {
     let cut_over = CutOver {
         stops_writes: arguments.stop_writes || arguments.promote,
         ignores_leases: arguments.ignore_leases,
         limit: arguments.cut_over_timeout.min(limits::MIGRATE_LONGEST_CUT_OVER),
     };
-    let mut actions = Actions { to, cut_over, progress: Progress::new(), interrupt };
+    let mut actions = Actions { to, cut_over, progress: Rc::new(Terminal::new()), interrupt };
+    let done = act(arguments, old, &mut actions).await;
+    done.map_err(|failed| {
+        let exit = if failed.is_outcome_unknown() { Exit::OutcomeUnknown } else { Exit::Failed };
+        Failure::new(exit, failed.text(&actions.progress))
+    })
+}
+
+async fn act(
+    arguments: &Arguments,
+    old: Option<&Old>,
+    actions: &mut Actions,
+) -> Result<Done, errors::Failure> {
     let done = match old {
         Some(old) if arguments.check => Box::pin(actions.check(old, arguments.cut_over)).await,
         _ if arguments.promote => return Box::pin(actions.promote(old, arguments.force)).await,
@@ -215,7 +234,7 @@ async fn execute(
         Some(old) => Box::pin(actions.follow(old)).await,
         None => actions.abort().await,
     };
-    done.map_err(failure)
+    Ok(done?)
 }
 
 /// Returns the etcd, if there is one, and the cluster.
@@ -253,7 +272,13 @@ fn sides(arguments: &Arguments, global: &Global) -> Result<(Option<Old>, Target)
     }
     let mut clients: Vec<Remote> =
         logins.iter().map(|login| Remote::new(&global.endpoints, login)).collect::<Result<_, _>>()?;
-    Ok((old.map(|old| Old::new(old, Local::real())), Target::new(clients.remove(0), clients, Local::real())))
+    let local = Local {
+        spool: Spool::temporary(),
+        tasks: Arc::new(Threads),
+        clock: Arc::new(SystemClock),
+        random: Arc::new(SystemRandom),
+    };
+    Ok((old.map(|old| Old::new(old, local.clone())), Target::new(clients.remove(0), clients, local)))
 }
 
 /// Handles the signals that end a command from now on. The future waits for one, and returns the failure that it causes.
@@ -267,7 +292,7 @@ fn interrupt() -> std::io::Result<Interrupt> {
             _ = quit.recv() => "SIGQUIT",
         };
         let text = format!("{signal} came before the cut-over; clients can only read from this cluster");
-        Failure::new(Exit::Failed, text)
+        errors::Failure::Failed(text)
     }))
 }
 

@@ -21,7 +21,7 @@ use super::old::Old;
 use super::progress::Progress;
 use super::samples::Samples;
 use super::target::Target;
-use crate::cli::restore::leader;
+use crate::client::cluster_calls::leader;
 use crate::client::content::{Change, Item, Lease, Repeat, item::Item as Kind};
 use crate::client::{Client, Following, Refusal, WatchEvent, Watched, Watcher};
 use crate::core::error::Error;
@@ -76,10 +76,10 @@ pub(super) struct Mover {
 impl Mover {
     /// Checks that both sides answer, and that the cluster can take the etcd. What fails here is a mistake in the
     /// arguments, and is not tried again.
-    pub(super) async fn new(old: Old, mut to: Target) -> Result<Self, Error> {
+    pub(super) async fn new(old: Old, mut to: Target, progress: &Progress) -> Result<Self, Error> {
         let (source, _) = old.newest().await.map_err(cannot("read from the etcd at --from"))?;
         to.check_takes_a_snapshot().await?;
-        let (progress, obstacle, leases) = (Progress::new(), String::new(), BTreeMap::new());
+        let (progress, obstacle, leases) = (progress.clone(), String::new(), BTreeMap::new());
         Ok(Self {
             old,
             to,
@@ -167,7 +167,7 @@ impl Mover {
 
     /// Returns the newest revision of the etcd. Halts if that contradicts the last look at the cluster.
     async fn observe(&mut self) -> Result<i64, Error> {
-        let time = super::local::now();
+        let time = self.to.local.now();
         let (source, newest) = self.old.newest().await.map_err(cannot("read from the etcd"))?;
         if source != self.source {
             let found = Break::Foreign { followed: ClusterId(self.source), found: ClusterId(source) };

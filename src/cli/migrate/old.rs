@@ -10,8 +10,7 @@ use super::errors::cannot;
 use super::local::Local;
 use super::roles;
 use super::snapshot::{self, Snapshot};
-use crate::cli::limit;
-use crate::cli::restore::leader;
+use crate::client::cluster_calls::{leader, prefix_limits};
 use crate::client::{
     Alarm, AlarmKind, Answer, AuthStatus, Client, Consistency, Following, Header, LeaseLife, NodeId, Range,
     Refusal, Remote, StoreHash, Watch, Watcher, watch_now,
@@ -47,6 +46,10 @@ impl Old {
 
     pub(super) fn remote(&self) -> &Remote {
         &self.0
+    }
+
+    pub(super) fn local(&self) -> &Local {
+        &self.1
     }
 
     /// Returns the role of a source that has one.
@@ -103,7 +106,7 @@ impl Old {
 
     /// Returns the prefix limits; `None` for etcd.
     pub(super) async fn limits(&self) -> Result<Option<Vec<Limit>>, Error> {
-        limit::all(&self.0).await
+        prefix_limits(&self.0).await
     }
 
     /// Returns the state of authentication. Each change of users and roles raises the revision. etcd 3.4 does not tell.

@@ -1,6 +1,5 @@
 //! Tools for stories with several clusters. Commands reach a cluster over its link; the checks use its first member.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser;
@@ -9,14 +8,16 @@ use futures::future::{LocalBoxFuture, select_all};
 use tokio_util::sync::CancellationToken;
 
 use super::actions::Done;
+use super::errors;
 use super::local::Local;
 use super::old::Old;
 use super::target::Target;
 use super::{Arguments, execute};
-use crate::cli::exit::{Exit, Failure};
+use crate::cli::exit::Failure;
 use crate::client::{Credentials, Embedded, Kv, Options, Remote};
 use crate::config::MemberConfig;
 use crate::core::backups::place::Spool;
+use crate::core::env::Env;
 use crate::core::mvcc::State;
 use crate::core::mvcc::role::Role;
 use crate::core::raft::machine::Machine;
@@ -77,11 +78,8 @@ impl Region {
     }
 
     pub(super) fn local(&self) -> Local {
-        let host = &self.cluster.outside;
-        Local {
-            spool: Spool { files: Arc::new(host.files.clone()), directory: "/".into() },
-            tasks: Arc::new(host.tasks.clone()),
-        }
+        let Env { files, tasks, clock, random, .. } = self.cluster.outside.env();
+        Local { spool: Spool { files, directory: "/".into() }, tasks, clock, random }
     }
 
     pub(super) fn migrate(&self, from: &Self, flags: &str) -> Run {
@@ -107,7 +105,7 @@ impl Region {
             Ok(signal
                 .clone()
                 .cancelled_owned()
-                .map(|()| Failure::new(Exit::Failed, "a signal"))
+                .map(|()| errors::Failure::Failed("a signal".into()))
                 .boxed_local())
         };
         Box::pin(async move { execute(&arguments, old.as_ref(), to, Box::new(interrupt)).await })

@@ -3,7 +3,7 @@
 use futures::StreamExt as _;
 
 use super::local::Local;
-use crate::cli::restore::leader;
+use crate::client::cluster_calls::leader;
 use crate::client::content::Head;
 use crate::client::{Client, Remote};
 use crate::core::backups::folder::Saved;

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::errors::{PAUSE, failure, may_pass};
-use super::local::now;
+use super::errors::{Failure, PAUSE, may_pass};
 use super::mover::Mover;
 use super::old::{Kind, Old};
 use super::progress::Progress;
@@ -80,11 +79,14 @@ pub(super) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infa
             Ok(Rest::Primary(text)) => (text, None),
             Ok(Rest::TwoPrimaries(text)) => (text, Some(true)),
             // The lag tells of these.
-            Err(error) if may_pass(&error) => (failure(error).text, None),
-            Err(error) => (failure(error).text, Some(false)),
+            Err(error) if may_pass(&error) => (Failure::from(error).text(progress), None),
+            Err(error) => (Failure::from(error).text(progress), Some(false)),
         };
-        let obstacle =
-            two_primaries.map(|two_primaries| Obstacle { at: now(), two_primaries, text: text.clone() });
+        let obstacle = two_primaries.map(|two_primaries| Obstacle {
+            at: to.local.now(),
+            two_primaries,
+            text: text.clone(),
+        });
         let is_obstacle = obstacle.is_some();
         if let Some(before) = before.as_ref().filter(|_| is_obstacle || has_reported) {
             // It has no effect if the role has changed meanwhile. After an error, the next round repeats it.
@@ -122,7 +124,7 @@ async fn follow(old: &Old, to: &mut Target, seen: &mut Seen, progress: &Progress
     let revision = if kind == Kind::WithRole {
         follower::run(old, to.clone(), Duration::MAX, progress).await?.revision
     } else {
-        let mut mover = Mover::new(old.clone(), to.clone()).await?;
+        let mut mover = Mover::new(old.clone(), to.clone(), progress).await?;
         tokio::select! {
             ended = mover.retry(Duration::MAX, Mover::follow_to_the_end) => ended?,
             () = upgrade(old, to), if kind == Kind::WithoutRole => return Ok(Rest::Upgraded),

@@ -9,14 +9,12 @@ use std::time::Duration;
 use futures::future::try_join;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cut_over::Interrupt;
 use super::descent::Break;
-use super::errors::{PAUSE, failure, may_pass};
+use super::errors::{Failure, Interrupt, PAUSE, may_pass};
 use super::old::Old;
 use super::progress::Progress;
 use super::target::Target;
 use super::{follower, roles, verdict};
-use crate::cli::exit::{Exit, Failure};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::role::{NO_SOURCE, RoleChange};
@@ -76,8 +74,8 @@ impl<'a> Switchover<'a> {
         let result = tokio::select! {
             biased;
             reason = interrupt => Err(reason),
-            opened = Box::pin(steps) => opened.map_err(failure),
-            opened = following => opened.map_err(failure),
+            opened = Box::pin(steps) => opened.map_err(Failure::from),
+            opened = following => opened.map_err(Failure::from),
         };
         let Err(failed) = result else { return result };
         let undone = self.retry(limits::MIGRATE_UNBLOCK, Self::undo).await;
@@ -85,16 +83,13 @@ impl<'a> Switchover<'a> {
         if let Some(opened) = self.to.role().await.ok().filter(RoleState::is_primary) {
             return Ok(opened);
         }
-        let why = &failed.text;
+        let why = failed.text(self.progress);
         Err(match undone {
             Ok(false) => failed,
-            Ok(true) => Failure::new(Exit::Failed, format!("{why}. The source accepts writes again")),
-            Err(error) => Failure::new(
-                Exit::OutcomeUnknown,
-                format!(
-                    "{why}. The source may be demoted, and that was not undone: {error}. Run this command again"
-                ),
-            ),
+            Ok(true) => Failure::Failed(format!("{why}. The source accepts writes again")),
+            Err(error) => Failure::Unknown(format!(
+                "{why}. The source may be demoted, and that was not undone: {error}. Run this command again"
+            )),
         })
     }
 

@@ -11,8 +11,7 @@ use super::errors::{PAUSE, cannot};
 use super::local::Local;
 use super::roles;
 use super::snapshot::{self, Snapshot};
-use crate::cli::limit;
-use crate::cli::restore::leader;
+use crate::client::cluster_calls::{leader, prefix_limits};
 use crate::client::content::item::Item;
 use crate::client::{Answer, Client, Following, Refusal, Remote, StoreHash};
 use crate::core::error::{Error, ErrorKind};
@@ -211,7 +210,7 @@ impl Target {
     /// Returns whether the cluster has these prefix limits, whatever their use.
     pub(super) async fn has_limits(&self, theirs: &[Limit]) -> Result<bool, Error> {
         let rule = |limit: &Limit| (limit.prefix.clone(), limit.max_keys, limit.max_bytes);
-        Ok(limit::all(&self.remote)
+        Ok(prefix_limits(&self.remote)
             .await?
             .is_none_or(|ours| ours.iter().map(rule).eq(theirs.iter().map(rule))))
     }

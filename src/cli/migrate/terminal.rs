@@ -1,0 +1,73 @@
+//! What `migrate` shows while it runs: a line that changes on a terminal, and a line now and then otherwise.
+
+use std::cell::Cell;
+use std::io::{IsTerminal as _, Write as _};
+use std::time::{Duration, Instant};
+
+use indicatif::ProgressBar;
+
+use super::progress::Observer;
+use crate::cli::{advice, output};
+use crate::core::error::Error;
+
+/// Interval between two lines about the lag, if nobody looks at a terminal.
+const REPORT: Duration = Duration::from_secs(10);
+
+pub(super) struct Terminal {
+    /// The line on the terminal; `None` without one.
+    line: Option<ProgressBar>,
+    reported: Cell<Option<Instant>>,
+}
+
+impl Terminal {
+    pub(super) fn new() -> Self {
+        let line = std::io::stderr().is_terminal().then(ProgressBar::new_spinner);
+        Self { line, reported: Cell::new(None) }
+    }
+}
+
+impl Observer for Terminal {
+    fn explain(&self, error: &Error) -> String {
+        advice::explain(error)
+    }
+
+    fn upload(&self, bytes: u64) -> Box<dyn Fn(u64) + Send + Sync> {
+        // A bar clears itself when it is dropped.
+        let bar = output::progress_bar(bytes);
+        Box::new(move |part| bar.inc(part))
+    }
+
+    fn tell(&self, text: &str) {
+        match &self.line {
+            Some(line) => line.println(text),
+            None => print(text),
+        }
+        self.reported.set(None);
+    }
+
+    fn lag(&self, revision: i64, newest: i64) {
+        let behind = newest.saturating_sub(revision).max(0);
+        let text = format!("following the etcd: at revision {revision} of {newest}, {behind} behind");
+        if let Some(line) = &self.line {
+            line.set_message(text);
+            line.tick();
+        } else if self.reported.get().is_none_or(|at| at.elapsed() >= REPORT) {
+            print(&text);
+            self.reported.set(Some(Instant::now()));
+        }
+    }
+}
+
+/// Removes the changing line.
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        if let Some(line) = &self.line {
+            line.finish_and_clear();
+        }
+    }
+}
+
+/// Prints a line if it can. A cut-over whose terminal is gone must still unblock the etcd, and `eprintln!` would panic.
+fn print(text: &str) {
+    let _ = writeln!(std::io::stderr(), "{text}");
+}
