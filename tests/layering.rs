@@ -115,6 +115,8 @@ fn allowed() -> Allowed {
                 "audit",
             ],
         ),
+        // Of raft, the codec.
+        ("standby", vec!["backups", "client", "mvcc", "proto", "raft"]),
         ("settings", vec!["client", "config", "transport"]),
         (
             "cli",
@@ -129,13 +131,17 @@ fn allowed() -> Allowed {
                 "raft",
                 "transport",
                 "seams",
+                "standby",
                 "proto",
             ],
         ),
         // Test tools look into everything. No other folder may name them.
         (
             "lab",
-            vec!["api", "backups", "cli", "client", "config", "mvcc", "node", "proto", "raft", "storage"],
+            vec![
+                "api", "backups", "cli", "client", "config", "mvcc", "node", "proto", "raft", "standby",
+                "storage",
+            ],
         ),
         ("seams", vec!["cli", "lab", "raft"]),
     ])
@@ -272,13 +278,31 @@ fn the_table_also_holds_for_imports_from_the_client() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+#[test]
+fn the_two_ways_of_the_standby_know_neither_each_other_nor_consensus() {
+    for (file, _) in all_sources().iter().filter(|(_, part)| part == "standby") {
+        for path in circles::paths(&code(&std::fs::read_to_string(file).unwrap())) {
+            let crosses = |from, to| file.parent().unwrap().ends_with(from) && path.contains(to);
+            let is_consensus = path.contains("::raft") && !path.contains("::raft::codec");
+            assert!(
+                !(crosses("feed", "::etcd::") || crosses("etcd", "::feed::") || is_consensus),
+                "{}: {path}",
+                file.display()
+            );
+        }
+    }
+}
+
 /// Crates that only one part may name.
 #[test]
 fn sled_openraft_and_the_client_protobufs_each_have_one_home() {
     let homes: [(&str, &[&str]); 5] = [
         ("sled::", &["storage"]),
         ("openraft::", &["raft", "lab", "released"]),
-        ("etcdserverpb", &["api", "client", "cli", "proto", "metrics", "lab", "internal", "released"]),
+        (
+            "etcdserverpb",
+            &["api", "client", "cli", "standby", "proto", "metrics", "lab", "internal", "released"],
+        ),
         ("hickory_resolver", &["env", "lab"]),
         ("rustls", &["transport"]),
     ];

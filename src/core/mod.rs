@@ -39,6 +39,8 @@ pub(crate) mod raft;
 pub(crate) mod seams;
 pub(crate) mod settings;
 pub(crate) mod sha256;
+#[cfg(feature = "cli")]
+pub(crate) mod standby;
 pub(crate) mod status;
 pub(crate) mod storage;
 pub(crate) mod supervisor;

@@ -1,69 +1,7 @@
 //! `setstone migrate`: moves a live etcd into a running cluster. The cluster loads a snapshot, repeats every change of
 //! the etcd, and takes over at the same revision. A standby does the same with another Setstone cluster, for months.
-//!
-//! | File | Purpose |
-//! |---|---|
-//! | `errors`, `samples` | which errors end a move; the lag. Pure |
-//! | `local`, `progress` | temporary files and threads; what the command shows meanwhile |
-//! | `old`, `target` | the calls to the source, and to the cluster |
-//! | `snapshot`, `load` | reading a snapshot, and loading it into the cluster |
-//! | `descent` | whether a snapshot continues the history of the cluster |
-//! | `standby`, `actions` | `--standby`, and the other flags. They choose between the two ways below |
-//!
-//! If both clusters are at level 5:
-//!
-//! | File | Purpose |
-//! |---|---|
-//! | `roles`, `verdict` | their calls; what their roles permit, which is pure |
-//! | `intake`, `backlog`, `follower` | reading the feed of the source, keeping it, and delivering it |
-//! | `switchover` | the clean promotion |
-//!
-//! With etcd, below level 5, or for a copy that leaves its source open:
-//!
-//! | File | Purpose |
-//! |---|---|
-//! | `batch`, `mover` | events of a watch as changes to repeat; following the etcd |
-//! | `hashes` | whether both stores are equal |
-//! | `block` | the alarm that makes the etcd refuse writes, for one cut-over at a time |
-//! | `renewals` | the clients that still renew leases at the etcd |
-//! | `preflight`, `cut_over` | trying what a cut-over needs; its steps, and what a failure leaves behind |
 
-mod actions;
-#[cfg(test)]
-mod application_tests;
-mod backlog;
-mod batch;
-mod block;
-mod cut_over;
-mod descent;
-mod errors;
-#[cfg(test)]
-#[cfg(feature = "clouds")]
-mod folder_tests;
-mod follower;
-#[cfg(test)]
-mod follower_tests;
-mod hashes;
-mod intake;
-mod load;
-mod local;
-mod mover;
-mod old;
-mod preflight;
-mod progress;
-#[cfg(test)]
-pub(crate) mod region_tests;
-mod renewals;
-pub(crate) mod roles;
-mod samples;
-mod snapshot;
-mod standby;
-mod switchover;
-#[cfg(test)]
-mod switchover_tests;
-mod target;
 mod terminal;
-mod verdict;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -74,12 +12,6 @@ use std::time::Duration;
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::actions::{Actions, Done};
-use self::cut_over::CutOver;
-use self::errors::Interrupt;
-use self::local::Local;
-use self::old::Old;
-use self::target::Target;
 use self::terminal::Terminal;
 use super::exit::{Exit, Failure};
 use super::signals::Signals;
@@ -91,6 +23,13 @@ use crate::core::env::clock::SystemClock;
 use crate::core::env::random::SystemRandom;
 use crate::core::env::tasks::Threads;
 use crate::core::limits;
+use crate::core::standby::actions::{Actions, Done};
+use crate::core::standby::copier;
+use crate::core::standby::etcd::cut_over::CutOver;
+use crate::core::standby::sides::errors::{self, Interrupt};
+use crate::core::standby::sides::local::Local;
+use crate::core::standby::sides::old::Old;
+use crate::core::standby::sides::target::Target;
 
 /// Move a live etcd into this cluster, or keep it as a standby of another one
 #[derive(Args, Clone, Debug)]
@@ -111,7 +50,7 @@ clients write to the cluster. They go on at the revision where they were.
 
 The source may also be a Setstone cluster. If it returns empty, older or as another cluster, this one keeps its data.")]
 #[allow(clippy::struct_excessive_bools)] // They are flags.
-pub(super) struct Arguments {
+pub(crate) struct Arguments {
     /// Client addresses of the etcd, separated by commas
     #[arg(long, value_name = "LIST", env = "SETSTONE_FROM", required_unless_present_any = ["abort", "force"])]
     from: Option<String>,
@@ -198,7 +137,7 @@ pub(super) async fn run(
 }
 
 /// Does what the arguments ask for.
-async fn execute(
+pub(crate) async fn execute(
     arguments: &Arguments,
     old: Option<&Old>,
     to: Target,
@@ -227,7 +166,7 @@ async fn act(
         _ if arguments.promote => return Box::pin(actions.promote(old, arguments.force)).await,
         Some(old) if arguments.cut_over => return Box::pin(actions.copy_or_cut_over(old)).await,
         Some(old) if arguments.standby => {
-            match Box::pin(standby::run(old, &mut actions.to, &actions.progress)).await {}
+            match Box::pin(copier::run(old, &mut actions.to, &actions.progress)).await {}
         }
         Some(old) if arguments.demote => Box::pin(actions.demote(old)).await,
         Some(old) if arguments.overwrite => Box::pin(actions.overwrite(old)).await,

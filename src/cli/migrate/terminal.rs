@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 
-use super::progress::Observer;
 use crate::cli::{advice, output};
 use crate::core::error::Error;
+use crate::core::standby::sides::progress::Observer;
 
 /// Interval between two lines about the lag, if nobody looks at a terminal.
 const REPORT: Duration = Duration::from_secs(10);

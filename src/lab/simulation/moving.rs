@@ -18,7 +18,6 @@ use super::shared::Shared;
 use super::watching::Observer;
 use super::workload::{Caller, patience};
 use super::world::{Dice, Pod};
-use crate::cli::migrate::roles;
 use crate::client::{Client as _, Refusal, Remote};
 use crate::core::env::simulated::mix;
 use crate::core::error::Error;
@@ -26,6 +25,7 @@ use crate::core::proto::changes::Piece;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Head, Repeat};
 use crate::core::proto::standby::Portion;
+use crate::core::standby::sides::roles;
 
 /// Pause between two attempts.
 const AGAIN: Duration = Duration::from_millis(100);

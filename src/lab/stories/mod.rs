@@ -18,6 +18,8 @@ mod memory;
 mod problems;
 mod queues;
 mod quota;
+#[cfg(feature = "cli")]
+mod regions;
 mod removals;
 mod restarts;
 mod restores;

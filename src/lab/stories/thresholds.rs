@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{join, join_all};
 
+use super::regions::{Region, following, standby};
 use super::uploads::Folder;
-use crate::cli::migrate::region_tests::{Region, following, standby};
 use crate::client::{Client, Consistency, Watch, WatchEvent, Watched, Watcher};
 use crate::config::MemberConfig;
 use crate::core::compression::tests::text;

@@ -1,0 +1,191 @@
+//! `--standby`: follows without an end, through every change of the roles (`docs/design/standby.md`).
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::etcd::mover::Mover;
+use super::feed::delivery;
+use super::sides::errors::{Failure, PAUSE, may_pass};
+use super::sides::old::{Kind, Old};
+use super::sides::progress::Progress;
+use super::sides::target::Target;
+use super::sides::{load, roles, verdict};
+use crate::core::error::Error;
+use crate::core::identity::ClusterId;
+use crate::core::limits;
+use crate::core::mvcc::Revision;
+use crate::core::mvcc::role::{NO_SOURCE, Obstacle, RoleChange, describe};
+use crate::core::proto::standby::RoleState;
+
+/// Returns what kind of source the cluster can take `old` for, and says what an old level lacks.
+pub(crate) async fn agree(old: &Old, to: &mut Target, progress: &Progress) -> Result<Kind, Error> {
+    let (kind, theirs) = old.probe().await?;
+    verdict::check_distinct(to.state().await?.header.cluster.0, theirs.cluster)?;
+    let side = match kind {
+        Kind::WithoutRole => "the source",
+        Kind::WithRole if to.call(roles::read_if_any).await?.is_none() => "this cluster",
+        Kind::Etcd | Kind::WithRole => return Ok(kind),
+    };
+    progress.tell(&format!(
+        "{side} is below level 5. Until both have it, the lag does not cover users, limits and leases. A promotion \
+         cannot demote the source: it waits for leases, and raises an alarm that `alarm disarm` ends and that other \
+         standbys ignore (docs/upgrading.md)"
+    ));
+    Ok(Kind::WithoutRole)
+}
+
+/// Why nothing is copied at present.
+enum Rest {
+    /// The cluster is the primary, as this text says.
+    Primary(String),
+    /// Both accept writes.
+    TwoPrimaries(String),
+    /// Both have reached level 5.
+    Upgraded,
+}
+
+/// What only this process knows.
+#[derive(Default)]
+struct Seen {
+    /// The cluster that it has seen promoted. Below level 5, nothing else remembers that.
+    opened: Option<ClusterId>,
+    /// The last id under which the source has followed the cluster. A recovery or a seed gives the cluster another one.
+    followed: Option<u64>,
+    /// The cluster's last revision under that id.
+    revision: i64,
+}
+
+impl Seen {
+    /// Notes the cluster's id and revision. A recovery and a seed raise the revision. Any other new cluster has lost the
+    /// data, and is no primary.
+    fn note(&mut self, cluster: u64, revision: i64) {
+        if self.followed.is_none_or(|id| id == cluster) {
+            self.revision = revision;
+        } else if revision <= self.revision {
+            self.followed = None;
+        }
+    }
+}
+
+/// Follows, and starts again after every error. It also outlives a promotion, and follows again after a demotion.
+pub(crate) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infallible {
+    let (mut said, mut pause, mut seen, mut has_reported) = (String::new(), PAUSE, Seen::default(), false);
+    loop {
+        let started = Instant::now();
+        let before = to.role().await.ok();
+        let (text, two_primaries) = match Box::pin(follow(old, to, &mut seen, progress)).await {
+            Ok(Rest::Upgraded) => continue,
+            Ok(Rest::Primary(text)) => (text, None),
+            Ok(Rest::TwoPrimaries(text)) => (text, Some(true)),
+            // The lag tells of these.
+            Err(error) if may_pass(&error) => (Failure::from(error).text(progress), None),
+            Err(error) => (Failure::from(error).text(progress), Some(false)),
+        };
+        let obstacle = two_primaries.map(|two_primaries| Obstacle {
+            at: to.local.now(),
+            two_primaries,
+            text: text.clone(),
+        });
+        let is_obstacle = obstacle.is_some();
+        if let Some(before) = before.as_ref().filter(|_| is_obstacle || has_reported) {
+            // It has no effect if the role has changed meanwhile. After an error, the next round repeats it.
+            has_reported = to.change(before, RoleChange::Report(obstacle)).await.is_err() || is_obstacle;
+        }
+        if text != said || started.elapsed() > limits::STANDBY_PAUSE {
+            progress.tell(&text);
+        }
+        pause = if text == said { (pause * 2).min(limits::STANDBY_PAUSE) } else { PAUSE };
+        said = text;
+        let _ = timeout(pause, next_turn(to, before)).await;
+    }
+}
+
+/// Waits until the cluster has left the turn of `known`.
+async fn next_turn(to: &mut Target, known: Option<RoleState>) {
+    let Some(known) = known else { return std::future::pending().await };
+    while !to.role().await.is_ok_and(|now| now.turn != known.turn) {
+        sleep(limits::STANDBY_LOOK).await;
+    }
+}
+
+async fn follow(old: &Old, to: &mut Target, seen: &mut Seen, progress: &Progress) -> Result<Rest, Error> {
+    let state = to.state().await?;
+    let cluster = state.header.cluster;
+    if state.value.source.is_none() {
+        let was_promoted = seen.opened == Some(cluster)
+            || to.call(roles::read_if_any).await?.is_some_and(|ours| ours.turn > 0);
+        if let Some(rest) = of_primary(old, (cluster.0, state.header.revision), was_promoted, seen).await? {
+            return Ok(rest);
+        }
+        load::enlist(to, progress).await?;
+    }
+    let kind = agree(old, to, progress).await?;
+    let revision = if kind == Kind::WithRole {
+        delivery::run(old, to.clone(), Duration::MAX, progress).await?.revision
+    } else {
+        let mut mover = Mover::new(old.clone(), to.clone(), progress).await?;
+        tokio::select! {
+            ended = mover.retry(Duration::MAX, Mover::follow_to_the_end) => ended?,
+            () = upgrade(old, to), if kind == Kind::WithoutRole => return Ok(Rest::Upgraded),
+        }
+    };
+    seen.opened = Some(cluster);
+    Ok(Rest::Primary(format!("the cluster was opened for writes at revision {revision}")))
+}
+
+/// Looks at the source of a cluster that accepts writes. Returns `None` if the cluster is meant to become its standby.
+async fn of_primary(
+    old: &Old,
+    (cluster, revision): (u64, i64),
+    was_promoted: bool,
+    seen: &mut Seen,
+) -> Result<Option<Rest>, Error> {
+    let stays = || {
+        Rest::Primary("the cluster is the primary; it stays open, and follows again after a demotion".into())
+    };
+    seen.note(cluster, revision);
+    let theirs = match old.probe().await {
+        Ok((_, theirs)) => theirs,
+        Err(_) if was_promoted || seen.followed.is_some() => return Ok(Some(stays())),
+        Err(_) if revision == Revision::EMPTY_STORE => return Ok(None),
+        Err(error) => {
+            return Err(Error::Invalid(format!(
+                "the cluster has data and accepts writes, and --from cannot confirm that it is its standby: {error}"
+            )));
+        }
+    };
+    verdict::check_distinct(cluster, theirs.cluster)?;
+    if theirs.is_writable() && (was_promoted || theirs.predecessor() == cluster) {
+        let other = describe(theirs.cluster, &roles::address(old.remote()));
+        return Ok(Some(Rest::TwoPrimaries(format!(
+            "after a promotion, both this cluster and {other} accept writes"
+        ))));
+    }
+    seen.followed = Some(theirs.follows).filter(|id| *id == cluster || seen.followed == Some(*id));
+    Ok((was_promoted || seen.followed.is_some() || theirs.follows == NO_SOURCE).then(stays))
+}
+
+/// Waits until both clusters have roles.
+async fn upgrade(old: &Old, to: &mut Target) {
+    while to.role().await.is_err() || old.role().await.is_err() {
+        sleep(limits::STANDBY_PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_cluster_stays_the_primary_only_if_it_continues_the_revisions() {
+        for (before, after, stays) in [(50, 1, false), (1, 1, false), (50, 2, false), (50, 1_000_050, true)] {
+            let mut seen = Seen { followed: Some(7), ..Seen::default() };
+            seen.note(7, before);
+            seen.note(8, after);
+            seen.note(8, after);
+            assert_eq!(seen.followed.is_some(), stays, "{before} {after}");
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! The source's side of a follower: reads a feed into the backlog, and measures the lag.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+
+use futures::TryStreamExt as _;
+use tokio::time::{sleep, timeout};
+
+use super::backlog::Writer;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::conditions::{Contact, Standby};
+use crate::core::proto::standby::RoleState;
+use crate::core::standby::sides::errors::{PAUSE, cannot, may_pass, needs_snapshot};
+use crate::core::standby::sides::old::Old;
+use crate::core::standby::sides::roles::Feed;
+use crate::core::standby::sides::samples::Samples;
+use crate::core::standby::sides::verdict;
+
+/// The looks at the source. They go by its log index, which also counts the changes that have no revision.
+#[derive(Default)]
+pub(super) struct Lag {
+    samples: Samples,
+    at: i64,
+    /// The newest state of the source.
+    pub theirs: RoleState,
+}
+
+impl Lag {
+    /// Adds a state that was read after the time `at`.
+    pub(super) fn add(&mut self, at: i64, theirs: RoleState) {
+        // A source that is a standby itself is only as new as its own lag says.
+        let is_newest = theirs.is_primary() || theirs.demotion.is_some();
+        if let Some(time) = if is_newest { Some(at) } else { theirs.found.and_then(|found| found.synced) } {
+            self.samples.add(time.min(at), theirs.index as i64);
+        }
+        (self.at, self.theirs) = (at, theirs);
+    }
+
+    /// Returns the findings about a cluster that has everything up to this log index, and this revision.
+    pub(super) fn findings(&mut self, index: u64, revision: i64) -> Standby {
+        let contact =
+            Some(Contact { at: self.at, behind: self.theirs.revision.saturating_sub(revision).max(0) });
+        Standby { contact, ..self.samples.findings(index as i64) }
+    }
+}
+
+/// Runs until the feed breaks, or the cluster must not follow the source any more. `ours` is the state of the cluster.
+pub(super) async fn run(
+    source: &Old,
+    ours: &RoleState,
+    mut feed: Feed,
+    mut backlog: Writer,
+    lag: &RefCell<Lag>,
+) -> Error {
+    let ours = RoleState { cluster: ours.cluster, follows: feed.state.cluster, ..RoleState::default() };
+    let unreadable =
+        |error| if needs_snapshot(&error) { error } else { cannot("read the feed of the source")(error) };
+    let read = async {
+        // The source sends a message each second, and pings find a dead connection. One revision may take long.
+        while let Ok(message) = timeout(limits::CALLER_LONG_TIMEOUT, feed.messages.try_next()).await
+            && let Some(message) = message.map_err(unreadable)?
+        {
+            backlog.push(&message).await?;
+        }
+        Err(Error::NotServing("the feed of the source has ended".into()))
+    };
+    let Err(error): Result<Infallible, Error> = tokio::select! {
+        ended = read => ended,
+        ended = keep_looking(source, &ours, lag) => ended,
+    };
+    error
+}
+
+async fn keep_looking(source: &Old, ours: &RoleState, lag: &RefCell<Lag>) -> Result<Infallible, Error> {
+    loop {
+        sleep(limits::STANDBY_LOOK).await;
+        let at = source.local().now();
+        match source.role().await {
+            Ok(theirs)
+                if theirs.cluster != ours.follows || theirs.revision < lag.borrow().theirs.revision =>
+            {
+                return Err(Error::NotServing("another store answers in the place of the source".into()));
+            }
+            Ok(theirs) => {
+                verdict::check_source(ours, &theirs)?;
+                lag.borrow_mut().add(at, theirs);
+            }
+            // The lag grows meanwhile.
+            Err(error) if may_pass(&error) => {}
+            Err(error) => {
+                // If the user has changed, the feed is about to deliver that.
+                sleep(PAUSE).await;
+                return Err(error);
+            }
+        }
+    }
+}

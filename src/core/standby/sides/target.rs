@@ -1,0 +1,223 @@
+//! The cluster that takes over the etcd.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures::future::{join_all, select_ok, try_join_all};
+use setstone_client::internal;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::errors::{PAUSE, cannot};
+use super::local::Local;
+use super::roles;
+use super::snapshot::{self, Snapshot};
+use crate::client::cluster_calls::{leader, prefix_limits};
+use crate::client::content::item::Item;
+use crate::client::{Answer, Client, Following, Refusal, Remote, StoreHash};
+use crate::core::error::{Error, ErrorKind};
+use crate::core::limits;
+use crate::core::mvcc::auth::ROOT;
+use crate::core::mvcc::conditions::Standby;
+use crate::core::mvcc::old_conditions::{self, NOTES};
+use crate::core::mvcc::role::RoleChange;
+use crate::core::proto::sharing::Limit;
+use crate::core::proto::standby::RoleState;
+use crate::core::proto::status::{Findings, StandbyRequest};
+use crate::core::raft::codec;
+
+/// The cluster.
+#[derive(Clone)]
+pub(crate) struct Target {
+    /// Client of the user that the cluster knows at present.
+    remote: Remote,
+    /// Clients of other users. Those of the source replace those of the cluster.
+    spares: Vec<Remote>,
+    pub local: Local,
+}
+
+/// Returns whether the cluster does not take the caller for an administrator.
+fn is_denied(error: &Error) -> bool {
+    use Refusal::{AuthFailed, PermissionDenied, UserEmpty, UserNotFound};
+    matches!(error.kind(), ErrorKind::Refused(AuthFailed | PermissionDenied | UserEmpty | UserNotFound))
+}
+
+impl Target {
+    pub(crate) fn new(remote: Remote, spares: Vec<Remote>, local: Local) -> Self {
+        Self { remote, spares, local }
+    }
+
+    pub(crate) fn remote(&self) -> &Remote {
+        &self.remote
+    }
+
+    /// Makes a call. Changes the user if the cluster knows only another one.
+    pub(crate) async fn call<T>(
+        &mut self,
+        call: impl AsyncFn(&Remote) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let mut result = call(&self.remote).await;
+        if !result.as_ref().is_err_and(is_denied) {
+            return result;
+        }
+        for spare in &mut self.spares {
+            match spare.following().await {
+                Ok(_) => {
+                    std::mem::swap(&mut self.remote, spare);
+                    return call(&self.remote).await;
+                }
+                Err(error) if is_denied(&error) => {}
+                Err(error) => result = Err(error),
+            }
+        }
+        result
+    }
+
+    /// Returns what the cluster follows, and its revision.
+    pub(crate) async fn state(&mut self) -> Result<Answer<Following>, Error> {
+        self.call(async |remote| remote.following().await).await
+    }
+
+    /// Returns the role of a cluster that has one.
+    pub(crate) async fn role(&mut self) -> Result<RoleState, Error> {
+        self.call(roles::read).await.map_err(cannot("read the state of the cluster"))
+    }
+
+    /// Changes the role, if the cluster is still in the turn of `known`. Returns the new state.
+    pub(crate) async fn change(&mut self, known: &RoleState, change: RoleChange) -> Result<RoleState, Error> {
+        self.call(async |remote| roles::change(remote, known, change.clone()).await).await
+    }
+
+    /// Refuses a cluster that would take no writes after its opening.
+    pub(crate) async fn check_alarms(&self) -> Result<(), Error> {
+        if self.remote.alarms().await?.value.is_empty() {
+            return Ok(());
+        }
+        Err(Error::Invalid(
+            "the cluster has an alarm, and would refuse writes; `setstone alarm list` shows it".into(),
+        ))
+    }
+
+    /// Refuses a standby with a member that stays full. The first write there would raise NOSPACE for all members.
+    pub(crate) async fn check_room(&self) -> Result<(), Error> {
+        let until = Instant::now() + limits::STANDBY_FULL_PATIENCE;
+        while self.is_full().await? {
+            if Instant::now() >= until {
+                return Err(Error::Invalid(
+                    "the cluster has no room for writes below its quota. Raise its --quota-backend-bytes, or compact the \
+                     source and run `setstone defrag` here".into(),
+                ));
+            }
+            sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Returns whether a member has no room for writes. One that is down must not prevent a promotion.
+    async fn is_full(&self) -> Result<bool, Error> {
+        let asked = self.remote.connections().iter().map(|member| Box::pin(roles::is_full(member)));
+        let (is_full, others) = select_ok(asked).await?;
+        // A member before 0.6.0 answers only for itself.
+        let others = join_all(others.into_iter().map(|answer| timeout(limits::REPORT_TIMEOUT, answer)));
+        Ok(is_full || others.await.contains(&Ok(Ok(true))))
+    }
+
+    /// Refuses a cluster that neither follows nor is empty, before anything is loaded.
+    pub(crate) async fn check_takes_a_snapshot(&mut self) -> Result<(), Error> {
+        let state = self.state().await?;
+        if state.value.source.is_some() {
+            return Ok(());
+        }
+        let revision = state.header.revision;
+        let has_others = |names: Answer<Vec<String>>| names.value.iter().any(|name| name != ROOT);
+        let what = if revision > 1 {
+            format!("holds data already and is at revision {revision}")
+        } else if !self.remote.leases().await?.value.is_empty() {
+            "has leases".into()
+        } else if has_others(self.remote.user_list().await?) || has_others(self.remote.role_list().await?) {
+            "has users or roles besides root".into()
+        } else {
+            return Ok(());
+        };
+        Err(Error::Invalid(format!(
+            "the cluster at --endpoints {what}; only an empty cluster can take over an etcd. If a cut-over has opened \
+             it, the move is complete"
+        )))
+    }
+
+    /// Returns `None` if the member that answers is too old for the call. Its cluster is then below level 5.
+    async fn call_standby(&self, request: StandbyRequest) -> Result<Option<Findings>, Error> {
+        // Findings that are added twice change nothing, so the call may be repeated as a read is.
+        match Box::pin(internal::call(&self.remote, "/setstone.status.v1.Status/Standby", false, request))
+            .await
+        {
+            Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    /// Returns what is known of the cluster as a standby.
+    pub(crate) async fn findings(&self) -> Result<Standby, Error> {
+        if let Some(known) = self.call_standby(StandbyRequest::default()).await? {
+            return Ok(known.into());
+        }
+        let leases = try_join_all(NOTES.map(|id| self.remote.time_to_live(id, false))).await?;
+        let notes: BTreeMap<_, _> = NOTES.zip(leases.iter().map(|lease| lease.value.granted)).collect();
+        Ok(old_conditions::of_notes(|id| notes.get(&id).copied().filter(|value| *value > 0)))
+    }
+
+    /// Removes the notes of an open cluster below level 5. One that stays has no effect.
+    pub(crate) async fn remove_notes(&self) {
+        join_all(NOTES.map(|id| self.remote.revoke(id))).await;
+    }
+
+    /// Adds findings, if the cluster follows the one with the id `source`.
+    pub(crate) async fn record(&self, source: u64, found: Standby) -> Result<(), Error> {
+        let recorded = match self.call_standby(StandbyRequest { source, found: Some(found.into()) }).await {
+            Ok(None) => self
+                .remote
+                .repeat(codec::repeat_to_content(old_conditions::repeat(source, found)))
+                .await
+                .map(drop),
+            answer => answer.map(drop),
+        };
+        match recorded {
+            // The next look at the cluster finds out what has happened.
+            Err(error) if error.is_remote_refusal(Refusal::NotFollowing) => Ok(()),
+            recorded => recorded,
+        }
+    }
+
+    /// Returns the hash of the password of `root`, if authentication is enabled. Only a snapshot has it.
+    pub(crate) async fn root_password(&self) -> Result<Option<Bytes>, Error> {
+        if !self.remote.auth_status().await?.value.enabled {
+            return Ok(None);
+        }
+        let mut content = self.snapshot().await?.content().await?;
+        while let Some(item) = content.next().map_err(|error| Error::Storage(error.to_string()))? {
+            if let Some(Item::User(user)) = item.item
+                && user.name == ROOT
+            {
+                return Ok(Some(user.password));
+            }
+        }
+        Err(Error::NotServing("the snapshot of the cluster lacks the user root".into()))
+    }
+
+    pub(crate) async fn snapshot(&self) -> Result<Snapshot, Error> {
+        snapshot::fetch(&self.remote, &self.local, "the snapshot of the cluster").await
+    }
+
+    /// Returns whether the cluster has these prefix limits, whatever their use.
+    pub(crate) async fn has_limits(&self, theirs: &[Limit]) -> Result<bool, Error> {
+        let rule = |limit: &Limit| (limit.prefix.clone(), limit.max_keys, limit.max_bytes);
+        Ok(prefix_limits(&self.remote)
+            .await?
+            .is_none_or(|ours| ours.iter().map(rule).eq(theirs.iter().map(rule))))
+    }
+
+    /// Returns the hash of all pairs at the newest revision.
+    pub(crate) async fn hash(&self) -> Result<StoreHash, Error> {
+        let connection = leader(self.remote.connections()).await?;
+        Ok(connection.with_timeout(limits::CALLER_LONG_TIMEOUT).hash(0).await?.value)
+    }
+}

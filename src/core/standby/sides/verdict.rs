@@ -1,0 +1,104 @@
+//! Whether a cluster may follow a source, or take its place, by the roles of both. Pure.
+
+use super::descent::{Break, judge_revisions};
+use crate::core::error::Error;
+use crate::core::identity::ClusterId;
+use crate::core::mvcc::role::{NO_SOURCE, describe};
+use crate::core::proto::standby::RoleState;
+
+/// Refuses a source that is the cluster itself.
+pub(crate) fn check_distinct(ours: u64, theirs: u64) -> Result<(), Error> {
+    if ours == theirs {
+        return Err(Error::Invalid(format!(
+            "--from and --endpoints both name the cluster {}",
+            ClusterId(ours)
+        )));
+    }
+    Ok(())
+}
+
+/// Refuses a source that has no current data for the cluster at present.
+pub(crate) fn check_source(ours: &RoleState, theirs: &RoleState) -> Result<(), Error> {
+    check_distinct(ours.cluster, theirs.cluster)?;
+    let is_handing_over =
+        theirs.is_demoted_for(ours.cluster) && ours.demotion.is_none() && ours.follows == theirs.cluster;
+    Err(Error::Invalid(match &theirs.demotion {
+        _ if theirs.corrupt => "the source has the alarm CORRUPT, so its members may differ".into(),
+        _ if theirs.follows == NO_SOURCE && theirs.is_halted() => {
+            "the source has started halted from the backup of a primary. Promote the cluster with the newer data by force".into()
+        }
+        _ if theirs.follows == NO_SOURCE => "the source is a standby that has not loaded its own source. If both clusters are new, open one with --abort".into(),
+        _ if is_handing_over => return Ok(()),
+        _ if theirs.follows == ours.cluster && ![0, NO_SOURCE, theirs.cluster].contains(&ours.follows) => format!(
+            "the source follows this cluster, so neither is the primary. If {} is lost, `setstone migrate --promote --force` opens this one",
+            describe(ours.follows, "")
+        ),
+        _ if theirs.follows == ours.cluster => {
+            "the source follows this cluster, so neither is the primary. If a promotion was interrupted, repeat it".into()
+        }
+        Some(it) => format!("the source was demoted. Give --from its successor, {}", describe(it.primary, &it.address)),
+        None => return Ok(()),
+    }))
+}
+
+/// Returns why the source does not continue the history of a cluster that follows, as far as their states tell. `ours`
+/// must have been read first.
+pub(crate) fn check_descent(ours: &RoleState, theirs: &RoleState) -> Result<(), Break> {
+    if ours.is_halted() {
+        let was_primary = ours.demotion.is_some() || ours.follows == NO_SOURCE;
+        return Err(if was_primary { Break::OwnWrites } else { Break::Earlier });
+    }
+    match ours.follows {
+        NO_SOURCE => Ok(()),
+        followed if followed == theirs.cluster || theirs.is_primary() && followed == theirs.predecessor() => {
+            judge_revisions(ours.revision, theirs.revision)
+        }
+        followed => Err(Break::Foreign { followed: ClusterId(followed), found: ClusterId(theirs.cluster) }),
+    }
+}
+
+/// Refuses a source whose place the cluster cannot take without a loss.
+pub(crate) fn check_promotion(ours: &RoleState, theirs: &RoleState) -> Result<(), Error> {
+    check_source(ours, theirs)?;
+    if theirs.is_demoted_for(ours.cluster) { Ok(()) } else { check_primary(theirs) }
+}
+
+/// Refuses a source that follows another cluster, which would go on accepting writes.
+pub(crate) fn check_primary(theirs: &RoleState) -> Result<(), Error> {
+    if theirs.is_primary() {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "the source is no primary: it follows {}. Give --from the primary",
+        describe(theirs.follows, "")
+    )))
+}
+
+fn both_open() -> Error {
+    Error::Invalid(
+        "both this cluster and the one at --from accept writes; unless one is meant as a copy, close one of them with \
+         --demote. After a drill, run --demote and --overwrite at the standby, and then promote it".into(),
+    )
+}
+
+/// Refuses a source that accepts writes beside the open cluster with the id `ours`, or that follows another primary.
+pub(crate) fn check_closed(ours: u64, theirs: &RoleState) -> Result<(), Error> {
+    check_distinct(ours, theirs.cluster)?;
+    if theirs.is_writable() {
+        return Err(both_open());
+    }
+    if [ours, NO_SOURCE].contains(&theirs.follows) { Ok(()) } else { check_primary(theirs) }
+}
+
+/// Refuses a source that accepts writes, unless the last promotion of the cluster has given it up by force.
+pub(crate) fn check_given_up(ours: &RoleState, theirs: &RoleState) -> Result<(), Error> {
+    let is_given_up = ours.promotion.is_some_and(|it| {
+        !it.clean && theirs.promotion.is_none_or(|later| later.last_revision < it.revision)
+    });
+    if is_given_up || !theirs.is_writable() { Ok(()) } else { Err(both_open()) }
+}
+
+/// Returns whether a cluster has left the turn `seal` without opening, and has not opened since.
+pub(crate) fn has_stayed_closed(ours: &RoleState, seal: u64) -> bool {
+    !ours.is_primary() && ours.turn > seal && ours.promotion.is_none_or(|promotion| promotion.turn < seal)
+}

@@ -1,0 +1,193 @@
+//! Tools for stories with several clusters. Commands reach a cluster over its link; the checks use its first member.
+
+mod applications;
+mod copiers;
+#[cfg(feature = "clouds")]
+mod folders;
+mod switchovers;
+
+use std::time::Duration;
+
+use clap::Parser;
+use futures::FutureExt as _;
+use futures::future::{LocalBoxFuture, select_all};
+use tokio_util::sync::CancellationToken;
+
+use crate::cli::exit::Failure;
+use crate::cli::migrate::{Arguments, execute};
+use crate::client::{Credentials, Embedded, Kv, Options, Remote};
+use crate::config::MemberConfig;
+use crate::core::backups::place::Spool;
+use crate::core::env::Env;
+use crate::core::mvcc::State;
+use crate::core::mvcc::role::Role;
+use crate::core::raft::machine::Machine;
+use crate::core::standby::actions::Done;
+use crate::core::standby::sides::errors;
+use crate::core::standby::sides::local::Local;
+use crate::core::standby::sides::old::Old;
+use crate::core::standby::sides::target::Target;
+use crate::core::status::MemberStatus;
+use crate::lab::stories::Cluster;
+use crate::lab::world::{Link, PATIENCE, advance, wait_for};
+
+pub(super) const SECOND: Duration = Duration::from_secs(1);
+
+pub(crate) struct Region {
+    pub cluster: Cluster,
+    /// The password with which commands log in as `root`.
+    pub password: Option<&'static str>,
+}
+
+pub(crate) fn standby(config: &mut MemberConfig) {
+    config.seeding.is_standby = true;
+}
+
+/// Starts a primary with the key `first`, and an empty standby.
+pub(super) async fn pair(size: u16, change: impl Fn(&mut MemberConfig)) -> (Region, Region) {
+    let east = Region::start(size, &change).await;
+    east.put("first", "1").await;
+    let both = |config: &mut MemberConfig| {
+        change(config);
+        standby(config);
+    };
+    (east, Region::start(size, both).await)
+}
+
+/// Runs `story` beside a follower for each pair of a cluster and its source.
+pub(crate) fn following<'a, T>(
+    pairs: &[(&Region, &Region)],
+    story: impl Future<Output = T> + 'a,
+) -> LocalBoxFuture<'a, T> {
+    let followers = select_all(pairs.iter().map(|(to, from)| to.migrate(from, "--standby")));
+    Box::pin(async {
+        tokio::select! {
+            result = story => result,
+            (ended, ..) = followers => panic!("a follower has ended: {ended:?}"),
+        }
+    })
+}
+
+/// A run of the command. Dropping it kills the process.
+pub(super) type Run = LocalBoxFuture<'static, Result<Done, Failure>>;
+
+impl Region {
+    pub(crate) async fn start(size: u16, change: impl Fn(&mut MemberConfig)) -> Self {
+        Self { cluster: Cluster::with(size, change).await, password: None }
+    }
+
+    pub(super) fn remote(&self) -> Remote {
+        let addresses: Vec<_> =
+            self.cluster.configs.iter().map(|config| config.listen_client.to_string()).collect();
+        let credentials = self.password.map(|password| Credentials::new("root", password));
+        Remote::new(&addresses.join(","), &Options { credentials, ..self.cluster.options() }).unwrap()
+    }
+
+    pub(super) fn local(&self) -> Local {
+        let Env { files, tasks, clock, random, .. } = self.cluster.outside.env();
+        Local { spool: Spool { files, directory: "/".into() }, tasks, clock, random }
+    }
+
+    pub(super) fn migrate(&self, from: &Self, flags: &str) -> Run {
+        self.command(Some(from), flags, CancellationToken::new())
+    }
+
+    pub(super) fn alone(&self, flags: &str) -> Run {
+        self.command(None, flags, CancellationToken::new())
+    }
+
+    pub(super) fn command(&self, from: Option<&Self>, flags: &str, signal: CancellationToken) -> Run {
+        #[derive(Parser)]
+        struct Line {
+            #[command(flatten)]
+            arguments: Arguments,
+        }
+        let words =
+            ["migrate"].into_iter().chain(from.map(|_| "--from=source")).chain(flags.split_whitespace());
+        let Line { arguments } = Line::try_parse_from(words).unwrap();
+        let old = from.map(|from| Old::new(from.remote(), self.local()));
+        let to = Target::new(self.remote(), Vec::new(), self.local());
+        let interrupt = move || {
+            Ok(signal
+                .clone()
+                .cancelled_owned()
+                .map(|()| errors::Failure::Failed("a signal".into()))
+                .boxed_local())
+        };
+        Box::pin(async move { execute(&arguments, old.as_ref(), to, Box::new(interrupt)).await })
+    }
+
+    /// Changes the links of commands to this cluster.
+    pub(crate) fn link(&self, change: impl Fn(&mut Link)) {
+        for config in &self.cluster.configs {
+            self.cluster.client_link(config.listen_client, &change);
+        }
+    }
+
+    /// Returns the number of bytes that the cluster has sent to commands.
+    pub(super) fn sent(&self) -> usize {
+        self.cluster
+            .configs
+            .iter()
+            .map(|config| self.cluster.client_link(config.listen_client, |link| link.answers.sent))
+            .sum()
+    }
+
+    pub(super) fn store(&self) -> Embedded {
+        self.cluster.node(0).client()
+    }
+
+    pub(crate) fn look<T>(&self, look: impl FnOnce(&State) -> T) -> T {
+        self.cluster.node(0).state().upgrade().unwrap().downcast_ref::<Machine>().unwrap().with_state(look)
+    }
+
+    pub(super) fn role(&self) -> Role {
+        self.look(State::role)
+    }
+
+    pub(super) async fn becomes(&self, role: Role) {
+        wait_for(role.name(), || (self.role() == role).then_some(())).await;
+    }
+
+    pub(super) async fn put(&self, key: &str, value: impl AsRef<[u8]>) -> i64 {
+        Kv::put(&self.store(), key, value).await.unwrap()
+    }
+
+    pub(super) async fn has(&self, key: &str) -> bool {
+        Kv::get(&self.store(), key).await.unwrap().is_some()
+    }
+
+    /// Waits until the cluster has a new write of `source`.
+    pub(super) async fn catches_up(&self, source: &Self) {
+        let revision = source.put("mark", "").await;
+        let has = |state: &State| {
+            let is_fed = state.standby().is_some_and(|found| found.contact.is_some());
+            is_fed && state.role() == Role::Standby && state.revision() >= revision
+        };
+        wait_for("the standby has the write", || self.look(has).then_some(())).await;
+    }
+
+    pub(super) fn status(&self) -> MemberStatus {
+        MemberStatus::of(&self.cluster.node(0).health().status).unwrap()
+    }
+
+    pub(super) fn problem(&self, code: &str) -> Option<String> {
+        self.status().problems.into_iter().find(|problem| problem.code == code).map(|problem| problem.text)
+    }
+
+    /// Waits for a problem, and returns its text.
+    pub(super) async fn reports(&self, code: &str) -> String {
+        for _ in 0..PATIENCE.as_secs() {
+            if let Some(text) = self.problem(code) {
+                return text;
+            }
+            advance(SECOND).await;
+        }
+        panic!("no problem {code}: {:?}", self.status().problems)
+    }
+}
+
+pub(super) async fn fails(run: Run, words: &str) {
+    let failure = run.await.unwrap_err();
+    assert!(failure.text.contains(words), "{failure:?}");
+}
