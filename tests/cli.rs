@@ -69,6 +69,8 @@ mod sharing;
 mod slow;
 #[path = "cli/standby.rs"]
 mod standby;
+#[path = "cli/standby_commands.rs"]
+mod standby_commands;
 #[path = "cli/standby_lag.rs"]
 mod standby_lag;
 #[path = "cli/stores.rs"]

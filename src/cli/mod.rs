@@ -12,7 +12,7 @@
 //! | `get`, `put`, `del`, `txn`, `txn_script`, `watch`, `watch_lines`, `words`, `compact`, `lease`, `lock`, `lock_guard`, `elect` | read and write data |
 //! | `status`, `top`, `admin`, `log_level`, `members`, `events` | inspect and change the cluster |
 //! | `du`, `limit`, `history` | what fills the store, limits of prefixes, the revisions of a key |
-//! | `alarm`, `defrag`, `snapshot`, `snapshot_status`, `restore`, `restore_keys`, `migrate` | maintenance |
+//! | `alarm`, `defrag`, `snapshot`, `snapshot_status`, `restore`, `restore_keys`, `standby`, `migrate` | maintenance |
 //! | `auth`, `user`, `role` | authentication and permissions |
 //! | `check`, `recover` | data directories: verify one offline, recover from lost disks |
 //! | `outage`, `endpoint_check` | retries of commands that run until interrupted; the warning about endpoints of two clusters |
@@ -75,6 +75,7 @@ mod settings;
 mod signals;
 mod snapshot;
 mod snapshot_status;
+mod standby;
 mod status;
 mod text;
 mod tls;
@@ -272,6 +273,7 @@ enum Command {
     Alarm(alarm::Arguments),
     Defrag(defrag::Arguments),
     Snapshot(snapshot::Arguments),
+    Standby(Box<standby::Arguments>),
     Migrate(Box<migrate::Arguments>),
     Auth(auth::Arguments),
     User(user::Arguments),
@@ -404,6 +406,7 @@ fn run(cli: Cli, out: &mut dyn Write) -> Result<Exit, Failure> {
         Command::Alarm(arguments) => wait(alarm::run(&arguments, global, out)),
         Command::Defrag(arguments) => wait(defrag::run(&arguments, global, out)),
         Command::Snapshot(arguments) => wait(snapshot::run(arguments, global, out)),
+        Command::Standby(arguments) => wait(standby::run(&arguments, global, out)),
         Command::Migrate(arguments) => wait(migrate::run(&arguments, global, out)),
         Command::Auth(arguments) => wait(auth::run(&arguments, global, out)),
         Command::User(arguments) => wait(user::run(arguments, global, out)),

@@ -1,4 +1,4 @@
-//! Limits of `setstone migrate`. docs/migrating.md states those that an operator notices.
+//! Limits of `setstone migrate` and `setstone standby`. The manual states those that an operator notices.
 
 use std::time::Duration;
 
@@ -36,6 +36,8 @@ pub(crate) const MIGRATE_LONGEST_CUT_OVER: Duration = Duration::from_hours(24);
 pub(crate) const STANDBY_SAMPLES: usize = 3_600;
 /// Longest pause of a standby after an error that repeats itself.
 pub(crate) const STANDBY_PAUSE: Duration = Duration::from_secs(15);
+/// Time for which a forced promotion waits for the revision of the source before it asks the operator. Clients wait too.
+pub(crate) const STANDBY_GLANCE: Duration = Duration::from_secs(2);
 /// Number of revisions by which a forced promotion jumps. The old primary may jump too, by 1,000,000,000 with each restore or
 /// recovery. This is above two of those, and far from any multiple.
 pub(crate) const STANDBY_JUMP: i64 = 2_500_000_000;

@@ -1,4 +1,4 @@
-//! What the flags of the command do, with each kind of source.
+//! What the commands do, with each kind of source.
 
 use std::time::Duration;
 
@@ -106,12 +106,23 @@ impl Actions {
         } else {
             self.mover(old).await?
         };
+        self.check_with(old, mover, "cut-over").await
+    }
+
+    async fn check_with(&mut self, old: &Old, mover: Option<Mover>, what: &str) -> Result<Done, Error> {
         let found = match mover {
             Some(mut mover) => self.cut_over.check(&mut mover).await?,
             None => Switchover::new(old, self.to.clone(), &self.progress).check().await?,
         };
         let revision = self.to.state().await?.header.revision;
-        Ok(Done::at(revision, format!("A cut-over has all that it needs; {found}. Nothing was changed")))
+        Ok(Done::at(revision, format!("A {what} has all that it needs; {found}. Nothing was changed")))
+    }
+
+    /// Tries what a clean promotion needs.
+    pub(crate) async fn check_promotion(&mut self, old: Option<&Old>) -> Result<Done, Error> {
+        let old = self.to.state().await?.value.source.and(old).ok_or_else(follows_none)?;
+        let mover = self.mover(old).await?;
+        self.check_with(old, mover, "promotion").await
     }
 
     pub(crate) async fn overwrite(&mut self, old: &Old) -> Result<Done, Error> {
@@ -382,15 +393,15 @@ fn was_replaced() -> Error {
 }
 
 /// The newest state of its source that a standby has.
-struct Last {
-    revision: i64,
+pub(super) struct Last {
+    pub revision: i64,
     /// Time up to which it has every write; `None` if that is unknown.
-    time: Option<String>,
+    pub time: Option<String>,
 }
 
 impl Last {
     /// Reads it from a cluster, which must follow.
-    async fn of(to: &mut Target) -> Result<Self, Error> {
+    pub(super) async fn of(to: &mut Target) -> Result<Self, Error> {
         if to.state().await?.value.source.is_none() {
             return Err(follows_none());
         }
@@ -414,7 +425,7 @@ impl Last {
         }
     }
 
-    fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         let time = self.time.as_deref().unwrap_or("an unknown time");
         format!("the writes of its source up to revision {}, and all until {time}", self.revision)
     }

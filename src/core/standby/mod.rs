@@ -4,6 +4,7 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `actions` | what the commands do. They choose between the two ways |
+//! | `losses` | what a forced promotion or a reload would give up |
 //! | `copier` | the process that follows without an end |
 //! | `feed` | the way between two clusters that have roles |
 //! | `etcd` | the way from an etcd, below level 5, and for a copy that leaves its source open |
@@ -13,4 +14,5 @@ pub(crate) mod actions;
 pub(crate) mod copier;
 pub(crate) mod etcd;
 mod feed;
+pub(crate) mod losses;
 pub(crate) mod sides;

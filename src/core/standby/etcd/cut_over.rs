@@ -18,7 +18,7 @@ use crate::core::standby::sides::descent;
 use crate::core::standby::sides::errors::{Failure, Interrupt, PAUSE, cannot};
 
 /// What the operator has asked for.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CutOver {
     /// Whether the etcd is blocked.
     pub stops_writes: bool,

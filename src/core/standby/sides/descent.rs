@@ -97,6 +97,11 @@ async fn pairs(snapshot: &Snapshot, revision: i64) -> Result<Pairs, Error> {
     snapshot.local.blocking(read).await
 }
 
+/// Returns the number of existing keys in a snapshot.
+pub(crate) async fn count_keys(snapshot: &Snapshot) -> Result<i64, Error> {
+    Ok(pairs(snapshot, snapshot.head.revision).await?.keys.len() as i64)
+}
+
 /// Returns a snapshot of the source, if it continues the history of the cluster. With `mends`, it may also have other
 /// keys, if it is at the same revision.
 pub(crate) async fn fetch(old: &Old, to: &Target, mends: bool) -> Result<Result<Snapshot, Break>, Error> {

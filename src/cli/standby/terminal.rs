@@ -1,10 +1,11 @@
-//! What `migrate` shows while it runs: a line that changes on a terminal, and a line now and then otherwise.
+//! What `standby` and `migrate` show while they run: a line that changes on a terminal, and a line now and then otherwise.
 
 use std::cell::Cell;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use serde_json::{Value, json};
 
 use crate::cli::{advice, output};
 use crate::core::error::Error;
@@ -13,16 +14,30 @@ use crate::core::standby::sides::progress::Observer;
 /// Interval between two lines about the lag, if nobody looks at a terminal.
 const REPORT: Duration = Duration::from_secs(10);
 
-pub(super) struct Terminal {
+pub(crate) struct Terminal {
     /// The line on the terminal; `None` without one.
     line: Option<ProgressBar>,
+    /// Whether each line is a JSON object on standard output.
+    is_json: bool,
     reported: Cell<Option<Instant>>,
 }
 
 impl Terminal {
-    pub(super) fn new() -> Self {
-        let line = std::io::stderr().is_terminal().then(ProgressBar::new_spinner);
-        Self { line, reported: Cell::new(None) }
+    pub(crate) fn new(is_json: bool) -> Self {
+        let line = (!is_json && std::io::stderr().is_terminal()).then(ProgressBar::new_spinner);
+        Self { line, is_json, reported: Cell::new(None) }
+    }
+
+    /// Prints a line if it can. A cut-over whose terminal is gone must still unblock the etcd, and `eprintln!` would panic.
+    fn print(&self, text: &str, mut fields: Value) {
+        if self.is_json
+            && let Some(object) = fields.as_object_mut()
+        {
+            object.insert("message".into(), text.into());
+            let _ = output::print_json(&mut std::io::stdout(), &fields);
+        } else {
+            let _ = writeln!(std::io::stderr(), "{text}");
+        }
     }
 }
 
@@ -40,7 +55,7 @@ impl Observer for Terminal {
     fn tell(&self, text: &str) {
         match &self.line {
             Some(line) => line.println(text),
-            None => print(text),
+            None => self.print(text, json!({})),
         }
         self.reported.set(None);
     }
@@ -52,7 +67,7 @@ impl Observer for Terminal {
             line.set_message(text);
             line.tick();
         } else if self.reported.get().is_none_or(|at| at.elapsed() >= REPORT) {
-            print(&text);
+            self.print(&text, json!({ "revision": revision, "source_revision": newest, "behind": behind }));
             self.reported.set(Some(Instant::now()));
         }
     }
@@ -65,9 +80,4 @@ impl Drop for Terminal {
             line.finish_and_clear();
         }
     }
-}
-
-/// Prints a line if it can. A cut-over whose terminal is gone must still unblock the etcd, and `eprintln!` would panic.
-fn print(text: &str) {
-    let _ = writeln!(std::io::stderr(), "{text}");
 }

@@ -1,0 +1,186 @@
+//! `setstone standby`: keeps a cluster as the standby of another one, and swaps their roles.
+//!
+//! `migrate` also uses `session`, which connects, and `terminal`, which shows the progress.
+
+pub(super) mod session;
+pub(super) mod terminal;
+
+use std::io::{IsTerminal as _, Write};
+use std::rc::Rc;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+
+use self::session::Login;
+use self::terminal::Terminal;
+use crate::cli::exit::{Exit, Failure};
+use crate::cli::{Global, output};
+use crate::config::duration;
+use crate::core::limits;
+use crate::core::standby::actions::{Actions, Done};
+use crate::core::standby::etcd::cut_over::CutOver;
+use crate::core::standby::sides::errors;
+use crate::core::standby::sides::old::Old;
+use crate::core::standby::{copier, losses};
+
+/// Keep this cluster as a standby of another one, and switch over
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+Each command acts on the cluster at --endpoints. --from names the other cluster, its source.
+
+Examples:
+  setstone --endpoints west:2379 standby follow --from east:2379
+  setstone --endpoints west:2379 standby promote --from east:2379")]
+pub(super) struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum Command {
+    /// Run the copier, which copies every change of the source into this cluster
+    #[command(after_help = "\
+The copier runs until it gets a signal, and tries again after every error. Run one in each region. At the primary, it
+only watches the standby until a switchover. With --json, each line of its log is an object on standard output.
+
+Example:
+  setstone --endpoints west:2379 standby follow --from east:2379")]
+    Follow(Source),
+    /// Make this standby the primary, and close the source
+    #[command(after_help = "\
+Without --force, no write is lost. If the command is killed, run it again.
+
+Examples:
+  setstone --endpoints west:2379 standby promote --from east:2379
+  setstone --endpoints west:2379 standby promote --from east:2379 --force --dry-run")]
+    Promote(Promote),
+    /// Close this primary, because the source is a primary too
+    #[command(after_help = "\
+The cluster then serves no keys. It keeps its data until `setstone standby reload`.
+
+Example:
+  setstone --endpoints east:2379 standby demote --from west:2379")]
+    Demote(Source),
+    /// Discard the data of this standby, and load the source as it is now
+    #[command(after_help = "\
+A halted or demoted cluster may have the only copy of some writes. `setstone snapshot save` saves them.
+
+Example:
+  setstone --endpoints east:2379 standby reload --from west:2379 --dry-run")]
+    Reload {
+        #[command(flatten)]
+        consent: Consent,
+        #[command(flatten)]
+        source: Source,
+    },
+}
+
+#[derive(Args, Clone, Debug)]
+struct Source {
+    /// Client addresses of the source, separated by commas
+    #[arg(long, value_name = "LIST", env = "SETSTONE_FROM")]
+    from: String,
+    #[command(flatten)]
+    login: Login,
+}
+
+#[derive(Args, Clone, Debug)]
+struct Promote {
+    /// Client addresses of the source, separated by commas
+    #[arg(long, value_name = "LIST", env = "SETSTONE_FROM", required_unless_present = "force")]
+    from: Option<String>,
+    /// If the source is lost, or without --from, give up the writes that this cluster lacks. Fence the source first
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    consent: Consent,
+    /// Time for which the source may be closed before the promotion is undone
+    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = duration::parse)]
+    cut_over_timeout: Duration,
+    /// Promote although clients renew leases at a source that cannot be demoted. A lock can then have two holders
+    #[arg(long, requires = "from")]
+    ignore_leases: bool,
+    #[command(flatten)]
+    login: Login,
+}
+
+#[derive(Args, Clone, Copy, Debug, Default)]
+struct Consent {
+    /// Only say what would happen
+    #[arg(long)]
+    dry_run: bool,
+    /// Give up data without a question
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Runs the command.
+pub(super) async fn run(
+    Arguments { command }: &Arguments,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
+    let (from, login, cut_over) = match command {
+        Command::Follow(source) | Command::Demote(source) | Command::Reload { source, .. } => {
+            (Some(&*source.from), &source.login, CutOver::default())
+        }
+        Command::Promote(it) => {
+            let limit = it.cut_over_timeout.min(limits::MIGRATE_LONGEST_CUT_OVER);
+            (
+                it.from.as_deref(),
+                &it.login,
+                CutOver { stops_writes: true, ignores_leases: it.ignore_leases, limit },
+            )
+        }
+    };
+    let (old, to) = session::sides(from, login, global)?;
+    let is_copier = matches!(command, Command::Follow(_));
+    let progress = Rc::new(Terminal::new(is_copier && global.json));
+    let actions = Actions { to, cut_over, progress, interrupt: Box::new(session::interrupt) };
+    session::finish(Box::pin(execute(command, old.as_ref(), actions)), is_copier, global, out).await
+}
+
+async fn execute(command: &Command, old: Option<&Old>, mut actions: Actions) -> Result<Done, Failure> {
+    let (consent, loss) = match (command, old) {
+        (Command::Promote(it), _) if it.force => (it.consent, losses::of_force(old, &mut actions.to).await),
+        (Command::Reload { consent, .. }, Some(old)) => {
+            (*consent, Box::pin(losses::of_reload(old, &mut actions.to)).await.map(Some))
+        }
+        _ => (Consent::default(), Ok(None)),
+    };
+    match loss.map_err(|error| session::failure(&error.into(), &actions.progress))? {
+        Some(loss) if consent.dry_run => {
+            return Ok(Done { text: format!("{}. Nothing was changed", loss.text), ..loss });
+        }
+        Some(loss) if consent.yes => actions.progress.tell(&loss.text),
+        Some(loss) => confirm(&loss.text)?,
+        None => {}
+    }
+    let done = Box::pin(act(command, old, &mut actions)).await;
+    done.map_err(|failed| session::failure(&failed, &actions.progress))
+}
+
+async fn act(command: &Command, old: Option<&Old>, actions: &mut Actions) -> Result<Done, errors::Failure> {
+    match (command, old) {
+        (Command::Promote(it), _) if it.consent.dry_run => Ok(Box::pin(actions.check_promotion(old)).await?),
+        (Command::Promote(it), _) => Box::pin(actions.promote(old, it.force)).await,
+        (Command::Follow(_), Some(old)) => {
+            match Box::pin(copier::run(old, &mut actions.to, &actions.progress)).await {}
+        }
+        (Command::Demote(_), Some(old)) => Ok(Box::pin(actions.demote(old)).await?),
+        (Command::Reload { .. }, Some(old)) => Ok(Box::pin(actions.overwrite(old)).await?),
+        (_, None) => Err(errors::Failure::Failed("name the source with --from".into())),
+    }
+}
+
+/// Asks whether data may be given up.
+fn confirm(loss: &str) -> Result<(), Failure> {
+    if !std::io::stdin().is_terminal() {
+        return Err(Failure::usage(format!("{loss}. Confirm it with --yes")));
+    }
+    if output::confirm(&format!("{loss}."))? {
+        Ok(())
+    } else {
+        Err(Failure::new(Exit::Failed, "nothing was changed"))
+    }
+}

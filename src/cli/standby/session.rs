@@ -1,0 +1,140 @@
+//! What `standby` and `migrate` share: the two clients, signals, and the result.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::cli::exit::{Exit, Failure};
+use crate::cli::signals::Signals;
+use crate::cli::tls::TlsOptions;
+use crate::cli::{Global, credentials, etcdctl, output};
+use crate::client::{Options, Remote};
+use crate::core::backups::place::Spool;
+use crate::core::env::clock::SystemClock;
+use crate::core::env::random::SystemRandom;
+use crate::core::env::tasks::Threads;
+use crate::core::standby::actions::Done;
+use crate::core::standby::sides::errors::{self, Interrupt};
+use crate::core::standby::sides::local::Local;
+use crate::core::standby::sides::old::Old;
+use crate::core::standby::sides::progress::Progress;
+use crate::core::standby::sides::target::Target;
+
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Access to the source")]
+#[allow(clippy::struct_field_names)] // They are the names of the flags.
+pub(crate) struct Login {
+    /// User of the source, with the role root: NAME, or NAME:PASSWORD. This cluster has the same users once they are loaded, so --user is
+    /// only needed if it has authentication before
+    #[arg(long, value_name = "USER", env = "SETSTONE_FROM_USER", hide_env_values = true, requires = "from")]
+    from_user: Option<String>,
+    /// Password of --from-user
+    #[arg(
+        long,
+        value_name = "PASSWORD",
+        env = "SETSTONE_FROM_PASSWORD",
+        hide_env_values = true,
+        requires = "from_user"
+    )]
+    from_password: Option<String>,
+    /// CAs of the source, in PEM
+    #[arg(long, value_name = "FILE", env = "SETSTONE_FROM_CACERT", requires = "from")]
+    from_cacert: Option<PathBuf>,
+    /// Client certificate for the source, in PEM
+    #[arg(long, value_name = "FILE", env = "SETSTONE_FROM_CERT", requires = "from_key")]
+    from_cert: Option<PathBuf>,
+    /// Private key of --from-cert, in PEM
+    #[arg(long, value_name = "FILE", env = "SETSTONE_FROM_KEY", requires = "from_cert")]
+    from_key: Option<PathBuf>,
+}
+
+/// Returns the source, if there is one, and the cluster.
+pub(in crate::cli) fn sides(
+    from: Option<&str>,
+    login: &Login,
+    global: &Global,
+) -> Result<(Option<Old>, Target), Failure> {
+    let tls = TlsOptions {
+        cacert: login.from_cacert.clone(),
+        cert: login.from_cert.clone(),
+        key: login.from_key.clone(),
+        insecure_skip_tls_verify: false,
+    };
+    let user = credentials::credentials(login.from_user.as_deref(), login.from_password.as_deref())?;
+    let options = Options {
+        timeout: global.timeout,
+        credentials: user.clone(),
+        tls: tls.connector()?,
+        ..Options::default()
+    };
+    let old = from.map(|from| Remote::new(&etcdctl::with_hosts(from), &options)).transpose()?;
+    let own = global.options()?;
+    // The users of the source replace those of the cluster, so each way to log in at the source is tried here too.
+    // A token of the one is none of the other.
+    let as_user = user.map(|user| Options { credentials: Some(user.without_token()), ..own.clone() });
+    let as_certificate = |tls| Options { credentials: None, tls, ..own.clone() };
+    let mut logins: Vec<Options> =
+        own.credentials.is_some().then(|| own.clone()).into_iter().chain(as_user).collect();
+    logins.push(as_certificate(own.tls.clone()));
+    if tls.cert.is_some() && (own.tls.is_some() || global.endpoints.contains("https://")) {
+        logins.push(as_certificate(
+            TlsOptions { cert: tls.cert, key: tls.key, ..global.tls.clone() }.connector()?,
+        ));
+    }
+    let mut clients: Vec<Remote> =
+        logins.iter().map(|login| Remote::new(&global.endpoints, login)).collect::<Result<_, _>>()?;
+    let local = Local {
+        spool: Spool::temporary(),
+        tasks: Arc::new(Threads),
+        clock: Arc::new(SystemClock),
+        random: Arc::new(SystemRandom),
+    };
+    Ok((old.map(|old| Old::new(old, local.clone())), Target::new(clients.remove(0), clients, local)))
+}
+
+/// Handles the signals that end a command from now on. The future waits for one, and returns the failure that it causes.
+pub(crate) fn interrupt() -> Result<Interrupt, errors::Failure> {
+    let failed = |error: std::io::Error| errors::Failure::Failed(error.to_string());
+    let mut signals = Signals::new(false).map_err(failed)?;
+    let (mut hangup, mut quit) =
+        (signal(SignalKind::hangup()).map_err(failed)?, signal(SignalKind::quit()).map_err(failed)?);
+    Ok(Box::pin(async move {
+        let signal = tokio::select! {
+            signal = signals.next() => signal,
+            _ = hangup.recv() => "SIGHUP",
+            _ = quit.recv() => "SIGQUIT",
+        };
+        let text = format!("{signal} came before the cut-over; clients can only read from this cluster");
+        errors::Failure::Failed(text)
+    }))
+}
+
+/// Gives a failure its exit code.
+pub(crate) fn failure(failed: &errors::Failure, progress: &Progress) -> Failure {
+    let exit = if failed.is_outcome_unknown() { Exit::OutcomeUnknown } else { Exit::Failed };
+    Failure::new(exit, failed.text(progress))
+}
+
+/// Runs a command, and prints its result. For a copier, a signal is the regular end.
+pub(in crate::cli) async fn finish(
+    command: impl Future<Output = Result<Done, Failure>>,
+    is_copier: bool,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
+    // The first process of a container ignores signals that it does not handle.
+    let mut signals = is_copier.then(|| Signals::new(false)).transpose()?;
+    let done = tokio::select! {
+        Some(_) = async { Some(signals.as_mut()?.next().await) } => return Ok(Exit::Ok),
+        done = command => done?,
+    };
+    if global.json {
+        output::print_json(out, &done.json)?;
+    } else {
+        writeln!(out, "{}", done.text)?;
+    }
+    Ok(Exit::Ok)
+}

@@ -1,0 +1,107 @@
+//! What a forced promotion or a reload would give up. Changes nothing.
+
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::actions::{Done, Last};
+use super::sides::old::{Kind, Old};
+use super::sides::target::Target;
+use super::sides::{descent, roles, verdict};
+use crate::client::{Client as _, Consistency, Range, Remote};
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::role::{NO_SOURCE, describe};
+use crate::core::proto::standby::RoleState;
+
+/// Describes the loss by a forced promotion; `None` if the cluster is open already.
+pub(crate) async fn of_force(old: Option<&Old>, to: &mut Target) -> Result<Option<Done>, Error> {
+    if to.state().await?.value.source.is_none() {
+        return Ok(None);
+    }
+    let last = Last::of(to).await?;
+    let probe = async { timeout(limits::STANDBY_GLANCE, old?.probe()).await.ok()?.ok() };
+    let theirs = probe.await.map(|(_, theirs)| theirs.revision);
+    let source = match theirs {
+        Some(revision) => {
+            format!("The source is at revision {revision}. Unless a clean promotion succeeds, this")
+        }
+        None if old.is_some() => "The source cannot be read. This".into(),
+        None => "Without --from, this".into(),
+    };
+    Ok(Some(Done {
+        json: json!({ "last_revision": last.revision, "last_time": last.time, "source_revision": theirs }),
+        text: format!(
+            "The cluster has {}. {source} gives up all later writes, and does not close the source",
+            last.text()
+        ),
+    }))
+}
+
+/// Describes the loss by a reload.
+pub(crate) async fn of_reload(old: &Old, to: &mut Target) -> Result<Done, Error> {
+    let (state, (kind, theirs)) = (to.state().await?, old.probe().await?);
+    let (cluster, revision) = (state.header.cluster.0, state.header.revision);
+    verdict::check_distinct(cluster, theirs.cluster)?;
+    if state.value.source.is_none() {
+        return Err(Error::Invalid(
+            "the cluster at --endpoints is a primary; nothing was changed. If clients must not use it, close it first \
+             with `setstone standby demote`".into(),
+        ));
+    }
+    let ours = to.call(roles::read_if_any).await?.filter(|_| kind == Kind::WithRole);
+    if let Some(ours) = &ours {
+        verdict::check_source(&RoleState { follows: NO_SOURCE, ..ours.clone() }, &theirs)?;
+    }
+    let (keys, source_keys) = (Box::pin(own_keys(to)).await.ok(), count(old.remote()).await.ok());
+    let own_revisions = ours.and_then(|ours| own_revisions(&ours, &theirs));
+    let lacks = own_revisions
+        .map(|own| format!(". The source lacks {} of this cluster", counted(Some(own), "revision")));
+    let text = format!(
+        "This replaces all keys, leases, users and limits of {}, which has {} at revision {revision}. Its source has {} \
+         at revision {}{}",
+        describe(cluster, &roles::address(to.remote())),
+        counted(keys, "key"),
+        counted(source_keys, "key"),
+        theirs.revision,
+        lacks.unwrap_or_default(),
+    );
+    let json = json!({
+        "revision": revision,
+        "keys": keys,
+        "source_revision": theirs.revision,
+        "source_keys": source_keys,
+        "own_revisions": own_revisions,
+    });
+    Ok(Done { json, text })
+}
+
+/// Returns the number of revisions that only a demoted cluster has, if a promotion tells where the histories have parted.
+fn own_revisions(ours: &RoleState, theirs: &RoleState) -> Option<i64> {
+    let drill = ours.promotion.filter(|it| it.from == theirs.cluster).map(|it| (it.revision, it.revision));
+    let failover =
+        theirs.promotion.filter(|it| it.from == ours.cluster).map(|it| (it.revision, it.last_revision));
+    let (_, shared) = drill.max(failover).filter(|_| ours.is_demoted_for(theirs.cluster))?;
+    // After a jump, the difference is no number of writes.
+    descent::judge_revisions(shared, ours.revision).ok().map(|()| ours.revision.saturating_sub(shared))
+}
+
+async fn own_keys(to: &Target) -> Result<i64, Error> {
+    match count(to.remote()).await {
+        // A demoted cluster serves no keys.
+        Err(_) => descent::count_keys(&to.snapshot().await?).await,
+        counted => counted,
+    }
+}
+
+async fn count(store: &Remote) -> Result<i64, Error> {
+    let all = Range { key: "\0".into(), range_end: "\0".into(), count_only: true, ..Range::default() };
+    Ok(store.get(all, Consistency::Linearizable).await?.value.count)
+}
+
+fn counted(count: Option<i64>, noun: &str) -> String {
+    match count {
+        Some(1) => format!("1 {noun}"),
+        Some(count) => format!("{count} {noun}s"),
+        None => format!("an unknown number of {noun}s"),
+    }
+}
