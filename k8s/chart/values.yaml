@@ -103,7 +103,7 @@ backup:
     # It fails if the newest state in the folder is older than this, such as 1m, or 13h without `changes`.
     maxAge: ""
 
-# Adds a follower, which copies another cluster whenever this one is not the primary (docs/zones.md). With `source`,
+# Adds a copier, which follows another cluster whenever this one is not the primary (docs/standby.md). With `source`,
 # a new cluster starts as a standby. So install the first primary without it, and set it once that cluster runs.
 standby:
   # Client addresses of the other cluster, separated by commas, such as https://store.east.example:2379.

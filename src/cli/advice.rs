@@ -76,6 +76,12 @@ pub(super) fn explain(error: &Error) -> String {
     if let Some(text) = text.strip_suffix(&format!(": etcdserver: {}", crate::client::Refusal::Following)) {
         return text.into();
     }
+    // Released clients recognize this refusal by its text, whose advice suits only a move from etcd.
+    if let Some(start) = text.strip_suffix(&crate::client::Refusal::Following.to_string()) {
+        return format!(
+            "{start}the store follows another one and can only be read; write to its source, or see `setstone status`"
+        );
+    }
     let known = ADVICE.iter().find(|(part, _)| text.contains(part)).map(|(_, advice)| *advice);
     let advice = match error {
         // The member has named the next step.

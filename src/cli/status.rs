@@ -213,9 +213,7 @@ fn print_lag(lag: Option<Lag>, title: &str, out: &mut dyn Write) -> Result<(), F
     let rest = match lag.revisions {
         _ if lag.halted => ". Halted".into(),
         Some(revisions) => format!(" and {}", output::counted(revisions, "revision")),
-        None => {
-            "; the source does not answer, a snapshot is loading, or `setstone migrate` does not run".into()
-        }
+        None => "; the source does not answer, a snapshot is loading, or the copier does not run".into(),
     };
     Ok(writeln!(out, "{title} {seconds}{rest}")?)
 }
@@ -331,8 +329,8 @@ pub(super) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
     if !is_demoted && let Some(source) = rows.iter().find_map(|row| row.version.as_ref()?.follows) {
         let source = output::id(source);
         let text = format!(
-            "The cluster follows the cluster {source}, and clients can only read from it. `setstone migrate` ends \
-             this with --cut-over, --promote or --abort."
+            "The cluster follows the cluster {source}, and clients can only read from it. `setstone standby \
+             promote` closes that source and opens this cluster."
         );
         writeln!(out, "\n{}", output::wrap(&text, width))?;
     }
@@ -395,6 +393,6 @@ mod tests {
     #[test]
     fn a_narrow_terminal_splits_no_command_of_a_next_step() {
         let text = problem_text(&Code::StandbyHalted.at("", "it has halted"), 30);
-        assert!(text.contains("`setstone migrate --from SOURCE --overwrite`"), "{text}");
+        assert!(text.contains("`setstone standby reload --from SOURCE`"), "{text}");
     }
 }

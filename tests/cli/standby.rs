@@ -44,7 +44,7 @@ impl Standby {
 
     fn halts(&mut self, why: &str) {
         block_on(self.follower.says(why));
-        assert!(self.follower.log().contains("--overwrite"), "{}", self.follower.log());
+        assert!(self.follower.log().contains("standby reload"), "{}", self.follower.log());
         assert_eq!((&self.lag()["halted"], &self.lag()["revisions"]), (&json!(true), &Value::Null));
         assert_eq!(self.member.process.metric("setstone_standby_halted"), 1.0);
         let problems = || self.member.process.http("/pods").json()["problems"].take();

@@ -26,6 +26,7 @@ fn pair() -> (Member, Member) {
     assert_eq!(block_on(copier.exit_code()), 0);
     let lines: Vec<Value> = copier.stdout().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(lines.iter().any(|line| line["source_revision"] == 3 && line["behind"] == 0), "{lines:?}");
+    assert!(!copier.stdout().contains("the etcd"), "{lines:?}");
     (east, west)
 }
 
@@ -78,4 +79,16 @@ fn an_empty_source_replaces_the_last_copy_only_with_consent() {
     let loss = "2 keys at revision 3. Its source has 0 keys at revision 1";
     assert_fails(&standby(&west, Some(&empty), "reload"), 2, loss);
     assert_eq!(west.must("get a --value-only"), "1");
+}
+
+#[test]
+fn a_standby_is_offered_no_flag_of_a_move() {
+    let (east, west) = pair();
+    let status = west.must("status");
+    assert!(status.contains("standby promote"), "{status}");
+    for text in [status, stderr(&west.run(&["put", "a", "2"])).to_owned()] {
+        assert!(!text.contains("--abort") && !text.contains("--cut-over"), "{text}");
+    }
+    let refused = west.run(&["migrate", "--cut-over", "--from", &east.endpoint]);
+    assert!(code(&refused) == 1 && !stderr(&refused).contains("--abort"), "{refused:?}");
 }

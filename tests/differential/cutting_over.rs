@@ -121,7 +121,7 @@ async fn a_signal_unblocks_the_etcd() {
         let command = sides.stuck_cut_over(&[]).await;
         assert_eq!(sides.writable().await, (false, false));
         command.signal(signal);
-        let text = command.ends(1, "The etcd accepts writes again").await;
+        let text = command.ends(1, "The source accepts writes again").await;
         assert!(text.contains(&format!("{name} came before the cut-over")), "{text}");
         assert_eq!(sides.writable().await, (true, false));
     }
@@ -133,7 +133,7 @@ async fn a_signal_unblocks_the_etcd() {
 async fn the_preflight_finds_every_refused_call_before_the_etcd_is_blocked() {
     let sides = Sides::start(&etcd_directory()).await;
     sides.theirs.grant(7, 3_600).await.unwrap();
-    sides.migrate(&["--check"]).ends(0, "has not loaded the etcd yet").await;
+    sides.migrate(&["--check"]).ends(0, "has not loaded the source yet").await;
     assert_eq!(sides.ours.following().await.unwrap().value.source, None);
     let was_blocked = Arc::new(AtomicBool::new(false));
     for refused in
@@ -176,7 +176,7 @@ async fn the_etcd_stays_blocked_unless_the_cluster_has_refused_to_open() {
             if is_opening(method, request) { acts.next().unwrap_or(DENIED) } else { Act::Pass }
         },
     );
-    let text = sides.migrate(&CUT_OVER).ends(4, "the etcd stays blocked").await;
+    let text = sides.migrate(&CUT_OVER).ends(4, "the source stays blocked").await;
     assert!(text.contains("`setstone status`"), "{text}");
     assert_eq!(sides.writable().await, (false, true));
     sides.node.shutdown().await;
@@ -188,7 +188,7 @@ async fn a_cluster_that_comes_back_empty_does_not_count_as_opened() {
     let (sides, empty) = (Sides::start(&etcd_directory()).await, member().await);
     let command = sides.stuck_cut_over(&["--timeout", "2s"]).await;
     sides.to.redirect(empty.addresses().client);
-    command.ends(1, "again with an empty cluster. The etcd accepts writes again").await;
+    command.ends(1, "again with an empty cluster. The source accepts writes again").await;
     assert!(accepts_writes(&sides.theirs).await);
     empty.shutdown().await;
     sides.node.shutdown().await;

@@ -148,17 +148,17 @@ async fn move_with_tls_and_users(directory: &Path, version: &str) {
 async fn one_cut_over_at_a_time(directory: &Path) {
     let sides = Sides::start(directory).await;
     let first = sides.stuck_cut_over(&[]).await;
-    sides.migrate(&CUT_OVER).ends(1, "another cut-over of this etcd is running").await;
+    sides.migrate(&CUT_OVER).ends(1, "another cut-over of this source is running").await;
     assert_eq!(sides.writable().await, (false, false));
     first.signal(Signal::TERM);
-    first.ends(1, "The etcd accepts writes again").await;
+    first.ends(1, "The source accepts writes again").await;
     assert_eq!(sides.writable().await, (true, false));
 
     // The killed one may have asked the cluster to open, so the failure of the next one does not unblock the etcd.
     sides.stuck_cut_over(&[]).await.kill().await;
     let next = sides.stuck_cut_over(&[]).await;
     next.signal(Signal::TERM);
-    next.ends(1, "The etcd still refuses writes").await;
+    next.ends(1, "The source still refuses writes").await;
     assert_eq!(sides.writable().await, (false, false));
     sides.from.set(|_, _| Act::Pass);
     sides.migrate(&CUT_OVER).ends(0, "Both stores are equal").await;
@@ -179,7 +179,7 @@ async fn no_lock_has_two_holders(directory: &Path) {
     let lock = Lock::acquire(sides.theirs.clone(), "job", Duration::from_secs(8)).await.unwrap();
     is_held.store(true, Ordering::Relaxed);
     let text = command.ends(1, "with the key job/").await;
-    assert!(text.contains("The etcd accepts writes again"), "{text}");
+    assert!(text.contains("The source accepts writes again"), "{text}");
     let text = sides.migrate(&CUT_OVER).ends(1, "is renewed").await;
     assert!(!text.contains("refuses writes"), "{text}");
     assert_eq!(sides.writable().await, (true, false));
@@ -210,7 +210,7 @@ async fn the_etcd_is_unblocked_when_the_cluster_is_lost() {
     sides.to.set(|_, _| Act::Break);
     sides.from.set(|_, _| Act::Pass);
     let text = command.ends(1, "did not succeed within 15 s").await;
-    assert!(text.contains("The etcd accepts writes again"), "{text}");
+    assert!(text.contains("The source accepts writes again"), "{text}");
     assert_eq!(sides.writable().await, (true, false));
     sides.node.shutdown().await;
 }
@@ -222,7 +222,7 @@ async fn the_message_says_how_to_unblock_an_etcd_that_was_not_reached() {
     let command = sides.stuck_cut_over(&[]).await;
     sides.etcd.kill();
     command.signal(Signal::INT);
-    let text = command.ends(1, "run `etcdctl alarm disarm` on the etcd").await;
+    let text = command.ends(1, "run `etcdctl alarm disarm` on the source").await;
     assert!(text.contains("SIGINT came before the cut-over"), "{text}");
     sides.node.shutdown().await;
 }

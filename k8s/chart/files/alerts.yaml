@@ -230,7 +230,7 @@ groups:
           severity: warning
         annotations:
           summary: The standby or demoted cluster {{ $labels.job }} is more than 30 seconds behind its source, or cannot tell.
-          description: The source or the link is down, the follower does not run, or a promotion was interrupted. `setstone status` and the follower's log say why. A forced promotion would lose the writes that this cluster lacks.
+          description: The source or the link is down, the copier does not run, or a promotion was interrupted. `setstone status` and the copier's log say why. A forced promotion would lose the writes that this cluster lacks.
       - alert: SetstoneStandbyHalted
         expr: max by (namespace, job) (setstone_standby_halted) > 0
         for: 1m
@@ -238,16 +238,16 @@ groups:
           severity: critical
         annotations:
           summary: The cluster {{ $labels.job }} does not follow its source, because it may have the only copy of some writes.
-          description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone migrate --overwrite` discards it and follows again. Use `setstone migrate --promote --force` only if clients write to no other cluster.
+          description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
       - alert: SetstoneTwoPrimaries
         expr: max by (namespace, job) (setstone_problems{code="two_primaries"}) > 0
-        # A single report of a follower counts for a minute.
+        # A single report of a copier counts for a minute.
         for: 2m
         labels:
           severity: critical
         annotations:
-          summary: After a promotion, both {{ $labels.job }} and the source of its follower accept writes.
-          description: Their data diverges, and both can grant the same lock. Run `setstone migrate --demote` in the follower's pod of the cluster that clients must not use.
+          summary: After a promotion, both {{ $labels.job }} and the source of its copier accept writes.
+          description: Their data diverges, and both can grant the same lock. Run `setstone standby demote` in the copier's pod of the cluster that clients must not use.
       - alert: SetstoneClocksDiffer
         expr: max by (namespace, job) (setstone_clock_difference_seconds) >= 1
         for: 10m

@@ -7,7 +7,7 @@
 {{- $secretMode := ternary "288 # r--r-----" "292 # r--r--r--" (hasKey $podContext "fsGroup") }}
 {{- /* Not those of the members: their services and their budget select by them. */}}
 {{- $selector := dict "app.kubernetes.io/name" (printf "%s-standby" (include "setstone.name" .)) "app.kubernetes.io/instance" .Release.Name }}
-# The follower. It rests while this cluster is the primary. It keeps no state, and two of its pods may run at once.
+# The copier. It is idle while this cluster is the primary. It keeps no state, and two of its pods may run at once.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -61,10 +61,11 @@ spec:
         - name: standby
           image: {{ include "setstone.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          # The same as `standby follow`, which images before 0.6.0 lack.
           args: [migrate, --standby]
           envFrom:
             {{- include "setstone.envFrom" . | trim | nindent 12 }}
-          # Variables, so that `kubectl exec … -- setstone migrate --promote` finds both clusters.
+          # Variables, so that `kubectl exec … -- setstone standby promote` finds both clusters.
           env:
             - name: SETSTONE_ENDPOINTS
               value: {{ ternary "https" "http" $hasTls }}://{{ $name }}.{{ include "setstone.namespace" . }}.svc:{{ .Values.service.ports.client }}

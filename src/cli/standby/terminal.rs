@@ -62,7 +62,7 @@ impl Observer for Terminal {
 
     fn lag(&self, revision: i64, newest: i64) {
         let behind = newest.saturating_sub(revision).max(0);
-        let text = format!("following the etcd: at revision {revision} of {newest}, {behind} behind");
+        let text = format!("following the source: at revision {revision} of {newest}, {behind} behind");
         if let Some(line) = &self.line {
             line.set_message(text);
             line.tick();

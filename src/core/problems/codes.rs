@@ -47,9 +47,9 @@ codes! {
     BackupUnusable "backup_unusable" Critical Cluster
         "save a backup with `setstone snapshot save`, and check the folder";
     StandbyHalted "standby_halted" Critical Cluster
-        "if no other cluster has better data, `setstone migrate --promote --force` opens it; `setstone migrate --from SOURCE --overwrite` discards the data and follows again";
+        "if no other cluster has better data, `setstone standby promote --force` opens it; `setstone standby reload --from SOURCE` discards the data and follows again";
     TwoPrimaries "two_primaries" Critical Cluster
-        "run `setstone migrate --from PRIMARY --demote` at the cluster that clients must not use";
+        "run `setstone standby demote --from PRIMARY` at the cluster that clients must not use";
     DifferentClusters "different_clusters" Critical Caller "check --endpoints";
     MemberError "member_error" Critical Caller "read the member's log";
     NoAnswer "no_answer" Warning Caller "check that the member runs, and that you can reach it";
@@ -71,9 +71,9 @@ codes! {
     UploadsFail "uploads_fail" Warning Cluster "check the folder of --backup-to, and the leader's access to it";
     RetentionIgnored "retention_ignored" Warning Cluster "correct --backup-keep-for";
     Demoted "demoted" Warning Cluster
-        "run `setstone migrate --from PRIMARY --standby` at this cluster. If the promotion was interrupted, repeat it";
-    CannotFollow "cannot_follow" Warning Cluster "correct this, or stop `setstone migrate --standby`";
-    StandbyLags "standby_lags" Warning Cluster "check that `setstone migrate` runs, and read its log";
+        "run `setstone standby follow --from PRIMARY` at this cluster. If the promotion was interrupted, repeat it";
+    CannotFollow "cannot_follow" Warning Cluster "correct this, or stop this cluster's copier (`setstone standby follow`)";
+    StandbyLags "standby_lags" Warning Cluster "check that the copier (`setstone standby follow` or `setstone migrate`) runs, and read its log";
     StandbyFull "standby_full" Warning Member
         "raise its --quota-backend-bytes, or compact the primary and run `setstone defrag` here";
     CertificateExpires "certificate_expires" Warning Member "replace it";

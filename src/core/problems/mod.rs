@@ -191,7 +191,7 @@ fn of_role(status: &MemberStatus) -> Vec<Problem> {
         if is_halted {
             problem.next_step =
                 "it may have writes that the primary lacks. Save them with `setstone snapshot save`; \
-                                 `setstone migrate --from PRIMARY --overwrite` then discards them"
+                                 `setstone standby reload --from PRIMARY` then discards them"
                     .into();
         }
         problem

@@ -173,11 +173,10 @@ impl Actions {
             return Ok(false);
         }
         if state.value.source.is_some() {
-            return Err(Error::Invalid(format!(
+            return Err(Error::Invalid(
                 "the cluster follows already, so --cut-over alone does not say whether its Setstone source must close. The \
-                 cluster keeps its data, and nothing was changed. {OPEN_A_COPY}. To close the source and take its \
-                 place, run `setstone migrate --from SOURCE --promote`"
-            )));
+                 cluster keeps its data, and nothing was changed. To close the source and take its place, run `setstone \
+                 standby promote --from SOURCE`. For an independent copy, see docs/migrating.md".into()));
         }
         let ours = self.to.call(roles::read_if_any).await?;
         // After a promotion from this source, the command only repeats its result.
@@ -332,7 +331,7 @@ impl Actions {
         verdict::check_distinct(ours.cluster, theirs.cluster)?;
         if !theirs.is_writable() {
             return refuse(
-                "the cluster at --from accepts no writes. To make it the primary, run --promote there",
+                "the cluster at --from accepts no writes. To make it the primary, run `setstone standby promote` there",
             );
         }
         let primary = describe(theirs.cluster, &address);
@@ -347,7 +346,7 @@ impl Actions {
         }
         let text = format!(
             "The cluster is demoted at revision {}; the primary is {primary}. `setstone snapshot save` saves its data. \
-             `setstone migrate --overwrite` discards that, and makes it a standby",
+             `setstone standby reload` discards that, and makes it a standby",
             ours.revision
         );
         Ok(Done::at(ours.revision, text))
@@ -358,7 +357,7 @@ impl Actions {
         let revision = match self.to.remote().open_for_writes(0).await {
             Err(error) if error.is_remote_refusal(Refusal::NotContinued) => {
                 return Err(Error::Invalid(
-                    "the cluster is demoted, so only --promote opens it; nothing was changed".into(),
+                    "the cluster is demoted, so only a promotion opens it; nothing was changed".into(),
                 ));
             }
             opened => opened?.header.revision,
@@ -377,7 +376,7 @@ async fn check_closed(old: &Old, progress: &Progress, cluster: u64) -> Result<()
         let why = Failure::from(error).text(progress);
         let text = format!(
             "this cluster accepts writes, and the source may do so too: {why}. Try again, or fence the source and run \
-             --promote --force"
+             `setstone standby promote --force`"
         );
         Failure::Failed(text)
     })?;

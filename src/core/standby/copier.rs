@@ -1,4 +1,4 @@
-//! `--standby`: follows without an end, through every change of the roles (`docs/design/standby.md`).
+//! The copier: follows without an end, through every change of the roles (`docs/design/standby.md`).
 
 use std::convert::Infallible;
 use std::time::Duration;

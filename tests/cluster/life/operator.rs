@@ -9,6 +9,8 @@ use super::schedule::Event;
 use super::site::Site;
 use super::{Life, SECOND, pass, say};
 
+// Every release in a life has these forms of the commands.
+const DEMOTE: &str = r#"setstone migrate --from "$SOURCE" --demote"#;
 const FORCE: &str = r#"setstone migrate --from "$SOURCE" --promote --force"#;
 const OVERWRITE: &str = r#"setstone migrate --from "$SOURCE" --overwrite"#;
 
@@ -73,10 +75,13 @@ fn step(life: &Life, site: &Site, problem: &Problem) -> Option<String> {
         ));
     }
     let steps = [
-        (true, "--promote --force", FORCE),
+        (true, "promote --force", FORCE),
         (false, "is lost, `setstone migrate --promote --force`", FORCE),
         (false, "--overwrite", OVERWRITE),
-        (false, "--demote", r#"setstone migrate --from "$SOURCE" --demote"#),
+        (false, "--demote", DEMOTE),
+        (false, "is lost, `setstone standby promote --force`", FORCE),
+        (false, "standby reload", OVERWRITE),
+        (false, "standby demote", DEMOTE),
     ];
     let found =
         steps.into_iter().find(|(at_primary, flags, _)| *at_primary == is_primary && advice.contains(flags));

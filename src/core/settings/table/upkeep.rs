@@ -94,7 +94,7 @@ pub(super) const MAINTENANCE: &[Setting] = &[
         .help("Whether a cluster that starts from --seed keeps the revisions of the backup, or jumps far ahead, so that clients which saw later writes read again. With auto, it jumps after an automatic backup")
         .by_default("auto"),
     Setting::new("initial-role", "primary|standby", |d, text| put(&mut d.config.seeding.is_standby, choice(text, "a role", &[("primary", false), ("standby", true)])))
-        .help("Role of a new cluster, the same on all members. A standby refuses writes from its first moment, and waits for `setstone migrate --standby`. On an existing cluster, it has no effect")
+        .help("Role of a new cluster, the same on all members. A standby refuses writes from its first moment, and waits for `setstone standby follow`. On an existing cluster, it has no effect")
         .by_default("primary"),
 ];
 

@@ -82,7 +82,7 @@ impl Block {
         if alarms(&self.old).await?.contains(&self.id) {
             return Ok(());
         }
-        Err(Error::Invalid("the alarm CORRUPT of the etcd was disarmed during the cut-over".into()))
+        Err(Error::Invalid("the alarm CORRUPT of the source was disarmed during the cut-over".into()))
     }
 
     /// Shows other cut-overs that this one runs, until `work` ends.
@@ -129,12 +129,12 @@ async fn alarms(old: &Old) -> Result<BTreeSet<u64>, Error> {
     let all = old.corrupt().await?;
     let Some(member) = all.iter().find(|id| *id & MARK_BITS != MARK) else { return Ok(all) };
     Err(Error::Invalid(format!(
-        "the etcd has the alarm CORRUPT for member {member:x}, so its members may differ. Repair it, and run `etcdctl \
+        "the source has the alarm CORRUPT for member {member:x}, so its members may differ. Repair it, and run `etcdctl \
          alarm disarm` there. If an older Setstone raised the alarm, check first with `setstone status` that the \
          cluster still follows"
     )))
 }
 
 fn another() -> Error {
-    Error::Invalid("another cut-over of this etcd is running; wait for its end".into())
+    Error::Invalid("another cut-over of this source is running; wait for its end".into())
 }

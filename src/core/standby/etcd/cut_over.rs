@@ -54,24 +54,24 @@ impl CutOver {
     pub(crate) async fn check(self, mover: &mut Mover) -> Result<String, Error> {
         mover.check_source().await?;
         if preflight::try_calls(mover, true).await?.is_inherited() {
-            mover.progress.tell("the etcd refuses writes, because an earlier cut-over did not end");
+            mover.progress.tell("the source refuses writes, because an earlier cut-over did not end");
         }
         let follows = mover.to.state().await?.value.source == Some(mover.source);
         if !follows {
-            mover.old.snapshot().await.map_err(cannot("read a snapshot of the etcd"))?;
+            mover.old.snapshot().await.map_err(cannot("read a snapshot of the source"))?;
         }
         mover.to.check_room().await?;
         let started = Instant::now();
         mover.old.users_at_any_cost().await?;
         let found = match (follows, hashes::compare(&mover.old, &mover.to).await?) {
-            (false, _) => "the cluster has not loaded the etcd yet".into(),
+            (false, _) => "the cluster has not loaded the source yet".into(),
             (true, Hashes::Equal(revision)) => format!("both stores are equal at revision {revision}"),
             (true, Hashes::Different(revision)) => {
                 format!(
                     "the stores differ at revision {revision}, so the cut-over will compare their snapshots"
                 )
             }
-            (true, Hashes::Unrelated) => "the cluster is behind the etcd".into(),
+            (true, Hashes::Unrelated) => "the cluster is behind the source".into(),
         };
         preflight::check_time(started.elapsed(), self.limit)?;
         self.check_leases_aloud(mover).await?;
@@ -162,7 +162,7 @@ impl CutOver {
     /// Makes an attempt while the etcd is blocked, and unblocks it if the cluster stays closed.
     async fn blocked(self, mover: &mut Mover, block: &Block, interrupt: &mut Interrupt) -> Attempt {
         mover.progress.tell(&format!(
-            "the etcd refuses writes from now on; if the cluster is not asked to open within {} s, that ends",
+            "the source refuses writes from now on; if the cluster is not asked to open within {} s, that ends",
             self.limit.as_secs_f64()
         ));
         let attempt = block.with_pulse(Box::pin(self.attempt(mover, block, interrupt))).await;
@@ -175,11 +175,11 @@ impl CutOver {
             (Ok(()), attempt @ Attempt::Load(_)) => return attempt,
             (Ok(()), _) if mover.old.corrupt().await.is_ok_and(|alarms| !alarms.is_empty()) => {
                 format!(
-                    "The etcd still refuses writes, because another cut-over runs or was killed. {UNBLOCK}"
+                    "The source still refuses writes, because another cut-over runs or was killed. {UNBLOCK}"
                 )
             }
-            (Ok(()), _) => "The etcd accepts writes again".into(),
-            (Err(error), _) => format!("The etcd may still refuse writes ({error}). {UNBLOCK}"),
+            (Ok(()), _) => "The source accepts writes again".into(),
+            (Err(error), _) => format!("The source may still refuse writes ({error}). {UNBLOCK}"),
         };
         Attempt::Failed(Failure::Failed(format!("{failed}. {left}")))
     }
@@ -239,7 +239,7 @@ impl CutOver {
             // way. No other error excludes that such a request has opened it.
             Ok(Err(error)) if error.is_remote_refusal(Refusal::NotContinued) => {
                 let text = format!(
-                    "the cluster refused to open, because the etcd changed after revision {revision}"
+                    "the cluster refused to open, because the source changed after revision {revision}"
                 );
                 return Attempt::Failed(Failure::Failed(text));
             }
@@ -247,12 +247,12 @@ impl CutOver {
             Err(_) => mover.obstacle.clone(),
         };
         let etcd =
-            if self.stops_writes { "the etcd stays blocked" } else { "let no client write to the etcd" };
+            if self.stops_writes { "the source stays blocked" } else { "let no client write to the source" };
         let text = format!(
             "the cluster was asked to open at revision {revision}, and has not confirmed that: {why}. It may accept \
              writes, so {etcd}. If `setstone status` shows that the cluster follows, start this command again. If it \
-             is at that revision or above and follows no longer, the move is complete. To go back to the etcd, stop \
-             the cluster for good, and then run `etcdctl alarm disarm` on the etcd"
+             is at that revision or above and follows no longer, the move is complete. To go back to the source, stop \
+             the cluster for good, and then run `etcdctl alarm disarm` on the source"
         );
         Attempt::Unknown(Failure::Unknown(text))
     }
@@ -260,7 +260,7 @@ impl CutOver {
 
 /// Advice for an etcd that stays blocked after a failure.
 const UNBLOCK: &str = "If no cut-over runs and `setstone status` shows that the cluster follows, run `etcdctl alarm \
-                       disarm` on the etcd";
+                       disarm` on the source";
 
 /// Follows and compares, until both stores are equal at the newest revision of the etcd.
 async fn equalize(mover: &mut Mover, differences: &mut u32) -> Result<End, Error> {
@@ -280,7 +280,9 @@ async fn equalize(mover: &mut Mover, differences: &mut u32) -> Result<End, Error
         };
         let (_, now) = mover.old.newest().await?;
         mover.obstacle = match hashes {
-            _ if now != newest => format!("the etcd still changes, now at revision {now}; stop its clients"),
+            _ if now != newest => {
+                format!("the source still changes, now at revision {now}; stop its clients")
+            }
             Hashes::Equal(revision) if revision == newest => return Ok(End::Reached(revision)),
             Hashes::Different(revision) => match count_difference(differences, revision) {
                 Some(end) => return Ok(end),

@@ -24,7 +24,7 @@ pub(super) async fn compare(old: &Old, to: &Target) -> Result<Hashes, Error> {
     match hash_at(ours.hash_revision, newest, async |revision| old.hash(revision).await).await {
         Ok(theirs) => Ok(judge(theirs, ours)),
         Err(error) if is_compacted(&error) => Ok(Hashes::Unrelated),
-        Err(error) => Err(cannot("hash the etcd")(error)),
+        Err(error) => Err(cannot("hash the source")(error)),
     }
 }
 

@@ -77,7 +77,7 @@ impl Mover {
     /// Checks that both sides answer, and that the cluster can take the etcd. What fails here is a mistake in the
     /// arguments, and is not tried again.
     pub(crate) async fn new(old: Old, mut to: Target, progress: &Progress) -> Result<Self, Error> {
-        let (source, _) = old.newest().await.map_err(cannot("read from the etcd at --from"))?;
+        let (source, _) = old.newest().await.map_err(cannot("read from the source at --from"))?;
         to.check_takes_a_snapshot().await?;
         let (progress, obstacle, leases) = (progress.clone(), String::new(), BTreeMap::new());
         Ok(Self {
@@ -139,7 +139,9 @@ impl Mover {
                 end => return Ok(end),
             }
         }
-        Err(Error::Invalid("the cluster does not catch up with the etcd; make its clients write less".into()))
+        Err(Error::Invalid(
+            "the cluster does not catch up with the source; make its clients write less".into(),
+        ))
     }
 
     /// Loads a snapshot.
@@ -168,7 +170,7 @@ impl Mover {
     /// Returns the newest revision of the etcd. Halts if that contradicts the last look at the cluster.
     async fn observe(&mut self) -> Result<i64, Error> {
         let time = self.to.local.now();
-        let (source, newest) = self.old.newest().await.map_err(cannot("read from the etcd"))?;
+        let (source, newest) = self.old.newest().await.map_err(cannot("read from the source"))?;
         if source != self.source {
             let found = Break::Foreign { followed: ClusterId(self.source), found: ClusterId(source) };
             return Err(self.halt(found).await);
@@ -209,11 +211,11 @@ impl Mover {
         }
         let mut watcher = self.old.watch(revision + 1);
         if !matches!(watcher.next().await.transpose()?, Some(Watched::Began(_))) {
-            return Err(Error::NotServing("the watch of the etcd did not begin".into()));
+            return Err(Error::NotServing("the watch of the source did not begin".into()));
         }
         if !matches!(hashes::compare(&self.old, &self.to).await?, Hashes::Equal(at) if at >= revision) {
             self.progress
-                .tell("the hashes do not show that the etcd continues the cluster: comparing snapshots");
+                .tell("the hashes do not show that the source continues the cluster: comparing snapshots");
             if let Err(found) = descent::fetch(&self.old, &self.to, self.mends).await? {
                 return Err(self.halt(found).await);
             }
@@ -239,7 +241,7 @@ impl Mover {
             }
             source if source == Some(NO_SOURCE) || source.is_none() && self.revision == 0 => {
                 self.revision = 0;
-                Ok(Err(End::Load("the cluster does not follow the etcd yet".into())))
+                Ok(Err(End::Load("the cluster does not follow the source yet".into())))
             }
             Some(followed) if self.revision == 0 => {
                 let found = Break::Foreign { followed: ClusterId(followed), found: ClusterId(self.source) };
@@ -247,8 +249,8 @@ impl Mover {
             }
             Some(_) => Err(Error::Invalid("the cluster follows another store now; this command ends".into())),
             None if state.header.cluster != self.cluster => Err(Error::Invalid(format!(
-                "the cluster {} followed the etcd, and {} answers in its place now, without following it. No cut-over \
-                 has opened it: keep the clients on the etcd, and start the move again with an empty cluster",
+                "the cluster {} followed the source, and {} answers in its place now, without following it. No cut-over \
+                 has opened it: keep the clients on the source, and start the move again with an empty cluster",
                 self.cluster, state.header.cluster
             ))),
             None if revision >= self.revision => Ok(Err(End::Opened(revision))),
@@ -298,7 +300,7 @@ impl Mover {
                     }
                     Some(Watched::Began(_) | Watched::Progress(_)) => None,
                     Some(Watched::Compacted(_)) => Some(self.after_compaction(revision).await?),
-                    None => return Err(Error::NotServing("the watch of the etcd ended".into())),
+                    None => return Err(Error::NotServing("the watch of the source ended".into())),
                 },
             };
             if let Some(end) = end {
@@ -318,7 +320,9 @@ impl Mover {
             Err(end) => Ok(end),
             // A snapshot would stop the other process too.
             Ok(_) if self.revision > revision => Err(Error::NotServing("another process is ahead".into())),
-            Ok(_) => Ok(End::Load(format!("the etcd is compacted above revision {revision} of the cluster"))),
+            Ok(_) => {
+                Ok(End::Load(format!("the source is compacted above revision {revision} of the cluster")))
+            }
         }
     }
 
@@ -326,7 +330,8 @@ impl Mover {
         for changes in batches(events) {
             let named: Vec<i64> = changes.iter().map(|change| change.lease).filter(|id| *id != 0).collect();
             let unknown = named.iter().copied().filter(|id| !self.leases.contains_key(id));
-            let learned = self.old.times_to_live(unknown).await.map_err(cannot("read leases of the etcd"))?;
+            let learned =
+                self.old.times_to_live(unknown).await.map_err(cannot("read leases of the source"))?;
             self.leases.extend(learned);
             let leases = named.iter().filter_map(|id| Some((*id, *self.leases.get(id)?))).collect();
             if let Some(end) = self.repeat(leases, changes, Repeat::default()).await? {
@@ -375,7 +380,7 @@ impl Mover {
             }
             self.silence = self.silence.saturating_mul(2);
             return Err(Error::NotServing(format!(
-                "the watch of the etcd is silent after revision {revision}"
+                "the watch of the source is silent after revision {revision}"
             )));
         }
         self.to.record(self.source, self.samples.findings(revision)).await.map(|()| None)
@@ -397,7 +402,7 @@ impl Mover {
         let (users, prefix_limits, theirs, compacted) = Box::pin(all_four).await?;
         let is_enabled = self.to.remote().auth_status().await?.value.enabled;
         if users.is_some_and(|users| !load::has_users(users, is_enabled, &state)) {
-            return Ok(Some(End::Load("users or roles of the etcd have changed".into())));
+            return Ok(Some(End::Load("users or roles of the source have changed".into())));
         }
         if let Some(theirs) = prefix_limits
             && !self.to.has_limits(&theirs).await?
@@ -435,7 +440,7 @@ impl Mover {
 /// Ends a watch that has resumed by itself. The etcd may have returned with another history.
 fn check_unbroken(watcher: &Watcher) -> Result<(), Error> {
     if has_resumed(watcher) {
-        Err(Error::NotServing("the watch of the etcd was interrupted".into()))
+        Err(Error::NotServing("the watch of the source was interrupted".into()))
     } else {
         Ok(())
     }

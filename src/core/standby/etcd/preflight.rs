@@ -14,12 +14,12 @@ pub(super) async fn try_calls(mover: &mut Mover, stops_writes: bool) -> Result<B
     let (_, newest) = old.newest().await?;
     let block = Block::prepare(old).await?;
     if stops_writes {
-        block.rehearse().await.map_err(cannot("set alarms of the etcd"))?;
+        block.rehearse().await.map_err(cannot("set alarms of the source"))?;
     }
-    old.users().await.map_err(cannot("read the users of the etcd"))?;
-    let lease = old.leases().await.map_err(cannot("list the leases of the etcd"))?.into_iter().take(1);
-    old.lives(lease, true).await.map_err(cannot("read a lease of the etcd"))?;
-    old.watch(newest + 1).next().await.transpose().map_err(cannot("watch the etcd"))?;
+    old.users().await.map_err(cannot("read the users of the source"))?;
+    let lease = old.leases().await.map_err(cannot("list the leases of the source"))?.into_iter().take(1);
+    old.lives(lease, true).await.map_err(cannot("read a lease of the source"))?;
+    old.watch(newest + 1).next().await.transpose().map_err(cannot("watch the source"))?;
     let follows = mover.to.state().await?.value.source.is_some();
     mover.to.check_alarms().await?;
     if !follows {
@@ -41,7 +41,7 @@ pub(super) fn check_time(taken: Duration, limit: Duration) -> Result<(), Error> 
     }
     Err(Error::Invalid(format!(
         "comparing both stores takes {:.1} s, which is more than half of --cut-over-timeout; raise that, or compact \
-         the etcd",
+         the source",
         taken.as_secs_f64()
     )))
 }

@@ -97,7 +97,7 @@ pub(super) async fn check(old: &Old, progress: &Progress) -> Result<usize, Error
     let mut alive: BTreeMap<_, _> = long.into_iter().filter(|(_, suspect)| suspect.is_lock).collect();
     if !watched.is_empty() {
         progress.tell(&format!(
-            "watching whether clients renew leases at the etcd: {} in question",
+            "watching whether clients renew leases at the source: {} in question",
             watched.len()
         ));
     }
@@ -124,7 +124,7 @@ fn refusal(alive: &BTreeMap<i64, Suspect>) -> Error {
     let mut names: Vec<String> = alive.iter().take(SHOWN).map(name).collect();
     names.extend((alive.len() > SHOWN).then(|| format!("{} more", alive.len() - SHOWN)));
     Error::Invalid(format!(
-        "clients still hold leases at the etcd: {}. The etcd would go on renewing them while they expire in the \
+        "clients still hold leases at the source: {}. The source would go on renewing them while they expire in the \
          cluster, so a lock could have two holders. Stop these clients first, or accept that with --ignore-leases",
         names.join("; ")
     ))

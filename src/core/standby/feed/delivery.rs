@@ -1,6 +1,6 @@
 //! Makes a cluster follow the feed of its source (`docs/design/standby.md`). Both have roles.
 //!
-//! The process keeps nothing that another one would need. Of several followers, one delivers, and the others wait until
+//! The process keeps nothing that another one would need. Of several copiers, one delivers, and the others wait until
 //! it stops.
 
 use std::cell::RefCell;
@@ -34,20 +34,20 @@ pub(crate) async fn run(
     patience: Duration,
     progress: &Progress,
 ) -> Result<RoleState, Error> {
-    let mut follower =
-        Follower { source, to, progress, cursor: None, needs_snapshot: None, failing_since: None };
+    let mut delivery =
+        Delivery { source, to, progress, cursor: None, needs_snapshot: None, failing_since: None };
     let mut said = None;
     loop {
-        let error = match Box::pin(follower.attempt()).await {
+        let error = match Box::pin(delivery.attempt()).await {
             Ok(Some(primary)) => return Ok(primary),
             Ok(None) => continue,
             Err(error) => error,
         };
-        let is_first = follower.failing_since.is_none();
-        let lasted = follower.failing_since.get_or_insert_with(Instant::now).elapsed();
+        let is_first = delivery.failing_since.is_none();
+        let lasted = delivery.failing_since.get_or_insert_with(Instant::now).elapsed();
         if !may_pass(&error) || lasted >= patience {
             // A promotion also changes the source.
-            return follower.to.role().await.ok().filter(RoleState::is_primary).ok_or(error);
+            return delivery.to.role().await.ok().filter(RoleState::is_primary).ok_or(error);
         }
         if said.replace(error.clone()).is_none_or(|said| is_first || said != error) {
             progress.tell(&format!("{error}; trying again"));
@@ -56,7 +56,7 @@ pub(crate) async fn run(
     }
 }
 
-struct Follower<'a> {
+struct Delivery<'a> {
     source: &'a Old,
     to: Target,
     progress: &'a Progress,
@@ -67,8 +67,8 @@ struct Follower<'a> {
     failing_since: Option<Instant>,
 }
 
-impl Follower<'_> {
-    /// Follows one feed, or waits for another follower. Returns the state of the cluster if it is a primary.
+impl Delivery<'_> {
+    /// Follows one feed, or waits for another copier. Returns the state of the cluster if it is a primary.
     async fn attempt(&mut self) -> Result<Option<RoleState>, Error> {
         let ours = self.to.role().await?;
         if ours.is_primary() {
@@ -120,7 +120,7 @@ impl Follower<'_> {
         noted.map_or_else(cannot("note that the cluster refuses its source"), |()| found.error())
     }
 
-    /// Returns whether another follower works, after a wait if that is possible.
+    /// Returns whether another copier works, after a wait if that is possible.
     async fn is_fed_by_another(&mut self, ours: &RoleState) -> Result<bool, Error> {
         let patience = match ours.loading {
             Some(_) => limits::STANDBY_TAKE_OVER_LOAD,

@@ -1,4 +1,4 @@
-//! The source's side of a follower: reads a feed into the backlog, and measures the lag.
+//! The source's side of a copier: reads a feed into the backlog, and measures the lag.
 
 use std::cell::RefCell;
 use std::convert::Infallible;

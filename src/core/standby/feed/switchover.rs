@@ -47,7 +47,7 @@ impl<'a> Switchover<'a> {
             verdict::check_descent(&ours, &theirs).map_err(Break::error)?;
         }
         if ours.is_primary() || ours.follows == NO_SOURCE {
-            return Ok("the cluster has not loaded the etcd yet".into());
+            return Ok("the cluster has not loaded the source yet".into());
         }
         self.to.check_room().await?;
         let feed = |cluster| roles::feed(cluster, ours.revision, None);
@@ -65,7 +65,7 @@ impl<'a> Switchover<'a> {
 
     /// Promotes the cluster, and returns its new state. `limit` is the time for which the source may be demoted.
     pub(crate) async fn run(&mut self, limit: Duration, interrupt: Interrupt) -> Result<RoleState, Failure> {
-        // It delivers only if no other follower does.
+        // It delivers only if no other copier does.
         let following =
             pin!(delivery::run(self.source, self.to.clone(), limits::MIGRATE_UNBLOCK, self.progress));
         let steps = async {
@@ -139,7 +139,7 @@ impl<'a> Switchover<'a> {
         self.catch_up().await
     }
 
-    /// Waits until a follower delivers, and the cluster is near its source.
+    /// Waits until a copier delivers, and the cluster is near its source.
     async fn catch_up(&mut self) -> Result<(), Error> {
         for _ in 0..limits::MIGRATE_CATCH_UPS {
             let (theirs, first) = self.read().await?;
@@ -155,8 +155,7 @@ impl<'a> Switchover<'a> {
                     moved = Instant::now();
                 } else if moved.elapsed() > limits::MIGRATE_OTHER_LOAD {
                     return Err(Error::Invalid(
-                        "the cluster does not advance; let `setstone migrate --standby` catch up first"
-                            .into(),
+                        "the cluster does not advance; let `setstone standby follow` catch up first".into(),
                     ));
                 }
             }

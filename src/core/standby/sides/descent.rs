@@ -29,11 +29,11 @@ pub(crate) enum Break {
 }
 
 impl Break {
-    /// Returns the error of a follower that has halted.
+    /// Returns the error of a copier that has halted.
     pub(crate) fn error(self) -> Error {
         Error::Invalid(format!(
-            "{self}. The cluster keeps its data. To open it for writes, run `setstone migrate --promote --force`. To \
-             discard its data and follow again, run `setstone migrate --from SOURCE --overwrite`"
+            "{self}. The cluster keeps its data. To open it for writes, run `setstone standby promote --force`. To \
+             discard its data and follow again, run `setstone standby reload --from SOURCE`"
         ))
     }
 }

@@ -115,7 +115,7 @@ pub(crate) async fn upload(
         && let Some(password) = to.root_password().await?
     {
         if source != NO_SOURCE {
-            progress.tell("the etcd has no authentication; the cluster keeps its own, and its user root");
+            progress.tell("the source has no authentication; the cluster keeps its own, and its user root");
         }
         content = backups::with_root(content, password);
         head =
@@ -126,14 +126,14 @@ pub(crate) async fn upload(
         let sent = progress.upload(head.bytes);
         let items = backups::stream(content, to.local.tasks.clone()).map(|items| {
             let items =
-                items.map_err(|error| Error::Invalid(format!("the snapshot of the etcd: {error}")))?;
+                items.map_err(|error| Error::Invalid(format!("the snapshot of the source: {error}")))?;
             sent(items.iter().map(|item| item.encoded_len() as u64).sum());
             Ok(items)
         });
         connection.restore(head, Some(source), std::pin::pin!(items)).await?.header.revision
     };
     if source != NO_SOURCE {
-        progress.tell(&format!("loaded revision {revision}; following the etcd from there"));
+        progress.tell(&format!("loaded revision {revision}; following the source from there"));
     }
     Ok(())
 }

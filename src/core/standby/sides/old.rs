@@ -1,4 +1,4 @@
-//! What `migrate` reads from the etcd that it moves.
+//! The calls to the source.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -201,7 +201,7 @@ impl Old {
     /// Returns a snapshot with all writes that were acknowledged before the call.
     pub(crate) async fn snapshot(&self) -> Result<Snapshot, Error> {
         let newest = self.probe().await?.1.revision;
-        let snapshot = snapshot::fetch(&self.0, &self.1, "the snapshot of the etcd").await?;
+        let snapshot = snapshot::fetch(&self.0, &self.1, "the snapshot of the source").await?;
         check_age(snapshot.head.revision, newest)?;
         Ok(snapshot)
     }
@@ -241,7 +241,7 @@ fn check_age(revision: i64, newest: i64) -> Result<(), Error> {
         return Ok(());
     }
     Err(Error::NotServing(format!(
-        "a member of the etcd lags behind: its snapshot is of revision {revision}, and the etcd is at {newest}. \
+        "a member of the source lags behind: its snapshot is of revision {revision}, and the source is at {newest}. \
          If this lasts, write any key at the source"
     )))
 }

@@ -23,7 +23,7 @@ impl RoleState {
         self.found.is_some_and(|found| found.halted)
     }
 
-    /// Returns whether a follower has delivered anything in this turn.
+    /// Returns whether a copier has delivered anything in this turn.
     pub(crate) fn was_fed(&self) -> bool {
         self.found.is_some_and(|found| found.contact.is_some())
     }
@@ -37,7 +37,7 @@ impl RoleState {
         self.promotion.map_or(0, |promotion| promotion.from)
     }
 
-    /// Returns what changes while a follower works.
+    /// Returns what changes while a copier works.
     pub(crate) fn activity(&self) -> (u64, u64, Option<u64>) {
         (self.turn, self.cursor, self.loading)
     }

@@ -1,4 +1,4 @@
-//! The cluster that takes over the etcd.
+//! The cluster that follows.
 
 use std::collections::BTreeMap;
 
@@ -139,7 +139,7 @@ impl Target {
             return Ok(());
         };
         Err(Error::Invalid(format!(
-            "the cluster at --endpoints {what}; only an empty cluster can take over an etcd. If a cut-over has opened \
+            "the cluster at --endpoints {what}; only an empty cluster can load another store. If a cut-over has opened \
              it, the move is complete"
         )))
     }

@@ -27,10 +27,10 @@ pub(crate) fn check_source(ours: &RoleState, theirs: &RoleState) -> Result<(), E
         _ if theirs.follows == NO_SOURCE && theirs.is_halted() => {
             "the source has started halted from the backup of a primary. Promote the cluster with the newer data by force".into()
         }
-        _ if theirs.follows == NO_SOURCE => "the source is a standby that has not loaded its own source. If both clusters are new, open one with --abort".into(),
+        _ if theirs.follows == NO_SOURCE => "the source is a standby that has not loaded its own source. If both clusters are new, promote one by force".into(),
         _ if is_handing_over => return Ok(()),
         _ if theirs.follows == ours.cluster && ![0, NO_SOURCE, theirs.cluster].contains(&ours.follows) => format!(
-            "the source follows this cluster, so neither is the primary. If {} is lost, `setstone migrate --promote --force` opens this one",
+            "the source follows this cluster, so neither is the primary. If {} is lost, `setstone standby promote --force` opens this one",
             describe(ours.follows, "")
         ),
         _ if theirs.follows == ours.cluster => {
@@ -77,7 +77,7 @@ pub(crate) fn check_primary(theirs: &RoleState) -> Result<(), Error> {
 fn both_open() -> Error {
     Error::Invalid(
         "both this cluster and the one at --from accept writes; unless one is meant as a copy, close one of them with \
-         --demote. After a drill, run --demote and --overwrite at the standby, and then promote it".into(),
+         `setstone standby demote`. After a drill, demote and reload the standby, and then promote it".into(),
     )
 }
 

@@ -142,7 +142,9 @@ async fn after_the_loss_of_a_primary_the_other_cluster_names_the_step_that_opens
         (primary(&["a"]).await, Region::start(1, standby).await, Region::start(1, standby).await);
     following(&[(&west, &east)], west.catches_up(&east)).await;
     lost.migrate(&east, "--promote").await.unwrap();
-    assert!(following(&[(&east, &west)], east.reports("cannot_follow")).await.contains("--promote --force"));
+    assert!(
+        following(&[(&east, &west)], east.reports("cannot_follow")).await.contains("standby promote --force")
+    );
     east.migrate(&west, "--promote --force").await.unwrap();
     assert!(east.role() == Role::Primary && east.has("a").await);
 }

@@ -247,7 +247,7 @@ async fn a_demoted_cluster_serves_nothing_and_only_a_promotion_opens_it() {
     }
     east.cluster.crash(0).await;
     east.cluster.start_again(0).await;
-    fails(east.alone("--abort"), "only --promote opens it").await;
+    fails(east.alone("--abort"), "only a promotion opens it").await;
     let (client, address) = (east.remote(), west.cluster.address(0).to_string());
     assert_eq!(client.alarms().await.unwrap().value, []);
     let calls = [
@@ -438,8 +438,8 @@ async fn a_bare_cut_over_of_a_standby_only_continues_a_promotion() {
     let (east, west) = pair(1, |_| ()).await;
     // Before and after the first load.
     for _ in 0..2 {
-        fails(west.migrate(&east, "--cut-over"), "SOURCE --promote").await;
-        fails(west.migrate(&east, "--cut-over --check"), "migrate --abort").await;
+        fails(west.migrate(&east, "--cut-over"), "standby promote --from SOURCE").await;
+        fails(west.migrate(&east, "--cut-over --check"), "independent copy").await;
         following(&[(&west, &east)], west.catches_up(&east)).await;
     }
     make_distant(&east);
