@@ -41,6 +41,25 @@ fn history(lineage: &Lineage<'_>, only: Option<Only>) -> Result<Point, Undecided
 /// Chooses among the uploads of members. No older state takes the place of the wanted one.
 pub(super) fn choose(lineage: &Lineage<'_>, wanted: Wanted, now: u64) -> Result<Choice, Undecided> {
     let tip = history(lineage, wanted.only)?;
+    let why = match choose_in(lineage, tip, wanted, now) {
+        Err(Undecided::Refused(why)) if wanted.at.is_some() => why,
+        chosen => return chosen,
+    };
+    // A history that was given up, as after a drill of a standby, keeps its uploads.
+    for Point { branch, .. } in lineage.tips(wanted.only).into_iter().rev().filter(|other| *other != tip) {
+        let name = Only { cluster: branch.cluster, timeline: Some(branch.timeline) };
+        let named = Wanted { only: Some(name), ..wanted };
+        let found = history(lineage, named.only).and_then(|other| choose_in(lineage, other, named, now));
+        if Undecided::caught(found)?.is_ok() {
+            return Err(Undecided::Refused(format!(
+                "{why}. Another history has that state: take it with --from-cluster {name}, or in a seed with --seed-cluster"
+            )));
+        }
+    }
+    Err(Undecided::Refused(why))
+}
+
+fn choose_in(lineage: &Lineage<'_>, tip: Point, wanted: Wanted, now: u64) -> Result<Choice, Undecided> {
     let whole = |stretch: Stretch, next| Choice { revision: stretch.revision(), stretch, next, tip };
     if wanted.at.is_none()
         && let Some(stretch) = Line::whole(lineage, tip.branch)?.newest()?

@@ -37,6 +37,18 @@ fn forked(original: &[i64], copy: &[i64]) -> Catalog {
 }
 
 #[test]
+fn the_refusal_of_a_discarded_state_names_the_history_that_has_it() {
+    let mut catalog = forked(&Vec::from_iter(30..=90), &[25]);
+    catalog.add(Note::Discarded(Branch { cluster: A, timeline: FIRST }));
+    for at in [Some(At::Revision(90)), second(161)] {
+        let refusal = chosen(&catalog, at).unwrap_err();
+        let (name, _) = refusal.split_once("--from-cluster ").unwrap().1.split_once(',').unwrap();
+        assert_eq!(choice(&catalog, at, name.parse().ok()).unwrap().revision, 90);
+    }
+    assert!(!chosen(&catalog, Some(At::Revision(91))).unwrap_err().contains("--from-cluster"));
+}
+
+#[test]
 fn a_branch_without_changes_yields_and_two_with_changes_are_listed() {
     assert_eq!(chosen(&forked(&[30], &[]), None), Ok((10, 30)));
     assert_eq!(chosen(&forked(&[], &[25]), None), Ok((10, 25)));
