@@ -56,7 +56,9 @@ parts! {
         pub role: Option<String>,
         /// Where the primary is, if the cluster is demoted.
         pub primary: Option<String>,
-        /// Why a follower of this cluster copies nothing.
+        /// Whether the source was demoted in favour of this cluster when the copier last read it.
+        pub source_demoted: bool,
+        /// Why a copier of this cluster copies nothing.
         pub obstacle: Option<FollowerObstacle>,
         /// `None` unless the cluster follows another one.
         pub lag: Option<Lag>,

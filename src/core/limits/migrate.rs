@@ -38,6 +38,10 @@ pub(crate) const STANDBY_SAMPLES: usize = 3_600;
 pub(crate) const STANDBY_PAUSE: Duration = Duration::from_secs(15);
 /// Time for which a forced promotion waits for the revision of the source before it asks the operator. Clients wait too.
 pub(crate) const STANDBY_GLANCE: Duration = Duration::from_secs(2);
+/// Time for which the copier of a primary may fail to see its standby before that is a problem. It is the lag that a
+/// standby may have, so a restart of either region gets the same patience.
+pub(crate) const STANDBY_UNCONFIRMED: Duration =
+    Duration::from_secs(super::STANDBY_LATE_SECONDS.unsigned_abs());
 /// Number of revisions by which a forced promotion jumps. The old primary may jump too, by 1,000,000,000 with each restore or
 /// recovery. This is above two of those, and far from any multiple.
 pub(crate) const STANDBY_JUMP: i64 = 2_500_000_000;

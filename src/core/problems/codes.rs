@@ -50,6 +50,7 @@ codes! {
         "if no other cluster has better data, `setstone standby promote --force` opens it; `setstone standby reload --from SOURCE` discards the data and follows again";
     TwoPrimaries "two_primaries" Critical Cluster
         "run `setstone standby demote --from PRIMARY` at the cluster that clients must not use";
+    NoPrimary "no_primary" Critical Cluster "run `setstone standby promote --from SOURCE` at this cluster again";
     DifferentClusters "different_clusters" Critical Caller "check --endpoints";
     MemberError "member_error" Critical Caller "read the member's log";
     NoAnswer "no_answer" Warning Caller "check that the member runs, and that you can reach it";

@@ -199,16 +199,22 @@ fn of_role(status: &MemberStatus) -> Vec<Problem> {
     let obstacle = status.obstacle.as_ref().filter(|_| !is_halted).map(|obstacle| {
         if obstacle.two_primaries { Code::TwoPrimaries } else { Code::CannotFollow }.at("", &obstacle.text)
     });
-    obstacle.into_iter().chain(demoted.or_else(|| of_lag(status.lag?))).collect()
+    obstacle.into_iter().chain(demoted.or_else(|| of_lag(status.lag?, status.source_demoted))).collect()
 }
 
-fn of_lag(lag: Lag) -> Option<Problem> {
+fn of_lag(lag: Lag, is_source_demoted: bool) -> Option<Problem> {
     if lag.halted {
         let text = "the standby has halted and keeps its data: its source is older or another cluster, or its seed was a primary";
         return Some(Code::StandbyHalted.at("", text));
     }
     match lag.seconds {
         Some(..=limits::STANDBY_LATE_SECONDS) => None,
+        // Without a recent answer of the source, its demotion may have been undone.
+        _ if is_source_demoted && lag.revisions.is_some() => {
+            let text =
+                "a promotion has demoted the source and not opened this cluster; neither accepts writes";
+            Some(Code::NoPrimary.at("", text))
+        }
         Some(seconds) => {
             Some(Code::StandbyLags.at("", format!("the cluster is {seconds} s behind its source")))
         }

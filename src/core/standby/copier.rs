@@ -40,6 +40,8 @@ pub(crate) async fn agree(old: &Old, to: &mut Target, progress: &Progress) -> Re
 enum Rest {
     /// The cluster is the primary, as this text says.
     Primary(String),
+    /// The cluster accepts writes, and the source is not known to be its standby, for this reason.
+    Unconfirmed(String),
     /// Both accept writes.
     TwoPrimaries(String),
     /// Both have reached level 5.
@@ -72,10 +74,18 @@ impl Seen {
 /// Follows, and starts again after every error. It also outlives a promotion, and follows again after a demotion.
 pub(crate) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infallible {
     let (mut said, mut pause, mut seen, mut has_reported) = (String::new(), PAUSE, Seen::default(), false);
+    let mut unconfirmed_since = None;
     loop {
         let started = Instant::now();
         let before = to.role().await.ok();
-        let (text, two_primaries) = match Box::pin(follow(old, to, &mut seen, progress)).await {
+        let rest = Box::pin(follow(old, to, &mut seen, progress)).await;
+        let since = unconfirmed_since.take();
+        let (text, two_primaries) = match rest {
+            Ok(Rest::Unconfirmed(text)) => {
+                let lasted = unconfirmed_since.insert(since.unwrap_or(started)).elapsed();
+                // Only an answer ends a reported problem.
+                (text, (has_reported || lasted >= limits::STANDBY_UNCONFIRMED).then_some(false))
+            }
             Ok(Rest::Upgraded) => continue,
             Ok(Rest::Primary(text)) => (text, None),
             Ok(Rest::TwoPrimaries(text)) => (text, Some(true)),
@@ -116,7 +126,9 @@ async fn follow(old: &Old, to: &mut Target, seen: &mut Seen, progress: &Progress
     if state.value.source.is_none() {
         let was_promoted = seen.opened == Some(cluster)
             || to.call(roles::read_if_any).await?.is_some_and(|ours| ours.turn > 0);
-        if let Some(rest) = of_primary(old, (cluster.0, state.header.revision), was_promoted, seen).await? {
+        if let Some(rest) =
+            of_primary(old, (cluster.0, state.header.revision), was_promoted, seen, progress).await?
+        {
             return Ok(rest);
         }
         load::enlist(to, progress).await?;
@@ -141,20 +153,26 @@ async fn of_primary(
     (cluster, revision): (u64, i64),
     was_promoted: bool,
     seen: &mut Seen,
+    progress: &Progress,
 ) -> Result<Option<Rest>, Error> {
     let stays = || {
         Rest::Primary("the cluster is the primary; it stays open, and follows again after a demotion".into())
     };
+    let unconfirmed = |why: &str| {
+        Rest::Unconfirmed(format!(
+            "the cluster accepts writes, and {} cannot confirm that it is its standby. A second primary would go \
+             unnoticed, and a switchover would leave no standby: {why}",
+            roles::address(old.remote())
+        ))
+    };
     seen.note(cluster, revision);
-    let theirs = match old.probe().await {
-        Ok((_, theirs)) => theirs,
-        Err(_) if was_promoted || seen.followed.is_some() => return Ok(Some(stays())),
-        Err(_) if revision == Revision::EMPTY_STORE => return Ok(None),
-        Err(error) => {
-            return Err(Error::Invalid(format!(
-                "the cluster has data and accepts writes, and --from cannot confirm that it is its standby: {error}"
-            )));
-        }
+    let is_new = revision == Revision::EMPTY_STORE && !was_promoted && seen.followed.is_none();
+    // A long --timeout must not let the last report expire.
+    let theirs = match timeout(limits::STANDBY_PAUSE, old.probe()).await {
+        Ok(Ok((_, theirs))) => theirs,
+        _ if is_new => return Ok(None),
+        Ok(Err(error)) => return Ok(Some(unconfirmed(&Failure::from(error).text(progress)))),
+        Err(_) => return Ok(Some(unconfirmed("it does not answer; check --from"))),
     };
     verdict::check_distinct(cluster, theirs.cluster)?;
     if theirs.is_writable() && (was_promoted || theirs.predecessor() == cluster) {
@@ -164,6 +182,9 @@ async fn of_primary(
         ))));
     }
     seen.followed = Some(theirs.follows).filter(|id| *id == cluster || seen.followed == Some(*id));
+    if was_promoted && seen.followed.is_none() && ![0, NO_SOURCE].contains(&theirs.follows) {
+        return Ok(Some(unconfirmed(&format!("it follows {}", describe(theirs.follows, "")))));
+    }
     Ok((was_promoted || seen.followed.is_some() || theirs.follows == NO_SOURCE).then(stays))
 }
 

@@ -99,7 +99,7 @@ impl Health {
             let inner = self.inner.lock();
             inner.leaderless_since.and(inner.folder_note.clone())
         };
-        let Succession { demotion, obstacle, .. } = conditions.succession.clone();
+        let Succession { demotion, obstacle, handover, .. } = conditions.succession.clone();
         let obstacle =
             obstacle.filter(|it| it.at.abs_diff(self.now() as i64) <= limits::STANDBY_REPORT_SECONDS);
         let raised = |alarm: Alarm| status::RaisedAlarm {
@@ -125,6 +125,7 @@ impl Health {
             primary: demotion.map(|it| role::describe(it.primary, &it.address)),
             obstacle: obstacle
                 .map(|it| status::FollowerObstacle { two_primaries: it.two_primaries, text: it.text }),
+            source_demoted: handover.is_some(),
             lag: figures.follows.map(|_| conditions.standby.lag(self.now() as i64)),
             ..MemberStatus::default()
         }

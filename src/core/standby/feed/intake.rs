@@ -29,8 +29,9 @@ pub(super) struct Lag {
 impl Lag {
     /// Adds a state that was read after the time `at`.
     pub(super) fn add(&mut self, at: i64, theirs: RoleState) {
-        // A source that is a standby itself is only as new as its own lag says.
-        let is_newest = theirs.is_primary() || theirs.demotion.is_some();
+        // A source that is a standby itself is only as new as its own lag says. A demoted one gives no sample, so a
+        // promotion that does not end lets the lag of the cluster grow.
+        let is_newest = theirs.is_primary();
         if let Some(time) = if is_newest { Some(at) } else { theirs.found.and_then(|found| found.synced) } {
             self.samples.add(time.min(at), theirs.index as i64);
         }

@@ -216,22 +216,3 @@ async fn a_cluster_that_cannot_follow_reports_why_until_its_follower_stops() {
     advance(SECOND * (limits::STANDBY_REPORT_SECONDS as u32 + 1)).await;
     assert_eq!(east.problem("cannot_follow"), None);
 }
-
-#[apply(story!)]
-async fn a_cluster_that_is_known_as_the_primary_reports_nothing_while_its_standby_is_down() {
-    let (east, mut west) = pair(1, |_| ()).await;
-    following(&[(&west, &east)], west.catches_up(&east)).await;
-    let follower = east.migrate(&west, "--standby");
-    let outage = async {
-        advance(SECOND).await;
-        west.cluster.crash(0).await;
-        advance(60 * SECOND).await;
-    };
-    tokio::select! {
-        ended = follower => panic!("{ended:?}"),
-        () = outage => assert_eq!(east.problem("cannot_follow"), None),
-    }
-    // A new follower cannot tell it from a standby to which a client has written.
-    let text = following(&[(&east, &west)], east.reports("cannot_follow")).await;
-    assert!(text.contains("cannot confirm that it is its standby"), "{text}");
-}

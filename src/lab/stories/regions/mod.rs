@@ -4,6 +4,7 @@ mod applications;
 mod copiers;
 #[cfg(feature = "clouds")]
 mod folders;
+mod problems;
 mod switchovers;
 
 use std::time::Duration;
