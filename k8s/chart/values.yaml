@@ -174,7 +174,7 @@ podAnnotations: {}
 priorityClassName: ""
 schedulerName: ""
 nodeSelector: {}
-# The follower of `standby` gets these too, but always leaves a node that has not been ready for 10 seconds.
+# The copier of `standby` gets these too, but always leaves a node that has not been ready for 10 seconds.
 tolerations: []
 # "hard" never places two pods on one node, "soft" avoids it. Set this or affinity.
 podAntiAffinityPreset: ""
