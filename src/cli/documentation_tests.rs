@@ -1,9 +1,11 @@
-//! Holds the documentation to the code: the reference of all settings, and the commands in examples.
+//! Holds the documentation to the code: the references of settings and commands, and the commands in examples.
 //!
 //! After a change of a flag or a help text, `UPDATE_DOCS=1 cargo test --lib documentation` writes
-//! `docs/configuration.md` again.
+//! `docs/configuration.md` and `docs/reference/commands.md` again.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
+
+mod commands_tests;
 
 use std::path::{Path, PathBuf};
 
@@ -78,42 +80,45 @@ fn exit_codes() -> String {
     table
 }
 
-/// Puts each generated table between the marks that name it.
-fn updated(page: &str) -> String {
-    let mut updated = page.to_owned();
-    for (name, table) in [
-        ("serve", serve()),
-        ("clients", clients()),
-        ("etcd", etcd::reference()),
-        ("exit codes", exit_codes()),
-    ] {
+/// Checks that a page has each generated text between the marks that name it. With `UPDATE_DOCS`, puts it there.
+fn assert_generated(path: &str, texts: &[(&str, String)]) {
+    let page = std::fs::read_to_string(root().join(path)).unwrap();
+    let mut updated = page.clone();
+    for (name, text) in texts {
         let begin = format!("<!-- generated: {name} -->\n");
-        let start = updated.find(&begin).unwrap_or_else(|| panic!("the page has no {begin}")) + begin.len();
+        let start = updated.find(&begin).unwrap_or_else(|| panic!("{path} has no {begin}")) + begin.len();
         let end = start + updated[start..].find("<!-- end -->").unwrap();
-        updated.replace_range(start..end, &format!("\n{table}\n"));
+        updated.replace_range(start..end, &format!("\n{text}\n"));
     }
-    updated
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        std::fs::write(root().join(path), updated).unwrap();
+    } else {
+        assert!(page == updated, "run `UPDATE_DOCS=1 cargo test --lib documentation` and commit {path}");
+    }
 }
 
 #[test]
 fn the_configuration_page_is_what_the_code_says() {
-    let path = root().join("docs/configuration.md");
-    let page = std::fs::read_to_string(&path).unwrap();
-    let updated = updated(&page);
-    if std::env::var_os("UPDATE_DOCS").is_some() {
-        std::fs::write(&path, updated).unwrap();
-    } else {
-        assert!(page == updated, "run `UPDATE_DOCS=1 cargo test --lib documentation` and commit the page");
-    }
+    assert_generated(
+        "docs/configuration.md",
+        &[
+            ("serve", serve()),
+            ("clients", clients()),
+            ("etcd", etcd::reference()),
+            ("exit codes", exit_codes()),
+        ],
+    );
 }
 
 fn pages() -> Vec<PathBuf> {
     let mut pages: Vec<PathBuf> =
         ["README.md", "SECURITY.md", "k8s/README.md"].map(|page| root().join(page)).into();
-    for folder in ["docs", "docs/design"] {
+    for folder in ["docs", "docs/design", "docs/reference"] {
         let entries = std::fs::read_dir(root().join(folder)).unwrap().map(|entry| entry.unwrap().path());
         pages.extend(entries.filter(|path| path.extension().is_some_and(|extension| extension == "md")));
     }
+    // The examples of help texts have explanations on the same line.
+    pages.retain(|page| !page.ends_with("reference/commands.md"));
     pages
 }
 

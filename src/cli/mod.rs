@@ -324,7 +324,7 @@ pub(crate) fn command() -> clap::Command {
     let command = serve::without_client_options(Cli::command());
     let add =
         |all: clap::Command, tool: &Tool| all.subcommand((tool.arguments)(clap::Command::new(tool.name)));
-    help::with_whole_paragraphs(TOOLS.iter().fold(command, add))
+    help::with_groups(help::with_whole_paragraphs(TOOLS.iter().fold(command, add)))
 }
 
 /// Parses the arguments of the process, and runs the command.

@@ -32,9 +32,20 @@ use crate::core::settings::variables::{self, Runner};
 use crate::core::settings::{self, Process, Resolved, values};
 use crate::core::storage::etcd_files;
 
+const EXAMPLES: &str = "\
+Examples:
+  setstone serve                                one member, with its data in ./setstone-0.setstone
+  setstone serve --memory --listen-client 127.0.0.1:2379
+  setstone serve --ordinal 0 --peers a:2380,b:2380,c:2380
+  setstone serve --config setstone.toml";
+
 /// Run a member of a cluster
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "\
+#[command(after_help = format!("\
+These are the common settings. `setstone serve --help` lists all, with their environment variables.
+
+{EXAMPLES}"))]
+#[command(after_long_help = format!("\
 Each setting comes from its flag, else from its environment variable, else from the file that --config
 names, else from its default.
 
@@ -43,14 +54,10 @@ SETSTONE_SERVICE_NAME. It may set SETSTONE_POD_INDEX and SETSTONE_POD_IPS, and s
 SETSTONE_CLUSTER_DOMAIN if /etc/resolv.conf does not contain the cluster domain. Without these variables
 and without --peers, the member is a cluster of its own.
 
-Examples:
-  setstone serve                                one member, with its data in ./setstone-0.setstone
-  setstone serve --memory --listen-client 127.0.0.1:2379
-  setstone serve --ordinal 0 --peers a:2380,b:2380,c:2380
-  setstone serve --config setstone.toml
+{EXAMPLES}
 
 SIGTERM or SIGINT stops the member in an orderly way, with exit code 0. A second signal cuts the stop
-short.")]
+short."))]
 pub(super) struct Arguments {
     #[command(flatten)]
     flags: Flags,

@@ -7,6 +7,7 @@ use std::path::Path;
 use clap::builder::ArgAction;
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
 
+use super::help::first_sentence;
 use crate::core::env::real_files;
 use crate::core::limits;
 use crate::core::settings::variables::of_variable;
@@ -16,9 +17,36 @@ use crate::core::settings::{self, GROUPS, Given, Setting};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Flags(BTreeMap<&'static str, String>);
 
+/// Settings that `serve -h` shows. `serve --help` shows all.
+const COMMON: [&str; 18] = [
+    "config",
+    "data-dir",
+    "memory",
+    "peers",
+    "ordinal",
+    "listen-client",
+    "listen-peer",
+    "listen-admin",
+    "cert-file",
+    "key-file",
+    "trusted-ca-file",
+    "root-password-file",
+    "quota-backend-bytes",
+    "compact-near-quota",
+    "backup-to",
+    "backup-changes",
+    "seed",
+    "log",
+];
+
 fn flag(setting: &Setting) -> Arg {
-    let help = format!("{} [env: {}]", setting.described(), setting.variable());
-    let arg = Arg::new(setting.name).long(setting.name).action(ArgAction::Set).help(help);
+    let short = match (first_sentence(setting.help), setting.default) {
+        (sentence, "") => sentence.to_owned(),
+        (sentence, default) => format!("{sentence} (default: {default})"),
+    };
+    let long = format!("{} [env: {}]", setting.described(), setting.variable());
+    let arg = Arg::new(setting.name).long(setting.name).action(ArgAction::Set);
+    let arg = arg.help(short).long_help(long).hide_short_help(!COMMON.contains(&setting.name));
     match setting.value {
         "" => arg.num_args(0..=1).require_equals(true).default_missing_value("true").value_name("BOOL"),
         value => arg.value_name(value).allow_negative_numbers(true),
