@@ -9,8 +9,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use setstone::client::Leadership;
-use setstone::{Config, Node};
+use setstone::prelude::*;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -20,7 +19,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Returns the values that the observer saw.
 pub async fn run() -> Result<Vec<String>, Box<dyn Error>> {
-    let node = Node::start(Config::in_memory("election")).await?;
+    let node = Node::builder().in_memory().start().await?;
     let store = node.client();
     let ttl = Duration::from_secs(10);
 

@@ -10,8 +10,9 @@
 use std::error::Error;
 use std::path::PathBuf;
 
-use setstone::client::{self, Consistency, Keyspace, Kv, Range};
-use setstone::{Config, Node};
+use setstone::Config;
+use setstone::client::{self, Consistency, Range};
+use setstone::prelude::*;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {

@@ -10,8 +10,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use setstone::client::txn::{put, when};
-use setstone::client::{Client, Kv, Lock};
-use setstone::{Config, Node};
+use setstone::prelude::*;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -21,7 +20,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Runs two workers one after the other. Returns the name of the last one.
 pub async fn run() -> Result<String, Box<dyn Error>> {
-    let node = Node::start(Config::in_memory("lock")).await?;
+    let node = Node::builder().in_memory().start().await?;
     let store = node.client();
     let first = Lock::acquire(store.clone(), "migrations", Duration::from_secs(10)).await?;
 
@@ -45,13 +44,13 @@ pub async fn run() -> Result<String, Box<dyn Error>> {
     work(&store, &second, "second").await?;
     drop(second);
 
-    let last = Kv::get(&store, "version").await?.ok_or("no worker has written a version")?;
+    let last = store.get("version").await?.ok_or("no worker has written a version")?;
     node.shutdown().await;
     Ok(String::from_utf8(last.value.to_vec())?)
 }
 
 /// Writes only while the lock is held, even if this program was paused for an hour before the next line.
-async fn work(store: &impl Client, lock: &Lock, who: &str) -> Result<(), Box<dyn Error>> {
+async fn work(store: &Embedded, lock: &Lock, who: &str) -> Result<(), Box<dyn Error>> {
     let written = when(lock.is_held()).then(put("version", who)).run(store).await?;
     if written.value.succeeded { Ok(()) } else { Err("the lock was lost".into()) }
 }

@@ -10,8 +10,8 @@
 use std::error::Error;
 
 use setstone::client::txn::{always, put};
-use setstone::client::{Client, Kv, Range, prefix_end};
-use setstone::{Config, Node};
+use setstone::client::{self, Range, prefix_end};
+use setstone::prelude::*;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -22,7 +22,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Returns the number of pages and the number of pairs.
 pub async fn run() -> Result<(usize, usize), Box<dyn Error>> {
-    let node = Node::start(Config::in_memory("pages")).await?;
+    let node = Node::builder().in_memory().start().await?;
     let store = node.client();
     for hundred in 0..10 {
         let keys = (0..100).map(|number| format!("logs/{hundred}{number:02}"));
@@ -31,15 +31,15 @@ pub async fn run() -> Result<(usize, usize), Box<dyn Error>> {
     }
 
     let range = Range { key: "logs/".into(), range_end: prefix_end(b"logs/"), ..Range::default() };
-    let mut pages = store.pages(range);
+    let mut pages = client::Client::pages(&store, range);
     let (mut count, mut pairs, mut revision) = (0, 0, 0);
     while let Some(page) = pages.next().await {
         let page = page?;
         if count == 0 {
             revision = page.revision;
             // The pages do not show these writes, because they are newer.
-            Kv::put(&store, "logs/999", "a later line").await?;
-            Kv::put(&store, "logs/new", "a later line").await?;
+            store.put("logs/999", "a later line").await?;
+            store.put("logs/new", "a later line").await?;
         }
         assert!(page.revision == revision && page.kvs.iter().all(|pair| pair.mod_revision <= revision));
         (count, pairs) = (count + 1, pairs + page.kvs.len());

@@ -14,11 +14,7 @@ use axum::routing::post;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use serde::{Deserialize, Serialize};
-use setstone::client::toolkit::queue_ext::{JobExt, QueueExt};
-use setstone::client::toolkit::tx_ext::TxExt;
-use setstone::client::toolkit::{Job, Queue};
-use setstone::client::{Keyspace, Kv};
-use setstone::{Error, Node};
+use setstone::prelude::*;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 

@@ -9,8 +9,8 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 
-use setstone::client::{Client, Consistency, EventKind, Kv, Range, Watch, Watched, prefix_end};
-use setstone::{Config, Node};
+use setstone::client::{self, Consistency, EventKind, Range, Watch, Watched, prefix_end};
+use setstone::prelude::*;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -20,18 +20,18 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Keeps a copy of all keys below `services/`. Returns the final copy.
 pub async fn run() -> Result<BTreeMap<String, String>, Box<dyn Error>> {
-    let node = Node::start(Config::in_memory("watch")).await?;
+    let node = Node::builder().in_memory().start().await?;
     let store = node.client();
-    Kv::put(&store, "services/web", "10.0.0.1").await?;
+    store.put("services/web", "10.0.0.1").await?;
 
     // Read the keys first, then watch from the next revision: no change is missed or seen twice.
     let prefix = "services/";
     let range = Range { key: prefix.into(), range_end: prefix_end(prefix.as_bytes()), ..Range::default() };
-    let answer = Client::get(&store, range.clone(), Consistency::Linearizable).await?;
+    let answer = client::Client::get(&store, range.clone(), Consistency::Linearizable).await?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let mut copy: BTreeMap<_, _> =
         answer.value.kvs.iter().map(|kv| (text(&kv.key), text(&kv.value))).collect();
-    let mut watcher = Client::watch(
+    let mut watcher = client::Client::watch(
         &store,
         Watch {
             key: range.key,
@@ -41,9 +41,9 @@ pub async fn run() -> Result<BTreeMap<String, String>, Box<dyn Error>> {
         },
     );
 
-    Kv::put(&store, "services/db", "10.0.0.2").await?;
-    Kv::delete(&store, "services/web").await?;
-    let last = Kv::put(&store, "services/db", "10.0.0.3").await?;
+    store.put("services/db", "10.0.0.2").await?;
+    store.delete("services/web").await?;
+    let last = store.put("services/db", "10.0.0.3").await?;
 
     let mut seen = 0;
     while seen < last {

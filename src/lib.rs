@@ -2,8 +2,7 @@
 //! clusters as a client.
 //!
 //! ```
-//! use setstone::client::Kv;
-//! use setstone::{Error, Node};
+//! use setstone::prelude::*;
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Error> {
@@ -18,6 +17,7 @@
 //!
 //! | Item | Purpose |
 //! |---|---|
+//! | [`prelude`] | imports what most programs need |
 //! | [`Node`], [`Builder`] | starts, uses and stops a member: alone, in a list of peers, or in a StatefulSet |
 //! | [`Config`] | configures a member without the environment |
 //! | [`AdminService`] | serves probes and metrics through the program's own server |
@@ -67,6 +67,16 @@ pub use self::released::{
     api, backups, discovery, env, error, identity, limits, membership, metrics, mvcc, node, proto, raft,
     storage, transport, watch,
 };
+
+/// The traits and types that most programs need, for `use setstone::prelude::*`.
+///
+/// It omits [`client::Client`], whose methods have the same names as those of [`client::Kv`].
+pub mod prelude {
+    pub use setstone_client::prelude::*;
+
+    #[doc(no_inline)]
+    pub use crate::{Node, client::Embedded};
+}
 
 /// What `tests/membership_model` needs of the core. It is not a public API.
 #[cfg(feature = "simulation")]

@@ -11,6 +11,8 @@ mod daily;
 mod example_queue;
 #[path = "embedding/life.rs"]
 mod life;
+#[path = "embedding/prelude.rs"]
+mod prelude;
 #[path = "embedding/rescue.rs"]
 mod rescue;
 #[path = "embedding/saved.rs"]

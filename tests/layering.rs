@@ -54,6 +54,7 @@ fn allowed_in_client() -> Allowed {
         ("mvcc", vec![]),
         ("transport", vec![]),
         ("client", vec!["mvcc", "proto", "transport"]),
+        ("prelude", vec!["client"]),
         // Exports parts to the package `setstone`; macros are at the root of the crate.
         ("internal", vec!["client", "proto", "transport", "through_lists", "through_oneof"]),
     ])

@@ -1,16 +1,16 @@
 //! Client of Setstone and of etcd: keys, watches, leases, locks and elections.
 //!
 //! ```no_run
-//! use setstone_client::client::{Kv, Options, Remote};
+//! use setstone_client::prelude::*;
 //!
-//! # async fn example() -> Result<(), setstone_client::Error> {
+//! # async fn example() -> Result<(), Error> {
 //! let store = Remote::new("10.0.0.1:2379,10.0.0.2:2379", &Options::default())?;
 //! store.put("greeting", "hello").await?;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! [`client`], [`Error`] and the types in their signatures are stable. The package `setstone` exports the same types at
+//! [`prelude`], [`client`], [`Error`] and the types in their signatures are stable. The package `setstone` exports the same types at
 //! the same paths, beside the embedded member. The other examples therefore call this crate `setstone`, as this
 //! dependency does: `setstone = { package = "setstone-client", … }`.
 //!
@@ -32,6 +32,7 @@ pub mod internal;
 pub mod limits;
 #[doc(hidden)]
 pub mod mvcc;
+pub mod prelude;
 #[doc(hidden)]
 pub mod proto;
 mod transport;

@@ -22,8 +22,9 @@ use std::time::Duration;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post, put};
-use setstone::client::{Change, ClusterId, Embedded, Fence, Kv};
-use setstone::{DataDir, Error, ErrorKind, Node};
+use setstone::DataDir;
+use setstone::client::ClusterId;
+use setstone::prelude::*;
 use tokio::signal::unix::{SignalKind, signal};
 
 type Answer = (StatusCode, String);

@@ -1,6 +1,7 @@
 //! Counts, lists and removes the jobs of a queue. A removal only deletes, so it works in a full store.
 
 use bytes::Bytes;
+use serde::ser::{Serialize, SerializeStruct as _, Serializer};
 use tokio::time::Instant;
 
 use super::layout::{Entry, Line, Place, Ticket, mismatch, ranges};
@@ -25,6 +26,20 @@ pub struct JobCounts {
     pub failed: u64,
     /// Jobs that are set aside because a worker could not decode them.
     pub unreadable: u64,
+}
+
+// Not derived, because serde's macros would add a crate to every client.
+impl Serialize for JobCounts {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { waiting, delayed, running, failed, unreadable } = self;
+        let mut fields = serializer.serialize_struct("JobCounts", 5)?;
+        fields.serialize_field("waiting", waiting)?;
+        fields.serialize_field("delayed", delayed)?;
+        fields.serialize_field("running", running)?;
+        fields.serialize_field("failed", failed)?;
+        fields.serialize_field("unreadable", unreadable)?;
+        fields.end()
+    }
 }
 
 impl JobCounts {

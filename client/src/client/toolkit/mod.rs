@@ -1,6 +1,6 @@
 //! Calls for services: ranges with a limit, a work queue, and additions to stores, views and pairs.
 //!
-//! Import the traits that you need, or `toolkit::*`. Everything works with every store, and on etcd.
+//! The [prelude](crate::prelude) imports all of these. Everything works with every store, and on etcd.
 //!
 //! | Need | Import | Call |
 //! |---|---|---|
