@@ -8,6 +8,9 @@
     missing_docs
 )]
 
+#[path = "documentation/manual.rs"]
+mod manual;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 

@@ -87,7 +87,7 @@ seedCluster: ""
 seedRevision: ""
 # Backups that the members make by themselves. Put the credentials of the object store into extraEnvVarsSecret.
 backup:
-  # Folder: s3://, gs:// or az://, or the path of a volume in extraVolumes that all pods share.
+  # Folder: s3://, gs:// or az://, or an existing directory on a volume in extraVolumes that all pods share.
   to: null
   # Interval between full backups.
   every: ""
@@ -167,7 +167,8 @@ certManager:
 resources:
   requests:
     cpu: 100m
-    # Enough for a small store (docs/production.md). A lower memory limit replaces this default.
+    # Enough for a small store (docs/production.md). A lower limits.memory here replaces this default.
+    # The limit of a LimitRange does not, so lower the request to fit it.
     memory: 256Mi
 podLabels: {}
 podAnnotations: {}

@@ -11,7 +11,7 @@ use crate::core::limits;
 /// use setstone::config::{Backups, Maintenance};
 ///
 /// # fn main() -> Result<(), String> {
-/// let backups = Backups::to("/mnt/backups".parse()?);
+/// let backups = Backups::to("/mnt/backups/production".parse()?);
 /// let maintenance = Maintenance { backups: Some(backups), ..Maintenance::default() };
 /// # Ok(())
 /// # }

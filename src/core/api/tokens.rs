@@ -1,7 +1,8 @@
 //! Signed tokens: JSON Web Tokens (RFC 7519) with etcd's claims `username`, `revision` and `exp`.
 //!
-//! Every member that has the key can verify a token that another member made. As in etcd, a token becomes
-//! invalid when users or roles change, but only for requests about keys.
+//! Every member that has the key can verify a token that another member made. A further claim, `cluster`,
+//! binds the token to its cluster. When users or roles change, a token becomes invalid for every call; etcd
+//! refuses it only for calls on keys.
 //!
 //! Only the configured algorithm is accepted, whatever the token's header claims. ring makes the signatures.
 //! It draws the random numbers that some of them need from the system; no decision of a member depends on

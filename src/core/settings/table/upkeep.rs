@@ -54,7 +54,7 @@ pub(super) const MAINTENANCE: &[Setting] = &[
     Setting::new("compact-near-quota", "", |d, text| put(&mut d.config.compact_near_quota, boolean(text)))
         .help("Compact the oldest history as the store nears its quota or fills the memory, and disarm the quota's NOSPACE alarm when there is room again. Recommended, on all members. Watchers that are far behind must then read again"),
     Setting::new("compression", "zstd|off", |d, text| put(&mut d.config.compresses, choice(text, "a compression", &[("zstd", true), ("off", false)])))
-        .help("Compression of the values from 2 KiB on that this member accepts, from level 4 on. Every member reads them either way")
+        .help("Compression of the values from 2 KiB on that this member accepts. Every member reads them either way")
         .by_default("zstd"),
     Setting::new("disk-reserve", "BYTES", |d, text| put(&mut d.config.tuning.maintenance.disk_reserve_bytes, bytes(text)))
         .help("Free space to keep on the volume in addition to what the log and one copy of the store need. 0 disables the check of the volume")
