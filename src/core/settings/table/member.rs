@@ -27,7 +27,7 @@ pub(super) const PLACE: &[Setting] = &[
         .help("Where to keep the data. With memory, it is lost when the process ends")
         .by_default("disk"),
     Setting::new("memory", "", memory)
-        .help("Same as --engine memory"),
+        .help("Keep the data only in memory. Same as --engine memory"),
     Setting::new("expected", "N", |d, text| some(&mut d.expected, positive(text)))
         .help("Number of pods at the first install. It may be raised later, but never lowered. Without it, a pod of Kubernetes founds a cluster only if it can read its StatefulSet")
         .not_in_etcd(BY_HAND),
