@@ -48,6 +48,7 @@ fn force_and_the_way_back_say_what_they_give_up() {
     east.must("put missed 3");
     let loss = json(&standby(&west, Some(&east), "promote --force --dry-run --json"));
     assert_eq!([&loss["last_revision"], &loss["source_revision"]], [3, 4]);
+    assert_fails(&standby(&west, Some(&east), "promote --force"), 2, "still accepts writes");
     assert_fails(
         &standby(&west, None, "promote --force"),
         2,
@@ -62,7 +63,10 @@ fn force_and_the_way_back_say_what_they_give_up() {
     let loss = json(&standby(&east, Some(&west), "reload --dry-run --yes --json"));
     assert_eq!([&loss["keys"], &loss["source_keys"], &loss["own_revisions"]], [3, 2, 1]);
     let reloaded = standby(&east, Some(&west), "reload --yes");
-    assert!(stderr(&reloaded).contains("The source lacks 1 revision of this cluster"), "{reloaded:?}");
+    assert!(
+        stderr(&reloaded).contains("The source lacks at least 1 revision of this cluster"),
+        "{reloaded:?}"
+    );
     assert_eq!(east.must("get missed --count-only").trim(), "0");
 
     // A drill, after which the other cluster's promotion is the older one.

@@ -238,7 +238,7 @@ groups:
           severity: critical
         annotations:
           summary: The cluster {{ $labels.job }} does not follow its source, because it may have the only copy of some writes.
-          description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
+          description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster. Before 0.6.0, these are `setstone migrate --overwrite` and `setstone migrate --promote --force`.
       - alert: SetstoneTwoPrimaries
         expr: max by (namespace, job) (setstone_problems{code="two_primaries"}) > 0
         # A single report of a copier counts for a minute.
@@ -247,7 +247,7 @@ groups:
           severity: critical
         annotations:
           summary: After a promotion, both {{ $labels.job }} and the source of its copier accept writes.
-          description: Their data diverges, and both can grant the same lock. Run `setstone standby demote` in the copier's pod of the cluster that clients must not use.
+          description: Their data diverges, and both can grant the same lock. Run `setstone standby demote` in the copier's pod of the cluster that clients must not use. Before 0.6.0, that is `setstone migrate --demote`.
       - alert: SetstoneClocksDiffer
         expr: max by (namespace, job) (setstone_clock_difference_seconds) >= 1
         for: 10m

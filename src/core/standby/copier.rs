@@ -160,8 +160,8 @@ async fn of_primary(
     };
     let unconfirmed = |why: &str| {
         Rest::Unconfirmed(format!(
-            "the cluster accepts writes, and {} cannot confirm that it is its standby. A second primary would go \
-             unnoticed, and a switchover would leave no standby: {why}",
+            "a switchover would leave no standby, and a second primary would go unnoticed: {why}. The cluster accepts \
+             writes, and {} cannot confirm that it is its standby",
             roles::address(old.remote())
         ))
     };

@@ -19,22 +19,34 @@ pub(crate) async fn of_force(old: Option<&Old>, to: &mut Target) -> Result<Optio
         return Ok(None);
     }
     let last = Last::of(to).await?;
-    let probe = async { timeout(limits::STANDBY_GLANCE, old?.probe()).await.ok()?.ok() };
-    let theirs = probe.await.map(|(_, theirs)| theirs.revision);
-    let source = match theirs {
-        Some(revision) => {
-            format!("The source is at revision {revision}. Unless a clean promotion succeeds, this")
+    let (revision, source) = match old {
+        Some(old) => {
+            let (revision, found) = glance(old).await;
+            (revision, format!("The source {found}. Unless a clean promotion succeeds"))
         }
-        None if old.is_some() => "The source cannot be read. This".into(),
-        None => "Without --from, this".into(),
+        None => (None, "Without --from".into()),
     };
     Ok(Some(Done {
-        json: json!({ "last_revision": last.revision, "last_time": last.time, "source_revision": theirs }),
+        json: json!({ "last_revision": last.revision, "last_time": last.time, "source_revision": revision }),
         text: format!(
-            "The cluster has {}. {source} gives up all later writes, and does not close the source",
+            "The cluster has {}. {source}, this gives up all later writes, and does not close the source",
             last.text()
         ),
     }))
+}
+
+/// Returns the revision of the source, and what a person must know of it. A wrong password must not look like a lost region.
+async fn glance(old: &Old) -> (Option<i64>, String) {
+    match timeout(limits::STANDBY_GLANCE, old.probe()).await {
+        Ok(Ok((_, theirs))) => {
+            let state = if theirs.is_writable() { "still accepts writes, and is" } else { "is" };
+            (Some(theirs.revision), format!("{state} at revision {}", theirs.revision))
+        }
+        Ok(Err(error)) => (None, format!("may still accept writes, but cannot be read ({error})")),
+        Err(_) => {
+            (None, format!("may still accept writes, but gives no answer in {:?}", limits::STANDBY_GLANCE))
+        }
+    }
 }
 
 /// Describes the loss by a reload.
@@ -55,7 +67,7 @@ pub(crate) async fn of_reload(old: &Old, to: &mut Target) -> Result<Done, Error>
     let (keys, source_keys) = (Box::pin(own_keys(to)).await.ok(), count(old.remote()).await.ok());
     let own_revisions = ours.and_then(|ours| own_revisions(&ours, &theirs));
     let lacks = own_revisions
-        .map(|own| format!(". The source lacks {} of this cluster", counted(Some(own), "revision")));
+        .map(|own| format!(". The source lacks at least {} of this cluster", counted(Some(own), "revision")));
     let text = format!(
         "This replaces all keys, leases, users and limits of {}, which has {} at revision {revision}. Its source has {} \
          at revision {}{}",
@@ -75,14 +87,16 @@ pub(crate) async fn of_reload(old: &Old, to: &mut Target) -> Result<Done, Error>
     Ok(Done { json, text })
 }
 
-/// Returns the number of revisions that only a demoted cluster has, if a promotion tells where the histories have parted.
+/// Returns the least number of revisions that only a demoted cluster has. The histories have parted at a promotion, or
+/// before it if one side has lost data. So 0 would prove nothing.
 fn own_revisions(ours: &RoleState, theirs: &RoleState) -> Option<i64> {
     let drill = ours.promotion.filter(|it| it.from == theirs.cluster).map(|it| (it.revision, it.revision));
     let failover =
         theirs.promotion.filter(|it| it.from == ours.cluster).map(|it| (it.revision, it.last_revision));
     let (_, shared) = drill.max(failover).filter(|_| ours.is_demoted_for(theirs.cluster))?;
     // After a jump, the difference is no number of writes.
-    descent::judge_revisions(shared, ours.revision).ok().map(|()| ours.revision.saturating_sub(shared))
+    descent::judge_revisions(shared, ours.revision).ok()?;
+    Some(ours.revision.saturating_sub(shared)).filter(|own| *own > 0)
 }
 
 async fn own_keys(to: &Target) -> Result<i64, Error> {
