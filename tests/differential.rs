@@ -93,7 +93,7 @@ const KNOWN: [(&str, &str); 15] = [
     ),
     (
         "a compare whose result or target is none of the enum's values",
-        "etcd 3.7.3 takes it as one that holds, or executes it as another; we refuse it (api::texts::INVALID_COMPARE)",
+        "etcd 3.7.3 takes it as one that holds, or executes it as another; we refuse it (api::wire::texts::INVALID_COMPARE)",
     ),
     (
         "progress on a stream one of whose watchers was ended by a compaction",
@@ -109,7 +109,7 @@ const KNOWN: [(&str, &str); 15] = [
     ),
     (
         "the alarms, asked for by a user who is not root",
-        "etcd tells and sets them for everybody; with us they are root's (api::permission)",
+        "etcd tells and sets them for everybody; with us they are root's (api::calls::permission)",
     ),
     (
         "a password for a user who has none",

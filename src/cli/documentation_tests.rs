@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 use clap::error::ErrorKind;
 
 use super::etcdctl::call::Call;
-use super::{Cli, command, etcd, exit};
+use super::server::etcd;
+use super::{Cli, command, exit};
 use crate::core::settings::{GROUPS, InEtcd, Setting};
 
 fn root() -> &'static Path {

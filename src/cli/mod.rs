@@ -26,67 +26,22 @@
 // Clap represents a switch as a bool.
 #![allow(clippy::struct_excessive_bools)]
 
-pub(crate) mod admin;
+mod access;
 mod advice;
-mod alarm;
-mod auth;
+mod backups;
 mod bench;
-mod check;
-mod compact;
-mod completion;
-mod config;
-mod credentials;
-mod defrag;
-mod del;
-mod du;
-mod elect;
-mod endpoint_check;
-mod etcd;
+pub(crate) mod cluster;
+mod data;
+mod disks;
 mod etcdctl;
-mod events;
 pub mod exit;
-mod get;
-mod help;
-mod history;
-mod keys;
-mod lease;
-mod limit;
-mod lock;
-mod lock_guard;
-mod log_level;
-mod log_queue;
-mod man;
-mod members;
+mod inputs;
+mod manual;
 pub(crate) mod migrate;
-mod named;
-mod outage;
-mod output;
-mod progress;
-mod put;
-mod recover;
-mod restore;
-mod restore_keys;
-mod role;
-mod saved;
-pub(crate) mod screen;
-pub(crate) mod serve;
-mod services;
-mod settings;
+pub(crate) mod printing;
+pub(crate) mod server;
 mod signals;
-mod snapshot;
-mod snapshot_status;
 mod standby;
-mod status;
-mod text;
-mod tls;
-mod top;
-mod txn;
-mod txn_script;
-mod user;
-mod watch;
-mod watch_lines;
-mod words;
-mod write_out;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -95,13 +50,24 @@ use std::time::Duration;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use self::access::{auth, role, user};
+use self::backups::snapshot;
+use self::cluster::{alarm, defrag, events, log_level, members, status, top};
+use self::data::{
+    compact, del, du, elect, get, history, lease, limit, lock, lock_guard, put, txn, watch, watch_lines,
+};
+use self::disks::{check, recover};
+use self::inputs::{credentials, endpoint_check, tls, words};
+use self::manual::{completion, help, man};
+use self::printing::text;
+use self::server::{etcd, log_queue, serve};
 use crate::client::{Credentials, Endpoint, Options, Remote};
 use crate::config::duration;
 use crate::core::identity::Level;
 use crate::core::seams::TOOLS;
 use etcdctl::call::Call;
 use exit::{Exit, Failure};
-use write_out::Format;
+use printing::write_out::Format;
 
 /// Version of the program. `packages/binary` sets it to the tag of git, if the checkout has one.
 const VERSION: &str = match option_env!("SETSTONE_VERSION") {

@@ -4,6 +4,8 @@
 use bytes::Bytes;
 use clap::CommandFactory;
 
+use super::cluster::admin;
+use super::printing::output;
 use super::*;
 use crate::client::{Answer, Header, KeyValue, MemberInfo, Status, Version};
 use crate::core::error::Error;

@@ -16,8 +16,8 @@ use bytes::Bytes;
 use prost::Message;
 use prost_reflect::{DescriptorPool, MessageDescriptor};
 
-use crate::core::api::convert;
 use crate::core::api::gateway::{read, write};
+use crate::core::api::wire::convert;
 use crate::core::backups;
 use crate::core::env::Files as _;
 use crate::core::env::files::Open;

@@ -5,15 +5,15 @@ pub use crate::core::api::{
 };
 
 pub mod auth {
-    pub use crate::core::api::auth::Authenticator;
+    pub use crate::core::api::cluster_services::auth::Authenticator;
 }
 
 pub mod pem {
-    pub use crate::core::api::pem::KeyError;
+    pub use crate::core::api::credentials::pem::KeyError;
 }
 
 pub mod permission {
-    pub use crate::core::api::permission::CommonName;
+    pub use crate::core::api::calls::permission::CommonName;
 }
 
 pub mod probe {
@@ -21,7 +21,7 @@ pub mod probe {
 }
 
 pub mod texts {
-    pub use crate::core::api::texts::{
+    pub use crate::core::api::wire::texts::{
         ALL, AUTH_FAILED, AUTH_NOT_ENABLED, AUTH_OLD_REVISION, BAD_TRANSFEREE, COMPACTED, CORRUPT,
         DUPLICATE_KEY, ELECTION_LEADER_MISSING, ELECTION_NO_LEADER, ELECTION_NOT_LEADER, EMPTY_KEY,
         FUTURE_REVISION, INVALID_AUTH_MANAGEMENT, INVALID_AUTH_TOKEN, INVALID_COMPARE,
@@ -40,7 +40,7 @@ pub mod texts {
 }
 
 pub mod tokens {
-    pub use crate::core::api::tokens::Signed;
+    pub use crate::core::api::credentials::tokens::Signed;
 }
 
 pub use super::api_builder::Api;

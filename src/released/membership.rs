@@ -9,7 +9,7 @@ pub use crate::core::membership::{
 };
 
 pub mod ready {
-    pub use crate::core::membership::ready::{Clause, Look, Readiness, readiness};
+    pub use crate::core::membership::probes::ready::{Clause, Look, Readiness, readiness};
 }
 
 use std::sync::Arc;

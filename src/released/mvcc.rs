@@ -40,7 +40,7 @@ pub mod command {
 }
 
 pub mod history {
-    pub use crate::core::mvcc::history::{Changes, History, HistoryError};
+    pub use crate::core::mvcc::records::history::{Changes, History, HistoryError};
 }
 
 pub mod layout {

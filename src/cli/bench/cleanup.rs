@@ -11,7 +11,7 @@ use futures::StreamExt;
 use super::options::Plan;
 use super::payload::Payload;
 use crate::cli::advice;
-use crate::cli::progress::Working;
+use crate::cli::printing::progress::Working;
 use crate::cli::signals::Signals;
 use crate::client::{
     Client, Connection, Consistency, DeleteRange, Endpoint, KeyValue, Options, Range, Remote, Txn, TxnOp,

@@ -45,7 +45,7 @@ pub(super) fn run(arguments: &Arguments, global: &Global, out: &mut dyn Write) -
     let measured = measure(&plan, &endpoints, &global.options()?)?;
     let report = Report::new(&plan, endpoints.len(), &measured);
     if global.json {
-        super::output::print_json(out, &report.json())?;
+        super::printing::output::print_json(out, &report.json())?;
     } else {
         report.print(out)?;
     }

@@ -4,7 +4,8 @@
 
 use clap::{Arg, Command, CommandFactory as _};
 
-use super::super::{Cli, help};
+use super::super::Cli;
+use super::super::manual::help;
 use super::{assert_generated, row};
 
 /// Returns the row of an argument. It omits the value of its variable, which `--help` shows.

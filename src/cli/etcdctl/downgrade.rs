@@ -7,8 +7,8 @@ use setstone_client::internal;
 
 use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::write_out::answers::Shown;
-use crate::cli::write_out::document::{Value, field};
+use crate::cli::printing::write_out::answers::Shown;
+use crate::cli::printing::write_out::document::{Value, field};
 use crate::client::DowngradeAction;
 
 /// Ask for a downgrade of the cluster, as etcdctl does

@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 
+use crate::cli::cluster::status::report_different_clusters;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::status::report_different_clusters;
-use crate::cli::write_out::Format;
-use crate::cli::write_out::answers::{Shown, with_header};
-use crate::cli::write_out::document::{Field, Value, field, gap, kept};
-use crate::cli::{Global, advice, output};
+use crate::cli::printing::output;
+use crate::cli::printing::write_out::Format;
+use crate::cli::printing::write_out::answers::{Shown, with_header};
+use crate::cli::printing::write_out::document::{Field, Value, field, gap, kept};
+use crate::cli::{Global, advice};
 use crate::client::{
     Answer, Client, Connection, Consistency, Endpoint, EndpointError, Range, Remote, Status, StoreHash,
 };
@@ -95,7 +96,8 @@ async fn places(cluster: bool, global: &Global) -> Result<Vec<NamedConnection>, 
     let options = global.options()?;
     let texts: Vec<String> = if cluster {
         let members =
-            crate::cli::members::for_cluster_option(&Remote::new(&global.endpoints, &options)?).await?;
+            crate::cli::cluster::members::for_cluster_option(&Remote::new(&global.endpoints, &options)?)
+                .await?;
         members.into_iter().flat_map(|member| member.client_urls).collect()
     } else {
         global

@@ -4,12 +4,13 @@ use std::io::Write;
 
 use clap::{Args, Subcommand};
 
+use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::named::Named;
-use crate::cli::write_out::Format;
-use crate::cli::write_out::answers::{self, Shown};
-use crate::cli::write_out::document::{Value, field};
-use crate::cli::{Global, output};
+use crate::cli::inputs::named::Named;
+use crate::cli::printing::output;
+use crate::cli::printing::write_out::Format;
+use crate::cli::printing::write_out::answers::{self, Shown};
+use crate::cli::printing::write_out::document::{Value, field};
 use crate::client::{Answer, Client, Consistency, MemberChange, MemberInfo, NodeId};
 
 /// List, add, update, promote or remove members, as etcdctl does

@@ -7,10 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 
+use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::outage::Contact;
-use crate::cli::tls::TlsOptions;
-use crate::cli::{Global, credentials};
+use crate::cli::inputs::credentials;
+use crate::cli::inputs::tls::TlsOptions;
+use crate::cli::printing::outage::Contact;
 use crate::client::{
     Client, Consistency, DeleteRange, EventKind, Options, Put, Range, Remote, Txn, TxnOp, Watch, WatchEvent,
     Watched, prefix_end, watch_now,

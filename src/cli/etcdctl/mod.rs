@@ -1,7 +1,7 @@
 //! The commands, flags and variables of etcdctl, so that scripts written for it work.
 //!
 //! `setstone member list` and `setstone get k -w json` work as with etcdctl. `setstone etcdctl …`, or a link named
-//! `etcdctl`, also takes etcdctl's output format (`super::write_out`) and exit codes by default.
+//! `etcdctl`, also takes etcdctl's output format (`super::printing::write_out`) and exit codes by default.
 //!
 //! | Module | Purpose |
 //! |---|---|

@@ -6,8 +6,8 @@ use clap::Args;
 use clap::builder::BoolishValueParser;
 
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::services;
-use crate::cli::write_out::Format;
+use crate::cli::inputs::services;
+use crate::cli::printing::write_out::Format;
 use crate::config::duration;
 use crate::core::env::real_names::Dns;
 

@@ -7,7 +7,7 @@ use clap::{Command, FromArgMatches};
 
 use super::PAGE;
 use super::call::{Call, with_variables};
-use crate::cli::write_out::Format;
+use crate::cli::printing::write_out::Format;
 use crate::cli::{Cli, command};
 
 fn call(line: &str) -> Call {

@@ -13,8 +13,9 @@ use clap::{Args, Subcommand};
 
 use self::session::Login;
 use self::terminal::Terminal;
+use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::{Global, output};
+use crate::cli::printing::output;
 use crate::config::duration;
 use crate::core::limits;
 use crate::core::standby::actions::{Actions, Done};

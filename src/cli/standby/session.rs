@@ -8,9 +8,11 @@ use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::inputs::credentials;
+use crate::cli::inputs::tls::TlsOptions;
+use crate::cli::printing::output;
 use crate::cli::signals::Signals;
-use crate::cli::tls::TlsOptions;
-use crate::cli::{Global, credentials, etcdctl, output};
+use crate::cli::{Global, etcdctl};
 use crate::client::{Options, Remote};
 use crate::core::backups::place::Spool;
 use crate::core::env::clock::SystemClock;

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
-use crate::cli::{advice, output};
+use crate::cli::advice;
+use crate::cli::printing::output;
 use crate::core::error::Error;
 use crate::core::standby::sides::progress::Observer;
 

@@ -11,21 +11,21 @@ use tonic::Code;
 use tonic::codec::CompressionEncoding;
 use tower::Service;
 
-use super::account::{Account, Accounted};
+use super::calls::account::{Account, Accounted};
+use super::calls::permission::Caller;
+use super::calls::{leader, permission, refusals, role_rules, server_streaming};
+use super::cluster_services::health::HealthService;
+use super::cluster_services::{alarm, auth, cluster, maintenance, restore, snapshot, standby};
 use super::context::Context;
-use super::health::HealthService;
-use super::method_list::{
+use super::key_services::{election, follow, kv, lease, lock, range_stream, sharing, watch};
+use super::probe::Probe;
+use super::telemetry::slow::Watched;
+use super::telemetry::traced::Traced;
+use super::wire::method_list::{
     AuthMethod, Group, KeysMethod, OtherMethod, SharingMethod, StatusMethod, Streaming, Unary, has_unary,
 };
-use super::permission::Caller;
-use super::probe::Probe;
-use super::response::Answer;
-use super::slow::Watched;
-use super::traced::Traced;
-use super::{
-    alarm, auth, cluster, deadline, election, follow, kv, leader, lease, lock, maintenance, permission,
-    range_stream, refusals, restore, role_rules, server_streaming, sharing, snapshot, standby, texts, watch,
-};
+use super::wire::response::Answer;
+use super::wire::{deadline, texts};
 use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
 use crate::core::metrics::MethodMetrics;
@@ -547,7 +547,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
     use super::*;
-    use crate::core::api::method_list::UNARY;
+    use crate::core::api::wire::method_list::UNARY;
 
     #[test]
     fn every_method_of_the_descriptors_is_served() {

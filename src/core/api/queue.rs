@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Code;
 
-use super::{convert, texts};
+use super::wire::{convert, texts};
 use crate::core::audit::{Action, Audit, Operation, Subject};
 use crate::core::budget::{Pool, Share, Slot};
 use crate::core::error::Error;

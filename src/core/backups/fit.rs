@@ -6,7 +6,7 @@ use crate::core::limits;
 use crate::core::proto::content::Item;
 use crate::core::proto::content::item::Item as Kind;
 
-/// Least size of a stored put beside its key and value, in bytes: one for each field (`mvcc::record`).
+/// Least size of a stored put beside its key and value, in bytes: one for each field (`mvcc::records::record`).
 const PUT_BYTES: usize = 7;
 
 /// Returns the bytes of an item that count towards the quota. They depend neither on the format of the file nor on

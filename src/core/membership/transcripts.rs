@@ -6,11 +6,11 @@
 
 use std::path::PathBuf;
 
-use super::facts::Desired;
-use super::leading::{Change, Leading};
-use super::plan::plan;
-use super::stop::verdict;
-use super::text::list;
+use super::change_rules::plan::plan;
+use super::change_rules::stop::verdict;
+use super::values::facts::Desired;
+use super::values::leading::{Change, Leading};
+use super::values::text::list;
 use crate::core::env::owner::Seen;
 use crate::core::identity::{NodeId, Ordinal, OrdinalRange};
 use crate::core::mvcc::cluster::{Admission, Standing};

@@ -6,9 +6,9 @@
 pub(crate) use setstone_client::mvcc::command::*;
 
 use super::auth::{AuthCommand, By, Principal};
-use super::cluster::ClusterCommand;
+use super::cluster_state::cluster::ClusterCommand;
+use super::key_index::prefix_limits::LimitCommand;
 use super::lease::LeaseCommand;
-use super::prefix_limits::LimitCommand;
 pub(crate) use super::reply::{OperationResult, Outcome, Rejection, Reply};
 use super::restore::RestoreCommand;
 

@@ -19,9 +19,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::records::tally::Tally;
 use super::refusal::Refusal;
 use super::reply::Outcome;
-use super::tally::Tally;
 use crate::core::limits;
 
 /// Maximum time to live in seconds: etcd's `MaxLeaseTTL`.

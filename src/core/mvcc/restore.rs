@@ -1,7 +1,7 @@
 //! Restore: replaces the content of the store (keys, leases, users and roles) by that of a backup, while
 //! clients use the present content.
 //!
-//! The commands carry the new content in pieces. Each piece goes to an [`super::area::Area`] of its own, which
+//! The commands carry the new content in pieces. Each piece goes to an [`super::records::area::Area`] of its own, which
 //! no reader sees. The last command makes that area the present one, at one log entry. `docs/design/restore.md`
 //! has the protocol. This module contains the commands and what they carry; `staged` executes them, and
 //! `follow` those that repeat the changes of another store.
@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::auth::{Accounts, Permission, User};
-use super::cluster::ClusterEvent;
-use super::conditions::Standby;
-use super::prefix_limits::Limit;
+use super::cluster_state::cluster::ClusterEvent;
+use super::cluster_state::conditions::Standby;
+use super::cluster_state::role::RoleChange;
+use super::key_index::prefix_limits::Limit;
+use super::key_index::sums;
 /// One change of a key.
-pub use super::record::Entry as Change;
-use super::role::RoleChange;
-use super::sums;
+pub use super::records::record::Entry as Change;
 
 /// Revisions of the restored content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -172,7 +172,7 @@ pub(crate) struct Portion {
     /// `None` if they are as before.
     pub(crate) accounts: Option<Accounts>,
     pub(crate) limits: Option<Vec<Limit>>,
-    /// See [`super::role::Succession::handover`].
+    /// See [`super::cluster_state::role::Succession::handover`].
     pub(crate) handover: Option<u64>,
     pub(crate) found: Standby,
 }

@@ -5,20 +5,20 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::area::Area;
 use super::auth::Auth;
-use super::cluster::{Cluster, Touched};
-use super::conditions::Conditions;
-use super::index::Index;
+use super::cluster_state::cluster::{Cluster, Touched};
+use super::cluster_state::conditions::Conditions;
+use super::cluster_state::role::Work;
+use super::cluster_state::timeline::Timeline;
+use super::key_index::index::Index;
+use super::key_index::prefix_limits::PrefixLimits;
+use super::key_index::sums::CompactionHashes;
 use super::lease::Leases;
-use super::prefix_limits::PrefixLimits;
+use super::records::area::Area;
+use super::records::revision::Revision;
+use super::records::tally::Tally;
 use super::refusal::Refusal;
 use super::restore::{RestoreHead, RestoreMode, Source};
-use super::revision::Revision;
-use super::role::Work;
-use super::sums::CompactionHashes;
-use super::tally::Tally;
-use super::timeline::Timeline;
 use crate::core::identity::MemberIds;
 
 /// Compacted revision of a store that was never compacted. The value is etcd's; `HashKV` returns it.
@@ -95,7 +95,7 @@ pub(super) struct Progress {
     pub cursor: Revision,
 }
 
-/// A round of the verification ([`super::verify`]).
+/// A round of the verification ([`super::checks::verify`]).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Round {
     /// Revision of the store when the round began.
@@ -107,7 +107,7 @@ pub(super) struct Round {
     pub found: Tally,
 }
 
-/// Progress of the proof that damaged pages hold only dead records ([`super::recount`]).
+/// Progress of the proof that damaged pages hold only dead records ([`super::checks::recount`]).
 #[derive(Debug, Default)]
 pub(super) struct Recount {
     /// Revision of the store when the proof began.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::config::{AuthConfig, Jwt, MemberConfig, Tokens};
 use crate::core::api::Authenticator;
-use crate::core::api::tokens::Signed;
+use crate::core::api::credentials::tokens::Signed;
 use crate::core::env::Env;
 use crate::core::env::real_files::{read_input, shown_key_path, shown_password_path};
 use crate::core::error::{Error, StartError};

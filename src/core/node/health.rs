@@ -1,4 +1,4 @@
-//! Readiness and liveness, with reasons. Collects the facts from which `membership::ready` decides.
+//! Readiness and liveness, with reasons. Collects the facts from which `membership::probes::ready` decides.
 
 mod arrivals;
 mod report;
@@ -21,7 +21,7 @@ use crate::config::{Cluster, MemberConfig};
 use crate::core::api::{Clause, Probe, Report};
 use crate::core::identity::{Membership, NodeId, Ordinal};
 use crate::core::limits;
-use crate::core::membership::ready::{self, Look};
+use crate::core::membership::probes::ready::{self, Look};
 use crate::core::membership::{
     Action, Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival,
 };

@@ -6,7 +6,8 @@ use bytes::Bytes;
 
 use super::history::{Action, Answer, Operation, Outcome, State};
 use super::world::Dice;
-use crate::core::mvcc::{KeyValue, fingerprint};
+use crate::core::mvcc::KeyValue;
+use crate::core::mvcc::checks::fingerprint;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Change, Item, Lease, Repeat};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderName};
 use tonic::Code;
 
-use crate::core::api::deadline;
+use crate::core::api::wire::deadline;
 use crate::core::transport::Failure;
 
 /// Prefix of headers that are meant for the gRPC method.

@@ -5,7 +5,7 @@ use http::{HeaderMap, Response};
 use http_body_util::BodyExt;
 use tonic::{Code, Status};
 
-use crate::core::api::texts;
+use crate::core::api::wire::texts;
 use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
 use crate::core::transport::{AnswerBody, Failure, grpc};

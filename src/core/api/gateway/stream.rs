@@ -15,7 +15,7 @@ use tonic::Code;
 use super::response::ResponseReader;
 use super::status::{Form, JSON};
 use super::{Call, metadata, read, status, streamed, unary, write};
-use crate::core::api::deadline;
+use crate::core::api::wire::deadline;
 use crate::core::env::workers;
 use crate::core::limits;
 use crate::core::transport::request::BodyError;

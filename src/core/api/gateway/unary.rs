@@ -13,7 +13,7 @@ use super::long::Converter;
 use super::response::{self, ResponseReader};
 use super::status::{Form, JSON};
 use super::{Call, metadata, read, status, streamed, write};
-use crate::core::api::{deadline, texts};
+use crate::core::api::wire::{deadline, texts};
 use crate::core::budget::{Use, Window};
 use crate::core::limits;
 use crate::core::transport::unread::Answers;

@@ -12,7 +12,7 @@ use http_body::Body;
 use tokio::time::Instant;
 use tonic::Code;
 
-use super::super::texts;
+use super::super::wire::texts;
 use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
 use crate::core::transport::{Failure, grpc};

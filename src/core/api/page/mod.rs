@@ -15,7 +15,7 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderValue, Method, Request, Response};
 
-use super::http::PortKind;
+use super::web::http::PortKind;
 use crate::core::sha256::Sha256;
 use crate::core::transport::AnswerBody;
 

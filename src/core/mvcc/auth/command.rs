@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::super::records::tally::Tally;
 use super::super::refusal::Refusal;
 use super::super::reply::Outcome;
-use super::super::tally::Tally;
 use super::values::{is_of, is_valid};
 use super::{Auth, Permission, ROOT, Roles, User, stored};
 use crate::core::limits;

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes};
 
-use super::super::sealed::{self, Damage};
-use super::super::tally::Tally;
-use super::super::{Changes, layout};
+use super::super::Changes;
+use super::super::records::layout;
+use super::super::records::sealed::{self, Damage};
+use super::super::records::tally::Tally;
 use super::{Access, Auth, FIRST_REVISION, Permission, Roles, TouchedAuth, User};
 use crate::core::limits;
 

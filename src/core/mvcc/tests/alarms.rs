@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::core::identity::NodeId;
-use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
-use crate::core::mvcc::cluster::{ClusterCommand, Mark};
+use crate::core::mvcc::cluster_state::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
+use crate::core::mvcc::cluster_state::cluster::{ClusterCommand, Mark};
 use crate::core::mvcc::command::{Txn, TxnOp};
 use crate::core::mvcc::lease::LeaseCommand;
 

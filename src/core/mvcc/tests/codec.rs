@@ -4,9 +4,10 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::core::mvcc::record::{self, Entry, Raw, Walk};
-use crate::core::mvcc::sealed::{self, Damage, Kind};
-use crate::core::mvcc::{Revision, layout, record_reader};
+use crate::core::mvcc::Revision;
+use crate::core::mvcc::records::record::{self, Entry, Raw, Walk};
+use crate::core::mvcc::records::sealed::{self, Damage, Kind};
+use crate::core::mvcc::records::{layout, record_reader};
 
 prop_compose! {
     fn entry()(
@@ -116,7 +117,7 @@ proptest! {
         let _ = record_reader::Reader::new(&memory).read(base);
         let _ = record_reader::next_records(&memory, Revision::default(), 10, 100);
         let _ = record_reader::entries(&memory, base, &sealed);
-        let _ = crate::core::mvcc::small::read(&key, &sealed);
+        let _ = crate::core::mvcc::persistence::small::read(&key, &sealed);
         let owner = Bytes::from(body);
         let _ = Raw::new(base.main, &owner).and_then(|raw| raw.entry(&owner));
         let mut walk = Walk::new(base, &owner);

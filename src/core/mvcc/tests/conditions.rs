@@ -4,15 +4,15 @@ use super::follows::{SOURCE, follower, leases, open, repeat};
 use super::restores::restore_all;
 use super::*;
 use crate::core::mvcc::auth::Accounts;
-use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
-use crate::core::mvcc::conditions::{
+use crate::core::mvcc::cluster_state::cluster::{ClusterCommand, ClusterEvent};
+use crate::core::mvcc::cluster_state::conditions::{
     CONDITIONS_LEVEL, ConditionChange, Conditions, Contact, Failing, HeldLevel, Standby, Uploads,
 };
+use crate::core::mvcc::cluster_state::role::{Obstacle, Role, RoleChange, Succession};
+use crate::core::mvcc::key_index::prefix_limits::{Amount, Limit};
 use crate::core::mvcc::lease::LeaseCommand;
-use crate::core::mvcc::old_conditions::{self, NOTES};
-use crate::core::mvcc::prefix_limits::{Amount, Limit};
 use crate::core::mvcc::restore::{Portion, Repeat, RestoreCommand, RestoreMode};
-use crate::core::mvcc::role::{Obstacle, Role, RoleChange, Succession};
+use crate::core::mvcc::writes::old_conditions::{self, NOTES};
 
 const HALTED: i64 = 0x5e75_7000_0000_0006;
 

@@ -8,8 +8,9 @@ use proptest::prelude::*;
 use super::digests::verify;
 use super::generators::command;
 use super::*;
+use crate::core::mvcc::records::{layout, record_reader};
 use crate::core::mvcc::restore::RestoreMode;
-use crate::core::mvcc::{KeyValue, Revision, Salvage, layout, record_reader};
+use crate::core::mvcc::{KeyValue, Revision, Salvage};
 
 /// An engine in which the keys of some spans cannot be read.
 struct Pages<'a> {

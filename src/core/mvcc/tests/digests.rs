@@ -7,7 +7,7 @@ use super::generators::command;
 use super::*;
 use crate::core::limits::Thresholds;
 use crate::core::mvcc::auth::AuthCommand;
-use crate::core::mvcc::digest::Mismatch;
+use crate::core::mvcc::checks::digest::Mismatch;
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::{Digest, DigestReader};
 
@@ -96,7 +96,8 @@ fn example() -> Store {
 #[test]
 fn every_item_of_the_content_is_missed() {
     let whole = example().engine;
-    let content: Vec<_> = whole.0.keys().filter(|key| crate::core::mvcc::layout::is_content(key)).collect();
+    let content: Vec<_> =
+        whole.0.keys().filter(|key| crate::core::mvcc::records::layout::is_content(key)).collect();
     assert_eq!(content.len(), 11);
     for key in content {
         let mut store = example();
@@ -152,7 +153,7 @@ fn the_numbers_of_a_content_never_change() {
 #[test]
 fn a_bounded_number_of_digests_is_kept_until_an_alarm_reports_a_difference() {
     use crate::core::limits::{DIGEST_EVERY_ENTRIES, DIGESTS_KEPT};
-    use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
+    use crate::core::mvcc::cluster_state::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
     let mut store = Store::default();
     let mut write_at = |index: u64, command| {
         store.entries = index - 1;
@@ -172,6 +173,6 @@ fn a_bounded_number_of_digests_is_kept_until_an_alarm_reports_a_difference() {
     );
     let alarm = Alarm { kind: AlarmKind::Corrupt, member: crate::core::identity::NodeId(1) };
     let raise = AlarmCommand { alarm, cause: Cause::Held, raised: true };
-    let raise = Command::Cluster(crate::core::mvcc::cluster::ClusterCommand::Alarm(raise));
+    let raise = Command::Cluster(crate::core::mvcc::cluster_state::cluster::ClusterCommand::Alarm(raise));
     assert_eq!(write_at((last + 2) * DIGEST_EVERY_ENTRIES, raise), [0; 0]);
 }

@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::core::limits::Threshold;
-use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::cluster_state::cluster::ClusterCommand;
 use crate::core::mvcc::{EventKind, WatchedKeys, read_events};
 
 /// Reads revisions `from` to `to` in steps of `bytes` bytes.

@@ -10,12 +10,13 @@ use super::*;
 use crate::core::identity::Level;
 use crate::core::limits::Thresholds;
 use crate::core::mvcc::auth::{AuthCommand, ROOT};
-use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
-use crate::core::mvcc::conditions::ConditionChange;
+use crate::core::mvcc::cluster_state::cluster::{ClusterCommand, ClusterEvent};
+use crate::core::mvcc::cluster_state::conditions::ConditionChange;
+use crate::core::mvcc::cluster_state::role::{Role, RoleChange};
 use crate::core::mvcc::lease::{LeaseCommand, MAX_TTL};
+use crate::core::mvcc::records::record_reader;
 use crate::core::mvcc::restore::{Change, Portion, Repeat, RestoreCommand, RestoreMode};
-use crate::core::mvcc::role::{Role, RoleChange};
-use crate::core::mvcc::{KvHash, Revision, record_reader};
+use crate::core::mvcc::{KvHash, Revision};
 
 pub(super) const SOURCE: u64 = 77;
 

@@ -7,7 +7,7 @@ use super::generators::command;
 use super::{Memory, Store, delete, put};
 use crate::core::limits::Thresholds;
 use crate::core::mvcc::command::Command;
-use crate::core::mvcc::load::LoadError;
+use crate::core::mvcc::persistence::load::LoadError;
 use crate::core::mvcc::{Area, IndexCopy, State, ToLoad};
 
 pub(super) type Items = Vec<(bytes::Bytes, bytes::Bytes)>;

@@ -1,9 +1,11 @@
 //! Loading accepts a sound engine, and names the damage of any other.
 
 use super::*;
-use crate::core::mvcc::record::{self, Entry};
-use crate::core::mvcc::sealed::Damage;
-use crate::core::mvcc::{LoadError, Reason, Revision, layout, small};
+use crate::core::mvcc::persistence::small;
+use crate::core::mvcc::records::layout;
+use crate::core::mvcc::records::record::{self, Entry};
+use crate::core::mvcc::records::sealed::Damage;
+use crate::core::mvcc::{LoadError, Reason, Revision};
 
 /// An engine with one record per list of entries, and a compacted revision.
 fn engine(compacted: Option<i64>, records: &[Vec<Entry>]) -> Memory {

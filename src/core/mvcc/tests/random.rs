@@ -9,11 +9,12 @@ use super::index_copies::{self, Items};
 use super::model::Model;
 use super::{Memory, Store, events, follows, scans};
 use crate::core::limits::Thresholds;
-use crate::core::mvcc::cluster::ClusterCommand;
+use crate::core::mvcc::checks::fingerprint::{self, Fingerprint};
+use crate::core::mvcc::cluster_state::cluster::ClusterCommand;
 use crate::core::mvcc::command::{Command, Compact, LogPosition, Range, Request, Txn, TxnOp};
-use crate::core::mvcc::fingerprint::{self, Fingerprint};
 use crate::core::mvcc::lease::Granted;
-use crate::core::mvcc::{Event, HashForm, KvHash, LoadError, Revision, State, WatchedKeys, record_reader};
+use crate::core::mvcc::records::record_reader;
+use crate::core::mvcc::{Event, HashForm, KvHash, LoadError, Revision, State, WatchedKeys};
 
 /// One step of a random sequence.
 #[derive(Clone, Debug)]
@@ -338,7 +339,7 @@ proptest! {
             let applied = store.state.apply_entry(&store.engine, at, &requests, &[], &crate::core::mvcc::Frames::default());
             store.engine.write(&applied.changes);
         }
-        let (from, to) = crate::core::mvcc::layout::history_span(revision);
+        let (from, to) = crate::core::mvcc::records::layout::history_span(revision);
         let mut copy = Memory(small.into_iter().collect());
         copy.0.extend(
             store.engine.0.range(Bytes::from(from)..Bytes::from(to)).map(|(key, value)| (key.clone(), value.clone())),

@@ -206,5 +206,5 @@ fn values_are_slices_of_the_record() {
 }
 
 fn layout_of(main: i64) -> Vec<u8> {
-    crate::core::mvcc::layout::record_key(crate::core::mvcc::Revision::new(main, 0)).to_vec()
+    crate::core::mvcc::records::layout::record_key(crate::core::mvcc::Revision::new(main, 0)).to_vec()
 }

@@ -8,10 +8,11 @@ use super::*;
 use crate::core::limits::RECOVERY_REVISIONS;
 use crate::core::limits::Thresholds;
 use crate::core::mvcc::auth::{AuthCommand, Principal, ROOT, User};
-use crate::core::mvcc::cluster::{ClusterCommand, ClusterEvent};
+use crate::core::mvcc::cluster_state::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::lease::LeaseCommand;
+use crate::core::mvcc::records::record_reader;
 use crate::core::mvcc::restore::{Change, RestoreCommand, RestoreHead, RestoreItem, RestoreMode, digest};
-use crate::core::mvcc::{HashForm, KeyValue, KvHash, Revision, record_reader};
+use crate::core::mvcc::{HashForm, KeyValue, KvHash, Revision};
 
 const ID: u64 = 9;
 
@@ -457,7 +458,7 @@ fn content_that_contradicts_itself_is_refused() {
 #[test]
 fn a_restore_waits_for_volumes_and_not_for_other_alarms() {
     use crate::core::identity::NodeId;
-    use crate::core::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
+    use crate::core::mvcc::cluster_state::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
     let (head, items) = saved(&example(), RestoreMode::Rewrite);
     let all = steps(RestoreMode::Rewrite, head, &items, 9);
     let mut store = Store::default();

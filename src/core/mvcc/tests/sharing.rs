@@ -9,10 +9,10 @@ use super::restores::{copied, restore_all};
 use super::*;
 use crate::core::limits::Thresholds;
 use crate::core::mvcc::command::{Txn, TxnOp};
+use crate::core::mvcc::key_index::prefix_limits::{Amount, Limit, LimitCommand};
 use crate::core::mvcc::lease::Granted;
-use crate::core::mvcc::prefix_limits::{Amount, Limit, LimitCommand};
 use crate::core::mvcc::restore::RestoreMode;
-use crate::core::mvcc::usage::{Usage, UsageQuery, UsageReport, UsageWalk};
+use crate::core::mvcc::space::usage::{Usage, UsageQuery, UsageReport, UsageWalk};
 
 pub(super) fn limit(prefix: &str, keys: u64, bytes: u64) -> Command {
     Command::Limit(LimitCommand::Set(Limit { prefix: text(prefix), most: Amount { keys, bytes } }))

@@ -202,8 +202,8 @@ fn a_value_that_a_txn_deleted_is_nothing_to_keep() {
     let keep = TxnOp::Put(Put { key: text("k"), ignore_value: true, prev_kv: true, ..Put::default() });
     let txn = success(vec![op(delete("k", "")), keep]);
     assert_eq!(
-        crate::core::mvcc::check::txn(&txn, 128),
-        Err(crate::core::mvcc::check::Invalid::DuplicateKey)
+        crate::core::mvcc::rules::check::txn(&txn, 128),
+        Err(crate::core::mvcc::rules::check::Invalid::DuplicateKey)
     );
     let result = run(&mut store, txn).unwrap();
     assert_eq!(result.outcomes[1], OperationResult::Put(None));

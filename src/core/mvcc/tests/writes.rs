@@ -3,10 +3,11 @@
 use super::*;
 use crate::core::identity::{FIRST_ADDED, NodeId};
 use crate::core::limits;
-use crate::core::mvcc::cluster::{Adding, ClusterCommand, ClusterEvent, Mark};
+use crate::core::mvcc::cluster_state::cluster::{Adding, ClusterCommand, ClusterEvent, Mark};
 use crate::core::mvcc::command::Txn;
 use crate::core::mvcc::command::TxnOp;
-use crate::core::mvcc::{EventKind, HashForm, KeyValue, Revision, layout};
+use crate::core::mvcc::records::layout;
+use crate::core::mvcc::{EventKind, HashForm, KeyValue, Revision};
 
 fn get(store: &Store, key: &str) -> Option<KeyValue> {
     store.range(&range(key, "")).unwrap().kvs.pop()
@@ -307,7 +308,7 @@ fn events_are_kept_up_to_their_number_and_written_as_they_change() {
 #[test]
 fn only_the_first_timeline_that_continues_the_present_one_begins() {
     use crate::core::identity::ClusterId;
-    use crate::core::mvcc::timeline::Timeline;
+    use crate::core::mvcc::cluster_state::timeline::Timeline;
     let mut store = Store::default();
     let mut begin = |cluster, id, parent| {
         let next =
@@ -381,7 +382,8 @@ fn a_txn_that_deletes_what_it_wrote_leaves_two_changes_of_one_revision() {
     store.clean();
     let record = store.engine.0.first_key_value().unwrap().1.clone();
     let left =
-        crate::core::mvcc::record_reader::entries(&store.engine, Revision::new(2, 0), &record).unwrap();
+        crate::core::mvcc::records::record_reader::entries(&store.engine, Revision::new(2, 0), &record)
+            .unwrap();
     assert_eq!(left.len(), 1, "the put of the same revision is dead");
     store.reload();
     assert_eq!(store.state.index.last_at(b"k", 2), Some((Revision::new(2, 1), true)));

@@ -13,8 +13,8 @@ use tokio::time::Instant;
 use super::Machine;
 use crate::core::error::Error;
 use crate::core::limits::{self, Threshold};
+use crate::core::mvcc::checks::fingerprint::Fingerprint;
 use crate::core::mvcc::command::Refusal;
-use crate::core::mvcc::fingerprint::Fingerprint;
 use crate::core::mvcc::{EventsRead, KeyValue, Scan, State, read_events};
 
 /// The revision of a view, and a number of its own.

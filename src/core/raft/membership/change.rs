@@ -1,4 +1,4 @@
-//! Changes of the membership on the leader, and what the leader knows about the members. `membership::plan`
+//! Changes of the membership on the leader, and what the leader knows about the members. `membership::change_rules::plan`
 //! decides which change to make.
 
 use std::collections::{BTreeMap, BTreeSet};

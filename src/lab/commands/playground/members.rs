@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::cli::admin;
+use crate::cli::cluster::admin;
 use crate::client::Endpoint;
 use crate::core::identity::Ordinal;
 use crate::core::status::MemberStatus;

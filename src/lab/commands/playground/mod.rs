@@ -19,7 +19,7 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::cli::screen;
+use crate::cli::printing::screen;
 use crate::core::identity::Ordinal;
 use crate::core::limits::PLAYGROUND_PODS;
 use crate::lab::playground::naming::ZONES;

@@ -6,7 +6,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::view::View;
 use super::{Failure, Start, members};
-use crate::cli::serve::raise_file_limit;
+use crate::cli::server::serve::raise_file_limit;
 use crate::core::limits::PLAYGROUND_PODS;
 use crate::lab::playground::{Options, Playground, PodManagement, Status, run_directory};
 

@@ -7,7 +7,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 
 use super::members::{Report, Reports};
 use super::print;
-use crate::cli::screen::{self, Screen};
+use crate::cli::printing::screen::{self, Screen};
 use crate::lab::playground::{ApiMode, DnsMode, Phase, PodStatus, Status};
 
 /// Columns of the table, with the smallest width of a terminal that has room for them. The most important ones

@@ -97,7 +97,7 @@ pub(super) fn essence(peer::Reply { revision, mut outcome, .. }: peer::Reply) ->
     peer::Reply { revision, outcome, ..peer::Reply::default() }
 }
 
-/// The stored items beside the history (`mvcc::layout`), except two in which members may differ: the progress of
+/// The stored items beside the history (`mvcc::records::layout`), except two in which members may differ: the progress of
 /// compaction, and the auth revision, which an open restore sets only at its end. The digest has the present one.
 #[derive(Default)]
 pub(super) struct SmallState(BTreeMap<Bytes, Bytes>);

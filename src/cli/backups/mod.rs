@@ -1,0 +1,10 @@
+//! `setstone snapshot` and its subcommands.
+//!
+//! * `restore_keys`, `restore`: restores some keys, or the whole content
+//! * `snapshot_status`: verifies a backup
+//! * `snapshot`: the command, and its other subcommands
+
+pub(super) mod restore;
+pub(super) mod restore_keys;
+pub(super) mod snapshot;
+pub(super) mod snapshot_status;

@@ -1,0 +1,24 @@
+//! The commands that read and write data.
+//!
+//! * `get`, `put`, `del`: keys
+//! * `txn_script`, `txn`: transactions
+//! * `watch`, `watch_lines`: watches, from arguments and from standard input
+//! * `lease`, `lock_guard`, `lock`, `elect`: leases, locks and elections
+//! * `history`, `compact`: the revisions of a key, and their removal
+//! * `limit`, `du`: prefix limits, and what fills the store
+
+pub(super) mod compact;
+pub(super) mod del;
+pub(super) mod du;
+pub(super) mod elect;
+pub(super) mod get;
+pub(super) mod history;
+pub(super) mod lease;
+pub(super) mod limit;
+pub(super) mod lock;
+pub(super) mod lock_guard;
+pub(super) mod put;
+pub(super) mod txn;
+pub(super) mod txn_script;
+pub(super) mod watch;
+pub(super) mod watch_lines;

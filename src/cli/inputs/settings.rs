@@ -1,0 +1,141 @@
+//! The sources of the settings of `setstone serve`: flags, variables and a file. A flag overrides a variable, which
+//! overrides the file.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use clap::builder::ArgAction;
+use clap::{Arg, ArgMatches, Command, FromArgMatches};
+
+use crate::cli::manual::help::first_sentence;
+use crate::core::env::real_files;
+use crate::core::limits;
+use crate::core::settings::variables::of_variable;
+use crate::core::settings::{self, GROUPS, Given, Setting};
+
+/// Values of the flags on the command line, by name.
+#[derive(Clone, Debug, Default)]
+pub(in crate::cli) struct Flags(BTreeMap<&'static str, String>);
+
+/// Settings that `serve -h` shows. `serve --help` shows all.
+const COMMON: [&str; 18] = [
+    "config",
+    "data-dir",
+    "memory",
+    "peers",
+    "ordinal",
+    "listen-client",
+    "listen-peer",
+    "listen-admin",
+    "cert-file",
+    "key-file",
+    "trusted-ca-file",
+    "root-password-file",
+    "quota-backend-bytes",
+    "compact-near-quota",
+    "backup-to",
+    "backup-changes",
+    "seed",
+    "log",
+];
+
+fn flag(setting: &Setting) -> Arg {
+    let short = match (first_sentence(setting.help), setting.default) {
+        (sentence, "") => sentence.to_owned(),
+        (sentence, default) => format!("{sentence} (default: {default})"),
+    };
+    let long = format!("{} [env: {}]", setting.described(), setting.variable());
+    let arg = Arg::new(setting.name).long(setting.name).action(ArgAction::Set);
+    let arg = arg.help(short).long_help(long).hide_short_help(!COMMON.contains(&setting.name));
+    match setting.value {
+        "" => arg.num_args(0..=1).require_equals(true).default_missing_value("true").value_name("BOOL"),
+        value => arg.value_name(value).allow_negative_numbers(true),
+    }
+}
+
+impl clap::Args for Flags {
+    fn augment_args(command: Command) -> Command {
+        GROUPS.into_iter().fold(command, |command, (heading, settings)| {
+            command.args(settings.iter().map(|setting| flag(setting).help_heading(heading)))
+        })
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for Flags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let given =
+            |setting: &Setting| Some((setting.name, matches.get_one::<String>(setting.name)?.clone()));
+        Ok(Self(settings::all().filter_map(given).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+/// Reads a file of settings, which may be a pipe.
+pub(in crate::cli) fn read_file(path: &Path) -> std::io::Result<String> {
+    real_files::read_text(path, limits::SETTINGS_FILE_BYTES)
+}
+
+/// Describes an error in TOML by its position. The parser's own text repeats the line, which may be long or secret.
+fn describe(error: &toml::de::Error, text: &str) -> String {
+    let Some(before) = error.span().and_then(|span| text.get(..span.start)) else {
+        return error.message().to_owned();
+    };
+    let (line, column) =
+        (before.split('\n').count(), before.chars().rev().take_while(|c| *c != '\n').count() + 1);
+    format!("line {line}, column {column}: {}", error.message())
+}
+
+/// Returns the values of all sources, by name. Reads the file if a flag or a variable names one.
+///
+/// # Errors
+/// The file cannot be read, is not valid TOML, or has an unknown key.
+pub(in crate::cli) fn gather(
+    flags: &Flags,
+    variables: &dyn Fn(&str) -> Option<String>,
+    read: &dyn Fn(&Path) -> std::io::Result<String>,
+) -> Result<BTreeMap<&'static str, Given>, String> {
+    let mut all: BTreeMap<_, _> = settings::all()
+        .filter_map(|setting| Some((setting.name, of_variable(setting, variables)?)))
+        .collect();
+    all.extend(
+        flags.0.iter().map(|(name, text)| (*name, Given { text: text.clone(), source: format!("--{name}") })),
+    );
+    let Some(path) = all.get("config").map(|given| given.text.clone()) else { return Ok(all) };
+    let text = read(path.as_ref())
+        .map_err(|error| format!("{}: {error}", real_files::shown_key_path(path.as_ref())))?;
+    let table =
+        text.parse::<toml::Table>().map_err(|error| format!("{path}: {}", describe(&error, &text)))?;
+    for (key, value) in table {
+        let setting = settings::find(&key).filter(|_| key != "config").ok_or_else(|| {
+            format!("{path}: unknown setting {key:?}; `setstone serve --help` lists the settings")
+        })?;
+        let source = format!("{path}: {key}");
+        let text = to_text(&value)
+            .ok_or_else(|| format!("{source}: not a string, a number, a boolean or a list of strings"))?;
+        all.entry(setting.name).or_insert(Given { text, source });
+    }
+    Ok(all)
+}
+
+/// Converts a TOML value to the text that a flag would have.
+fn to_text(value: &toml::Value) -> Option<String> {
+    match value {
+        toml::Value::String(text) => Some(text.clone()),
+        toml::Value::Integer(number) => Some(number.to_string()),
+        toml::Value::Float(number) => Some(number.to_string()),
+        toml::Value::Boolean(boolean) => Some(boolean.to_string()),
+        toml::Value::Array(items) => {
+            let texts: Option<Vec<&str>> = items.iter().map(toml::Value::as_str).collect();
+            texts.map(|texts| texts.join(","))
+        }
+        toml::Value::Datetime(_) | toml::Value::Table(_) => None,
+    }
+}

@@ -1,0 +1,120 @@
+//! Calls with one request and a stream of responses that is made here: receives, counts, sends and ends them.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _};
+use http::{HeaderMap, Request, Response};
+use http_body::{Body, Frame};
+use prost::Message;
+use tokio_util::sync::CancellationToken;
+use tonic::Code;
+
+use super::account::Account;
+use super::leader::{self, LeaderCheck};
+use super::refusals;
+use crate::core::api::context::Context;
+use crate::core::api::wire::texts;
+use crate::core::metrics::{Call, MethodMetrics};
+use crate::core::transport::unread::Answers;
+use crate::core::transport::{AnswerBody, Failure, grpc, status};
+
+/// Messages with gRPC's prefix. An error is the last item.
+type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Failure>> + Send>>;
+
+/// Receives the request and streams what `answer` makes of it. The stream also ends when the member stops
+/// or dismisses its clients, and, if the client requires a leader, when none was known for some time.
+pub(in crate::core::api) async fn call<M, B, S>(
+    api: &Arc<Context>,
+    answers: &Answers,
+    account: Arc<Account>,
+    metrics: &MethodMetrics,
+    request: Request<B>,
+    answer: impl FnOnce(M) -> S,
+) -> Response<AnswerBody>
+where
+    M: Message + Default,
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: std::fmt::Display,
+    S: Stream<Item = Result<Bytes, Failure>> + Send + 'static,
+{
+    let requires_leader = leader::is_required(request.headers());
+    let counted = metrics.start();
+    let messages: Messages =
+        match grpc::receive(request.into_body(), &api.inbound, Some(answers.share())).await {
+            Ok((message, size)) => {
+                metrics.received();
+                account.note_received(size);
+                api.metrics.client_bytes_received.inc_by(size as u64);
+                Box::pin(answer(message))
+            }
+            Err(failure) => Box::pin(futures::stream::iter([Err(failure)])),
+        };
+    let stream = ServerStream {
+        api: Arc::clone(api),
+        counted,
+        account,
+        uncounted_calls: 1,
+        messages,
+        leader: LeaderCheck::new(requires_leader),
+        dismissed: api.dismissal.token(),
+        has_ended: false,
+    };
+    let frames = futures::stream::unfold(stream, |mut stream| async move {
+        let frame = stream.next_frame().await?;
+        Some((Ok::<_, tonic::Status>(frame), stream))
+    });
+    grpc::stream(tonic::body::Body::new(http_body_util::StreamBody::new(frames)))
+}
+
+/// One call.
+struct ServerStream {
+    api: Arc<Context>,
+    counted: Call,
+    account: Arc<Account>,
+    /// 1 until the first message, by which the user is known.
+    uncounted_calls: u64,
+    messages: Messages,
+    leader: LeaderCheck,
+    dismissed: CancellationToken,
+    has_ended: bool,
+}
+
+impl ServerStream {
+    async fn next_frame(&mut self) -> Option<Frame<Bytes>> {
+        if self.has_ended {
+            return None;
+        }
+        let Self { api, messages, leader, dismissed, .. } = self;
+        let asked = tokio::time::Instant::now();
+        let message = tokio::select! {
+            biased;
+            // First, because a call that always has something to send must end too.
+            () = dismissed.cancelled() => Some(Err(texts::STOPPED.into())),
+            () = leader.lost(api) => Some(Err(texts::NO_LEADER.into())),
+            message = messages.next() => message,
+        };
+        let sent = message.iter().flatten().map(Bytes::len).sum();
+        self.account.count(&self.api, std::mem::take(&mut self.uncounted_calls), sent, Some(asked));
+        Some(match message {
+            Some(Ok(bytes)) => {
+                self.counted.sent();
+                self.api.metrics.client_bytes_sent.inc_by(bytes.len() as u64);
+                Frame::data(bytes)
+            }
+            Some(Err(failure)) => {
+                refusals::count(&self.api, &failure, false);
+                self.account.log(&self.api, Err(&failure), || None);
+                self.end(failure.code, status::trailers(&failure))
+            }
+            None => self.end(Code::Ok, status::ok()),
+        })
+    }
+
+    fn end(&mut self, code: Code, trailers: HeaderMap) -> Frame<Bytes> {
+        self.has_ended = true;
+        self.counted.ends(code as i32);
+        Frame::trailers(trailers)
+    }
+}

@@ -1,0 +1,121 @@
+//! The upload of a backup that replaces the content of the cluster.
+
+use std::sync::Arc;
+
+use futures::{FutureExt as _, Stream, StreamExt as _};
+use tonic::Code;
+
+use crate::core::api::calls::account::Accounted;
+use crate::core::api::calls::permission::{self, Caller, Rule};
+use crate::core::api::context::Context;
+use crate::core::api::wire::texts;
+use crate::core::error::Error;
+use crate::core::limits;
+use crate::core::mvcc::restore::RestoreMode;
+use crate::core::proto::client as pb;
+use crate::core::proto::content::{Head, Item};
+use crate::core::raft::access::AccessState;
+use crate::core::transport::messages::Messages;
+use crate::core::transport::unread::Answers;
+use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc};
+
+/// Restores a backup while the client sends it. `--max-request-bytes` does not apply, because a store may hold larger
+/// values: from a seed, from a followed etcd, or from the time before the setting was lowered.
+pub(in crate::core::api) async fn restore(
+    api: &Arc<Context>,
+    caller: Caller,
+    answers: &Answers,
+    request: http::Request<RequestBody>,
+) -> http::Response<AnswerBody> {
+    api.counters.restore.started();
+    let counted = Counted { api: Arc::clone(api), code: Code::Cancelled };
+    let mut accounted = Accounted::new(api, &caller.account);
+    let result = tokio::select! {
+        result = receive(api, &caller, Messages::with_values(request.into_body(), answers.share())) => result,
+        // The restore is abandoned, unless its last step is on its way: the client counts the outcome as unknown.
+        () = api.dismissal.token().cancelled_owned() => Err(texts::STOPPED.into()),
+    };
+    accounted.ends_with(result.as_ref().map(|_| 0), || Some(result.as_ref().ok()?.header?.revision));
+    counted.finish(result.as_ref().map_or_else(|failure| failure.code, |_| Code::Ok));
+    match result {
+        Ok(response) => grpc::success(grpc::encode(&response).into()),
+        Err(failure) => grpc::failure(&failure),
+    }
+}
+
+/// Counts the end of a call, also if the client breaks it off.
+struct Counted {
+    api: Arc<Context>,
+    code: Code,
+}
+
+impl Counted {
+    fn finish(mut self, code: Code) {
+        self.code = code;
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.api.counters.restore.handled(self.code as i32);
+    }
+}
+
+async fn receive(
+    api: &Context,
+    caller: &Caller,
+    mut messages: Messages<RequestBody>,
+) -> Result<pb::RestoreResponse, Failure> {
+    let by = caller.identity(api).await?;
+    let first = tokio::time::timeout(limits::RESTORE_IDLE, messages.next::<pb::RestoreRequest>()).await;
+    let (first, _) = first.map_err(|_| early())??.ok_or_else(early)?;
+    let head: Head = first.head.ok_or_else(early)?;
+    let mode = RestoreMode::new(false, first.follow);
+    let last_check = check_again(api, caller, by.revision).into_stream();
+    let items =
+        items(first, messages).chain(last_check.filter_map(async |checked| checked.err().map(Err))).boxed();
+    let restored = api.store.restore(by, mode, head, items).await;
+    let (reply, term) = restored.map_err(|error| texts::failure(&error))?;
+    Ok(pb::RestoreResponse { header: Some(api.header(reply.revision, term)) })
+}
+
+/// Checks the caller again if users have changed since the auth revision `began`. A token that has merely expired
+/// during a long upload does not end it.
+async fn check_again(api: &Context, caller: &Caller, began: u64) -> Result<(), Error> {
+    api.store.barrier().await?;
+    if api.store.access().map(AccessState::revision) == Some(began) {
+        return Ok(());
+    }
+    permission::admit(api, Rule::Root, caller).await.map_err(refused)
+}
+
+/// Converts a failure that ends the upload before its last step.
+fn refused(Failure { code, text }: Failure) -> Error {
+    Error::Remote { code: code as i32, text: text.into(), outcome_unknown: false }
+}
+
+fn early() -> Failure {
+    Failure::new(Code::InvalidArgument, "etcdserver: the backup ended early; nothing was changed")
+}
+
+/// Returns the items of all messages. If the client does not say that they are complete, the last one is an
+/// error.
+fn items(
+    first: pb::RestoreRequest,
+    messages: Messages<RequestBody>,
+) -> impl Stream<Item = Result<Item, Error>> + Send {
+    let state = (first.items.into_iter(), first.complete, messages);
+    futures::stream::try_unfold(state, |(mut items, mut complete, mut messages)| async move {
+        loop {
+            if let Some(item) = items.next() {
+                return Ok(Some((item, (items, complete, messages))));
+            }
+            if complete {
+                return Ok(None);
+            }
+            let next = messages.next::<pb::RestoreRequest>().await.map_err(refused)?;
+            let (next, _) = next.ok_or_else(|| refused(early()))?;
+            (items, complete) = (next.items.into_iter(), next.complete);
+        }
+    })
+}

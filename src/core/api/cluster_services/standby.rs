@@ -1,0 +1,113 @@
+//! The calls between a follower and clusters that have roles (docs/design/standby.md).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _, TryFutureExt as _};
+use tonic::Code;
+
+use crate::core::api::calls::permission::{self, Caller, Rule};
+use crate::core::api::context::Context;
+use crate::core::api::wire::texts;
+use crate::core::mvcc::auth::Principal;
+use crate::core::mvcc::command::{Command, Request};
+use crate::core::mvcc::restore::RestoreCommand;
+use crate::core::proto::standby::{FeedRequest, Nothing, Portion, RoleRequest, RoleState};
+use crate::core::raft::codec::{self, CodecError};
+use crate::core::status::MemberStatus;
+use crate::core::transport::{Failure, grpc};
+
+/// Changes the role if the request asks for that, and returns it.
+pub(in crate::core::api) async fn role(
+    api: &Context,
+    caller: &Caller,
+    request: RoleRequest,
+) -> Result<Bytes, Failure> {
+    let mut state = read_role(api).await?;
+    if request.asks_peers && has_full_member(api).await {
+        state.full = Some(true);
+    }
+    if let Some(change) = request.change {
+        let (turn, change) = codec::role_from_wire(change).map_err(|error| malformed(&error))?;
+        if let Some(text) = change.text() {
+            caller.account.describe(|subject| subject.is_change = true);
+            caller.account.note_text("change", text);
+        }
+        if request.cluster != state.cluster {
+            return Err(Failure::new(
+                Code::FailedPrecondition,
+                "etcdserver: the change is meant for another cluster",
+            ));
+        }
+        let by = root(api, caller).await?;
+        api.store.change_role(by, turn, change).await.map_err(|error| texts::failure(&error))?;
+        state = read_role(api).await?;
+    }
+    permission::admit(api, Rule::Root, caller).await?;
+    Ok(grpc::encode(&state))
+}
+
+/// Returns whether a member reports that it has no room for writes. Behind a Service, a client cannot ask each of them.
+async fn has_full_member(api: &Context) -> bool {
+    let reports = api.probe.pods().await;
+    let pods = reports.get("pods").and_then(|pods| pods.as_array()).into_iter().flatten();
+    pods.filter_map(|pod| MemberStatus::of(pod.get("status")?)).any(|status| status.standby_full.is_some())
+}
+
+/// Adds a portion of the source's feed.
+pub(in crate::core::api) async fn apply(
+    api: &Context,
+    caller: &Caller,
+    portion: Portion,
+) -> Result<Bytes, Failure> {
+    let portion = codec::portion_from_wire(portion).map_err(|error| malformed(&error))?;
+    let is_change =
+        !portion.repeat.changes.is_empty() || portion.accounts.is_some() || portion.limits.is_some();
+    caller.account.describe(|subject| subject.is_change = is_change);
+    let (by, mut has_role) = (root(api, caller).await?, false);
+    api.store.look(&mut |state| has_role = state.succession().is_some());
+    if !has_role {
+        read_role(api).await?;
+    }
+    let request = Request::of(by, Command::Restore(RestoreCommand::Portion(portion.into())));
+    api.store.write(request, None).await.map_err(|error| texts::failure(&error))?;
+    Ok(grpc::encode(&Nothing {}))
+}
+
+/// Returns the messages of a feed.
+pub(in crate::core::api) fn feed(
+    api: Arc<Context>,
+    caller: Caller,
+    request: FeedRequest,
+) -> impl Stream<Item = Result<Bytes, Failure>> + Send {
+    let open = async move {
+        permission::check_change(&api, &caller).await?;
+        let feed = api
+            .store
+            .feed(root(&api, &caller).await?, request)
+            .await
+            .map_err(|error| texts::failure(&error))?;
+        caller.account.log(&api, Ok(()), || None);
+        let answers = caller.account.answers();
+        Ok(feed.map(move |message| match message {
+            Ok(message) => Ok(answers.count(grpc::encode(&message))),
+            Err(error) => Err(texts::failure(&error)),
+        }))
+    };
+    open.try_flatten_stream()
+}
+
+async fn root(api: &Context, caller: &Caller) -> Result<Principal, Failure> {
+    permission::check(api, caller, |state, by| state.auth().may_administer(by)).await
+}
+
+/// Below level 5 the member answers as an older one, which does not know the call.
+async fn read_role(api: &Context) -> Result<RoleState, Failure> {
+    let state = api.store.role().await.map_err(|error| texts::failure(&error))?;
+    state
+        .ok_or_else(|| Failure::new(Code::Unimplemented, "etcdserver: the cluster has no role below level 5"))
+}
+
+fn malformed(error: &CodecError) -> Failure {
+    Failure::new(Code::InvalidArgument, format!("etcdserver: {error}"))
+}

@@ -1,0 +1,9 @@
+//! How the tasks reach their own pod and its peers.
+//!
+//! * `local`: traits for the pod's disk and consensus
+//! * `wire`: values to and from protobuf
+//! * `leader_client`: a client of the leader's membership service
+
+pub(super) mod leader_client;
+pub(super) mod local;
+pub(super) mod wire;

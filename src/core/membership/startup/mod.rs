@@ -1,0 +1,12 @@
+//! Carries out the start of a pod.
+//!
+//! * `asking`: the questions to peers
+//! * `founding`, `joining`: one attempt to found a cluster, or to be admitted
+//! * `start_state`: what the starter reports
+//! * `starter`: asks, decides and acts
+
+pub(super) mod asking;
+pub(super) mod founding;
+pub(super) mod joining;
+pub(super) mod start_state;
+pub(super) mod starter;

@@ -1,0 +1,16 @@
+//! The values that rules and tasks share.
+//!
+//! * `text`: helpers for messages to people
+//! * `disk`, `answers`, `facts`: what a pod knows from its disk, from its peers, and from elsewhere
+//! * `own`: how a pod presents itself to its peers
+//! * `action`: what a pod does at its start
+//! * `leading`, `wish`: the leader's view and changes; the changes that clients request
+
+pub(super) mod action;
+pub(super) mod answers;
+pub(super) mod disk;
+pub(super) mod facts;
+pub(super) mod leading;
+pub(super) mod own;
+pub(super) mod text;
+pub(super) mod wish;
