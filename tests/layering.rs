@@ -71,6 +71,7 @@ fn allowed() -> Allowed {
         ("budget", vec![]),
         ("compression", vec![]),
         ("sha256", vec![]),
+        ("log_target", vec![]),
         ("json", vec![]),
         ("metrics", vec![]),
         ("identity", vec![]),

@@ -1,19 +1,10 @@
 //! The member. This module is private: `lib.rs` and `released` list what programs can name. `ARCHITECTURE.md` has the
 //! map of its parts.
 
-/// Replaces the standard macro, from which `tracing` takes the target of an event. Users' filters name targets such as
-/// `setstone::raft`, so this module's own name is left out.
+/// Replaces the standard macro, from which `tracing` takes the target of an event.
 macro_rules! module_path {
     () => {
-        const {
-            const PATH: &str = std::module_path!();
-            const TARGET: [u8; PATH.len() - $crate::core::SEGMENT.len()] =
-                $crate::core::without_segment(PATH);
-            match str::from_utf8(&TARGET) {
-                Ok(target) => target,
-                Err(_) => PATH,
-            }
-        }
+        $crate::core::log_target::here!()
     };
 }
 
@@ -29,6 +20,7 @@ pub(crate) mod error;
 pub(crate) mod identity;
 pub(crate) mod json;
 pub(crate) mod limits;
+pub(crate) mod log_target;
 pub(crate) mod membership;
 pub(crate) mod metrics;
 pub(crate) mod mvcc;
@@ -47,19 +39,6 @@ pub(crate) mod supervisor;
 pub(crate) mod traces;
 pub(crate) mod transport;
 pub(crate) mod watch;
-
-/// This module's part of a path.
-const SEGMENT: &str = "::core";
-
-/// Returns the path of a module below this one, without [`SEGMENT`].
-const fn without_segment<const LENGTH: usize>(path: &str) -> [u8; LENGTH] {
-    let (package, rest) = path.as_bytes().split_at(env!("CARGO_CRATE_NAME").len());
-    let mut target = [0; LENGTH];
-    let (start, end) = target.split_at_mut(package.len());
-    start.copy_from_slice(package);
-    end.copy_from_slice(rest.split_at(SEGMENT.len()).1);
-    target
-}
 
 #[cfg(all(test, feature = "cli"))]
 mod tests {
