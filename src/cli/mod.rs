@@ -4,22 +4,20 @@
 //! know neither the wire protocol nor the store: client commands call [`crate::client`], and `serve` builds a
 //! [`crate::config::Config`] and starts a node.
 //!
-//! | Files | Purpose |
+//! The modules from bottom to top. Each uses only those before it, and each folder's `mod.rs` lists its files.
+//!
+//! | Modules | Job |
 //! |---|---|
-//! | `serve`, `config`, `settings`, `services`, `signals`, `log_queue` | run a member |
-//! | `etcd` | run a member with etcd's command line |
-//! | `etcdctl`, `write_out` | commands, flags and variables of etcdctl; its output formats |
-//! | `get`, `put`, `del`, `txn`, `txn_script`, `watch`, `watch_lines`, `words`, `compact`, `lease`, `lock`, `lock_guard`, `elect` | read and write data |
-//! | `status`, `top`, `admin`, `log_level`, `members`, `events` | inspect and change the cluster |
-//! | `du`, `limit`, `history` | what fills the store, limits of prefixes, the revisions of a key |
-//! | `alarm`, `defrag`, `snapshot`, `snapshot_status`, `restore`, `restore_keys`, `standby`, `migrate` | maintenance |
-//! | `auth`, `user`, `role` | authentication and permissions |
-//! | `check`, `recover` | data directories: verify one offline, recover from lost disks |
-//! | `outage`, `endpoint_check` | retries of commands that run until interrupted; the warning about endpoints of two clusters |
-//! | `bench` | load generator |
-//! | `completion`, `man`, `help` | completion scripts for shells, manual pages, paragraphs of `--help` |
-//! | `keys`, `named`, `credentials`, `tls`, `saved` | shared arguments: keys, members, user and password, TLS, a state in a folder of backups |
-//! | `exit`, `advice`, `output`, `progress`, `screen`, `text` | shared formats: exit codes, errors, tables and JSON, waits, live views, bytes |
+//! | `advice`, `exit`, `signals` | errors as text, exit codes, and requests to stop |
+//! | `manual` | help, manual pages and completion |
+//! | `printing`, `inputs` | the output and the arguments that commands share |
+//! | `server` | run a member |
+//! | `cluster`, `access` | inspect and maintain a cluster; users and roles |
+//! | `bench` | the load generator |
+//! | `etcdctl` | commands, flags and variables of etcdctl |
+//! | `data` | read and write keys, leases and locks |
+//! | `backups`, `disks` | save and restore backups; verify and recover data directories |
+//! | `standby`, `migrate` | keep a standby; move from etcd |
 
 // The command line is an edge of the program: it reads files and clocks directly.
 #![allow(clippy::disallowed_methods)]

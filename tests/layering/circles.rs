@@ -112,14 +112,20 @@ impl Room {
     }
 }
 
-/// The modules that import each other in circles, or stand between two circles.
-fn circles(package: &Path, folder: &str) -> BTreeMap<String, BTreeSet<String>> {
+/// Returns the modules of a folder, each with those that it imports.
+fn imports(package: &Path, folder: &str) -> BTreeMap<String, BTreeSet<String>> {
     let room = read(package, folder);
     let mut edges: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (module, paths) in &room.named {
         let targets = paths.iter().filter_map(|(depth, path)| room.target(folder, *depth, path));
         edges.insert(module.clone(), targets.filter(|target| target != module).collect());
     }
+    edges
+}
+
+/// The modules that import each other in circles, or stand between two circles.
+fn circles(package: &Path, folder: &str) -> BTreeMap<String, BTreeSet<String>> {
+    let mut edges = imports(package, folder);
     // What imports nothing that is left, or is imported by nothing that is left, is in no circle.
     loop {
         let before = edges.len();
@@ -151,17 +157,42 @@ fn modules_of_a_folder_import_each_other_one_way() {
     }
 }
 
+/// The parts whose `mod.rs` has a map with the modules in its first column.
+const MAPPED: [&str; 4] = ["core/mvcc", "core/membership", "core/api", "cli"];
+
 #[test]
-fn files_in_the_folders_of_raft_import_each_other_one_way() {
+fn files_in_the_folders_of_a_part_import_each_other_one_way() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let folders = std::fs::read_dir(root.join("core/raft")).unwrap().map(|entry| entry.unwrap().path());
-    let folders: Vec<_> =
-        folders.filter(|path| path.join("mod.rs").exists() && !path.ends_with("tests")).collect();
-    assert!(folders.len() > 5, "the folders were not found: {folders:?}");
-    for folder in folders {
-        let folder = format!("core/raft/{}", folder.file_name().unwrap().to_string_lossy());
-        let circles = circles(&root, &folder);
-        assert!(circles.is_empty(), "{folder} has circles: {circles:#?}");
+    for part in MAPPED.into_iter().chain(["core/raft"]) {
+        let folders = std::fs::read_dir(root.join(part)).unwrap().map(|entry| entry.unwrap().path());
+        let folders: Vec<_> =
+            folders.filter(|path| path.join("mod.rs").exists() && !path.ends_with("tests")).collect();
+        assert!(folders.len() > 5, "the folders were not found: {folders:?}");
+        for folder in folders {
+            let folder = format!("{part}/{}", folder.file_name().unwrap().to_string_lossy());
+            let circles = circles(&root, &folder);
+            // One exception: a command tallies the stored form of what it touches, and `stored` writes what was touched.
+            let is_known = folder == "core/mvcc/auth" && circles.keys().eq(["command", "stored"]);
+            assert!(circles.is_empty() || is_known, "{folder} has circles: {circles:#?}");
+        }
+    }
+}
+
+#[test]
+fn imports_follow_the_map_of_their_part() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    for part in MAPPED {
+        let source = std::fs::read_to_string(root.join(part).join("mod.rs")).unwrap();
+        let cells = source.lines().filter_map(|line| line.strip_prefix("//! |")?.split('|').next());
+        let map: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
+        let mut imports = imports(&root, part);
+        imports.retain(|module, _| !source.contains(&format!("#[cfg(test)]\nmod {module};")));
+        let modules: BTreeSet<&str> = imports.keys().map(String::as_str).collect();
+        assert_eq!(modules, map.iter().copied().collect(), "the modules of {part}, and its map");
+        for (at, module) in map.iter().enumerate() {
+            let later = map[at..].iter().find(|later| imports[*module].contains(**later));
+            assert_eq!(later, None, "{part}/{module} imports a module that follows it in the map");
+        }
     }
 }
 

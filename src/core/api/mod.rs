@@ -4,31 +4,19 @@
 //! does not know openraft or the engine. `node` builds one [`Api`], which serves the client port and the
 //! admin port.
 //!
-//! A module uses only modules of the rows above its own, and of its own row:
+//! The modules from bottom to top. Each uses only those before it, and each folder's `mod.rs` lists its files.
 //!
-//! | Modules | Task |
+//! | Modules | Job |
 //! |---|---|
-//! | `texts`, `version` | etcd's error texts and codes, and the version of etcd whose API this is |
-//! | `probe` | the trait through which `node` reports the member's readiness |
-//! | `convert` | protobuf to and from the state machine's values, with every check of a request's form |
-//! | `header`, `deadline`, `redirect` | response headers; deadlines of clients; redirected paths |
-//! | `method_list`, `permission_rules` | the unary methods, the counters of every method, and what each needs |
-//! | `load` | tables of recent calls by user, client and prefix |
-//! | `pem`, `tokens`, `passwords` | key files, signed tokens, password hashes |
-//! | `authenticator`, `paced_barrier` | what authentication needs besides the store; read indexes for unknown callers |
-//! | `response`, `queue` | long answers, read while they are sent; the queues of locks and elections |
-//! | `loggable`, `slow`, `traced` | requests as text without values; log lines about slow requests; spans of calls |
-//! | `context` | what all calls share |
-//! | `refusals`, `leader` | refusals by reason, for the metrics; calls that require a leader |
-//! | `account` | who makes a call and what it is about, for those tables and the audit log |
-//! | `permission`, `role_rules` | who calls, and whether the caller may; what a demoted cluster refuses |
-//! | `server_streaming`, `watch_encoding`, `queue_checks` | streams of responses; responses with events; checks before a call joins a queue |
-//! | `kv`, `range_stream`, `watch`, `lease`, `lock`, `election` | the services about keys |
-//! | `auth`, `cluster`, `alarm`, `maintenance`, `snapshot`, `restore`, `follow`, `standby`, `sharing`, `health` | the services about the cluster |
-//! | `http`, `log_level` | health, version and metrics over plain HTTP; the log level |
-//! | `page` | the web pages at `/` |
+//! | `wire` | etcd's messages, codes and texts |
+//! | `credentials` | tokens and passwords |
+//! | `telemetry` | load tables, slow requests and spans |
+//! | `probe`, `queue`, `context` | readiness, the queues of locks and elections, and the rest of what calls share |
+//! | `calls` | the steps of every call: its account, permission and refusal |
+//! | `key_services`, `cluster_services` | the services |
+//! | `web`, `page` | health, metrics and the log level over plain HTTP; the web pages at `/` |
 //! | `methods` | dispatches each gRPC call to its service |
-//! | `gateway` | the same calls as JSON over plain HTTP |
+//! | `gateway` | the same calls as JSON |
 
 pub(crate) mod calls;
 pub(crate) mod cluster_services;

@@ -2,19 +2,18 @@
 //! change comes next. This folder knows the peers and their answers. Of consensus it knows only what
 //! consensus reports.
 //!
-//! The modules from bottom to top. Each uses only modules in rows above its own, or earlier in its row.
+//! The modules from bottom to top. Each uses only those before it, and each folder's `mod.rs` lists its files.
 //!
-//! | Layer | Modules |
+//! | Modules | Job |
 //! |---|---|
-//! | Values | `text`, `disk`, `answers`, `facts`, `action`, `leading`, `wish`, `own` |
-//! | Start and stop: pure | `marks`, `evidence`, `recovery`, `resume`, `wait`, `start`, `claims`, `stop` |
-//! | Membership changes: pure | `by_hand`, `scale`, `survival`, `exchange`, `steadiness`, `plan`, `admission`, `grant`, `explain` |
-//! | Ports to the pod's disk and consensus | `local` |
-//! | Messages to peers | `wire`, `leader_client` |
-//! | Tasks on the leader | `journal`, `size`, `reconcile`, `operator` |
-//! | Probes: pure | `needed`, `ready` |
-//! | Service and requests between members | `locate`, `publish`, `service`, `leave` |
-//! | Start of a pod | `asking`, `founding`, `joining`, `start_state`, `starter` |
+//! | `values` | disks, answers, actions and the leader's view |
+//! | `start_rules` | what a pod does at its start. Pure |
+//! | `change_rules` | who joins, votes and leaves. Pure |
+//! | `ports` | the pod's disk and consensus, and messages to peers |
+//! | `tasks` | follow the desired size, and change the membership |
+//! | `probes` | liveness and readiness. Pure |
+//! | `peers` | the service and the requests between members |
+//! | `startup` | carries out the start of a pod |
 
 mod change_rules;
 mod peers;

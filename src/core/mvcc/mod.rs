@@ -14,51 +14,22 @@
 //!
 //! The values that clients also use are in `client/src/mvcc`: requests, results, refusals, their checks, and `queue`.
 //!
-//! From bottom to top:
+//! The modules from bottom to top. Each uses only those before it, and each folder's `mod.rs` lists its files.
 //!
-//! | Module | Contents |
+//! | Modules | Job |
 //! |---|---|
-//! | `revision`, `key`, `versions`, `blocks`, `sections`, `index` | the key index |
-//! | `prefix_limits`, `net_effect` | limits of prefixes with their use, and what a command would add to it |
-//! | `refusal`, `alarm`, `reply` | reasons for refusals, raised alarms, and replies to commands |
-//! | `history` | port through which the state machine reads the engine, and the changes to write |
-//! | `layout`, `area` | keys in the engine; contents side by side, while one replaces the other |
-//! | `sealed`, `frames`, `record`, `record_reader` | encoding of values in the engine, and reads of the history |
-//! | `sums`, `tally` | checksums of changes, and sums of checksums |
-//! | `lease` | granted leases, and the keys attached to them |
-//! | `auth` | users, roles, permissions and their checks |
-//! | `event_log` | log of the members' decisions, for people |
-//! | `timeline` | the name under which the leader uploads to the folder of backups |
-//! | `conditions`, `condition_item` | failing backups, a level that is held back, the lag and halt of a standby; their encoding |
-//! | `cluster` | replicated cluster state that is not a key |
-//! | `by_hand`, `admission` | changes of it: members added or removed by hand, everything else |
-//! | `restore` | commands that replace the content by that of a backup, or repeat another store |
-//! | `command` | commands in the log |
-//! | `cost`, `check` | how much a command grows the store, and its validation before it is proposed |
+//! | `reply` | replies to commands |
+//! | `cluster_state` | replicated state that is not a key: members, alarms, conditions, the role |
+//! | `records` | the history, as records in the engine |
+//! | `key_index` | every key with its revisions, in memory |
+//! | `lease`, `auth` | leases and their keys; users, roles and permissions |
+//! | `restore`, `command` | the commands in the log |
 //! | `state` | [`State`] and its parts |
-//! | `small`, `stored` | encoding of everything but the history, and the whole state as it is stored |
-//! | `load` | rebuilding the state from the engine, with a check of every record |
-//! | `index_copy` | the key index as items, with which loading is short |
-//! | `digest`, `verify` | the digest of the content, and its verification in bounded steps |
-//! | `saved` | the small state of a snapshot, for backups |
-//! | `ranking`, `range_rules` | sorting, and what else a range means |
-//! | `range`, `scan` | reads of few keys; reads of any size, in bounded steps |
-//! | `events`, `indexed_events` | events read back from the history, and found by the index |
-//! | `hash`, `compaction` | comparison of stores, and the removal of dead revisions, in bounded steps |
-//! | `survey` | how many bytes a compaction at each revision would free |
-//! | `usage` | keys, live bytes and history by prefix, in bounded steps |
-//! | `recount`, `salvage` | the proof that a damaged page holds only dead revisions; a state of what damage has left |
-//! | `permit` | whether permissions, alarms and the following of another store let a command run |
-//! | `staged` | execution of restores |
-//! | `view`, `treatment`, `entry_run` | the state as a running command sees it, what it reads for its answer, and the writes of one log entry |
-//! | `command_reads` | what apply reads for answers, and how much work commands are |
-//! | `txn` | execution of transactions |
-//! | `old_conditions`, `condition_run` | the forms of the conditions below level 5; reading and changing them at any level |
-//! | `role`, `role_run` | whether the cluster is a primary or a standby; the steps that change that |
-//! | `follow`, `fingerprint` | repeating the changes of another store; comparing the keys of both |
-//! | `apply` | execution of all commands of a log entry |
-//! | `queue` | transactions of locks and elections |
-//! | `watching`, `interests` | key ranges and options of watchers, and the lookup of watchers by key |
+//! | `persistence` | stores and loads the state |
+//! | `reads` | ranges and events |
+//! | `space` | usage and compaction |
+//! | `checks` | digests, hashes and damage |
+//! | `rules`, `writes` | whether a command may run; its execution |
 
 pub mod auth;
 pub(crate) mod checks;
