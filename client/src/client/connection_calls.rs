@@ -7,11 +7,18 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use prost::Message;
 use tonic::Status;
 
-use super::{Connection, attempt, timed};
+use super::{Authorized, Connection, attempt, timed};
 use crate::client::failure::{self, Kind};
 use crate::client::{Remote, wire};
 use crate::error::Error;
 use crate::limits;
+
+/// Returns a client on `channel` that is ready for one call.
+async fn ready(channel: Authorized) -> Result<tonic::client::Grpc<Authorized>, Status> {
+    let mut grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(limits::CALLER_ANSWER_BYTES);
+    grpc.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
+    Ok(grpc)
+}
 
 impl Connection {
     /// Makes one attempt.
@@ -26,10 +33,8 @@ impl Connection {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let mut grpc =
-            tonic::client::Grpc::new(self.channel).max_decoding_message_size(limits::CALLER_ANSWER_BYTES);
         let call = async {
-            grpc.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
+            let mut grpc = ready(self.channel).await?;
             let path = http::uri::PathAndQuery::from_static(path);
             grpc.unary(timed(request, limit), path, tonic_prost::ProstCodec::default()).await
         };
@@ -59,12 +64,8 @@ impl Remote {
     {
         let open = async |on: Connection, limit| {
             let Connection { channel, endpoint, .. } = on;
-            let mut grpc =
-                tonic::client::Grpc::new(channel).max_decoding_message_size(limits::CALLER_ANSWER_BYTES);
             let call = async {
-                grpc.ready()
-                    .await
-                    .map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
+                let mut grpc = ready(channel).await?;
                 let (path, codec) =
                     (http::uri::PathAndQuery::from_static(path), tonic_prost::ProstCodec::default());
                 grpc.server_streaming(tonic::Request::new(request.clone()), path, codec).await
