@@ -436,8 +436,7 @@ pub(super) fn save_content(
         pin.add(crate::core::mvcc::State::restored_item(parent.0));
     }
     let file = build::make(store, &pin, true)?;
-    let meta = SnapshotMeta { last_log_id: pin.applied, last_membership: pin.stored_membership.clone() };
-    store.set_newest(meta, file)
+    store.set_newest(pin.snapshot_meta(), file)
 }
 
 /// Replaces the state with a saved content. Blocks.

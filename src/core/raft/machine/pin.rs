@@ -19,7 +19,7 @@ use crate::core::error::Error;
 use crate::core::identity::Level;
 use crate::core::mvcc::{Area, State, ToLoad};
 use crate::core::raft::codec;
-use crate::core::raft::types::{PlainMembership, plain_membership};
+use crate::core::raft::types::{PlainMembership, SnapshotMeta, plain_membership};
 use crate::core::storage::engine::Note;
 
 /// Number of records that [`Pin::items`] reads at a time. They have at most 2 MiB.
@@ -155,6 +155,11 @@ impl Machine {
 }
 
 impl Pin {
+    /// Returns openraft's description of a snapshot of this state.
+    pub(in crate::core::raft) fn snapshot_meta(&self) -> SnapshotMeta {
+        SnapshotMeta { last_log_id: self.applied, last_membership: self.stored_membership.clone() }
+    }
+
     /// Writes what the engine holds at this entry to its files.
     pub fn flush(&self) -> Result<(), MachineError> {
         Ok(self.machine.engine().flush()?)

@@ -223,12 +223,10 @@ impl PeerChannels {
         last: Option<LogId>,
         delays: &Delays,
     ) -> Option<VoteResponse<TypeConfig>> {
-        let (mut client, envelope) = self.connect(voter, Lane::Heartbeat).ok()?;
-        let request = VoteRequest::new(Vote::new(term, self.mine.node), last);
-        let call = client.pre_vote(wire::vote_request_to_wire(envelope, &request));
-        let answer =
-            measured(voter, delays, call).await.inspect_err(|status| self.note_refusal(voter, status));
-        wire::vote_response_from_wire(answer.ok()?.get_ref()).ok()
+        let sent = Instant::now();
+        let answer = self.send_pre_vote(voter, term, last, false).await?;
+        delays.note(voter, sent.elapsed());
+        wire::vote_response_from_wire(&answer).ok()
     }
 
     /// The same on evidence of the leader's end. The voter may wait for its own, so the time says nothing of its delay.
@@ -238,15 +236,22 @@ impl PeerChannels {
         term: u64,
         last: Option<LogId>,
     ) -> Option<VoteResponse<TypeConfig>> {
+        wire::vote_response_from_wire(&self.send_pre_vote(voter, term, last, true).await?).ok()
+    }
+
+    async fn send_pre_vote(
+        &self,
+        voter: NodeId,
+        term: u64,
+        last: Option<LogId>,
+        has_evidence: bool,
+    ) -> Option<peer::VoteResponse> {
         let (mut client, envelope) = self.connect(voter, Lane::Heartbeat).ok()?;
         let request =
             wire::vote_request_to_wire(envelope, &VoteRequest::new(Vote::new(term, self.mine.node), last));
-        let call = client.pre_vote(peer::VoteRequest { has_evidence: true, ..request });
+        let call = client.pre_vote(peer::VoteRequest { has_evidence, ..request });
         let answer = tokio::time::timeout(limits::PEER_ANSWER_TIMEOUT, call).await.ok()?;
-        wire::vote_response_from_wire(
-            answer.inspect_err(|status| self.note_refusal(voter, status)).ok()?.get_ref(),
-        )
-        .ok()
+        Some(answer.inspect_err(|status| self.note_refusal(voter, status)).ok()?.into_inner())
     }
 
     /// Asks a member for the hash of its store.

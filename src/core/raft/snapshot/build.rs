@@ -54,9 +54,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             let is_large =
                 Threshold::SnapshotVerifiedBytes.is_exceeded_by(pin.machine().file_bytes() as usize);
             let file = make(&store, &pin, store.is_damaged() || !is_large)?;
-            let meta =
-                SnapshotMeta { last_log_id: pin.applied, last_membership: pin.stored_membership.clone() };
-            store.set_newest(meta, file)
+            store.set_newest(pin.snapshot_meta(), file)
         });
         let made = made.await?;
         self.store.lacks_room.store(made.as_ref().is_err_and(is_full), Ordering::Relaxed);
