@@ -222,6 +222,13 @@ async fn a_restore_heals_the_last_copy() {
     members.stop_all().await;
 }
 
+/// A physical compaction ends only after the replaced content is removed.
+async fn removes_the_replaced_content(members: &Members, member: usize) {
+    let revision = Kv::put(&members.store(member), "saved", "again").await.unwrap();
+    soon(members.store(member).compact(Compact { revision, physical: true })).await.unwrap();
+    assert!(members.failure(member).is_none(), "{:?}", members.failure(member));
+}
+
 /// The damaged page is the engine's first, and lies behind the empty area of a store that was never restored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_restore_removes_a_damaged_first_page() {
@@ -233,10 +240,7 @@ async fn a_second_restore_removes_a_damaged_first_page() {
     members.flip(0, "k000000");
     restore_one_key(&members).await;
 
-    // A physical compaction ends only after the replaced content is removed.
-    let revision = Kv::put(&members.store(0), "saved", "again").await.unwrap();
-    soon(members.store(0).compact(Compact { revision, physical: true })).await.unwrap();
-    assert!(members.failure(0).is_none(), "{:?}", members.failure(0));
+    removes_the_replaced_content(&members, 0).await;
     members.stop_all().await;
 }
 
@@ -254,10 +258,7 @@ async fn damage_at_the_end_of_a_replaced_content_costs_one_restart() {
     members.start(1).await.unwrap();
     members.all_serve().await;
 
-    // A physical compaction ends only after the replaced content is removed.
-    let revision = Kv::put(&members.store(1), "saved", "again").await.unwrap();
-    members.store(1).compact(Compact { revision, physical: true }).await.unwrap();
-    assert!(members.failure(1).is_none(), "{:?}", members.failure(1));
+    removes_the_replaced_content(&members, 1).await;
     assert!(members.content(1).await == members.content(0).await);
     assert_eq!(ids(&members).await, before);
     members.stop_all().await;

@@ -148,12 +148,12 @@ impl Calm<'_> {
         self.shared.now.millis()
     }
 
-    /// Waits until every member takes a write, so that nothing is left of the phase before.
+    /// Waits until every member takes a write and answers a read, so that nothing is left of the phase before.
     async fn begin(&mut self, phase: &str) -> Standing {
         self.shared.treat(Treatment::Calm);
         self.shared
             .waiting_for
-            .replace(format!("a write through every member, before the phase with {phase}"));
+            .replace(format!("a write and a read through every member, before the phase with {phase}"));
         for member in self.members.iter().map(|member| usize::from(*member)) {
             // A member that is far behind may acknowledge a write before it has applied it. A read waits for that.
             while self.caller.touch(member).await.is_err() || self.caller.newest(member).await.is_err() {

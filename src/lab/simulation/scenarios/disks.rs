@@ -92,7 +92,7 @@ pub(super) async fn a_volume_is_rolled_back(stage: &mut Stage) -> Checked {
     stage.inject(Fault::Kill { pods: vec![pod] }).await;
     stage.write_many(pod, 8).await;
     advance(millis(MARKED)).await;
-    stage.shared.invariants.borrow_mut().tamper(pod);
+    volumes::note_tampering(&stage.shared, pod);
     stage.power_off(&[pod]).await;
     stage.pod(pod)?.files.replace(&copy);
     stage.shared.must_wait.borrow_mut().insert(pod);
@@ -119,7 +119,7 @@ pub(super) async fn a_replaced_volume_gets_a_harmless_fault(stage: &mut Stage) -
 /// The audit gives up on a pod whose disk counts as damaged. It must still read the history, or the write looks lost.
 pub(super) async fn every_member_is_late_for_the_audit(stage: &mut Stage) -> Checked {
     stage.write(0).await;
-    stage.shared.invariants.borrow_mut().tamper(0);
+    volumes::note_tampering(&stage.shared, 0);
     stage.inject(Fault::PowerLoss { pods: vec![0], down: millis(FIND_OUT) + 5_000 }).await;
     stage.leaves_faults = true;
     Ok(())
