@@ -154,7 +154,7 @@ fn quoted(bytes: &[u8]) -> String {
                 '\u{c}' => text.push_str("\\f"),
                 c if c.is_ascii_control() => text.push_str(&escape("\\x", 2, c as u32)),
                 c if crate::cli::printing::text::is_unprintable(c) => {
-                    text.push_str(&escape("\\u", 4, c as u32))
+                    text.push_str(&escape("\\u", 4, c as u32));
                 }
                 c => text.push(c),
             }
