@@ -126,6 +126,8 @@ fn pages() -> Vec<PathBuf> {
 /// The words of a `setstone` command in a line of an example, with a value for each placeholder. Lines with an
 /// ellipsis or with alternatives are no commands.
 fn documented_command(line: &str) -> Option<Vec<String>> {
+    // There, a variable names the source.
+    let is_in_copier = line.contains("deployment/setstone-standby");
     let line =
         line.trim().trim_start_matches("$ ").split("  #").next()?.split([';', '<', '>', '&']).next()?;
     let line = match line.split_once(" -- setstone ") {
@@ -149,6 +151,9 @@ fn documented_command(line: &str) -> Option<Vec<String>> {
     // In a pod, and beside a member, a variable names it.
     if ["recover", "bootstrap"].contains(&words.get(1)?.as_str()) {
         words.extend(["--data-dir".into(), "/data".into()]);
+    }
+    if is_in_copier && words[1] == "standby" {
+        words.extend(["--from".into(), "east:2379".into()]);
     }
     Some(words)
 }

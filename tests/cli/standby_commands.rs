@@ -56,7 +56,9 @@ fn force_and_the_way_back_say_what_they_give_up() {
     );
     assert_fails(&west.run(&["put", "early", "1"]), 1, "follows another one");
     let forced = json(&standby(&west, None, "promote --force --yes --json"));
-    assert_eq!(json(&standby(&west, None, "promote --force --json")), forced, "a repetition loses nothing");
+    let repeated = standby(&west, None, "promote --force --json --from-password unused");
+    assert_eq!(json(&repeated), forced, "a repetition loses nothing");
+    assert!(stderr(&repeated).contains("a primary already"), "{repeated:?}");
 
     assert_fails(&standby(&east, Some(&west), "reload --yes"), 1, "`setstone standby demote`");
     assert_eq!(json(&standby(&east, Some(&west), "demote --json")), json!({ "revision": 4 }));

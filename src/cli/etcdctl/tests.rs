@@ -96,7 +96,11 @@ fn etcdctls_variables_set_what_no_other_variable_sets() {
 /// Hidden flags of a command and of its subcommands.
 fn hidden(command: &Command) -> Vec<String> {
     let own = command.get_arguments().filter(|arg| arg.is_hide_set()).filter_map(clap::Arg::get_long);
-    let below = command.get_subcommands().filter(|command| command.get_name() != "serve").flat_map(hidden);
+    // etcdctl does not have these two.
+    let below = command
+        .get_subcommands()
+        .filter(|command| !["serve", "migrate"].contains(&command.get_name()))
+        .flat_map(hidden);
     own.map(|name| format!("--{name}")).chain(below).collect()
 }
 

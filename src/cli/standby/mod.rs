@@ -9,7 +9,8 @@ use std::io::{IsTerminal as _, Write};
 use std::rc::Rc;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::builder::Resettable;
+use clap::{Arg, Args, Id, Subcommand};
 
 use self::session::Login;
 use self::terminal::Terminal;
@@ -85,7 +86,14 @@ struct Source {
     login: Login,
 }
 
+/// Lets a part of the source's login stand alone. A usage error that asked for `--from` would turn a drill into a switchover.
+fn without_source(argument: Arg) -> Arg {
+    argument.requires(Resettable::<Id>::Reset)
+}
+
 #[derive(Args, Clone, Debug)]
+#[command(mut_arg("from_user", without_source), mut_arg("from_password", without_source))]
+#[command(mut_arg("from_cacert", without_source))]
 struct Promote {
     /// Client addresses of the source, separated by commas
     #[arg(long, value_name = "LIST", env = "SETSTONE_FROM", required_unless_present = "force")]

@@ -65,7 +65,8 @@ pub(in crate::cli) fn sides(
         key: login.from_key.clone(),
         insecure_skip_tls_verify: false,
     };
-    let user = credentials::credentials(login.from_user.as_deref(), login.from_password.as_deref())?;
+    let password = login.from_password.as_deref().filter(|_| login.from_user.is_some());
+    let user = credentials::credentials(login.from_user.as_deref(), password)?;
     let options = Options {
         timeout: global.timeout,
         credentials: user.clone(),

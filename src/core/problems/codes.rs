@@ -47,7 +47,7 @@ codes! {
     BackupUnusable "backup_unusable" Critical Cluster
         "save a backup with `setstone snapshot save`, and check the folder";
     StandbyHalted "standby_halted" Critical Cluster
-        "if no other cluster has better data, `setstone standby promote --force` opens it; `setstone standby reload --from SOURCE` discards the data and follows again";
+        "`setstone standby reload --from SOURCE` discards the data and follows again; if it has the best data, and clients use no other cluster, `setstone standby promote --force` opens it";
     TwoPrimaries "two_primaries" Critical Cluster
         "run `setstone standby demote --from PRIMARY` at the cluster that clients must not use";
     NoPrimary "no_primary" Critical Cluster "run `setstone standby promote --from SOURCE` at this cluster again";

@@ -204,7 +204,7 @@ fn of_role(status: &MemberStatus) -> Vec<Problem> {
 
 fn of_lag(lag: Lag, is_source_demoted: bool) -> Option<Problem> {
     if lag.halted {
-        let text = "the standby has halted and keeps its data: its source is older or another cluster, or its seed was a primary";
+        let text = "the standby has halted and keeps its data: its source was restored, is older or is another cluster, or its seed was a primary";
         return Some(Code::StandbyHalted.at("", text));
     }
     match lag.seconds {

@@ -240,6 +240,8 @@ impl Actions {
         if let Some(ours) = &role
             && let Some(done) = Done::of_promotion(ours)
         {
+            self.progress
+                .tell("the cluster is a primary already, by an earlier promotion; nothing is changed");
             let Some(old) = old else { return Ok(done) };
             if !is_forced {
                 check_closed(old, &self.progress, ours.cluster).await?;
