@@ -16,7 +16,7 @@ use crate::client::{Client, Consistency, KeptLease, Put, Range, Txn, TxnOp};
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::proto::etcdserverpb::lease_client::LeaseClient;
 use crate::core::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use crate::lab::world::{MOMENT, advance, apply, assert_took, soon, story};
+use crate::lab::world::{MOMENT, PEER_PORTS, advance, apply, assert_took, soon, story};
 
 fn put(key: &str, lease: i64) -> Put {
     Put { key: key.to_owned().into(), value: "v".into(), lease, ..Put::default() }
@@ -39,6 +39,20 @@ async fn expires(client: &impl Client, of: &str, begin: Instant, seconds: u64) {
     tokio::time::sleep_until(begin + ttl - MOMENT).await;
     until(&format!("{of} is gone"), async || (count(client, of).await == 0).then_some(())).await;
     assert_took(begin, ttl..=ttl + MOMENT);
+}
+
+#[apply(story!)]
+async fn a_late_answer_to_a_renewal_counts() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let (follower, delay) = (cluster.others(leader)[0], Duration::from_secs(2));
+    let client = cluster.connection(follower);
+    let lease = client.grant(0, 60).await.unwrap().value.id;
+    client.keep_alive(lease).await.unwrap();
+    cluster.link(follower, leader, PEER_PORTS[0], |link| link.answers.delay = delay);
+    let begin = Instant::now();
+    assert_eq!(client.keep_alive(lease).await.unwrap().value, 60);
+    assert_took(begin, delay..=delay + MOMENT);
 }
 
 #[apply(story!)]

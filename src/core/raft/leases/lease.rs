@@ -29,8 +29,8 @@ use crate::core::raft::proposals::proposer::ReplyTo;
 #[doc(hidden)]
 use crate::core::raft::store::LeaseQuestion;
 
-/// Time for one attempt on a fast network. If the leader is gone, another one leads by then, and the question can be asked
-/// again.
+/// Time for one confirmation on a fast network. If this member was deposed, another one leads by then, and the question can
+/// be asked again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_600);
 
 impl Consensus {
@@ -91,7 +91,6 @@ impl Consensus {
         question: LeaseQuestion,
         deadline: Instant,
     ) -> Result<Lifetime, Error> {
-        let until = deadline.min(Instant::now() + self.attempt_timeout());
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);
         if leader == self.inner.mine.node {
@@ -107,7 +106,8 @@ impl Consensus {
                 .map_err(|error| full_or_closed(&error))?;
         }
         let answer = tokio::select! {
-            answer = tokio::time::timeout_at(until, answer) => answer,
+            // A second question to the same leader would only wait behind this one.
+            answer = tokio::time::timeout_at(deadline, answer) => answer,
             // A deposed leader may never answer.
             _ = self.route().wait_for(|now| now != Some(leader)) => return Err(Error::NoLeader),
         };
@@ -155,7 +155,7 @@ impl Consensus {
         tokio::time::timeout(self.attempt_timeout(), confirm).await.unwrap_or(Err(Error::TimedOut))
     }
 
-    /// Returns the time for one attempt. It may wait for the leader's confirmation before its own.
+    /// Returns the time for one confirmation. It may wait for an earlier one.
     fn attempt_timeout(&self) -> Duration {
         ATTEMPT_TIMEOUT + 2 * self.inner.liveness.slack()
     }
