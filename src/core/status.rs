@@ -16,6 +16,7 @@ macro_rules! parts {
 
 parts! {
     /// What a member reports about itself.
+    #[allow(clippy::struct_excessive_bools)] // Each is a field of the JSON.
     pub struct MemberStatus {
         pub name: String,
         pub version: String,

@@ -88,12 +88,12 @@ struct Source {
 
 /// Lets a part of the source's login stand alone. A usage error that asked for `--from` would turn a drill into a switchover.
 fn without_source(argument: Arg) -> Arg {
-    argument.requires(Resettable::<Id>::Reset)
+    let is_login = ["from_user", "from_password", "from_cacert"].contains(&argument.get_id().as_str());
+    if is_login { argument.requires(Resettable::<Id>::Reset) } else { argument }
 }
 
 #[derive(Args, Clone, Debug)]
-#[command(mut_arg("from_user", without_source), mut_arg("from_password", without_source))]
-#[command(mut_arg("from_cacert", without_source))]
+#[command(mut_args(without_source))]
 struct Promote {
     /// Client addresses of the source, separated by commas
     #[arg(long, value_name = "LIST", env = "SETSTONE_FROM", required_unless_present = "force")]

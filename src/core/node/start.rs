@@ -390,7 +390,7 @@ impl Instance {
             let (api, closing, tls) =
                 (api.clone(), closing.clone(), secure.client.clone().filter(|_| has_tls));
             self.spawn(Task::AdminPort, async move {
-                api.serve_admin(listener, tls, closing, Duration::ZERO).await
+                api.serve_admin(listener, tls, closing, Duration::ZERO).await;
             });
         }
         // No request takes longer. Clients that stay connected after that are not waited for.

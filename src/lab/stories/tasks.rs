@@ -93,7 +93,7 @@ async fn a_duty_that_hangs_fails_the_check_after_its_patience_until_it_continues
     let (rows, begin) = (status(&node).duties, Instant::now());
     let overdue_after = |&task: &Task| {
         let patience = task.patience()?;
-        let row = rows.iter().find(|row| row.name == task.name()).expect(task.name());
+        let row = rows.iter().find(|row| row.name == task.name()).expect("every duty has a row");
         // The status has whole seconds.
         Some((patience + Duration::from_secs(row.due_in_seconds + 2), task))
     };

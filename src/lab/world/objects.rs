@@ -69,6 +69,7 @@ impl Change {
 }
 
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools)] // Each is a switch.
 struct State {
     dice: Dice,
     objects: BTreeMap<String, Bytes>,

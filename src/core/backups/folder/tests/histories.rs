@@ -38,7 +38,7 @@ fn forked(original: &[i64], copy: &[i64]) -> Catalog {
 
 #[test]
 fn the_refusal_of_a_discarded_state_names_the_history_that_has_it() {
-    let mut catalog = forked(&Vec::from_iter(30..=90), &[25]);
+    let mut catalog = forked(&(30..=90).collect::<Vec<_>>(), &[25]);
     catalog.add(Note::Discarded(Branch { cluster: A, timeline: FIRST }));
     for at in [Some(At::Revision(90)), second(161)] {
         let refusal = chosen(&catalog, at).unwrap_err();
