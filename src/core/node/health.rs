@@ -328,6 +328,9 @@ impl Health {
             }
         }
         let changed = |value: bool| move |current: &mut bool| std::mem::replace(current, value) != value;
+        if readiness.serving && !*self.serving.borrow() {
+            self.supervisor.excuse_duties();
+        }
         self.serving.send_if_modified(changed(readiness.serving));
         self.ready.send_if_modified(changed(readiness.ready));
         readiness

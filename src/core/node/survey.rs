@@ -36,7 +36,6 @@ impl Surveyor {
     /// Runs until it is dropped.
     pub(super) async fn run(self) {
         self.gate.opened().await;
-        self.duty.progressed();
         let (mut pause, mut processes) = (limits::SURVEY_INTERVAL_CHANGED, Vec::new());
         let (mut listed, mut listed_at) = (BTreeMap::new(), Instant::now());
         loop {

@@ -327,6 +327,7 @@ fn millis(since: Instant) -> f64 {
 /// Removes the metrics of former peers. It repeats, because a late message brings them back.
 pub(super) async fn forget_former_peers(consensus: Consensus) {
     let duty = consensus.duty(Task::FormerPeers);
+    duty.rests(FORMER_PEERS_INTERVAL);
     loop {
         tokio::time::sleep(FORMER_PEERS_INTERVAL).await;
         let (members, removed) = (consensus.membership().unwrap_or_default().ids(), consensus.removed());

@@ -86,6 +86,12 @@ impl Duty {
         }
     }
 
+    /// Lets the lateness count from now on.
+    pub(super) fn excuse(&self) {
+        let mut row = self.row.lock();
+        row.works_until = row.works_until.max(self.created.elapsed());
+    }
+
     pub(super) fn status(&self, name: &str, patience: Duration) -> DutyStatus {
         let (row, now) = (self.row.lock(), self.created.elapsed());
         DutyStatus {

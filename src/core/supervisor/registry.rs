@@ -64,6 +64,11 @@ impl Supervisor {
         self.duties.lock().entry(task).or_default().clone()
     }
 
+    /// Gives each duty its whole patience again, after a time in which the member did not serve.
+    pub(crate) fn excuse_duties(&self) {
+        self.duties.lock().values().for_each(Duty::excuse);
+    }
+
     /// Returns the rows of the duties that were started.
     pub(crate) fn duties(&self) -> Vec<DutyStatus> {
         let duties = self.duties.lock();

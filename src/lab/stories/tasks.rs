@@ -127,3 +127,16 @@ async fn no_duty_of_a_sound_cluster_is_late() {
     }
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn an_outage_does_not_count_against_a_duty() {
+    let cluster = Cluster::start(3).await;
+    let latest = || status(cluster.node(0)).duties.iter().map(|duty| duty.late_seconds).max().unwrap();
+    cluster.node(0).supervisor().faults.set([(Task::Cache, Fault::Hang)]);
+    cluster.partition(0);
+    advance(MINUTE / 2).await;
+    assert!(latest() > 20 && !cluster.node(0).health().serving);
+    cluster.rejoin(0);
+    cluster.serves(0).await;
+    assert_eq!(latest(), 0);
+}
