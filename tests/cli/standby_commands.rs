@@ -76,7 +76,7 @@ fn force_and_the_way_back_say_what_they_give_up() {
     east.must("put drill 1");
     east.must("put drill 2");
     assert_eq!(code(&standby(&east, Some(&west), "demote")), 0);
-    assert_fails(&standby(&east, Some(&west), "reload"), 2, "lacks 2 revisions");
+    assert_fails(&standby(&east, Some(&west), "reload"), 2, "lacks at least 2 revisions");
 }
 
 #[test]
