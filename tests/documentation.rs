@@ -264,7 +264,9 @@ fn every_metric_of_our_own_is_in_a_page() {
     let manual = std::fs::read_to_string(root().join("docs/reference/metrics.md")).unwrap();
     let documented: BTreeSet<&str> = words(&manual).collect();
     let sources = sources(&["src/core"], "rs");
-    let registries = sources.iter().filter(|(path, _)| path.starts_with("src/core/metrics"));
+    let registries = sources.iter().filter(|(path, _)| {
+        path.starts_with("src/core/metrics") && !path.ends_with("documentation_tests.rs")
+    });
     let names: BTreeSet<&str> = registries
         .flat_map(|(_, text)| text.split("\nmod tests {").next().unwrap().split('"'))
         .filter(|literal| literal.starts_with("setstone_") && words(literal).count() == 1)
