@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::{code, sources};
 
-/// The other places that start a task or thread: the file's name, their number in it, and who notices a panic.
+/// The other places that start a task or thread: the file's name, their number in it, and what notices a panic.
 const EXCEPTIONS: &[(&str, usize, &str)] = &[
     ("registry.rs", 2, "the supervisor"),
     ("env/tasks.rs", 2, "the supervisor wraps the work of threads; the caller awaits a job"),
@@ -12,12 +12,12 @@ const EXCEPTIONS: &[(&str, usize, &str)] = &[
     ("env/late_answers.rs", 1, "the caller of one lookup"),
     ("node/life.rs", 2, "the program: these restart and stop the member, with its supervisor"),
     ("node/mod.rs", 1, "the next start, which waits for the disk to close"),
-    ("node/etcd_peers.rs", 1, "nobody: it only logs a hint until the disk has an identity"),
+    ("node/etcd_peers.rs", 1, "only the log: it just gives a hint until the disk has an identity"),
     ("membership/peers/service.rs", 1, "the caller"),
     ("api/queue.rs", 1, "the caller"),
-    ("api/cluster_services/snapshot.rs", 1, "nobody: a timer of one call"),
-    ("api/web/log_level.rs", 1, "nobody: a timer of one call"),
-    ("api/telemetry/slow.rs", 1, "nobody: a timer for one line of the log"),
+    ("api/cluster_services/snapshot.rs", 1, "only the log: a timer of one call"),
+    ("api/web/log_level.rs", 1, "only the log: a timer of one call"),
+    ("api/telemetry/slow.rs", 1, "only the log: a timer for one warning"),
     ("transport/calls.rs", 1, "the client of the call"),
     ("transport/server.rs", 1, "the client of the connection"),
     ("transport/http1.rs", 1, "the owner of the connection"),

@@ -12,7 +12,7 @@ use crate::cli::printing::output;
 use crate::core::error::Error;
 use crate::core::standby::sides::progress::Observer;
 
-/// Interval between two lines about the lag, if nobody looks at a terminal.
+/// Interval between two lines about the lag, if the output is not a terminal.
 const REPORT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Terminal {

@@ -73,6 +73,7 @@ impl Audit {
     /// Keeps the report of lost lines up to date, also while no call writes a line. Runs until it is dropped.
     pub(crate) async fn review_losses(self) {
         loop {
+            // No event announces that the sink works again.
             tokio::time::sleep(limits::AUDIT_LOSS_RETRY).await;
             self.queue.review_loss();
         }

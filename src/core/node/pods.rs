@@ -198,7 +198,7 @@ pub(super) struct Reporter {
     status: Arc<dyn Fn() -> MemberStatus + Send + Sync>,
 }
 
-/// Returns the service that reports what `probe` does.
+/// Returns the service that sends this member's `status` to its peers.
 pub(super) fn reporter(
     channels: Option<&PeerChannels>,
     status: impl Fn() -> MemberStatus + Send + Sync + 'static,
