@@ -35,6 +35,10 @@ mod clusters;
 mod etcdctl;
 #[path = "cli/expiry.rs"]
 mod expiry;
+#[path = "cli/export.rs"]
+mod export;
+#[path = "cli/export_large.rs"]
+mod export_large;
 #[path = "cli/folders.rs"]
 mod folders;
 #[path = "cli/gap_copies.rs"]

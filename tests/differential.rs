@@ -15,6 +15,7 @@
 //! * `differential/backups.rs`: backups of one server as the content of the other
 //! * `differential/daily.rs`: views, transactions and single tasks of the Rust client, on etcd
 //! * `differential/etcdctl.rs`: command lines of etcdctl
+//! * `differential/export.rs`: `ls`, `export` and `import` on etcd
 //! * `differential/migrating.rs`: a live etcd that moves into a cluster
 //! * `differential/cutting_over.rs`: cut-overs that fail, or meet authentication
 //! * `differential/slow_moves.rs`: moves from older versions of etcd, which `OLDER_ETCD_BIN` has, and long waits
@@ -38,6 +39,8 @@ mod daily;
 mod etcd;
 #[path = "differential/etcdctl.rs"]
 mod etcdctl;
+#[path = "differential/export.rs"]
+mod export;
 #[path = "differential/json.rs"]
 mod json;
 #[path = "hostile/messages.rs"]

@@ -16,7 +16,7 @@
 //! | `bench` | the load generator |
 //! | `etcdctl` | commands, flags and variables of etcdctl |
 //! | `data` | read and write keys, leases and locks |
-//! | `backups`, `disks` | save and restore backups; verify and recover data directories |
+//! | `backups`, `disks` | save and restore backups, and import keys; verify and recover data directories |
 //! | `standby`, `migrate` | keep a standby; move from etcd |
 
 // The command line is an edge of the program: it reads files and clocks directly.
@@ -49,10 +49,11 @@ use std::time::Duration;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use self::access::{auth, role, user};
-use self::backups::snapshot;
+use self::backups::{import, snapshot};
 use self::cluster::{alarm, defrag, events, log_level, members, status, top};
 use self::data::{
-    compact, del, du, elect, get, history, lease, limit, lock, lock_guard, put, txn, watch, watch_lines,
+    compact, del, du, elect, export, get, history, lease, limit, lock, lock_guard, ls, put, txn, watch,
+    watch_lines,
 };
 use self::disks::{check, recover};
 use self::inputs::{credentials, endpoint_check, tls, words};
@@ -225,6 +226,9 @@ enum Command {
     Serve(Box<serve::Arguments>),
     Etcd(etcd::Arguments),
     Get(get::Arguments),
+    Ls(ls::Arguments),
+    Export(export::Arguments),
+    Import(import::Arguments),
     Put(put::Arguments),
     Del(del::Arguments),
     Txn(txn::Arguments),
@@ -358,6 +362,9 @@ fn run(cli: Cli, out: &mut dyn Write) -> Result<Exit, Failure> {
         Command::Downgrade(arguments) => wait(etcdctl::downgrade::run(&arguments, global, out)),
         Command::MakeMirror(arguments) => wait(etcdctl::mirror::run(&arguments, global, out)),
         Command::Get(arguments) => wait(get::run(arguments, global, out)),
+        Command::Ls(arguments) => wait(ls::run(&arguments, global, out)),
+        Command::Export(arguments) => wait(export::run(&arguments, global, out)),
+        Command::Import(arguments) => wait(import::run(arguments, global, out)),
         Command::Put(arguments) => wait(put::run(arguments, global, out)),
         Command::Del(arguments) => wait(del::run(arguments, global, out)),
         Command::Txn(arguments) => wait(txn::run(arguments, global, out)),

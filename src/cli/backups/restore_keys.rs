@@ -1,5 +1,5 @@
 //! `setstone snapshot restore --prefix`: brings back the keys with a prefix by ordinary writes, from a backup or
-//! from the history of the store. All other keys stay.
+//! from the history of the store. All other keys stay. `setstone import` writes its keys in the same way.
 //!
 //! | File | Purpose |
 //! |---|---|
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
 
-use self::plan::Saved;
+pub(super) use self::plan::Saved;
 use self::report::Report;
 use self::writer::Writer;
 use crate::cli::Global;
@@ -45,6 +45,15 @@ pub(in crate::cli) struct Wish {
     pub yes: bool,
 }
 
+/// Where the keys come from.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Origin {
+    /// A backup or the history, at this revision.
+    Revision(i64),
+    /// An export, which has no revision.
+    File,
+}
+
 /// Brings back keys from a verified content that has each existing key once, and no other change.
 pub(super) async fn from_backup(
     content: Box<dyn backups::Content>,
@@ -56,7 +65,7 @@ pub(super) async fn from_backup(
     let portions = backups::stream(content, Arc::new(Threads))
         .map_ok(|items| items.into_iter().filter_map(|item| selected(item, &wish.prefix)).collect())
         .map_err(|error| Failure::new(Exit::of_backup(&error), error.to_string()));
-    restore(portions, revision, &global.client()?, wish, global, out).await
+    restore(portions, Origin::Revision(revision), &global.client()?, wish, global, out).await
 }
 
 /// Brings back keys as they were at a revision that the store has not compacted.
@@ -85,7 +94,7 @@ pub(super) async fn from_history(
         .pages(Range { key, range_end: prefix_end(&wish.prefix), revision, ..Range::default() })
         .map_ok(|page| page.kvs.iter().map(|kv| Saved::new(&kv.key, &kv.value, kv.lease)).collect())
         .map_err(|error| unreadable_history(error, revision));
-    restore(portions, revision, &writer, wish, global, out).await
+    restore(portions, Origin::Revision(revision), &writer, wish, global, out).await
 }
 
 fn selected(item: Item, prefix: &[u8]) -> Option<Saved> {
@@ -105,35 +114,48 @@ fn unreadable_history(error: Error, revision: i64) -> Failure {
     Failure::new(Exit::Failed, text)
 }
 
-/// Writes the keys that were saved at `revision`, and reports the result, also that of a run that fails.
-async fn restore(
+/// Writes the saved keys, and reports the result, also that of a run that fails.
+pub(super) async fn restore(
     portions: impl Stream<Item = Result<Vec<Saved>, Failure>>,
-    revision: i64,
+    origin: Origin,
     client: &Remote,
     wish: &Wish,
     global: &Global,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
-    if wish.overwrite && !wish.dry_run && !wish.yes && !confirm(wish, revision, global)? {
+    if wish.overwrite && !wish.dry_run && !wish.yes && !confirm(wish, origin, global)? {
         return Err(Failure::new(Exit::Failed, "nothing was changed"));
     }
-    let working = Working::on(if wish.dry_run { "comparing the keys" } else { "restoring the keys" });
+    let work = match origin {
+        _ if wish.dry_run => "comparing the keys",
+        Origin::Revision(_) => "restoring the keys",
+        Origin::File => "importing the keys",
+    };
+    let (working, mut done) = (Working::on(work), 0);
+    let portions = portions.inspect_ok(|portion| {
+        working.count(work, done);
+        done += portion.len() as i64;
+    });
     let mut out = working.above(out);
-    let mut report = Report::new(wish, revision, global.format() == Format::Json, &mut out);
+    let mut report = Report::new(wish, origin, global.format() == Format::Json, &mut out);
     let result = Writer::new(client, wish, &mut report).restore(portions).await;
     working.end();
     report.finish(result)
 }
 
 /// Asks whether existing keys may be overwritten.
-fn confirm(wish: &Wish, revision: i64, global: &Global) -> Result<bool, Failure> {
+fn confirm(wish: &Wish, origin: Origin, global: &Global) -> Result<bool, Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(
             "--overwrite replaces the values of existing keys; confirm it with --yes",
         ));
     }
+    let source = match origin {
+        Origin::Revision(revision) => format!("of revision {revision}"),
+        Origin::File => "in the file".to_owned(),
+    };
     let warning = format!(
-        "This sets the keys with the prefix \"{}\" of the cluster at {} to their values of revision {revision}, \
+        "This sets the keys with the prefix \"{}\" of the cluster at {} to their values {source}, \
          also those that were written since.",
         Encoding::Text.show(&wish.prefix),
         global.endpoints,

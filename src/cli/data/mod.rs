@@ -1,6 +1,7 @@
 //! The commands that read and write data.
 //!
 //! * `get`, `put`, `del`: keys
+//! * `prefix_read`, `ls`, `export`: one level of a prefix, and all of its keys as text
 //! * `txn_script`, `txn`: transactions
 //! * `watch`, `watch_lines`: watches, from arguments and from standard input
 //! * `lease`, `lock_guard`, `lock`, `elect`: leases, locks and elections
@@ -11,12 +12,15 @@ pub(super) mod compact;
 pub(super) mod del;
 pub(super) mod du;
 pub(super) mod elect;
+pub(super) mod export;
 pub(super) mod get;
 pub(super) mod history;
 pub(super) mod lease;
 pub(super) mod limit;
 pub(super) mod lock;
 pub(super) mod lock_guard;
+pub(super) mod ls;
+mod prefix_read;
 pub(super) mod put;
 pub(super) mod txn;
 pub(super) mod txn_script;

@@ -5,10 +5,10 @@ use clap::Command;
 /// Headings of `setstone --help`, with their commands.
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Run a member", &["serve", "etcd", "playground"]),
-    ("Read and write", &["get", "put", "del", "txn", "watch", "history", "lease", "lock", "elect"]),
+    ("Read and write", &["get", "ls", "put", "del", "txn", "watch", "history", "lease", "lock", "elect"]),
     ("Inspect a cluster", &["status", "top", "du", "events", "log-level", "bench"]),
     ("Maintain a cluster", &["members", "compact", "defrag", "alarm", "limit"]),
-    ("Back up and move", &["snapshot", "standby", "migrate"]),
+    ("Back up and move", &["snapshot", "export", "import", "standby", "migrate"]),
     ("Recover", &["check", "recover", "bootstrap"]),
     ("Control access", &["auth", "user", "role"]),
 ];

@@ -33,6 +33,11 @@ impl Working {
         io::LineWriter::new(Above(self.0.clone(), out))
     }
 
+    /// Shows how many items of the work are done.
+    pub(in crate::cli) fn count(&self, work: &str, done: i64) {
+        self.0.set_message(format!("{work} ({done})"));
+    }
+
     pub(in crate::cli) fn end(&self) {
         self.0.finish_and_clear();
     }

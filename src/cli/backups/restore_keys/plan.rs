@@ -10,9 +10,9 @@ use crate::core::limits::{RESTORE_KEYS_BYTES, TXN_OPERATIONS};
 /// lengths of a condition and a put, and the lease.
 const FRAMING_BYTES: usize = 48;
 
-/// A key as the backup or the history has it.
+/// A key as the backup, the history or an export has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Saved {
+pub(in crate::cli::backups) struct Saved {
     pub key: Bytes,
     pub value: Bytes,
     pub lease: i64,

@@ -5,8 +5,8 @@ use std::io::Write;
 
 use serde_json::{Map, Value};
 
-use super::Wish;
 use super::plan::{Outcome, Saved};
+use super::{Origin, Wish};
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::printing::output::{self, counted};
 use crate::cli::printing::text::{Encoding, write_json};
@@ -39,8 +39,7 @@ fn names(outcome: Outcome) -> (&'static str, &'static str) {
 
 pub(super) struct Report<'a> {
     wish: &'a Wish,
-    /// Revision at which the keys were saved.
-    revision: i64,
+    origin: Origin,
     json: bool,
     out: &'a mut dyn Write,
     counts: BTreeMap<Outcome, i64>,
@@ -48,8 +47,8 @@ pub(super) struct Report<'a> {
 }
 
 impl<'a> Report<'a> {
-    pub(super) fn new(wish: &'a Wish, revision: i64, json: bool, out: &'a mut dyn Write) -> Self {
-        Self { wish, revision, json, out, counts: BTreeMap::new(), has_listed: false }
+    pub(super) fn new(wish: &'a Wish, origin: Origin, json: bool, out: &'a mut dyn Write) -> Self {
+        Self { wish, origin, json, out, counts: BTreeMap::new(), has_listed: false }
     }
 
     /// Counts a key. Lists it if it could not be written, and in a dry run if it is not identical.
@@ -94,7 +93,8 @@ impl<'a> Report<'a> {
             written if written == 0 || self.wish.dry_run => failure,
             written => {
                 let text = format!(
-                    "the restore is incomplete after {}, and can be run again: {failure}",
+                    "the {} is incomplete after {}, and can be run again: {failure}",
+                    self.verbs().0,
                     counted(written, "written key")
                 );
                 Failure::new(failure.exit, text)
@@ -128,27 +128,49 @@ impl<'a> Report<'a> {
         if texts.is_empty() { Ok(()) } else { Err(Failure::new(Exit::Failed, texts.join("; "))) }
     }
 
-    fn summary(&self) -> String {
-        let (prefix, revision) = (Encoding::Text.show(&self.wish.prefix), self.revision);
-        if self.counts.is_empty() {
-            return format!("No key had the prefix \"{prefix}\" at revision {revision}; nothing was changed");
+    /// Returns the verb for the work, and its past tense at the start of a sentence.
+    fn verbs(&self) -> (&'static str, &'static str) {
+        match self.origin {
+            Origin::Revision(_) => ("restore", "Restored"),
+            Origin::File => ("import", "Imported"),
         }
+    }
+
+    fn summary(&self) -> String {
+        let prefix = Encoding::Text.show(&self.wish.prefix);
+        let selection = match self.origin {
+            Origin::Revision(revision) if self.counts.is_empty() => {
+                return format!(
+                    "No key had the prefix \"{prefix}\" at revision {revision}; nothing was changed"
+                );
+            }
+            Origin::Revision(revision) => format!(" with the prefix \"{prefix}\" from revision {revision}"),
+            Origin::File if prefix.is_empty() => String::new(),
+            Origin::File => format!(" with the prefix \"{prefix}\""),
+        };
+        if self.counts.is_empty() {
+            return format!("The file has no key{selection}; nothing was changed");
+        }
+        let (verb, done) = self.verbs();
+        let hint = format!("\n--overwrite also {verb}s keys that differ");
         let counts: Vec<_> =
             self.counts.iter().map(|(outcome, count)| format!("{count} {}", names(*outcome).1)).collect();
         format!(
-            "{} {} of {} with the prefix \"{prefix}\" from revision {revision}: {}{}",
-            if self.wish.dry_run { "Would restore" } else { "Restored" },
+            "{} {} of {}{selection}: {}{}",
+            if self.wish.dry_run { format!("Would {verb}") } else { done.to_owned() },
             self.written(),
             counted(self.counts.values().sum(), "key"),
             counts.join(", "),
-            if self.count(Outcome::Kept) > 0 { "\n--overwrite also restores keys that differ" } else { "" },
+            if self.count(Outcome::Kept) > 0 { hint.as_str() } else { "" },
         )
     }
 
     fn print_json(&mut self, complete: bool) -> Result<(), Failure> {
         let mut fields = Map::new();
         Encoding::Text.put_json(&mut fields, "prefix", &self.wish.prefix);
-        fields.insert("from_revision".into(), self.revision.into());
+        if let Origin::Revision(revision) = self.origin {
+            fields.insert("from_revision".into(), revision.into());
+        }
         fields.insert("dry_run".into(), self.wish.dry_run.into());
         fields.insert("complete".into(), complete.into());
         fields

@@ -1,0 +1,92 @@
+//! `setstone export`: prints keys as JSON lines, which `setstone import` reads.
+
+use std::io::{IsTerminal as _, Write};
+
+use clap::Args;
+use serde_json::Map;
+
+use super::prefix_read;
+use crate::cli::Global;
+use crate::cli::exit::{Exit, Failure};
+use crate::cli::printing::output::counted;
+use crate::cli::printing::progress::Working;
+use crate::cli::printing::text::{Encoding, write_json};
+use crate::client::{Client as _, Consistency, Range};
+
+/// Last line of an export that has failed. A pipe loses the exit code, but `import` refuses this line.
+const INCOMPLETE: &str = r#"{"incomplete":"the export has failed"}"#;
+
+/// Print the keys with a prefix as JSON lines, for `import`
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+The lines are sorted by key, and show one revision. Keys with a lease are skipped and counted. Bytes that are not
+UTF-8 appear as hexadecimal digits, in key_hex or value_hex.
+
+Examples:
+  setstone export /app/ > app.jsonl
+  setstone export '' --rev 4711        all keys, as they were then")]
+pub(in crate::cli) struct Arguments {
+    /// Start of the keys; '' selects all keys
+    prefix: String,
+    /// Revision to read at; 0 means the latest
+    #[arg(long, value_name = "REVISION", default_value_t = 0, value_parser = clap::value_parser!(i64).range(0..))]
+    rev: i64,
+    /// Read the prefix, and print all keys and values, as hexadecimal digits
+    #[arg(long)]
+    hex: bool,
+}
+
+pub(in crate::cli) async fn run(
+    arguments: &Arguments,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
+    let result = export(arguments, global, out).await;
+    if result.is_err() && !std::io::stdout().is_terminal() {
+        // The output itself may be what has failed.
+        let _ = writeln!(out, "{INCOMPLETE}");
+    }
+    writeln!(std::io::stderr(), "{}", result?)?;
+    Ok(Exit::Ok)
+}
+
+/// Prints the lines, and returns the summary.
+async fn export(arguments: &Arguments, global: &Global, out: &mut dyn Write) -> Result<String, Failure> {
+    let encoding = Encoding::from_flag(arguments.hex);
+    let mut range = prefix_read::range(&encoding.decode(&arguments.prefix)?, arguments.rev);
+    let client = global.client()?;
+    let working = Working::on("exporting the keys");
+    let mut out = working.above(out);
+    // A range without keys has no page that tells its revision.
+    if range.revision == 0 {
+        let probe = Range { key: range.key.clone(), keys_only: true, ..Range::default() };
+        range.revision = client.get(probe, Consistency::Linearizable).await?.header.revision;
+    }
+    let (revision, mut exported, mut skipped) = (range.revision, 0, 0);
+    let mut pages = client.pages(range);
+    while let Some(page) = pages.next().await {
+        let mut lines = Vec::new();
+        for kv in page.map_err(|error| prefix_read::failure(error, revision, exported))?.kvs {
+            // Without its lease, an imported lock would never be released.
+            if kv.lease != 0 {
+                skipped += 1;
+                continue;
+            }
+            let mut object = Map::new();
+            encoding.put_json(&mut object, "key", &kv.key);
+            encoding.put_json(&mut object, "value", &kv.value);
+            write_json(&mut lines, &object)?;
+            lines.push(b'\n');
+            exported += 1;
+        }
+        out.write_all(&lines)?;
+        working.count("exporting the keys", exported);
+    }
+    out.flush()?;
+    let leased = if skipped == 0 {
+        String::new()
+    } else {
+        format!("; skipped {} with a lease", counted(skipped, "key"))
+    };
+    Ok(format!("Exported {} from revision {revision}{leased}", counted(exported, "key")))
+}
