@@ -63,6 +63,9 @@ quota: null
 # Recommended: compacts the oldest history as the store nears its quota, and ends the quota's NOSPACE alarm when there is
 # room again. Watchers that are far behind must then read again.
 compactNearQuota: false
+# Zones in which the leader should run, by the nodes' label topology.kubernetes.io/zone. A leader in another zone hands
+# over after ten minutes. This does not affect where pods are scheduled.
+preferredLeaderZones: []
 auditLog:
   # "stdout", or a file on a volume in extraVolumes: a line of JSON for each write, login, denial and administrative call.
   to: ""

@@ -47,6 +47,10 @@ pub(crate) struct MemberConfig {
     pub(crate) move_vote_after: Duration,
     /// The member's zone, unless Kubernetes names one.
     pub(crate) zone: Option<String>,
+    /// Zones that should lead; empty if any may.
+    pub(crate) preferred_leader_zones: Vec<String>,
+    /// Time before a hand-over to such a zone. It is long, because each election restarts all leases. Only tests change it.
+    pub(crate) preferred_leader_delay: Duration,
     pub(crate) drain_delay: Duration,
     pub(crate) grace_period: Duration,
     /// Maximum number of file descriptors; `None` if there is no limit.
@@ -116,6 +120,8 @@ impl From<Config> for MemberConfig {
             max_voters: config.max_voters,
             move_vote_after: limits::MOVE_VOTE_AFTER,
             zone: None,
+            preferred_leader_zones: Vec::new(),
+            preferred_leader_delay: Duration::from_mins(10),
             drain_delay: config.drain_delay,
             grace_period: config.grace_period,
             max_open_files: None,

@@ -46,6 +46,8 @@ parts! {
         /// `None` if every desired pod is a member, or if no size is desired.
         pub missing_members: Option<MissingMembers>,
         pub location: Location,
+        /// Zones that should lead, by this member's settings.
+        pub preferred_leader_zones: Vec<String>,
         /// `None` before this member has asked the others.
         pub survival: Option<Survival>,
         pub backup_failures: Vec<String>,

@@ -168,6 +168,8 @@ impl Reconciler {
             outlook: self.outlook.into_core(),
             move_after: limits::MOVE_VOTE_AFTER,
             survey: watch::Sender::default().subscribe(),
+            preference: membership::LeaderPreference::default(),
+            term: Box::new(|| 0),
             is_first_membership: Box::new(|| false),
             retiring: self.retiring,
             journal: self.journal,

@@ -91,6 +91,7 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("logLevel", "", "debug", r#""SETSTONE_LOG":"debug""#),
     ("autoCompactionMode", "autoCompactionRetention: 5", "revision", r#""SETSTONE_AUTO_COMPACTION_MODE":"revision""#),
     ("autoCompactionRetention", "", "1000000", r#""SETSTONE_AUTO_COMPACTION_RETENTION":"1000000""#),
+    ("preferredLeaderZones", "", "[a, b]", r#""SETSTONE_PREFERRED_LEADER_ZONES":"a,b""#),
     ("compactNearQuota", "", "true", r#""SETSTONE_COMPACT_NEAR_QUOTA":"true""#),
     ("auditLog.to", "", "stdout", r#""SETSTONE_AUDIT_LOG":"stdout""#),
     ("auditLog.prefixes", "auditLog: {to: stdout}", "[/a/, /b/]", r#""SETSTONE_AUDIT_PREFIXES":"/a/,/b/""#),

@@ -30,6 +30,9 @@ SETSTONE_QUOTA_BACKEND_BYTES: {{ include "setstone.bytes" . | quote }}
 {{- if .Values.compactNearQuota }}
 SETSTONE_COMPACT_NEAR_QUOTA: "true"
 {{- end }}
+{{- with .Values.preferredLeaderZones }}
+SETSTONE_PREFERRED_LEADER_ZONES: {{ join "," . | quote }}
+{{- end }}
 {{- with .Values.auditLog }}
 {{- with .to }}
 SETSTONE_AUDIT_LOG: {{ . | quote }}

@@ -32,6 +32,7 @@ pub use change_rules::exchange::Observed;
 #[cfg(feature = "simulation")]
 pub use change_rules::plan::next_step;
 pub use change_rules::plan::plan;
+pub(crate) use change_rules::preference::LeaderPreference;
 pub use change_rules::stop::{Verdict, verdict};
 pub(crate) use change_rules::survival::{Survey, survival};
 pub use peers::leave::leave;

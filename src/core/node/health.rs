@@ -51,6 +51,7 @@ pub(super) struct Health {
     arrivals: Mutex<Arrivals>,
     /// The zone in this member's settings.
     zone: Option<String>,
+    preferred_leader_zones: Vec<String>,
     name: String,
     serving: watch::Sender<bool>,
     ready: watch::Sender<bool>,
@@ -132,6 +133,7 @@ impl Health {
             survey: watch::Sender::default(),
             arrivals: Mutex::default(),
             zone: configured_zone(config),
+            preferred_leader_zones: config.preferred_leader_zones.clone(),
             pods,
             supervisor,
             name: config.name.clone(),

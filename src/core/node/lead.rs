@@ -26,6 +26,10 @@ impl Leader {
         self.seen().and_then(|(_, seen)| seen.at).is_some_and(|at| at.leader_id.term == 0)
     }
 
+    pub(super) fn term(&self) -> u64 {
+        self.0.position().term
+    }
+
     fn commit(&self, command: ClusterCommand) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let Some(consensus) = self.0.consensus() else { return Err("consensus is not running".into()) };

@@ -29,8 +29,8 @@ use crate::core::env::kubernetes::Kubernetes;
 use crate::core::error::StartError;
 use crate::core::limits;
 use crate::core::membership::{
-    Journal, JournalKeeper, MembershipService, Operator, Outlook, Publisher, Reconciler, SizeKeeper,
-    SizeSource, StartState, Starter, StarterConfig,
+    Journal, JournalKeeper, LeaderPreference, MembershipService, Operator, Outlook, Publisher, Reconciler,
+    SizeKeeper, SizeSource, StartState, Starter, StarterConfig,
 };
 use crate::core::metrics::Metrics;
 use crate::core::proto::peer::membership_server::MembershipServer;
@@ -109,12 +109,15 @@ impl Base {
             own: place.own.clone(),
             moves_by_hand: outlook.rules.is_some(),
         };
+        let (zones, leader) = (config.preferred_leader_zones.clone(), lead.clone());
         let reconciler = Reconciler {
             lead: lead.clone(),
             local: disk.clone(),
             outlook,
             move_after: config.move_vote_after,
             survey: health.survey.subscribe(),
+            preference: LeaderPreference::new(zones, config.preferred_leader_delay),
+            term: Box::new(move || leader.term()),
             is_first_membership: Box::new(move || lead.has_first_membership()),
             retiring,
             journal,

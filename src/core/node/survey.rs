@@ -83,9 +83,15 @@ fn next(
             status.disk.node == id.to_string() && status.serving && status.disk.sick.is_none()
         })
     };
+    let prefers_itself = |id: &NodeId| {
+        statuses.get(&id.ordinal()).is_some_and(|status| {
+            status.location.zone.as_ref().is_some_and(|zone| status.preferred_leader_zones.contains(zone))
+        })
+    };
     let ids = membership.ids();
     Survey {
         locations: ids.iter().map(|id| locate(id.ordinal())).collect(),
+        self_preferred: ids.iter().copied().filter(prefers_itself).collect(),
         well: ids.into_iter().filter(is_well).collect(),
     }
 }
@@ -113,5 +119,6 @@ mod tests {
         let zones: Vec<_> = survey.locations.values().map(|location| location.zone.as_deref()).collect();
         assert_eq!(zones, [Some("listed"), Some("own"), None, Some("listed"), Some("last")]);
         assert_eq!(survey.well, [id(0)].into());
+        assert!(survey.self_preferred.is_empty(), "an older status has no preferred zones");
     }
 }

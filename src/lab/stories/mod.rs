@@ -15,6 +15,7 @@ mod leases;
 mod levels;
 mod locks;
 mod memory;
+mod preferred_zones;
 mod problems;
 mod queues;
 mod quota;

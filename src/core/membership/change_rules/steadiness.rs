@@ -101,7 +101,7 @@ mod tests {
     ) -> Vec<u64> {
         let (mut view, Observed { locations, .. }) = cluster(&[0, 1, 2], zones, "");
         let well = (0..3).chain(is_spare_well.then_some(3)).map(id).collect();
-        let (survey, begin) = (Survey { locations, well }, Instant::now());
+        let (survey, begin) = (Survey { locations, well, ..Survey::default() }, Instant::now());
         let mut steadiness = Steadiness::new(Duration::from_secs(move_after));
         let has_moved = |second: &u64| {
             view.answering = (0..4).filter(|pod| is_up(*pod, *second)).map(id).collect();

@@ -11,6 +11,8 @@ pub(crate) struct Survey {
     pub(crate) locations: BTreeMap<Ordinal, Location>,
     /// Members that answer, serve, and have no sick disk.
     pub(crate) well: BTreeSet<NodeId>,
+    /// Members that report a zone which their own setting prefers for the leader.
+    pub(crate) self_preferred: BTreeSet<NodeId>,
 }
 
 /// What fails as a whole.
@@ -85,7 +87,7 @@ impl<'a> Spread<'a> {
 
 /// Returns what a cluster survives. During a joint change, the weaker set of voters counts.
 pub(crate) fn survival(membership: &Membership, survey: &Survey) -> Survival {
-    let Survey { locations, well } = survey;
+    let Survey { locations, well, .. } = survey;
     let of_voters = |voters: &Vec<NodeId>| {
         let sound = || voters.iter().filter(|id| well.contains(id));
         let members = sound().count().saturating_sub(voters.len() / 2 + 1);
@@ -152,7 +154,7 @@ pub(in crate::core::membership) mod tests {
         let member = |at| Member { node_id: id(&at), name: format!("s-{at}"), ..Member::default() };
         let configs = configs.iter().map(|voters| voters.iter().map(id).collect()).collect();
         let well = all().filter(|at| !down.contains(at)).map(|at| id(&at)).collect();
-        let survey = Survey { locations: locations(zones, nodes), well };
+        let survey = Survey { locations: locations(zones, nodes), well, ..Survey::default() };
         survival(&Membership { configs, members: all().map(member).collect() }, &survey)
     }
 

@@ -16,6 +16,7 @@ use crate::core::identity::{NodeId, OrdinalRange};
 use crate::core::limits;
 use crate::core::membership::change_rules::explain::{self, Ages};
 use crate::core::membership::change_rules::plan::next_step;
+use crate::core::membership::change_rules::preference::LeaderPreference;
 use crate::core::membership::change_rules::steadiness::Steadiness;
 use crate::core::membership::change_rules::survival::Survey;
 use crate::core::membership::ports::local::{Lead, Local};
@@ -119,6 +120,9 @@ pub(crate) struct Reconciler {
     /// Silence after which a vote moves to a spare; zero if none does.
     pub(crate) move_after: Duration,
     pub(crate) survey: watch::Receiver<Survey>,
+    pub(crate) preference: LeaderPreference,
+    /// Returns the current term. Leadership can leave and return between two looks.
+    pub(crate) term: Box<dyn Fn() -> u64 + Send + Sync>,
     /// Returns whether the membership is still that of the first bootstrap.
     pub(crate) is_first_membership: Box<dyn Fn() -> bool + Send + Sync>,
     /// Members that asked to be retired.
@@ -133,7 +137,7 @@ pub(crate) struct Reconciler {
 
 impl Reconciler {
     /// Runs until `cancel`. After a failed change it plans again from the current view.
-    pub(crate) async fn run(self, duty: Duty, cancel: CancellationToken) {
+    pub(crate) async fn run(mut self, duty: Duty, cancel: CancellationToken) {
         let mut looks = interval(limits::RECONCILE_INTERVAL);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut silent = SilentMembers::default();
@@ -161,9 +165,15 @@ impl Reconciler {
             let ages = learners.look(&view);
             let mut observed = steadiness.look(&view, &self.survey.borrow(), Instant::now());
             observed.is_first_membership = (self.is_first_membership)();
-            let step = next_step(&view, &observed);
+            let mut step = next_step(&view, &observed);
             self.publish(explain::view(&view, step.as_ref().map(|(change, _)| change)));
             self.metrics.set_leader_waits(&explain::waits(&view));
+            let is_survey_new = self.note_survey(&view);
+            // An older survey would not show that the successor has begun to stop.
+            if step.is_none() && is_survey_new {
+                let due = self.preference.take_due(&view, &observed, Instant::now());
+                step = due.map(|(change, text)| (change, Some(text)));
+            }
             let Some((change, text)) = step else {
                 duty.succeeded(limits::RECONCILE_INTERVAL);
                 continue;
@@ -188,6 +198,14 @@ impl Reconciler {
                 Err(_) => tracing::warn!(wanted = text, "the change of the membership is not committed yet"),
             }
         }
+    }
+
+    /// Passes a look to the preference. Returns whether a survey has ended since the last one.
+    fn note_survey(&mut self, view: &Leading) -> bool {
+        let term = (self.term)();
+        let survey = self.survey.borrow_and_update();
+        self.preference.look(view, &survey, term, Instant::now());
+        survey.has_changed()
     }
 
     fn publish(&self, lines: Vec<String>) {

@@ -75,7 +75,7 @@ pub enum Change {
     Demote(BTreeSet<NodeId>),
     /// Remove these learners.
     Remove(BTreeSet<NodeId>),
-    /// Hand leadership to one of these voters: before this leader loses its vote, or for a client.
+    /// Hand leadership to one of these voters: before this leader loses its vote, for a preferred zone, or for a client.
     HandOver(BTreeSet<NodeId>),
     /// Admit no disk of this ordinal any more.
     Dismiss(Ordinal),

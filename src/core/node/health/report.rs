@@ -65,6 +65,7 @@ impl Health {
             times: self.gate.consensus().map(timing),
             members: self.gate.members().into_iter().map(member).collect(),
             location: self.location(position.member.ordinal()),
+            preferred_leader_zones: self.preferred_leader_zones.clone(),
             survival: self.survival(),
             certificates: self.disk.metrics.certificates.status(self.now()),
             duties: self.supervisor.duties(),

@@ -47,6 +47,8 @@ pub(super) const PLACE: &[Setting] = &[
         .not_in_etcd(BY_HAND),
     Setting::new("zone", "NAME", |d, text| some(&mut d.config.zone, Ok(text.trim().to_owned())))
         .help("Zone in which this member runs. In Kubernetes, the zone of the pod's node takes precedence"),
+    Setting::new("preferred-leader-zones", "LIST", |d, text| put(&mut d.config.preferred_leader_zones, Ok(list(text))))
+        .help("Zones in which the leader should run. After ten minutes, a leader in another zone hands over to a healthy voter in one of them. Set it on all members"),
     Setting::new("peers", "LIST", |d, text| some(&mut d.peers, peers(text)))
         .help("Outside a StatefulSet: peer addresses (host:port) of all members, in the order of their ordinals")
         .not_in_etcd(BY_HAND),
