@@ -47,6 +47,8 @@ type clusterConfig struct {
 	relayed bool
 	// Delay of the relays from the start on, so that the members never meet each other nearer.
 	distance time.Duration
+	// Whether only one member is that far away, and whether Setstone prefers the zone of the others for its leader.
+	oneFar, prefersNear bool
 	// Whether the cluster has one member.
 	alone bool
 	// Whether the cluster holds the large store.
@@ -75,6 +77,8 @@ type cluster struct {
 	roundTrip atomic.Int64
 	access    access
 	admin     *clientv3.Client
+	// Process id of the far member, for the relays.
+	farPid atomic.Int64
 }
 
 // startCluster returns a cluster that has a leader. The caller must close it.
@@ -128,7 +132,7 @@ func (c *cluster) chooseAddresses() error {
 		m.peer = m.peerListen
 		if c.relayed {
 			m.peer = address(3)
-			go relay(listeners[3], m.peerListen, &c.roundTrip)
+			go relayByCaller(listeners[3], m.peerListen, func(caller net.Conn) *atomic.Int64 { return c.roundTripTo(ordinal, caller) })
 		}
 		c.members = append(c.members, m)
 		c.access.Endpoints = append(c.access.Endpoints, m.client)
@@ -165,6 +169,13 @@ func (c *cluster) commandLine(m *member) []string {
 			"--listen-client", m.client, "--listen-peer", m.peerListen, "--listen-admin", m.metrics,
 			"--level-delay", "0s", "--log", "warn"}
 	}
+	if c.prefersNear {
+		zone := "near"
+		if m == c.members[farOrdinal] {
+			zone = "far"
+		}
+		line = append(line, "--zone", zone, "--preferred-leader-zones", "near")
+	}
 	quota := quotaBytes
 	if c.large {
 		quota = largeQuotaBytes
@@ -197,6 +208,9 @@ func (c *cluster) start(m *member, flags ...string) error {
 	command.Stdout, command.Stderr = log, log
 	if err := command.Start(); err != nil {
 		return err
+	}
+	if c.oneFar && m == c.members[farOrdinal] {
+		c.farPid.Store(int64(command.Process.Pid))
 	}
 	ended := make(chan struct{})
 	m.process, m.ended = command.Process, ended

@@ -199,6 +199,7 @@ func (b *benchmark) clusterConfig(system system, on stage) (config clusterConfig
 	config.secure, config.mutualTLS = on.secure || on.mutualTLS, on.mutualTLS
 	config.relayed = on.forJoining || on.roundTrip > 0
 	config.distance, config.large = on.roundTrip, on.large
+	config.oneFar, config.prefersNear = on.oneFar, on.prefersNear && system == setstoneSystem
 	config.alone = config.alone || on.large && !on.needsPeers
 	return config, err
 }

@@ -17,6 +17,11 @@ const (
 // relay forwards the connections of a listener to a target, and delays each direction by half of the round trip.
 // It returns when the listener is closed. A connection ends when either member closes it.
 func relay(listener net.Listener, target string, roundTrip *atomic.Int64) {
+	relayByCaller(listener, target, func(net.Conn) *atomic.Int64 { return roundTrip })
+}
+
+// relayByCaller is relay with a round trip for each connection.
+func relayByCaller(listener net.Listener, target string, roundTripOf func(net.Conn) *atomic.Int64) {
 	for {
 		caller, err := listener.Accept()
 		if err != nil {
@@ -28,6 +33,7 @@ func relay(listener net.Listener, target string, roundTrip *atomic.Int64) {
 			if err != nil {
 				return
 			}
+			roundTrip := roundTripOf(caller)
 			var directions sync.WaitGroup
 			directions.Go(func() { forward(caller, callee, roundTrip) })
 			directions.Go(func() { forward(callee, caller, roundTrip) })

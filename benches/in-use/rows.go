@@ -29,6 +29,8 @@ type stage struct {
 	mutualTLS bool
 	// Time for a round trip between two members; 0 without relays.
 	roundTrip time.Duration
+	// Whether only one member is that far away, and whether Setstone prefers the zone of the others for its leader.
+	oneFar, prefersNear bool
 	// The log is cut behind a fresh snapshot, and each row sets the round trip.
 	forJoining bool
 	// Memory limit of each member; 0 for none.
@@ -67,6 +69,7 @@ const (
 	kubernetesRow
 	nodesHeldRow
 	busyUpkeepRow
+	leaderRow
 )
 
 type connector func(context.Context, *store) (load, error)
@@ -146,6 +149,7 @@ func (b *benchmark) rows() []row {
 	b.addOrdinaryDayRows(&rows)
 	b.addBadDayRows(&rows)
 	b.addKubernetesRows(&rows)
+	b.addLeaderRows(&rows)
 	return rows
 }
 

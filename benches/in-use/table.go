@@ -138,6 +138,7 @@ func (all results) tables(rows []row) string {
 			failedCalls, failedHeavyCalls, lostLeases, elections) +
 		all.table(rows, []rowKind{kubernetesRow}, fillSeconds, p50, p99, failedCalls, cpuMicroseconds, volumeMebibytes,
 			anonymousMebibytes, afterKillSeconds, backupSeconds, joinSeconds, sentMebibytes) +
+		all.table(rows, []rowKind{leaderRow}, callsPerSecond, p50, p99, elections) +
 		all.table(rows, []rowKind{nodesHeldRow}, nodesHeld) +
 		all.table(rows, []rowKind{busyUpkeepRow}, fillSeconds, volumeMebibytes, afterKillSeconds, joinSeconds, compactionSeconds,
 			backupSeconds, anonymousMebibytes, p99, failedCalls, elections)
