@@ -1,4 +1,4 @@
-# The image holds the binary, which needs no C library, shell or user database, and the authorities that object
+# The image holds the binary, which needs no C library, shell or user database, its licences, and the authorities that object
 # stores have their certificates from. Build it with
 # `docker build -t setstone:dev .`
 # or for both architectures, each without emulation, with
@@ -12,7 +12,9 @@ WORKDIR /setstone
 COPY . .
 RUN case ${TARGETARCH:-$(dpkg --print-architecture)} in amd64) arch=x86_64 ;; arm64) arch=aarch64 ;; esac \
  && if [ "$arch" != "$(uname -m)" ]; then apt-get update -q && apt-get install -qy "gcc-$(echo $arch | tr _ -)-linux-gnu"; fi \
- && install -D "$(packages/binary "$arch")" "/files/$TARGETARCH/usr/local/bin/setstone"
+ && install -D "$(packages/binary "$arch")" "/files/$TARGETARCH/usr/local/bin/setstone" \
+ && install -D -m 644 -t "/files/$TARGETARCH/usr/share/doc/setstone" LICENSE-APACHE LICENSE-MIT \
+ && packages/licenses "$arch" "/files/$TARGETARCH/usr/share/doc/setstone/licenses"
 
 FROM --platform=$BUILDPLATFORM rust:1.95 AS system
 # Every user may write to these folders, because a platform may assign the user id.
