@@ -88,6 +88,8 @@ seedCluster: ""
 # "keep" continues at the revision of the backup. "jump" continues far above it, so that watchers read again. The default,
 # "auto", jumps after a backup that the members made by themselves.
 seedRevision: ""
+# Existing Secret whose keys.txt decrypts the seed. Default: backup.keySecret.
+seedKeySecret: ""
 # Backups that the members make by themselves. Put the credentials of the object store into extraEnvVarsSecret.
 backup:
   # Folder: s3://, gs:// or az://, or an existing directory on a volume in extraVolumes that all pods share.
@@ -99,6 +101,11 @@ backup:
   # Retention: by the number of full backups, and by age, such as 7d.
   keep: null
   keepFor: ""
+  # Existing Secret with age keys in keys.txt. It turns encryption on (docs/encryption.md). A member reads its keys once,
+  # so put other keys into a Secret with another name, which starts a rollout.
+  keySecret: ""
+  # "zstd" compresses plain full backups. The default is "off". Encrypted ones are always compressed.
+  compression: ""
   # A CronJob that reads all that a restore needs. With `changes`, it also compares that with the cluster.
   check:
     # When it runs, such as "17 * * * *".

@@ -197,6 +197,11 @@ const VALUES: &[(&str, &str)] = &[
     ("{auth: {rbac: {create: true, rootPassword: '007'}}}", r#"{"etcd-root-password":"007"}"#),
     // As after `helm upgrade --reuse-values` from a chart without these.
     ("{auth: {rbac: null}, backup: null, seed: null}", r#""replicas":3"#),
+    ("backup: {to: /b, keySecret: k, check: {schedule: '@daily'}}", r#""age+file:///b""#),
+    ("backup: {to: 'file:///b', keySecret: k}", r#""age+file:///b""#),
+    ("backup: {to: 's3://{{ .Release.Name }}', keySecret: k}", r#""age+s3://a""#),
+    ("backup: {to: 'age+gs://b', keySecret: k}", r#""age+gs://b""#),
+    ("{backup: {to: /b, compression: off}, seed: 'age+az://s', seedKeySecret: k}", r#"_TO":"/b""#),
     ("{seedMayBeEmpty: null, seedAt: null, seedCluster: null, seedRevision: null}", r#""replicas":3"#),
     // YAML has a type for a time without quotes.
     ("seed: /s\nseedAt: 2026-01-31T09:30:00Z", r#""SETSTONE_SEED_AT":"2026-01-31T09:30:00Z""#),
@@ -251,12 +256,32 @@ fn kubernetes_knows_every_field_whatever_the_values() {
 fn the_programs_settings_are_spelt_as_it_reads_them() {
     let words = words_of_help();
     let values = "{seed: /s, seedMayBeEmpty: true, seedAt: 7, seedCluster: a, seedRevision: jump, preferredLeaderZones: [a],
-        backup: {to: /b, every: 1h, changes: true, keep: 2, keepFor: 7d}, logLevel: info, autoCompactionMode: periodic, autoCompactionRetention: 5h,
+        backup: {to: /b, every: 1h, changes: true, keep: 2, keepFor: 7d, keySecret: k, compression: zstd}, seedKeySecret: s,
+        logLevel: info, autoCompactionMode: periodic, autoCompactionRetention: 5h,
         compactNearQuota: true, quota: 1Gi, auth: {rbac: {create: true, rootPassword: p}, client: {secureTransport: true, enableAuthentication: true}, peer: {secureTransport: true}}}";
     let rendered = render("a", values);
     let config = &rendered.unwrap()[&("ConfigMap".to_owned(), "a-setstone".to_owned())]["data"];
     for variable in config.as_object().unwrap().keys() {
         assert!(words.contains(variable), "{variable} is in no help");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn members_and_the_check_find_the_key_file_and_start_without_it() {
+    let rendered = render("a", "backup: {to: /b, keySecret: k, check: {schedule: '@daily'}}").unwrap();
+    let object = |kind: &str, name: &str| &rendered[&(kind.to_owned(), name.to_owned())];
+    let file = object("ConfigMap", "a-setstone")["data"]["SETSTONE_BACKUP_KEY_FILE"].as_str().unwrap();
+    let find = |list: &Value, field: &str, value: &Value| {
+        list.as_array().unwrap().iter().find(|one| one[field] == *value).unwrap().clone()
+    };
+    let job = &object("CronJob", "a-setstone-check")["spec"]["jobTemplate"];
+    for owner in [object("StatefulSet", "a-setstone"), job] {
+        let pod = &owner["spec"]["template"]["spec"];
+        let folder = json!(file.strip_suffix("/keys.txt"));
+        let mount = find(&pod["containers"][0]["volumeMounts"], "mountPath", &folder);
+        let volume = find(&pod["volumes"], "name", &mount["name"]);
+        assert_eq!(volume["secret"], json!({"secretName": "k", "optional": true, "defaultMode": 0o440}));
     }
 }
 
@@ -363,6 +388,9 @@ fn wrong_values_are_refused_by_name() {
         ("backup: {every: often}", "every"),
         ("backup: {keepFor: long}", "keepFor"),
         ("seedAt: 0", "seedAt"),
+        ("backup: {to: 'age+s3://b'}", "backup.keySecret"),
+        ("seed: 'age+s3://b'", "seedKeySecret"),
+        ("backup: {to: /b, compression: gzip}", "compression"),
         ("seedRevision: higher", "seedRevision"),
         ("logLevel: verbose", "logLevel"),
         ("listenAddress: localhost", "listenAddress"),

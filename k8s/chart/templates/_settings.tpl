@@ -60,7 +60,18 @@ SETSTONE_SEED_REVISION: {{ . | quote }}
 SETSTONE_INITIAL_ROLE: standby
 {{- end }}
 {{- with $backup.to }}
-SETSTONE_BACKUP_TO: {{ tpl . $ | quote }}
+{{- $place := tpl . $ }}
+{{- /* An image that cannot encrypt refuses this scheme. It would only warn about the key's variable. */}}
+{{- if and $backup.keySecret $place (not (regexMatch "^age[+].*://" $place)) }}
+{{- $place = printf "age+%s%s" (ternary "" "file://" (contains "://" $place)) $place }}
+{{- end }}
+SETSTONE_BACKUP_TO: {{ quote $place }}
+{{- end }}
+{{- range $use, $_ := include "setstone.keySecrets" . | fromJson }}
+SETSTONE_{{ upper $use }}_KEY_FILE: /keys/{{ $use }}/keys.txt
+{{- end }}
+{{- with $backup.compression }}
+SETSTONE_BACKUP_COMPRESSION: {{ . | quote }}
 {{- end }}
 {{- with $backup.every }}
 SETSTONE_BACKUP_EVERY: {{ . | quote }}
@@ -98,6 +109,15 @@ SETSTONE_PEER_TRUSTED_CA_FILE: /tls/peer/{{ $peer.caFilename }}
 {{- end }}
 {{- end -}}
 
+{{/* The Secrets with the key files for "backup" and "seed", as JSON. */}}
+{{- define "setstone.keySecrets" -}}
+{{- $secrets := dict -}}
+{{- range $use, $name := dict "backup" (.Values.backup | default dict).keySecret "seed" .Values.seedKeySecret -}}
+{{- with $name }}{{ $_ := set $secrets $use (tpl . $ | required (printf "the name of the key Secret, %s, is empty" .)) }}{{ end -}}
+{{- end -}}
+{{- toJson $secrets -}}
+{{- end -}}
+
 {{/* Digest of the settings whose change restarts the members. The initial role has no effect on a running cluster. */}}
 {{- define "setstone.checksum" -}}
 {{- omit (include "setstone.settings" . | fromYaml) "SETSTONE_INITIAL_ROLE" | toJson | sha256sum -}}
@@ -129,13 +149,13 @@ true
 {{- end -}}
 
 {{/*
-Variables that keep a pod from starting without its TLS or authentication if the fallback is gone too, as after
+Variables that keep a pod from starting without its TLS, authentication or encryption if the fallback is gone too, as after
 `--cleanup-on-fail`. The kubelet resolves each from `envFrom`. Otherwise it leaves the text, which the member refuses.
 */}}
 {{- define "setstone.requiredVariables" -}}
 {{- if and (include "setstone.sharesSettings" .) (include "setstone.needsFallback" .) }}
 {{- $settings := include "setstone.settings" . | fromYaml }}
-{{- range list "SETSTONE_CERT_FILE" "SETSTONE_CLIENT_CERT_AUTH" "SETSTONE_PEER_CERT_FILE" "SETSTONE_ROOT_PASSWORD_FILE" }}
+{{- range list "SETSTONE_CERT_FILE" "SETSTONE_CLIENT_CERT_AUTH" "SETSTONE_PEER_CERT_FILE" "SETSTONE_ROOT_PASSWORD_FILE" "SETSTONE_BACKUP_KEY_FILE" }}
 {{- if and (hasKey $settings .) (not (contains (quote .) (toJson $.Values.extraEnvVars))) }}
 - name: {{ . }}
   value: $({{ . }})

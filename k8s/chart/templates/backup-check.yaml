@@ -4,6 +4,7 @@
 {{- if and $check.schedule (ne (toJson $backup.to) `""`) }}
 {{- $name := include "setstone.fullname" . }}
 {{- $hasTls := .Values.auth.client.secureTransport | default false }}
+{{- $keys := (include "setstone.keySecrets" . | fromJson).backup }}
 {{- $podContext := include "setstone.securityContext" (dict "context" . "value" .Values.podSecurityContext) | fromJson }}
 # Reads all that a restore needs. A failed job means that the backups are unusable, differ or are too old.
 apiVersion: batch/v1
@@ -105,6 +106,11 @@ spec:
                   mountPath: /tls/client
                   readOnly: true
                 {{- end }}
+                {{- if $keys }}
+                - name: backup-keys
+                  mountPath: /keys/backup
+                  readOnly: true
+                {{- end }}
                 {{- with .Values.extraVolumeMounts }}
                 {{- include "setstone.render" (dict "value" . "context" $) | nindent 16 }}
                 {{- end }}
@@ -116,6 +122,14 @@ spec:
               secret:
                 secretName: {{ include "setstone.tlsSecret" (dict "context" . "port" "client") }}
                 defaultMode: {{ ternary "288 # r--r-----" "292 # r--r--r--" (hasKey $podContext "fsGroup") }}
+            {{- end }}
+            {{- with $keys }}
+            - name: backup-keys
+              secret:
+                secretName: {{ quote . }}
+                defaultMode: {{ ternary "288 # r--r-----" "292 # r--r--r--" (hasKey $podContext "fsGroup") }}
+                # Without the Secret, the job must fail at once, and not wait for its deadline.
+                optional: true
             {{- end }}
             {{- with .Values.extraVolumes }}
             {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}

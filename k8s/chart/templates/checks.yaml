@@ -61,10 +61,11 @@
   (list (or (dig "to" "" ($v.auditLog | default dict)) $mayHaveVariables (contains "SETSTONE_AUDIT_LOG" $variables))
     "auditLog.to" (dict "auditLog.prefixes" list))
   (list (or $set.backup $mayHaveVariables (contains "SETSTONE_BACKUP_TO" $variables))
-    "backup.to" (dict "backup.every" "" "backup.changes" false "backup.keep" nil "backup.keepFor" "" "backup.check.schedule" ""))
+    "backup.to" (dict "backup.every" "" "backup.changes" false "backup.keep" nil "backup.keepFor" "" "backup.check.schedule" ""
+    "backup.compression" "" "backup.keySecret" ""))
   (list $set.check "backup.check.schedule" (dict "backup.check.maxAge" ""))
   (list (or $set.seed $mayHaveVariables (contains `"SETSTONE_SEED"` $variables))
-    "seed" (dict "seedMayBeEmpty" false "seedAt" "" "seedCluster" "" "seedRevision" ""))
+    "seed" (dict "seedMayBeEmpty" false "seedAt" "" "seedCluster" "" "seedRevision" "" "seedKeySecret" ""))
   (list $set.standby "standby.source" (dict "standby.caSecret" "" "standby.certSecret" "" "standby.userSecret" ""))
   (list (not $v.affinity) "an empty affinity" (dict "podAntiAffinityPreset" "" "nodeAffinityPreset.type" ""))
   (list $set.node "nodeAffinityPreset.type" (dict "nodeAffinityPreset.key" "" "nodeAffinityPreset.values" list))
@@ -163,6 +164,14 @@
 {{- end }}
 
 {{- /* Values with which Kubernetes would refuse an object, or a member would exit. */}}
+{{- if not (or $backup.keySecret (contains "SETSTONE_BACKUP_KEY_FILE" $variables)) }}
+{{- if regexMatch "^age[+].*://" (tpl ($backup.to | default "") .) }}
+{{- $wrong = append $wrong "backup.to begins with age+, and so needs backup.keySecret" }}
+{{- end }}
+{{- if and (regexMatch "^age[+].*://" (tpl ($v.seed | default "") .)) (not $v.seedKeySecret) (not (contains "SETSTONE_SEED_KEY_FILE" $variables)) }}
+{{- $wrong = append $wrong "seed begins with age+, and so needs seedKeySecret or backup.keySecret" }}
+{{- end }}
+{{- end }}
 {{- range $place := list "commonLabels" "podLabels" }}
 {{- range $name, $own := include "setstone.selector" $ | fromYaml }}
 {{- if ne (tpl (dig $name $own (index $v $place | default dict)) $) $own }}

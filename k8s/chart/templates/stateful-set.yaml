@@ -4,6 +4,7 @@
 {{- $podContext := include "setstone.securityContext" (dict "context" . "value" .Values.podSecurityContext) | fromJson }}
 {{- /* Files of Secrets belong to root and the fsGroup. Without that group, the member reads them as any user. */}}
 {{- $secretMode := ternary "288 # r--r-----" "292 # r--r--r--" (hasKey $podContext "fsGroup") }}
+{{- $keys := include "setstone.keySecrets" . | fromJson }}
 {{- $tls := dict }}
 {{- range $port := list "client" "peer" }}
 {{- if (index $.Values.auth $port).secureTransport }}
@@ -170,6 +171,11 @@ spec:
               mountPath: /tls/{{ $port }}
               readOnly: true
             {{- end }}
+            {{- range $use, $secret := $keys }}
+            - name: {{ $use }}-keys
+              mountPath: /keys/{{ $use }}
+              readOnly: true
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- include "setstone.render" (dict "value" . "context" $) | nindent 12 }}
             {{- end }}
@@ -201,6 +207,14 @@ spec:
           secret:
             secretName: {{ $secret }}
             defaultMode: {{ $secretMode }}
+        {{- end }}
+        {{- range $use, $secret := $keys }}
+        - name: {{ $use }}-keys
+          secret:
+            secretName: {{ quote $secret }}
+            defaultMode: {{ $secretMode }}
+            # A member serves without its keys.
+            optional: true
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- include "setstone.render" (dict "value" . "context" $) | nindent 8 }}
