@@ -29,7 +29,10 @@ fn causes(event: Event, restart: RestartBy, code: &str) -> bool {
     let harms_members = matches!(event, FullVolume | LostDisk | LostZone)
         || event == Restart && restart != RestartBy::Rollout;
     match code {
-        "task_failed" => false,
+        "task_failed" | "backup_key_unusable" => false,
+        "backup_keys_differ" => event == Encrypt,
+        // A leader that has no key yet cannot continue an encrypted chain.
+        "uploads_fail" | "duty_overdue" if event == Encrypt => true,
         "backup_unusable" | "standby_halted" | "two_primaries" => event.may_lose(),
         "no_space" | "standby_full" => matches!(event, FullQuota | FullVolume),
         _ if event.is_major() || harms_members => true,
@@ -46,6 +49,9 @@ fn trouble_with_the_bucket_explains_no_critical_problem_and_a_rollout_only_an_ab
         (BucketOutage, "backup_unusable", false),
         (Restart, "member_down", true),
         (Restart, "duty_overdue", false),
+        (Encrypt, "backup_keys_differ", true),
+        (RotateKey, "backup_keys_differ", false),
+        (TotalLoss, "backup_key_unusable", false),
         (TotalLoss, "task_failed", false),
     ] {
         assert_eq!(explains(&Round { events: vec![event], ..Round::default() }, code), expected, "{code}");

@@ -22,6 +22,8 @@ const SLOTS: u64 = 1_999;
 /// The clients beside that of the ledger. Their calls may fail, but each must succeed after every round.
 pub const NAMES: [&str; 4] = ["churn", "login", "watch", "lock"];
 const REWRITTEN: &str = "/app/rewritten";
+/// Start of each value of that key. So it is in every full backup, and in most pieces.
+pub const PLANTED: &[u8] = b"a secret that no bucket may read";
 
 /// Creates the application's user, limit and data.
 pub async fn prepare(life: &Life) {
@@ -83,7 +85,7 @@ async fn keep_ledger(life: &Life, primary: impl Fn() -> Remote) {
 async fn churn(life: &Life, primary: impl Fn() -> Remote) {
     for number in 0.. {
         pass(SECOND / 2).await;
-        let rewrite = always().then(put(REWRITTEN, harness::prose(number, 8 << 10)));
+        let rewrite = always().then(put(REWRITTEN, [PLANTED, &harness::prose(number, 8 << 10)[..]].concat()));
         let all = (0..32).fold(rewrite, |all, at| all.then(put(format!("/app/short/{number}/{at}"), "")));
         let _ = all.run(&primary()).await;
         if primary().delete_prefix("/app/short/").await.is_ok_and(|deleted| deleted > 0) {

@@ -9,6 +9,7 @@ use setstone::identity::Ordinal;
 use tokio::time::{Instant, timeout};
 
 use super::clients::FIXED;
+use super::encryption::{BOTH, NEW, OLD, roll_out};
 use super::schedule::{Event, RestartBy, Round};
 use super::site::{MOST_PODS, PODS, Site};
 use super::{Life, PATIENCE, SECOND, insist, pass, say};
@@ -77,6 +78,11 @@ async fn strike(life: &Life, site: &Site, event: Event, length: Duration, dice: 
         Event::Secrets => {
             life.password.update(|number| number + 1);
             tokio::join!(life.certificates.rotate(), set_password(life));
+        }
+        Event::Encrypt => roll_out(life, OLD, OLD).await,
+        Event::RotateKey => {
+            roll_out(life, BOTH, NEW).await;
+            roll_out(life, NEW, NEW).await;
         }
         Event::Upkeep => upkeep(life, site, length).await,
         Event::FullQuota => fill_quota(life, length).await,

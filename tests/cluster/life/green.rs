@@ -10,7 +10,7 @@ use setstone::client::{Kv as _, Remote};
 use tokio::time::Instant;
 
 use super::site::{Site, VOLUME, member_flags, quota};
-use super::{Life, PATIENCE, SECOND, causes, clients, insist, pass, say};
+use super::{Life, PATIENCE, SECOND, causes, clients, encryption, insist, pass, say};
 
 /// Time for which the check must pass before it promises anything; `docs/monitoring.md` states it.
 const GREEN: Duration = Duration::from_secs(30);
@@ -136,6 +136,7 @@ pub async fn verify(life: &Life) {
             seed(life, site).await
         })
         .await;
+        encryption::search(site).await;
     }
     life.checked.borrow_mut().push((Instant::now(), revision));
     say(format!("all copies are right at revision {revision}"));

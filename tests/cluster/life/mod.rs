@@ -10,6 +10,7 @@
 //! | `causes` | red has a cause (pure) |
 //! | `operator` | red ends |
 //! | `unnoticed` | applications notice nothing |
+//! | `encryption` | the bucket can neither read nor alter backups |
 //! | `growth` | nothing grows with age |
 //!
 //! All of these run in one task, so they share their state through cells.
@@ -17,6 +18,7 @@
 mod causes;
 mod certificates;
 mod clients;
+mod encryption;
 mod events;
 mod green;
 mod growth;
@@ -188,6 +190,9 @@ impl Life {
             let slow = Round { events: vec![Event::SlowBucket], seed: dice.roll(), ..Round::default() };
             events::happen(self, slow).await;
             green::verify(self).await;
+        }
+        if number("LIFE_ENCRYPTION", 1) != 0 {
+            Box::pin(encryption::introduce(self, dice, &mut growth)).await;
         }
         while Instant::now() < end {
             let events = chosen.next().unwrap_or_else(|| coverage().draw(dice));

@@ -22,10 +22,13 @@ pub enum Event {
     BucketOutage,
     SlowBucket,
     LinkOutage,
+    Encrypt,
+    RotateKey,
 }
 
 use Event::*;
 
+/// The events that are drawn. The others happen once in a life.
 const ALL: [Event; 15] = [
     Restore,
     Recover,
@@ -59,7 +62,7 @@ impl Event {
     }
 
     pub fn is_planned(self) -> bool {
-        matches!(self, Switchover | Restart | Scale | Secrets | Upkeep)
+        matches!(self, Switchover | Restart | Scale | Secrets | Upkeep | RotateKey)
     }
 }
 

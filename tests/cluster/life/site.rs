@@ -1,7 +1,7 @@
 //! One region: four pods in three zones, their volumes, their bucket, and their follower.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -84,6 +84,8 @@ pub struct Site {
     /// Time of its last `migrate --overwrite`. Older uploads stay in the bucket.
     pub overwritten: Cell<SystemTime>,
     pub follower: RefCell<Option<Process>>,
+    /// The objects that were searched, or that are from before its encryption; `None` until it encrypts.
+    pub searched: RefCell<Option<BTreeSet<PathBuf>>>,
     store: ObjectStore,
     volumes: RefCell<BTreeMap<Ordinal, Rc<Volume>>>,
 }
@@ -101,7 +103,7 @@ impl Site {
         let throttle = Throttle::start(store.address.parse().unwrap()).await;
         bucket.connect(throttle.address);
         let world = World::begin(&[], |options| {
-            let script = r#"cd "$0"; test -e setstone || exit 0; . "./$SETSTONE_POD_NAME.sh""#;
+            let script = r#"cd "$0"; test -e setstone || exit 0; . ./keys.sh; . "./$SETSTONE_POD_NAME.sh""#;
             options.binary = "sh".into();
             options.arguments = vec!["-c".into(), script.into(), folder.clone().into()];
             let all = variables(&folder, &bucket).into_iter().chain([("SETSTONE_INITIAL_ROLE", role.into())]);
@@ -122,6 +124,7 @@ impl Site {
             awaits_members: Cell::new(false),
             overwritten: Cell::new(SystemTime::now()),
             follower: RefCell::new(None),
+            searched: RefCell::new(None),
             store,
             volumes: RefCell::default(),
         }
@@ -141,6 +144,7 @@ impl Site {
     pub async fn install(&self, program: &Path, other: &Self) {
         self.source.connect(other.world.playground.status().service);
         fs::write(self.folder.join("password"), "root's password").unwrap();
+        fs::write(self.folder.join("keys.sh"), "").unwrap();
         self.lose_disks(0..MOST_PODS).await;
         self.choose(program);
         self.ready().await;
@@ -149,6 +153,13 @@ impl Site {
     /// Makes this the program of new containers and commands.
     pub fn choose(&self, program: &Path) {
         point(&self.folder.join("setstone"), program);
+    }
+
+    /// Makes new containers and commands encrypt and decrypt backups with this key file.
+    pub fn choose_keys(&self, file: &str) {
+        let script = format!(r#"export BACKUPS="age+$BACKUPS" SETSTONE_BACKUP_KEY_FILE={file}"#);
+        fs::write(self.folder.join("next"), script).unwrap();
+        fs::rename(self.folder.join("next"), self.folder.join("keys.sh")).unwrap();
     }
 
     pub fn volume(&self, pod: Ordinal) -> Rc<Volume> {
@@ -185,7 +196,7 @@ impl Site {
 
     /// Returns a shell with the variables of the follower's pod.
     pub fn shell(&self, script: &str) -> Command {
-        let mut shell = command("sh", &["-euc", script]);
+        let mut shell = command("sh", &["-euc", &format!(". ./keys.sh; {script}")]);
         shell.current_dir(&self.folder).envs(variables(&self.folder, &self.bucket));
         shell.env("SETSTONE_ENDPOINTS", format!("https://{}", self.world.playground.status().service));
         shell.env("SOURCE", format!("https://{}", self.source.address));
@@ -231,16 +242,21 @@ impl Site {
         self.ask_all("/status").await.iter().filter_map(|body| serde_json::from_str(body).ok()).collect()
     }
 
+    /// Returns the directory in which the S3 server keeps its folder of backups.
+    pub fn backups(&self) -> PathBuf {
+        self.store.directory.path().join("buckets/backups/life")
+    }
+
     /// Returns the objects in its folder of backups.
     pub fn objects(&self) -> Vec<PathBuf> {
-        harness::files::files_below(&self.store.directory.path().join("buckets/backups/life"))
+        harness::files::files_below(&self.backups())
     }
 }
 
 impl Drop for Site {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let objects = self.store.directory.path().join("buckets/backups/life");
+            let objects = self.backups();
             // Fails for objects that a member removes meanwhile.
             let _ = Command::new("cp").arg("-r").arg(objects).arg(self.folder.join("bucket")).status();
         }
