@@ -31,6 +31,8 @@ mod blocked_log;
 mod changes;
 #[path = "cli/clusters.rs"]
 mod clusters;
+#[path = "cli/encryption.rs"]
+mod encryption;
 #[path = "cli/etcdctl.rs"]
 mod etcdctl;
 #[path = "cli/expiry.rs"]

@@ -19,6 +19,7 @@ use crate::core::mvcc::restore::RestoreMode;
 impl Embedded {
     /// Saves a backup with every write that was acknowledged before, and returns its revision. `place` is a path, or with
     /// the feature `clouds` a name such as `s3://BUCKET/NAME`. An existing backup is replaced when the new one is complete.
+    /// For `age+s3://…` or `age+file://PATH`, it is encrypted to the keys of the setting `backup-key-file`.
     ///
     /// The setting `backup-to` makes the members save backups by themselves.
     ///
@@ -32,7 +33,8 @@ impl Embedded {
 
     /// Replaces all keys, leases and users of the cluster by those of a backup of Setstone or etcd, on all members at
     /// the same moment. Returns the new revision, which is above all earlier ones. Watches end as after a compaction,
-    /// and views read their values again. For a folder of automatic backups, it takes the newest state.
+    /// and views read their values again. For a folder of automatic backups, it takes the newest state. An encrypted
+    /// backup needs its key in the setting `backup-key-file`.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the backup is missing or damaged. Unless [`Error::is_outcome_unknown`], nothing has changed.
@@ -42,11 +44,15 @@ impl Embedded {
     }
 }
 
+fn places(local: &Local) -> Places {
+    Places::real().with_key_file(local.backup_key_file.clone())
+}
+
 async fn backup(local: &Local, place: &Place) -> Result<i64, Error> {
     local.barrier().await?;
     let mut snapshot = local.snapshot().await?;
     let mut upload =
-        Places::real().create(place, snapshot.value.remaining()).await.map_err(|error| of_place(&error))?;
+        places(local).create(place, snapshot.value.remaining()).await.map_err(|error| of_place(&error))?;
     if let Err(error) = copy(&mut snapshot.value, &mut upload).await {
         upload.abort().await;
         return Err(error);
@@ -65,9 +71,9 @@ async fn copy(snapshot: &mut Snapshot, upload: &mut Upload) -> Result<(), Error>
 async fn restore(local: &Local, place: &Place) -> Result<i64, Error> {
     let unreadable = |error: BackupError| Error::Invalid(format!("{place}: {error}"));
     // Only the choice of a time needs the clock.
-    let saved = folder::fetch(&Places::real(), place, Wanted::default(), 0, &Spool::temporary()).await;
+    let saved = folder::fetch(&places(local), place, Wanted::default(), 0, &Spool::temporary()).await;
     let saved = saved.map_err(|error| match error {
-        FetchError::Place(error) => of_place(&error),
+        FetchError::Place(error) | FetchError::Damaged(error) => of_place(&error),
         FetchError::Empty(_) => Error::Invalid(error.to_string()),
     })?;
     // Reads everything first, so that a damaged backup changes nothing.

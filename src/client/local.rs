@@ -65,6 +65,7 @@ pub(crate) struct Local {
     /// The error that has ended the instance.
     pub(crate) failed: watch::Receiver<Option<StartError>>,
     pub(crate) audit: Option<Audit>,
+    pub(crate) backup_key_file: Option<std::path::PathBuf>,
 }
 
 impl Local {
@@ -82,6 +83,7 @@ impl Local {
             refusing: CancellationToken::new(),
             failed: watch::channel(None).1,
             audit: None,
+            backup_key_file: None,
         }
     }
 

@@ -32,6 +32,22 @@ impl Backups {
         Self { to: folder, every: limits::BACKUP_INTERVAL, keep: limits::BACKUPS_KEPT }
     }
 
+    /// Requires both halves of the setting. A key file alone would pass for encryption, but older versions ignore it.
+    pub(super) fn validate_encryption(&self, has_key_file: bool) -> Result<(), String> {
+        match (self.to.is_encrypted(), has_key_file) {
+            (true, false) => {
+                Err(format!("backups to {} are encrypted; name their keys with --backup-key-file", self.to))
+            }
+            (false, true) => Err(format!(
+                "--backup-key-file is set, but backups to {} would not be encrypted; use --backup-to {}. For a key \
+                 that only the seed needs, use --seed-key-file",
+                self.to,
+                self.to.with_encryption(true)
+            )),
+            (true, true) | (false, false) => Ok(()),
+        }
+    }
+
     pub(super) fn validate(&self) -> Result<(), String> {
         if !self.to.may_be_folder() {
             return Err(format!(

@@ -49,7 +49,7 @@ pub(crate) struct MemberConfig {
     pub(crate) zone: Option<String>,
     /// Zones that should lead; empty if any may.
     pub(crate) preferred_leader_zones: Vec<String>,
-    /// Time before a hand-over to such a zone. It is long, because each election restarts all leases. Only tests change it.
+    /// Time before a hand-over to such a zone. Only tests change it.
     pub(crate) preferred_leader_delay: Duration,
     pub(crate) drain_delay: Duration,
     pub(crate) grace_period: Duration,
@@ -73,6 +73,9 @@ pub(crate) struct MemberConfig {
     pub(crate) audit_prefixes: Vec<String>,
     pub(crate) keeping: Keeping,
     pub(crate) seeding: Seeding,
+    pub(crate) backup_key_file: Option<PathBuf>,
+    /// The keys of the seed, if they differ from those of the backups.
+    pub(crate) seed_key_file: Option<PathBuf>,
     /// Access to the places of backups and of the seed, if a test replaces it.
     pub(crate) places: Option<crate::core::backups::place::Places>,
     /// The client addresses that have no TLS, although the others have.
@@ -121,7 +124,7 @@ impl From<Config> for MemberConfig {
             move_vote_after: limits::MOVE_VOTE_AFTER,
             zone: None,
             preferred_leader_zones: Vec::new(),
-            preferred_leader_delay: Duration::from_mins(10),
+            preferred_leader_delay: limits::PREFERRED_LEADER_DELAY,
             drain_delay: config.drain_delay,
             grace_period: config.grace_period,
             max_open_files: None,
@@ -137,6 +140,8 @@ impl From<Config> for MemberConfig {
             audit_prefixes: Vec::new(),
             keeping: Keeping::default(),
             seeding: Seeding::default(),
+            backup_key_file: None,
+            seed_key_file: None,
             places: None,
             plain_clients: Vec::new(),
             plain_sockets: Vec::new(),
@@ -188,6 +193,9 @@ impl MemberConfig {
         }
         self.cluster.validate()?;
         self.tuning.validate()?;
+        if let Some(backups) = &self.tuning.maintenance.backups {
+            backups.validate_encryption(self.backup_key_file.is_some())?;
+        }
         self.auth.validate()?;
         tls::validate(self.client_tls.as_ref(), self.peer_tls.as_ref(), &self.cluster, &self.auth)?;
         self.requests.validate()?;

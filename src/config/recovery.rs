@@ -9,6 +9,8 @@ use crate::core::backups::folder::Wanted;
 pub(crate) struct Keeping {
     /// Whether the leader uploads the changes between full backups.
     pub(crate) changes: bool,
+    /// Whether plain full backups are compressed.
+    pub(crate) compresses: bool,
     /// Time that stays reachable.
     pub(crate) keep_for: Option<Duration>,
     /// A time to keep that was ignored, and the longer interval between backups.

@@ -12,7 +12,7 @@ use crate::core::limits::Threshold;
 /// The first level at which members read compressed values.
 pub(crate) const COMPRESSION_LEVEL: Level = Level(4);
 /// zstd's effort. Its default, 3, takes 1.7 times as long, and saves less than a hundredth of a pod's size.
-const EFFORT: i32 = 1;
+pub(crate) const EFFORT: i32 = 1;
 /// Compression must save the raw length divided by this. A smaller gain is not worth the time of every read.
 const LEAST_GAIN: usize = 8;
 

@@ -77,6 +77,13 @@ parts! {
         pub failing_uploads: FailingUploads,
         /// Why this member could not remove old backups, if it has made the newest one.
         pub backup_removal_error: Option<String>,
+        /// The public keys to which this member encrypts its uploads, each cut to 62 characters. Empty until it has
+        /// read its key file; `None` if it has no such file.
+        pub backup_keys: Option<Vec<String>>,
+        /// Why this member cannot use its key file.
+        pub backup_key_error: Option<String>,
+        /// Names of the serving members that have none of the `backup_keys`.
+        pub backup_keys_lacked_by: Vec<String>,
         /// What the folder of backups has that this member lacks, while there is no leader.
         pub folder_note: Option<String>,
         /// Why the audit log loses lines, or has just lost some.

@@ -96,6 +96,7 @@ fn a_large_store_takes_no_more_memory_than_a_small_one() {
     let directory = tempfile::tempdir().unwrap();
     let file = |name: &str| directory.path().join(name).display().to_string();
     let (seed, saved, data) = (file("seed.db"), file("saved.db"), file("data"));
+    let (keys, encrypted) = (encryption::key_file(file("keys")), file("saved.age"));
     write(Path::new(&seed), (mib << 20) / value_bytes, value_bytes);
     let start = |more: &[&str]| {
         let begin = Instant::now();
@@ -116,7 +117,8 @@ fn a_large_store_takes_no_more_memory_than_a_small_one() {
     for (what, arguments) in [
         ("save", &["snapshot", "save", &saved][..]),
         ("restore", &["snapshot", "restore", &saved, "--yes"]),
-        ("restore again", &["snapshot", "restore", &saved, "--yes"]),
+        ("save encrypted", &["snapshot", "save", &encrypted, "--backup-key-file", &keys]),
+        ("restore encrypted", &["snapshot", "restore", &encrypted, "--yes", "--backup-key-file", &keys]),
     ] {
         forget_peak(pid);
         let (command, took) = measured(&member, arguments);
@@ -124,17 +126,25 @@ fn a_large_store_takes_no_more_memory_than_a_small_one() {
         rows.push(("  its command", command, took));
     }
     drop(member);
-    let folder = file("backups");
-    std::fs::create_dir(&folder).unwrap();
     let (plain, _) = peak_of_writes(&start(&[]).0, None);
-    let (uploading, took) =
-        peak_of_writes(&start(&["--backup-to", &folder, "--backup-changes"]).0, Some(&folder));
-    println!(
-        "writes: {} MiB at most; with a backup and uploads {} MiB, {took:.1?}",
-        plain >> 20,
-        uploading >> 20
-    );
-    assert!(uploading <= plain + ALLOWED, "uploads take {uploading} bytes, and writes alone {plain}");
+    let with_keys = format!("age+file://{}", file("encrypted"));
+    for (folder, to) in [
+        (file("plain"), &[&*file("plain")][..]),
+        (file("encrypted"), &[&with_keys, "--backup-key-file", &keys]),
+    ] {
+        std::fs::create_dir(&folder).unwrap();
+        let (member, _) = start(&[&["--backup-changes", "--backup-to"], to].concat());
+        let (uploading, took) = peak_of_writes(&member, Some(&folder));
+        println!(
+            "writes: {} MiB at most; with uploads to {folder}: {} MiB, {took:.1?}",
+            plain >> 20,
+            uploading >> 20
+        );
+        assert!(uploading <= plain + ALLOWED, "uploads take {uploading} bytes, and writes alone {plain}");
+    }
+    std::fs::remove_dir_all(&data).unwrap();
+    let (member, took) = start(&["--seed", &encrypted, "--seed-key-file", &keys]);
+    rows.push(("start from the encrypted one", peak(member.process.id()).unwrap(), took));
     println!("{mib} MiB in values of {value_bytes} bytes:");
     for (what, peak, took) in &rows {
         println!("{what:>32}: {:>5} MiB at most, {:.1} s", peak >> 20, took.as_secs_f64());

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::restore_keys::{self, Wish};
 use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::inputs::saved::Moment;
+use crate::cli::inputs::saved::{KeyOption, Moment};
 use crate::cli::printing::output;
 use crate::cli::printing::progress::Working;
 use crate::client::cluster_calls::leader;
@@ -51,6 +51,8 @@ pub(in crate::cli) struct Arguments {
     place: Option<Place>,
     #[command(flatten)]
     moment: Moment,
+    #[command(flatten)]
+    keys: KeyOption,
     /// Bring back only the missing keys that start with this. Without WHERE, from the revision --at of the store itself
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<std::ffi::OsString>,
@@ -81,7 +83,7 @@ pub(in crate::cli) async fn run(
         };
         return restore_keys::from_history(revision, wish, global, out).await;
     };
-    let saved = arguments.moment.fetch(place).await?;
+    let saved = arguments.moment.fetch(&arguments.keys.places(), place).await?;
     let unreadable = |error| Failure::backup(saved.path(), &error);
     // Both read everything first, so that a damaged backup changes nothing.
     if let Some(wish) = &wish {

@@ -14,7 +14,7 @@ use serde_json::json;
 use super::restore;
 use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
-use crate::cli::inputs::saved::Moment;
+use crate::cli::inputs::saved::{KeyOption, Moment};
 use crate::cli::printing::output::{self, header_json};
 use crate::cli::printing::progress::Working;
 use crate::client::{Client, Connection, Snapshot};
@@ -32,6 +32,7 @@ Examples:
   setstone --endpoints 10.0.0.7:2379 snapshot save backup.db
   setstone snapshot save s3://backups/setstone/monday.db
   setstone snapshot save - | gzip > backup.db.gz
+  setstone snapshot save backup.age --backup-key-file backup.key
   setstone snapshot save --data-dir /var/lib/setstone backup.db
   setstone snapshot status backup.db
   setstone snapshot status s3://backups/setstone --compare --max-age 1m
@@ -66,6 +67,12 @@ enum Command {
         /// If the directory is damaged, save what is left, and list the keys that could not be saved
         #[arg(long, requires = "data_dir")]
         salvage: bool,
+        /// Compress the backup, and encrypt it to the keys in SETSTONE_BACKUP_KEY_FILE. --backup-key-file and an age+
+        /// place imply this
+        #[arg(long)]
+        encrypt: bool,
+        #[command(flatten)]
+        keys: KeyOption,
     },
     /// Verify a saved snapshot, and show its content
     Status {
@@ -76,6 +83,8 @@ enum Command {
         #[command(flatten)]
         moment: Moment,
         #[command(flatten)]
+        keys: KeyOption,
+        #[command(flatten)]
         checks: check::Checks,
     },
     /// Write one state of a folder of backups as a file in etcd's format
@@ -84,11 +93,13 @@ enum Command {
         #[arg(value_name = "FOLDER")]
         folder: Place,
         /// A file, - for standard output, s3://BUCKET/NAME, gs://BUCKET/NAME or az://CONTAINER/NAME. An existing
-        /// one is replaced
+        /// one is replaced. It is encrypted only with age+ before the scheme, as in age+file://PATH
         #[arg(value_name = "WHERE")]
         place: Place,
         #[command(flatten)]
         moment: Moment,
+        #[command(flatten)]
+        keys: KeyOption,
     },
     /// List the backups in a folder, and the times that can be restored
     List {
@@ -116,19 +127,24 @@ pub(in crate::cli) async fn run(
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     match arguments.command {
-        Command::Save { place, data_dir, salvage } => {
+        Command::Save { place, data_dir, salvage, encrypt, keys } => {
+            let encrypts = encrypt || keys.backup_key_file.is_some() || place.is_encrypted();
+            let (places, place) = (keys.places(), place.with_encryption(encrypts));
+            places.check_keys(&place).await?;
             let mut messages = std::io::stderr();
             let out = messages_beside(&place, out, &mut messages)?;
             match data_dir {
-                Some(root) => offline::save(&root, salvage, &place, global, out).await,
-                None => save(&place, global, out).await,
+                Some(root) => offline::save(&root, salvage, &places, &place, global, out).await,
+                None => save(&places, &place, global, out).await,
             }
         }
-        Command::Status { place, moment, checks } => check::status(&place, moment, checks, global, out).await,
-        Command::Export { folder, place, moment } => {
-            let mut messages = std::io::stderr();
+        Command::Status { place, moment, keys, checks } => {
+            check::status(&keys.places(), &place, moment, checks, global, out).await
+        }
+        Command::Export { folder, place, moment, keys } => {
+            let (places, mut messages) = (keys.places(), std::io::stderr());
             let out = messages_beside(&place, out, &mut messages)?;
-            export(&moment.fetch(&folder).await?, &place, global, out).await
+            export(&moment.fetch(&places, &folder).await?, &places, &place, global, out).await
         }
         Command::List { folder } => list::list(&folder, global, out).await,
         Command::Abandon { folder, history } => list::abandon(&folder, history, global, out).await,
@@ -156,11 +172,17 @@ fn exported(saved: &Saved) -> Result<(i64, Fetched), Failure> {
     Ok((head.revision, file))
 }
 
-async fn export(saved: &Saved, place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
+async fn export(
+    saved: &Saved,
+    places: &Places,
+    place: &Place,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
     let (revision, file) = exported(saved)?;
     let file = file.open(file.path(), Open::Read)?;
     let bytes = file.length()?;
-    let mut upload = Places::real().create(place, bytes).await?;
+    let mut upload = places.create(place, bytes).await?;
     let copy = async {
         let mut buffer = vec![0; limits::BACKUP_WRITE_BYTES];
         for offset in (0..bytes).step_by(buffer.len()) {
@@ -175,8 +197,7 @@ async fn export(saved: &Saved, place: &Place, global: &Global, out: &mut dyn Wri
     working.end();
     if global.json {
         let time = saved.origin.map(|origin| folder::names::time(origin.millis));
-        let document =
-            json!({ "file": place.to_string(), "bytes": bytes, "revision": revision, "time": time });
+        let document = json!({ "file": place.with_encryption(false).to_string(), "bytes": bytes, "revision": revision, "time": time });
         output::print_json(out, &document)?;
     } else {
         writeln!(out, "Snapshot saved at {place}\nRevision {revision}")?;
@@ -184,7 +205,7 @@ async fn export(saved: &Saved, place: &Place, global: &Global, out: &mut dyn Wri
     Ok(Exit::Ok)
 }
 
-async fn save(place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
+async fn save(places: &Places, place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
     let endpoints = global.endpoint_list()?;
     let [endpoint] = &endpoints[..] else {
         let text =
@@ -200,7 +221,7 @@ async fn save(place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exi
     working.end();
     let mut snapshot = answer.value;
     let version = snapshot.version().to_owned();
-    let mut upload = Places::real().create(place, snapshot.remaining()).await?;
+    let mut upload = places.create(place, snapshot.remaining()).await?;
     let received = receive(&mut snapshot, &mut upload).await;
     let bytes = upload.conclude(received).await?;
     if let Some(error) = &unconfirmed {
@@ -212,7 +233,7 @@ async fn save(place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exi
     if global.json {
         let document = json!({
             "header": header_json(&answer.header),
-            "file": place.to_string(),
+            "file": place.with_encryption(false).to_string(),
             "bytes": bytes,
             "version": version,
             "confirmed": unconfirmed.is_none(),

@@ -1,14 +1,34 @@
-//! The options that choose a state in a folder of backups.
+//! The options that choose a state in a folder of backups, and that name its keys.
+
+use std::path::PathBuf;
 
 use clap::Args;
 
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::printing::progress::Working;
 use crate::core::backups::folder::names::time;
-use crate::core::backups::folder::{self, At, Only, Saved, Wanted};
+use crate::core::backups::folder::{self, At, FetchError, Only, Saved, Wanted};
 use crate::core::backups::place::{Place, Places, Spool};
 use crate::core::env::Clock as _;
 use crate::core::env::clock::SystemClock;
+
+#[derive(Args, Clone, Debug)]
+// The comment is clap's help, which is plain text.
+#[allow(clippy::doc_markdown)]
+pub(in crate::cli) struct KeyOption {
+    /// File with the private keys of encrypted backups, from age-keygen. Without it, SETSTONE_BACKUP_KEY_FILE
+    #[arg(long, value_name = "FILE")]
+    pub backup_key_file: Option<PathBuf>,
+}
+
+impl KeyOption {
+    /// Returns the access to backups with these keys.
+    pub(in crate::cli) fn places(&self) -> Places {
+        // Not through clap: a member's pod has the variable, and only the flag makes `save` encrypt.
+        let variable = || std::env::var_os("SETSTONE_BACKUP_KEY_FILE").filter(|path| !path.is_empty());
+        Places::real().with_key_file(self.backup_key_file.clone().or_else(|| variable().map(Into::into)))
+    }
+}
 
 #[derive(Args, Clone, Copy, Debug)]
 pub(in crate::cli) struct Moment {
@@ -22,15 +42,18 @@ pub(in crate::cli) struct Moment {
 
 impl Moment {
     /// Fetches a backup, or the chosen state of a folder. Says on standard error what it has chosen.
-    pub(in crate::cli) async fn fetch(&self, place: &Place) -> Result<Saved, Failure> {
+    pub(in crate::cli) async fn fetch(&self, places: &Places, place: &Place) -> Result<Saved, Failure> {
         let (wanted, now) = (Wanted { at: self.at, only: self.from_cluster }, SystemClock.unix_millis());
         if let Some(millis) = self.at.and_then(|at| at.millis(now)) {
             eprintln!("Looking for the state at {}", time(millis));
         }
         let working = Working::on("fetching the backup");
-        let saved = folder::fetch(&Places::real(), place, wanted, now, &Spool::temporary()).await;
+        let saved = folder::fetch(places, place, wanted, now, &Spool::temporary()).await;
         working.end();
-        let saved = saved.map_err(|error| Failure::new(Exit::Failed, error.to_string()))?;
+        let saved = saved.map_err(|error| {
+            let exit = if matches!(error, FetchError::Damaged(_)) { Exit::Disk } else { Exit::Failed };
+            Failure::new(exit, error.to_string())
+        })?;
         let path = saved.path().display().to_string();
         if path != place.to_string() {
             let until = saved.origin.filter(|_| saved.file().is_none());

@@ -14,7 +14,7 @@ use crate::core::backups::folder::notes::{Branch, Label, Note};
 use crate::core::backups::folder::retention::{Retention, old_backups, old_notes, old_parts};
 use crate::core::backups::folder::{Catalog, Folder, Line, Lineage};
 use crate::core::backups::place::name::Name;
-use crate::core::backups::place::{Place, PlaceError, Remedy};
+use crate::core::backups::place::{Place, PlaceError, Remedy, Sum};
 use crate::core::error::Error;
 use crate::core::identity::Ordinal;
 use crate::core::limits;
@@ -22,7 +22,6 @@ use crate::core::metrics::Metrics;
 use crate::core::mvcc::conditions::Uploads;
 use crate::core::raft::backup::Backup;
 use crate::core::raft::store::Store;
-use crate::core::sha256::Sha256;
 use crate::core::supervisor::{Duty, Task};
 
 /// The member that makes backups.
@@ -221,7 +220,7 @@ impl<M: Member> Keeper<M> {
 
     /// Returns whether a backup is needed before it is due.
     fn is_urgent(&self) -> bool {
-        self.unbased.get().is_some() || self.member.has_jumped_since(self.schedule.revision())
+        self.unbased.wants_backup() || self.member.has_jumped_since(self.schedule.revision())
     }
 
     fn until_turn(&self, rank: u32) -> Duration {
@@ -237,7 +236,9 @@ impl<M: Member> Keeper<M> {
     /// order of the members may change.
     async fn step(&mut self) -> Duration {
         let patience = patience(self.settings.every);
-        let Some(rank) = self.member.rank() else { return limits::BACKUP_LOOK_INTERVAL };
+        // The status shows a bad key file, and another member takes the turn.
+        let has_keys = self.folder.check_keys().await.is_ok();
+        let Some(rank) = self.member.rank().filter(|_| has_keys) else { return limits::BACKUP_LOOK_INTERVAL };
         let soon = patience.min(limits::BACKUP_RETRY);
         // A member that has reported a failure keeps looking into the folder, so that it can report the end.
         if self.until_turn(rank).is_zero() || self.member.has_reported_failure() {
@@ -330,6 +331,7 @@ impl<M: Member> Keeper<M> {
         *self.metrics.changes.removal_error.lock() = None;
         let has_timeline = self.member.id().0.timeline != 0;
         self.unbased.end_if(|chain| chain.precedes(&name) || has_timeline && chain.revision <= name.revision);
+        self.unbased.end_renewal(written.taken);
         self.metrics.backup_time.set(name.seconds as i64);
         self.metrics.backup_bytes.set(bytes as i64);
         tracing::info!(%place, bytes, revision = name.revision, "a backup was made and verified");
@@ -455,15 +457,16 @@ impl<M: Member> Keeper<M> {
         Ok(written)
     }
 
-    /// Writes a backup, and adds its bytes to `written`. After an error, it is whole or absent.
+    /// Writes a backup, and stores its sum in `written`. After an error, it is whole or absent.
     async fn save(&self, place: &Place, mut backup: Backup, written: &mut Sum) -> Result<(), Failure> {
-        let mut upload = self.folder.places.create(place, backup.padded()).await?;
+        let mut upload =
+            self.folder.places.create_summed(place, backup.padded(), self.world.keeping.compresses).await?;
         let copy = async {
             while let Some(piece) = backup.next().await? {
                 self.note_progress();
-                written.add(&piece.blob);
                 upload.write(&piece.blob).await?;
             }
+            *written = upload.end().await?;
             Ok::<_, Failure>(())
         };
         let copied = copy.await;
@@ -478,24 +481,6 @@ impl<M: Member> Keeper<M> {
             read.add(&bytes?);
         }
         if read.result() == written.result() { Ok(()) } else { Err(Failure::Differs(place.clone())) }
-    }
-}
-
-/// Length and digest of a backup.
-#[derive(Default)]
-struct Sum {
-    bytes: u64,
-    digest: Sha256,
-}
-
-impl Sum {
-    fn add(&mut self, bytes: &[u8]) {
-        self.bytes += bytes.len() as u64;
-        self.digest.update(bytes);
-    }
-
-    fn result(&self) -> (u64, [u8; 32]) {
-        (self.bytes, self.digest.clone().finalize())
     }
 }
 

@@ -11,7 +11,7 @@ use crate::core::backups::folder::names::{PieceName, time};
 use crate::core::backups::folder::notes::Branch;
 use crate::core::backups::folder::piece::{self, Piece};
 use crate::core::backups::folder::{Batch, Catalog, Expected, Line, Lineage, Tip};
-use crate::core::backups::place::{PlaceError, Remedy};
+use crate::core::backups::place::{PlaceError, ReadError, Remedy};
 use crate::core::env::run_blocking;
 use crate::core::error::Error;
 use crate::core::limits::{self, Threshold};
@@ -110,13 +110,16 @@ impl Tenure<'_> {
         let unread = Piece { content: machine.with_state(State::restored), ..Piece::default() };
         let closed = Tip::after(&last, &unread, self.term);
         let read = match member.folder.read(last).await {
+            Err(ReadError::Damaged(_)) => return Ok(Found::Closed(closed)),
             // No chain begins until the folder has accepted the record of a timeline, which shows that uploads work.
-            Err(error) if error.remedy == Remedy::Change && member.has_timelines() => {
+            Err(ReadError::NoKey(error) | ReadError::Place(error))
+                if error.remedy == Remedy::Change && member.has_timelines() =>
+            {
                 self.check_refusal_lasts(error, refused_since.unwrap_or_else(Instant::now))?;
                 member.progress.unbased.distrust(backup);
                 return Ok(Found::Closed(closed));
             }
-            read => read?,
+            read => read.map_err(PlaceError::from)?,
         };
         let Ok(fields) = piece::decode(&last, &read) else {
             return Ok(Found::Closed(closed));
@@ -255,8 +258,10 @@ impl Tenure<'_> {
 
     async fn put(&self, name: PieceName, mut encoder: piece::Encoder, fields: &Piece) {
         encoder.add(fields);
-        let (folder, bytes) = (&self.member.folder, encoder.finish());
+        let (folder, content) = (&self.member.folder, encoder.finish());
         let (place, last) = (folder.at(&name), self.standing.lock().last_piece);
+        let bytes = self.retry(|| async { Ok(folder.places.seal(&place, content.clone()).await?) }).await;
+        drop(content);
         let usual = usual_time(
             last.map_or(Duration::ZERO, |(_, took, _)| took),
             last.map_or(1, |(.., size)| size),

@@ -1,6 +1,7 @@
 //! The leader asks the code that restores what it would give, and mends what a full backup can mend.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::pin::pin;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -8,8 +9,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::tenure::{Restore, Tenure};
 use crate::core::backups::folder::names::{Chain, Part, PieceName};
 use crate::core::backups::folder::notes::Branch;
-use crate::core::backups::folder::{Lineage, Verdict, audit};
-use crate::core::backups::place::PlaceError;
+use crate::core::backups::folder::{Catalog, Line, Lineage, Verdict, audit};
+use crate::core::backups::place::{PlaceError, ReadError};
 use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::mvcc::conditions::Uploads;
@@ -86,7 +87,7 @@ impl Tenure<'_> {
                         (next, doubts) = (Instant::now() + limits::AUDIT_RETRY, 0);
                     }
                 }
-                Ok(Verdict::Foreign(why)) => self.note_unusable(why),
+                Ok(Verdict::Foreign(why) | Verdict::Undecryptable(why)) => self.note_unusable(why),
                 Err(error) => {
                     self.note_unreadable(error.to_string());
                     next = Instant::now() + limits::AUDIT_RETRY;
@@ -166,7 +167,10 @@ impl Tenure<'_> {
         if own.timeline != 0 && catalog.is_continued(own) {
             return Ok(None);
         }
-        let verdict = member.folder.decide(&mut catalog, |catalog| audit(catalog, own, expected)).await?;
+        let mut verdict = member.folder.decide(&mut catalog, |catalog| audit(catalog, own, expected)).await?;
+        if member.folder.place.is_encrypted() && matches!(verdict, Verdict::Sound { .. }) {
+            verdict = self.check_keys(own, &mut catalog).await?.map_or(verdict, Verdict::Undecryptable);
+        }
         remembered.open = Lineage::new(&catalog).open_parts();
         if let Verdict::Sound { revision, backup, .. } = verdict {
             remembered.backup = backup;
@@ -180,5 +184,34 @@ impl Tenure<'_> {
         }
         remembered.listed = catalog.listed;
         Ok(Some(verdict))
+    }
+
+    /// Asks for a full backup unless each of this member's keys alone restores the newest state. Returns why the keys
+    /// together do not.
+    async fn check_keys(&self, own: Branch, catalog: &mut Catalog) -> Result<Option<String>, PlaceError> {
+        let folder = &self.member.folder;
+        let uploads = |catalog: &Catalog| Line::whole(&Lineage::new(catalog), own)?.one_upload_per_writer();
+        let (names, mut checked) =
+            (folder.decide(catalog, uploads).await?, self.standing.lock().key_checks.clone());
+        checked.retain(|name, _| names.contains(name));
+        let mut lacks_keys = false;
+        for name in names {
+            let Entry::Vacant(entry) = checked.entry(name) else { continue };
+            let has_all = match folder.has_all_keys(entry.key()).await {
+                Err(ReadError::Place(error)) => return Err(error),
+                read => read.map_err(|error| error.to_string()),
+            };
+            lacks_keys |= has_all != Ok(true);
+            entry.insert(has_all.err());
+        }
+        if lacks_keys {
+            tracing::info!(
+                "the newest state is not encrypted to all keys of this member; making a full backup"
+            );
+            self.member.progress.unbased.renew();
+        }
+        let failure = checked.values().flatten().next().cloned();
+        self.standing.lock().key_checks = checked;
+        Ok(failure)
     }
 }

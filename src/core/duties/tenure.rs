@@ -1,6 +1,7 @@
 //! What a leader does in the folder of backups (docs/design/changes.md): it begins a timeline, uploads the changes
 //! (`changes`), asks what a restore would give (`inspection`), and reports the result.
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -65,6 +66,8 @@ pub(super) struct Standing {
     pub(super) unreadable: Option<(Instant, String)>,
     /// Whether the chain must end, because the folder has lost some of it.
     pub(super) must_mend: bool,
+    /// The uploads whose keys were checked, each with the reason if it cannot be decrypted.
+    pub(super) key_checks: BTreeMap<String, Option<String>>,
 }
 
 /// Whether a restore would give the newest upload.
@@ -100,6 +103,7 @@ pub(super) async fn run(member: Uploading) {
             .await;
             *member.progress.own.lock() = None;
             member.progress.unbased.end_if(|_| true);
+            member.progress.unbased.end_renewal(Instant::now());
             consensus.metrics().changes.lag.set(0);
             consensus.metrics().changes.unusable.set(0);
             continue;
@@ -174,6 +178,7 @@ impl Tenure<'_> {
     async fn take_over(&self) -> Result<(Branch, Found), Failure> {
         let (member, machine) = (self.member, self.member.consensus.machine());
         let refused_since = self.standing.lock().refused_since.take();
+        member.folder.check_keys().await?;
         member.consensus.barrier().await?;
         // Clients may have written already. Those changes are not the parent's, which may have gone on elsewhere.
         let first = machine.revision_at_start_of(self.term).filter(|_| self.is_first_of_term);

@@ -46,6 +46,8 @@ pub(super) struct Unbased {
     chain: Arc<Mutex<Option<(Chain, Instant)>>>,
     was_set: Arc<Notify>,
     distrusted: Arc<Mutex<Option<Name>>>,
+    /// Since when a backup with this member's keys is wanted. Writes do not wait for that one.
+    renewal: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Unbased {
@@ -73,7 +75,22 @@ impl Unbased {
         self.chain.lock().take_if(|(chain, _)| is_over(chain));
     }
 
-    /// Waits for a call of [`Unbased::set`] since the last such wait.
+    /// Asks for a full backup, because the newest state needs uploads with other keys.
+    pub(super) fn renew(&self) {
+        *self.renewal.lock() = Some(Instant::now());
+        self.was_set.notify_one();
+    }
+
+    /// Ends a renewal that was asked for up to this time.
+    pub(super) fn end_renewal(&self, until: Instant) {
+        self.renewal.lock().take_if(|since| *since <= until);
+    }
+
+    pub(super) fn wants_backup(&self) -> bool {
+        self.get().is_some() || self.renewal.lock().is_some()
+    }
+
+    /// Waits until a backup was asked for since the last such wait.
     pub(super) async fn was_set(&self) {
         self.was_set.notified().await;
     }

@@ -36,6 +36,8 @@ pub(crate) const BACKUP_PART_IDLE: Duration = Duration::from_hours(1);
 /// Number of bytes to which every backup may unpack: twice the largest store that etcd recommends. A ratio alone would
 /// refuse real backups, whose free pages and repeated values shrink a thousandfold.
 pub(crate) const BACKUP_UNPACKED_BYTES: u64 = 16 << 30;
+/// The same for zstd. Members write it, so it is far above the largest store that was measured, which has 30 GB.
+pub(crate) const BACKUP_UNPACKED_ZSTD_BYTES: u64 = 256 << 30;
 /// A backup may unpack to more, up to this multiple of its packed size. It is a tenth of what gzip can reach.
 pub(crate) const BACKUP_UNPACKED_RATIO: u64 = 100;
 /// Maximum number of pages in the list of a folder. A page of Amazon S3 has 1,000 names. It ends the list of a server
@@ -52,9 +54,18 @@ pub(crate) const BACKUP_ANSWER_BYTES: usize = 16 << 20;
 /// Maximum size of a file with the credentials of a cloud, in bytes. A key or a token has some thousand.
 #[cfg(feature = "clouds")]
 pub(crate) const BACKUP_CREDENTIALS_BYTES: u64 = 1 << 20;
-/// Maximum number of packed bytes for [`BACKUP_WRITE_BYTES`] of a backup. gzip enlarges by less than a hundredth, but
-/// its empty members unpack to nothing.
-pub(crate) const BACKUP_PACKED_STEP_BYTES: u64 = 2 * BACKUP_WRITE_BYTES as u64;
+/// Number of bytes that are unpacked or decrypted in one step. A seed reads 16 pieces at once.
+pub(crate) const BACKUP_UNPACKED_STEP_BYTES: usize = 256 << 10;
+/// Number of packed bytes that must suffice for one such step. A decoder needs up to a further block of 128 KiB. Packing
+/// enlarges by less than a hundredth, but empty frames unpack to nothing.
+pub(crate) const BACKUP_PACKED_STEP_BYTES: usize = 2 * BACKUP_UNPACKED_STEP_BYTES;
+/// Maximum number of keys in a key file. Each adds to every upload. A rotation needs two.
+#[cfg(feature = "encryption")]
+pub(crate) const BACKUP_KEYS: usize = 16;
+/// Maximum size of a key file, in bytes. `age-keygen` writes 2 KiB for a post-quantum key.
+pub(crate) const BACKUP_KEY_FILE_BYTES: usize = 128 << 10;
+/// Maximum size of the header of an encrypted file, in bytes. It fits 20 post-quantum keys, or 300 classic ones.
+pub(crate) const BACKUP_HEADER_BYTES: usize = 32 << 10;
 /// Number of bytes after which a download or a pipe is given up if it does not begin as a backup. It may never end.
 pub(crate) const BACKUP_UNKNOWN_BYTES: u64 = 16 << 20;
 /// Maximum number of permissions of a role, or of roles of a user, in a backup. Each takes up to 72 bytes of memory for 2

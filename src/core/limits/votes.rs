@@ -16,3 +16,5 @@ pub(crate) const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const SURVEY_INTERVAL_CHANGED: Duration = Duration::from_secs(1);
 /// Time for a member to answer a survey: a new connection with TLS, at a round trip of 400 ms.
 pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time before a leader hands over to a preferred zone. It is long, because each election restarts all leases.
+pub(crate) const PREFERRED_LEADER_DELAY: Duration = Duration::from_mins(10);

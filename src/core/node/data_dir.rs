@@ -63,15 +63,15 @@ impl DataDir {
     }
 
     /// Saves a backup with every write that the stopped member holds, and returns its revision. `place` is as for
-    /// [`Embedded::backup`](crate::client::Embedded::backup). It only reads the directory, and keeps temporary
-    /// files in `TMPDIR`.
+    /// [`Embedded::backup`](crate::client::Embedded::backup), but without `age+`. It only reads the directory, and
+    /// keeps temporary files in `TMPDIR`.
     ///
     /// # Errors
     /// [`Error::Locked`] while the member runs, [`Error::Disk`] if its files are damaged, and those of `Embedded::backup`.
     pub async fn backup(&self, place: &str) -> Result<i64, Error> {
         let place = place.parse::<Place>().map_err(Error::Invalid)?;
         let mut reading = Reading::of(&self.0, false).await?;
-        write(&mut reading.saved.backup, &place).await.map_err(|Unwritten(error)| error)?;
+        write(&mut reading.saved.backup, &Places::real(), &place).await.map_err(|Unwritten(error)| error)?;
         Ok(reading.saved.backup.revision())
     }
 }
@@ -204,9 +204,10 @@ impl Reading {
 /// Writes a backup to its place, and returns its size in bytes.
 pub(crate) async fn write<E: From<Error> + From<PlaceError>>(
     backup: &mut Backup,
+    places: &Places,
     place: &Place,
 ) -> Result<u64, E> {
-    let mut upload = Places::real().create(place, backup.padded()).await?;
+    let mut upload = places.create(place, backup.padded()).await?;
     let copying = async {
         let mut bytes = 0;
         while let Some(piece) = backup.next().await? {

@@ -19,6 +19,7 @@ use super::leaderless;
 use super::pods::Pods;
 use crate::config::{Cluster, MemberConfig};
 use crate::core::api::{Clause, Probe, Report};
+use crate::core::backups::place::Places;
 use crate::core::identity::{Membership, NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::membership::probes::ready::{self, Look};
@@ -45,6 +46,8 @@ pub(super) struct Health {
     scale: watch::Receiver<Vec<String>>,
     size: watch::Receiver<Size>,
     pods: Pods,
+    /// The access to the folder of backups, with the member's keys.
+    pub(super) places: Places,
     supervisor: Supervisor,
     /// The newest survey of the members; empty before the first.
     pub(super) survey: watch::Sender<Survey>,
@@ -111,12 +114,13 @@ pub(super) struct Sources {
     pub(super) scale: watch::Receiver<Vec<String>>,
     pub(super) size: watch::Receiver<Size>,
     pub(super) pods: Pods,
+    pub(super) places: Places,
     pub(super) supervisor: Supervisor,
 }
 
 impl Health {
     pub(super) fn new(sources: Sources, config: &MemberConfig, ready: watch::Sender<bool>) -> Self {
-        let Sources { gate, disk, start, scale, size, pods, supervisor } = sources;
+        let Sources { gate, disk, start, scale, size, pods, places, supervisor } = sources;
         let inner = Inner {
             read_index: None,
             leaderless_since: Some(Instant::now()),
@@ -135,6 +139,7 @@ impl Health {
             zone: configured_zone(config),
             preferred_leader_zones: config.preferred_leader_zones.clone(),
             pods,
+            places,
             supervisor,
             name: config.name.clone(),
             serving,

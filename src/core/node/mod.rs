@@ -199,6 +199,7 @@ impl Instance {
             calls: self.calls.clone(),
             refusing: self.refusing.clone(),
             audit: self.audit.clone(),
+            backup_key_file: self.config.backup_key_file.clone(),
             ..Local::new(Arc::new(self.gate.clone()), self.hub.clone())
         }
     }

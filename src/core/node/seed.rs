@@ -34,6 +34,7 @@ pub(super) struct Seed {
     place: Place,
     settings: Seeding,
     places: Places,
+    key_file: Option<PathBuf>,
     spool: Spool,
     env: Env,
     /// Maximum size of the content in bytes; negative if there is no limit.
@@ -87,6 +88,7 @@ impl Seed {
             place,
             settings: Seeding { wanted: settings.wanted.fixed(env.clock.unix_millis()), ..settings },
             places: places(config, env),
+            key_file: config.seed_key_file.clone().or_else(|| config.backup_key_file.clone()),
             spool: Spool { files: env.files.clone(), directory },
             env: env.clone(),
             quota,
@@ -145,7 +147,9 @@ impl Seed {
     async fn fetch(&self) -> Result<(), String> {
         let settings @ Seeding { wanted, may_be_empty, is_standby, .. } = self.settings;
         let now = self.env.clock.unix_millis();
-        let saved = match folder::fetch(&self.places, &self.place, wanted, now, &self.spool).await {
+        // Each attempt reads the keys again, so a corrected file needs no restart.
+        let places = self.places.clone().with_key_file(self.key_file.clone());
+        let saved = match folder::fetch(&places, &self.place, wanted, now, &self.spool).await {
             // A time or a cluster says that there were backups.
             Err(FetchError::Empty(_)) if may_be_empty && wanted == folder::Wanted::default() => {
                 let text = format!("the cluster started empty, because {} has no backup", self.place);

@@ -93,6 +93,7 @@ impl Base {
             supervisor: self.supervisor.clone(),
             scale: seen.subscribe(),
             size: size_keeper.size.subscribe(),
+            places: seed::places(config, &self.env).with_upload_key_file(config.backup_key_file.clone()),
             pods: pods::Pods::new(disk.clone(), state.clone(), place.channels.clone()),
         };
         let health = Health::new(sources, config, ready);
@@ -190,7 +191,7 @@ impl Base {
             tasks: env.tasks.clone(),
             keeping: config.keeping,
             starts_as_standby: config.seeding.is_standby,
-            places: seed::places(&config, &env),
+            places: health.places.clone(),
             uploads: Arc::default(),
             compact_near_quota: config.compact_near_quota,
             compresses: config.compresses,

@@ -89,7 +89,12 @@ fn next(
         })
     };
     let ids = membership.ids();
+    let with_keys =
+        statuses.values().filter(|status| status.serving && status.backup_keys != Some(Vec::new()));
     Survey {
+        backup_keys: with_keys
+            .map(|status| (status.name.clone(), status.backup_keys.clone().unwrap_or_default()))
+            .collect(),
         locations: ids.iter().map(|id| locate(id.ordinal())).collect(),
         self_preferred: ids.iter().copied().filter(prefers_itself).collect(),
         well: ids.into_iter().filter(is_well).collect(),

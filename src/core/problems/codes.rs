@@ -46,6 +46,8 @@ codes! {
         "see docs/disasters.md, \"A member that differs\". If a promotion below level 5 has blocked this cluster, keep the alarm";
     BackupUnusable "backup_unusable" Critical Cluster
         "save a backup with `setstone snapshot save`, and check the folder";
+    BackupKeyUnusable "backup_key_unusable" Critical Member
+        "correct the file of --backup-key-file; the member reads it again by itself";
     StandbyHalted "standby_halted" Critical Cluster
         "`setstone standby reload --from SOURCE` discards the data and follows again; if it has the best data, and clients use no other cluster, `setstone standby promote --force` opens it";
     TwoPrimaries "two_primaries" Critical Cluster
@@ -70,6 +72,8 @@ codes! {
         "before you scale down, restore its access to the API server";
     BackupsFail "backups_fail" Warning Cluster "check the folder of --backup-to, and the member's access to it";
     UploadsFail "uploads_fail" Warning Cluster "check the folder of --backup-to, and the leader's access to it";
+    BackupKeysDiffer "backup_keys_differ" Warning Member
+        "finish the rollout, or restart all members with the same key file (docs/encryption.md)";
     RetentionIgnored "retention_ignored" Warning Cluster "correct --backup-keep-for";
     Demoted "demoted" Warning Cluster
         "run `setstone standby follow --from PRIMARY` at this cluster. If the promotion was interrupted, repeat it";

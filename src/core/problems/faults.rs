@@ -1,4 +1,4 @@
-//! Faults that clients do not notice yet: damage, missing members, unusable TLS files and lost audit lines.
+//! Faults that clients do not notice yet: damage, missing members, unusable TLS files or backup keys, and lost audit lines.
 
 use super::codes::Code;
 use crate::core::limits;
@@ -26,6 +26,13 @@ pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
     }
     if let Some(reason) = &status.audit_loss {
         found.push(Code::AuditLinesLost.at(name, format!("its audit log has lost lines: {reason}")));
+    }
+    if let Some(error) = &status.backup_key_error {
+        found.push(Code::BackupKeyUnusable.at(name, format!("it uploads nothing, because {error}")));
+    }
+    if !status.backup_keys_lacked_by.is_empty() {
+        let peers = status.backup_keys_lacked_by.join(", ");
+        found.push(Code::BackupKeysDiffer.at(name, format!("{peers} cannot decrypt its backups")));
     }
     found
 }

@@ -52,6 +52,8 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("certificate_unusable", json!({ "unusableCertificates": [{ "seconds": 30 }] })),
         ("members_missing", json!({ "missingMembers": { "seconds": 60 } })),
         ("state_damaged", json!({ "disk": { "damaged": true } })),
+        ("backup_key_unusable", json!({ "backupKeyError": "" })),
+        ("backup_keys_differ", json!({ "backupKeysLackedBy": ["b"] })),
         ("audit_lines_lost", json!({ "auditLoss": "" })),
         ("member_down", json!({ "survival": { "locations": [{ "name": "a" }, { "name": "b" }] } })),
         ("quorum_in_one_location", json!({ "survival": { "risks": [{}] } })),

@@ -2,6 +2,7 @@
 //!
 //! * `answers`: requests whose answers are lost or late
 //! * `histories`: copies, heirs, and every revision of a random program
+//! * `keys`: encrypted uploads
 //! * `losses`: total losses
 //! * `outages`: a store that is away, or has lost objects
 //! * `problems`: what `status --check` says, and when
@@ -10,6 +11,8 @@
 
 mod answers;
 mod histories;
+#[cfg(feature = "encryption")]
+mod keys;
 mod losses;
 mod outages;
 mod problems;

@@ -17,7 +17,7 @@ use crate::client::{Client as _, Consistency, Range, Refusal, Remote};
 use crate::config::duration;
 use crate::core::backups::folder::Saved;
 use crate::core::backups::folder::names::time;
-use crate::core::backups::place::Place;
+use crate::core::backups::place::{Place, Places};
 use crate::core::env::Clock as _;
 use crate::core::env::clock::SystemClock;
 use crate::core::limits;
@@ -35,6 +35,7 @@ pub(super) struct Checks {
 }
 
 pub(super) async fn status(
+    places: &Places,
     place: &Place,
     moment: Moment,
     checks: Checks,
@@ -49,7 +50,7 @@ pub(super) async fn status(
         let _working = Working::on("waiting for the next upload");
         tokio::time::sleep(age.min(limits::PIECE_LATE)).await;
     }
-    let (now, saved) = (SystemClock.unix_millis(), moment.fetch(place).await?);
+    let (now, saved) = (SystemClock.unix_millis(), moment.fetch(places, place).await?);
     // First, because compaction goes on.
     let compared = match &store {
         Some(store) => Some(compare(&saved, store).await),

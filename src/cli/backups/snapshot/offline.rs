@@ -11,7 +11,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::cli::printing::output;
 use crate::cli::printing::progress::Working;
 use crate::cli::printing::text::Encoding;
-use crate::core::backups::place::Place;
+use crate::core::backups::place::{Place, Places};
 use crate::core::error::Error;
 use crate::core::node::data_dir::{self, Reading};
 use crate::core::raft::backup_offline::{Loss, Saved};
@@ -19,6 +19,7 @@ use crate::core::raft::backup_offline::{Loss, Saved};
 pub(super) async fn save(
     root: &Path,
     salvage: bool,
+    places: &Places,
     place: &Place,
     global: &Global,
     out: &mut dyn Write,
@@ -33,11 +34,11 @@ pub(super) async fn save(
         error => Failure::of_directory(error),
     })?;
     let Saved { backup, cluster, loss } = &mut reading.saved;
-    let bytes = data_dir::write::<Failure>(backup, place).await?;
+    let bytes = data_dir::write::<Failure>(backup, places, place).await?;
     working.end();
     if global.json {
         let document = json!({
-            "file": place.to_string(),
+            "file": place.with_encryption(false).to_string(),
             "bytes": bytes,
             "cluster_id": output::id(cluster.0),
             "revision": backup.revision(),

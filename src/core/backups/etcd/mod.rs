@@ -27,7 +27,7 @@ mod writer;
 
 pub(crate) use gaps::last_gap;
 pub use reader::Reader;
-pub(crate) use reader::{cluster, verify};
+pub(crate) use reader::{Position, cluster, position, verify};
 pub use status::{Status, status};
 pub(crate) use writer::Encoder;
 pub use writer::{Origin, Writer};

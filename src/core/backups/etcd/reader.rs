@@ -97,6 +97,23 @@ pub(crate) fn cluster(files: &dyn Files, path: &Path) -> Result<u64> {
     Ok(Settings::read(&database)?.meta.get(keys::CLUSTER).and_then(keys::number).unwrap_or_default())
 }
 
+/// Which state a file holds.
+pub(crate) struct Position {
+    /// 0 if etcd wrote the file.
+    pub(crate) cluster: u64,
+    /// Index of the last applied entry.
+    pub(crate) index: u64,
+    pub(crate) revision: i64,
+}
+
+/// Returns which state a file holds. It does not verify the file.
+pub(crate) fn position(files: &dyn Files, path: &Path) -> Result<Position> {
+    let meta = Settings::read(&open_unverified(files, path)?)?.meta;
+    let [cluster, index] =
+        [keys::CLUSTER, keys::INDEX].map(|key| meta.get(key).and_then(keys::number).unwrap_or_default());
+    Ok(Position { cluster, index, revision: Reader::reopen(files, path)?.head.revision })
+}
+
 /// Starts reading a bucket that every etcd has. Without it the file would look empty, or open to everybody.
 pub(super) fn required(database: &Database, bucket: &[u8]) -> Result<Cursor> {
     let missing =

@@ -34,6 +34,8 @@ pub(crate) enum Verdict {
     Broken(String),
     /// It refuses to choose, or gives another history. That needs an operator.
     Foreign(String),
+    /// It cannot decrypt an upload. Names do not tell that, so [`audit`] never finds it.
+    Undecryptable(String),
 }
 
 /// Asks the code that restores about the history of `own`.

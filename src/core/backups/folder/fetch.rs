@@ -9,15 +9,19 @@ use super::catalog::Catalog;
 use super::choice::{Choice, choose};
 use super::decoder::Decoder;
 use super::last_changes::LastChanges;
-use super::line::last_reachable;
+use super::line::{Stretch, last_reachable};
 use super::lineage::Lineage;
 use super::names::{PieceName, time};
 use super::notes::SavedRole;
 use super::replay::{Later, Sum};
-use super::requests::{Folder, hedged, refused};
+use super::requests::{Folder, refused};
 use super::saved::{Origin, Saved};
+use crate::core::backups::etcd;
 use crate::core::backups::place::name::Name;
-use crate::core::backups::place::{Place, PlaceError, Places, Portion, Remedy, Scratch, Spool};
+use crate::core::backups::place::{
+    Fetched, Place, PlaceError, Places, Portion, ReadError, Remedy, Scratch, Spool,
+};
+use crate::core::identity::ClusterId;
 use crate::core::limits;
 
 /// Why there is no saved state.
@@ -26,8 +30,30 @@ pub(crate) enum FetchError {
     /// The folder could be listed, and holds no backup.
     #[error("{0}: there is no backup of this name, and none in a folder of this name")]
     Empty(Place),
+    /// The full backup is damaged.
+    #[error(transparent)]
+    Damaged(PlaceError),
     #[error(transparent)]
     Place(#[from] PlaceError),
+}
+
+impl From<ReadError> for FetchError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Damaged(error) => Self::Damaged(error),
+            ReadError::NoKey(error) | ReadError::Place(error) => Self::Place(error),
+        }
+    }
+}
+
+/// Adds to the error of a piece what can still be restored. A missing key is no reason to take an older state.
+fn with_reach(error: ReadError, reach: &str) -> PlaceError {
+    match error {
+        ReadError::NoKey(error) => error,
+        ReadError::Damaged(error) | ReadError::Place(error) => {
+            PlaceError { reason: format!("{}. {reach}", error.reason), ..error }
+        }
+    }
 }
 
 impl Folder {
@@ -39,9 +65,8 @@ impl Folder {
         mut read: Decoder,
         scratch: &Scratch,
         most: u64,
-    ) -> Result<(Decoder, Vec<Portion>), PlaceError> {
-        let (place, mut portions) = (self.at(&piece), Vec::new());
-        let mut content = hedged(limits::FOLDER_PATIENCE, || self.places.read(&place)).await?;
+    ) -> Result<(Decoder, Vec<Portion>), ReadError> {
+        let (mut content, mut portions) = (self.open(piece).await?, Vec::new());
         let mut has_more = true;
         while has_more {
             let next = if read.is_paused { Some(bytes::Bytes::new()) } else { content.try_next().await? };
@@ -77,7 +102,8 @@ impl Folder {
         }
         let (highest, noted) = (catalog.highest_reached(), catalog.role_of(choice.tip.branch.cluster));
         drop(catalog);
-        let file = self.places.fetch(&self.at(&choice.stretch.backup), spool).await?;
+        let file = self.fetch_backup(&choice.stretch, spool).await?;
+        choice.stretch.pieces = choice.stretch.needed().to_vec();
         let later =
             if choice.stretch.pieces.is_empty() { None } else { Some(self.later(&choice, spool).await?) };
         // Below level 5, only the uploads tell the role.
@@ -87,13 +113,34 @@ impl Folder {
         Ok(Saved { later, origin, warnings, ..Saved::of_file(file) })
     }
 
+    /// Fetches the full backup of a stretch, and refuses another one under its name.
+    async fn fetch_backup(&self, stretch: &Stretch, spool: &Spool) -> Result<Fetched, ReadError> {
+        let (name, place) = (stretch.backup, self.at(&stretch.backup));
+        let file = self.places.fetch_content(&place, spool).await?;
+        let copy = file.clone();
+        // A file that does not tell is in another format, or is refused when it is opened.
+        let found = self.places.blocking(&place, move || Ok(etcd::position(&copy, copy.path()).ok())).await?;
+        let Some(etcd::Position { cluster, index, revision }) = found else { return Ok(file) };
+        // A revision without a change can be missing from the file. The label's index was read before the state.
+        let is_older = revision < name.revision && index < stretch.label.index;
+        if is_older || revision > name.revision || ![0, name.cluster.0].contains(&cluster) {
+            let why = format!(
+                "the backup is damaged or misnamed: it holds revision {revision} of the cluster {}. Move it out of the folder",
+                ClusterId(cluster)
+            );
+            return Err(ReadError::Damaged(refused(&place, why)));
+        }
+        Ok(file)
+    }
+
     /// Adds the changes of the next piece that were made up to a time. Returns the time of the chosen state.
     async fn extend(&self, choice: &mut Choice, until: Option<u64>) -> Result<u64, PlaceError> {
         let millis = choice.stretch.millis();
         let Some((next, until)) = choice.next.filter(|next| next.to > next.from).zip(until) else {
             return Ok(millis);
         };
-        let read = self.read_until(next, until).await?;
+        let read = self.read_until(next, until).await;
+        let read = read.map_err(|error| with_reach(error, &choice.stretch.last_reachable()))?;
         let damaged =
             |why| refused(&self.at(&next), format!("it {why}. {}", choice.stretch.last_reachable()));
         read.verify(&next).map_err(damaged)?;
@@ -154,13 +201,13 @@ impl Folder {
             let added = copied.and_then(|(mut read, copied)| {
                 last.append(std::mem::take(&mut read.last));
                 portions.extend(copied);
-                sum.add(&name, read).map_err(|why| refused(&self.at(&name), format!("it {why}")))
+                sum.add(&name, read).map_err(|why| refused(&self.at(&name), format!("it {why}")).into())
             });
             let reached = match before.replace(name).filter(|piece| piece.to > first.revision) {
                 Some(piece) => last_reachable(piece.millis, piece.to),
                 None => format!("The last reachable time is {}, in {first} alone", time(first.millis())),
             };
-            added.map_err(|error| PlaceError { reason: format!("{}. {reached}", error.reason), ..error })?;
+            added.map_err(|error| with_reach(error, &reached))?;
         }
         Ok((sum, portions, last))
     }
@@ -200,18 +247,20 @@ async fn fetch_file(
     place: &Place,
     wanted: Wanted,
     spool: &Spool,
-) -> Result<Saved, PlaceError> {
+) -> Result<Saved, ReadError> {
     if wanted != Wanted::default() {
         return Err(refused(
             place,
             "a time, a revision or a cluster can only be chosen in a folder of automatic backups",
-        ));
+        )
+        .into());
     }
-    let mut saved = Saved::of_file(places.fetch(place, spool).await?);
-    let text = place.to_string();
+    let mut saved = Saved::of_file(places.fetch_content(place, spool).await?);
+    let text = place.with_encryption(false).to_string();
     let (folder, name) = text.rsplit_once('/').unwrap_or((".", &text));
     // A packed copy is the same backup.
-    let Some(name) = Name::parse(name.strip_suffix(".gz").unwrap_or(name)) else { return Ok(saved) };
+    let name = name.trim_end_matches(".age").trim_end_matches(".zst").trim_end_matches(".gz");
+    let Some(name) = Name::parse(name) else { return Ok(saved) };
     let (mut highest, mut role) = (name.revision, SavedRole::default());
     if let Some(folder) = format!("{folder}/").parse().ok().filter(Place::may_be_folder) {
         match (Folder { places: places.clone(), place: folder }).catalog().await {
@@ -224,7 +273,7 @@ async fn fetch_file(
             Err(error) if error.remedy == Remedy::Change => {
                 saved.warnings.push(format!("the revisions of newer backups are not known: {error}"));
             }
-            Err(error) => return Err(error),
+            Err(error) => return Err(error.into()),
         }
     }
     saved.origin = Some(Origin { cluster: name.cluster, millis: name.millis(), highest, role });

@@ -52,6 +52,19 @@ impl Stretch {
         self.pieces.last().map_or(self.backup.millis(), |piece| piece.millis)
     }
 
+    /// Returns the pieces that a restore reads. If a leader had taken over before the backup, that has all that earlier
+    /// leaders uploaded. Their pieces may need a key that was given up.
+    pub(super) fn needed(&self) -> &[PieceName] {
+        let (backup, timeline) = (self.backup, self.label.timeline);
+        let takes_over = |[before, first]: &[PieceName; 2]| {
+            before.part.term != first.part.term
+                && first.part.term <= timeline
+                && first.from <= backup.revision
+                && first.millis <= backup.millis()
+        };
+        self.pieces.split_at(self.pieces.array_windows().rposition(takes_over).map_or(0, |at| at + 1)).1
+    }
+
     /// Returns the refusal of anything after the stretch, if a piece is missing there.
     pub(super) fn missing(&self) -> Option<String> {
         let next = self.stranded?;
@@ -243,6 +256,13 @@ impl<'a> Line<'a> {
             Some(why) => Err(Undecided::Refused(why)),
             None => Ok(Some(stretch)),
         }
+    }
+
+    /// Returns one upload of each writer that the newest state needs: the backup, and each leader's first piece.
+    pub(crate) fn one_upload_per_writer(&self) -> Result<Vec<String>, Undecided> {
+        let Some(stretch) = self.newest()? else { return Ok(Vec::new()) };
+        let firsts = stretch.needed().chunk_by(|a, b| a.part.term == b.part.term).filter_map(<[_]>::first);
+        Ok([stretch.backup.to_string()].into_iter().chain(firsts.map(ToString::to_string)).collect())
     }
 
     /// Returns for each chain the last backup at or before a revision, the newest first.

@@ -12,7 +12,9 @@ use super::decoder::Decoder;
 use super::lineage::Lineage;
 use super::names::{Descent, Part, PieceName};
 use super::notes::{self, Note};
-use crate::core::backups::place::{Listing, Place, PlaceError, Places, Remedy};
+use crate::core::backups::place::{
+    ByteStream, Chunks, Listing, Place, PlaceError, Places, ReadError, Remedy,
+};
 use crate::core::limits;
 
 /// Makes a request that may be repeated. If it gets no answer within `patience`, an equal one runs beside it, and the
@@ -111,24 +113,43 @@ impl Folder {
         }
     }
 
+    async fn download(&self, place: &Place) -> Result<ByteStream, PlaceError> {
+        hedged(limits::FOLDER_PATIENCE, || self.places.read(place)).await
+    }
+
+    /// Returns the decrypted bytes of a piece.
+    pub(super) async fn open(&self, piece: PieceName) -> Result<Chunks, ReadError> {
+        let place = self.at(&piece);
+        Box::pin(self.places.decrypted(&place, self.download(&place).await?)).await
+    }
+
+    /// Returns whether an upload is encrypted to every key. Fails if it is encrypted to none.
+    pub(crate) async fn has_all_keys(&self, name: &str) -> Result<bool, ReadError> {
+        let place = self.place.join(name);
+        Box::pin(self.places.has_all_keys(&place, self.download(&place).await?)).await
+    }
+
+    /// Fails if uploads must be encrypted, and the keys are missing.
+    pub(crate) async fn check_keys(&self) -> Result<(), PlaceError> {
+        self.places.check_keys(&self.place).await
+    }
+
     /// Returns whether the folder refuses to send an upload.
     pub(crate) async fn refuses(&self, name: &impl ToString) -> Result<bool, PlaceError> {
-        let place = self.at(name);
-        match hedged(limits::FOLDER_PATIENCE, || self.places.read(&place)).await {
+        match self.download(&self.at(name)).await {
             Err(error) if error.remedy == Remedy::Wait => Err(error),
             opened => Ok(opened.is_err()),
         }
     }
 
     /// Reads a piece, and keeps none of its changes.
-    pub(crate) async fn read(&self, piece: PieceName) -> Result<Decoder, PlaceError> {
+    pub(crate) async fn read(&self, piece: PieceName) -> Result<Decoder, ReadError> {
         self.read_until(piece, 0).await
     }
 
     /// Reads a piece for its last moment up to a time.
-    pub(super) async fn read_until(&self, piece: PieceName, millis: u64) -> Result<Decoder, PlaceError> {
-        let place = self.at(&piece);
-        let mut content = hedged(limits::FOLDER_PATIENCE, || self.places.read(&place)).await?;
+    pub(super) async fn read_until(&self, piece: PieceName, millis: u64) -> Result<Decoder, ReadError> {
+        let mut content = self.open(piece).await?;
         let mut read = Decoder::until(millis);
         while content.try_next().await?.is_some_and(|bytes| read.feed(&bytes)) {}
         Ok(read)

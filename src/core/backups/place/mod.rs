@@ -6,7 +6,9 @@
 //! * `name`: names of the backups that members make by themselves
 //! * `local`: files, devices, pipes, standard input and output
 //! * `partial`: incomplete files, and the removal of those that killed writers have left
-//! * `packing`: backups that were packed with gzip or another program
+//! * `upload`: a backup that is being written
+//! * `packing`: backups that were packed with zstd, gzip or another program; `decoding` runs the decoders
+//! * `encryption`: encrypted files; `keys`, or `no_keys` without the feature `encryption`: the calls to age
 //! * `fetched`: a backup as a file, for formats that need random access
 //! * `scratch`: a temporary file for several downloads; `compressed`: the copy of a backup in one
 //! * `folders`: what a folder contains, and its removal
@@ -22,18 +24,26 @@ mod cloud_http;
 #[cfg(feature = "clouds")]
 mod cloud_settings;
 mod compressed;
+mod decoding;
+mod encryption;
 mod fetched;
 mod folders;
+#[cfg_attr(not(feature = "encryption"), path = "no_keys.rs")]
+mod keys;
 mod local;
 pub mod name;
 mod packing;
 mod partial;
 mod scratch;
+mod upload;
 #[cfg(feature = "clouds")]
 mod web;
 
+pub(crate) use decoding::{Chunks, ReadError};
 pub use fetched::Fetched;
 pub(crate) use scratch::{Portion, Scratch};
+pub(crate) use upload::Sum;
+pub use upload::Upload;
 
 use std::fmt;
 use std::io;
@@ -48,11 +58,23 @@ use futures::stream::BoxStream;
 use crate::core::env::real_files::RealFiles;
 use crate::core::env::tasks::Threads;
 use crate::core::env::{Files, Tasks, run_blocking};
-use crate::core::limits;
+
+/// What precedes the scheme of a place whose files are encrypted.
+const ENCRYPTED: &str = "age+";
+const WITHOUT_ENCRYPTION: &str = "this program was built without the feature \"encryption\"";
 
 /// Where a backup is, or a folder of backups: a path, `-`, `https://…`, `s3://…`, `gs://…` or `az://…`.
+///
+/// With `age+` before the scheme, as in `age+s3://…` or `age+file://PATH`, backups are encrypted when they are written.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Place(Kind);
+pub struct Place(Kind, Form);
+
+/// How backups are written to a place.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    Plain,
+    Encrypted,
+}
 
 #[derive(Clone, PartialEq, Eq)]
 enum Kind {
@@ -114,19 +136,29 @@ impl FromStr for Place {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        match text.strip_prefix(ENCRYPTED).filter(|rest| rest.contains("://")) {
+            None => Ok(Self(Kind::parse(text)?, Form::Plain)),
+            Some(rest) if cfg!(feature = "encryption") => Ok(Self(Kind::parse(rest)?, Form::Encrypted)),
+            Some(_) => Err(WITHOUT_ENCRYPTION.into()),
+        }
+    }
+}
+
+impl Kind {
+    fn parse(text: &str) -> Result<Self, String> {
         let Some((scheme, rest)) = text.split_once("://") else {
             return match text {
                 "" => Err("the place of the backup is empty".into()),
-                "-" => Ok(Self(Kind::Standard)),
-                path => Ok(Self(Kind::Path(path.into()))),
+                "-" => Ok(Self::Standard),
+                path => Ok(Self::Path(path.into())),
             };
         };
         match scheme {
-            "file" => Ok(Self(Kind::Path(rest.into()))),
+            "file" => Ok(Self::Path(rest.into())),
             #[cfg(feature = "clouds")]
-            "http" | "https" => web::check(text).map(|()| Self(Kind::Web(text.to_owned()))),
+            "http" | "https" => web::check(text).map(|()| Self::Web(text.to_owned())),
             #[cfg(feature = "clouds")]
-            "s3" | "gs" | "az" => cloud::Location::new(scheme, rest).map(|at| Self(Kind::Cloud(at))),
+            "s3" | "gs" | "az" => cloud::Location::new(scheme, rest).map(Self::Cloud),
             #[cfg(not(feature = "clouds"))]
             "http" | "https" | "s3" | "gs" | "az" => Err(format!(
                 "this program was built without access to {scheme}://; build it with the feature \"clouds\", or \
@@ -145,8 +177,12 @@ impl fmt::Debug for Place {
 
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_encrypted() && !self.is_standard() {
+            f.write_str(ENCRYPTED)?;
+        }
         match &self.0 {
             Kind::Standard => f.write_str("-"),
+            Kind::Path(path) if self.is_encrypted() => write!(f, "file://{}", path.display()),
             Kind::Path(path) => write!(f, "{}", path.display()),
             // The query of a signed URL grants access.
             #[cfg(feature = "clouds")]
@@ -158,6 +194,20 @@ impl fmt::Display for Place {
 }
 
 impl Place {
+    fn of_path(path: PathBuf) -> Self {
+        Self(Kind::Path(path), Form::Plain)
+    }
+
+    /// Returns whether backups are encrypted when they are written here.
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.1 == Form::Encrypted
+    }
+
+    /// Returns the same place, for backups that are encrypted or are not.
+    pub(crate) fn with_encryption(&self, encrypts: bool) -> Self {
+        Self(self.0.clone(), if encrypts { Form::Encrypted } else { Form::Plain })
+    }
+
     /// Returns whether this is standard input or output.
     pub fn is_standard(&self) -> bool {
         self.0 == Kind::Standard
@@ -180,11 +230,11 @@ impl Place {
     pub fn join(&self, name: &str) -> Self {
         match &self.0 {
             Kind::Standard => self.clone(),
-            Kind::Path(path) => Self(Kind::Path(path.join(name))),
+            Kind::Path(path) => Self(Kind::Path(path.join(name)), self.1),
             #[cfg(feature = "clouds")]
             Kind::Web(_) => self.clone(),
             #[cfg(feature = "clouds")]
-            Kind::Cloud(location) => Self(Kind::Cloud(location.join(name))),
+            Kind::Cloud(location) => Self(Kind::Cloud(location.join(name)), self.1),
         }
     }
 
@@ -234,6 +284,7 @@ impl Spool {
 pub struct Places {
     files: Arc<dyn Files>,
     tasks: Arc<dyn Tasks>,
+    key_file: Option<Arc<encryption::KeyFile>>,
     #[cfg(feature = "clouds")]
     buckets: Arc<bucket::Buckets>,
 }
@@ -253,6 +304,7 @@ impl Places {
         Self {
             files,
             tasks,
+            key_file: None,
             #[cfg(feature = "clouds")]
             buckets: Arc::default(),
         }
@@ -265,33 +317,12 @@ impl Places {
         Self { buckets: Arc::new(buckets), ..self }
     }
 
-    /// Begins to write a backup of about `bytes` bytes. It replaces one of the same name, once it is
-    /// complete. Devices and pipes get the bytes as they come.
-    pub async fn create(&self, place: &Place, bytes: u64) -> Result<Upload, PlaceError> {
-        let target = match &place.0 {
-            Kind::Standard => Target::Local(local::Output::standard()),
-            Kind::Path(path) => {
-                let (files, path) = (self.files.clone(), path.clone());
-                let output = self.blocking(place, move || local::Output::create(&files, &path)).await?;
-                Target::Local(output)
-            }
-            #[cfg(feature = "clouds")]
-            Kind::Web(_) => {
-                return Err(
-                    place.error(Remedy::Change, "a web server is only read; use s3://, gs:// or az://")
-                );
-            }
-            #[cfg(feature = "clouds")]
-            Kind::Cloud(location) => Target::Cloud(location.open(&self.buckets, place).create(bytes).await?),
-        };
-        // Only the parts of an object depend on the size.
-        let _ = bytes;
-        Ok(Upload { place: place.clone(), places: self.clone(), target, waiting: BytesMut::new() })
-    }
-
     /// Writes a small file or object in one request, and replaces one of the same name. It is whole and durable when
-    /// this returns. Missing directories are created.
+    /// this returns. Missing directories are created. For an encrypted place, the bytes come from [`Places::seal`].
     pub(crate) async fn put(&self, place: &Place, bytes: Bytes) -> Result<(), PlaceError> {
+        if place.is_encrypted() && !bytes.is_empty() && !bytes.starts_with(encryption::SIGNATURE) {
+            return Err(place.error(Remedy::Change, "this place takes no plain text"));
+        }
         match &place.0 {
             Kind::Path(path) => {
                 let (files, path) = (self.files.clone(), path.clone());
@@ -305,7 +336,6 @@ impl Places {
     }
 
     /// Returns all of a small file or object. Fails if it has more than `most_bytes`.
-    #[cfg(test)]
     pub(crate) async fn get(&self, place: &Place, most_bytes: usize) -> Result<Bytes, PlaceError> {
         let mut content = self.read(place).await?;
         let mut all = BytesMut::new();
@@ -349,30 +379,6 @@ impl Places {
         .boxed())
     }
 
-    /// Returns a backup as a file, for formats that need random access. Anything but a regular file is compressed
-    /// to a file without a name in `spool`, which disappears when it is closed. Gzip is unpacked to such a file; another
-    /// packing is an error.
-    pub async fn fetch(&self, place: &Place, spool: &Spool) -> Result<Fetched, PlaceError> {
-        let fetched = self.fetch_as_it_is(place, spool).await?;
-        self.unpack(place, fetched, spool, packing::most_unpacked).await
-    }
-
-    async fn fetch_as_it_is(&self, place: &Place, spool: &Spool) -> Result<Fetched, PlaceError> {
-        if let Kind::Path(path) = &place.0 {
-            let (files, from) = (self.files.clone(), path.clone());
-            let opened = self.blocking(place, move || local::open_regular(&*files, &from)).await?;
-            if let Some(file) = opened {
-                return Ok(Fetched::original(path.clone(), file, self.files.clone()));
-            }
-        }
-        let mut content = packing::while_known(place, self.read(place).await?);
-        let mut copy = compressed::CompressedCopy::new(self.scratch(spool).await?);
-        while let Some(bytes) = content.next().await {
-            copy.write(&bytes?).await?;
-        }
-        Ok(Fetched::copy(place, copy.finish().await?))
-    }
-
     /// Copies a backup, uncompressed, to a file without a name in `spool`. Messages call it `place`.
     pub async fn keep(
         &self,
@@ -380,7 +386,7 @@ impl Places {
         mut content: ByteStream,
         spool: &Spool,
     ) -> Result<Fetched, PlaceError> {
-        let (spool, copy) = (spool.clone(), Place(Kind::Path(spool.directory.clone())));
+        let (spool, copy) = (spool.clone(), Place::of_path(spool.directory.clone()));
         let mut file = self.blocking(&copy, move || spool.unnamed()).await?;
         let mut offset = 0;
         while let Some(bytes) = content.next().await {
@@ -405,103 +411,14 @@ impl Places {
         }
     }
 
-    async fn blocking<T: Send + 'static>(
+    /// Runs a job on a thread for blocking work. Its error is one of `place`.
+    pub(super) async fn blocking<T: Send + 'static>(
         &self,
         place: &Place,
         job: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> Result<T, PlaceError> {
         let done = run_blocking(&*self.tasks, job).await.and_then(|result| result);
         done.map_err(|error| place.io_error(&error))
-    }
-}
-
-enum Target {
-    Local(local::Output),
-    #[cfg(feature = "clouds")]
-    Cloud(cloud::Parts),
-    /// An earlier write failed.
-    Failed,
-}
-
-/// A backup that is being written. Without [`Upload::finish`] there is no new backup.
-pub struct Upload {
-    place: Place,
-    places: Places,
-    target: Target,
-    waiting: BytesMut,
-}
-
-impl fmt::Debug for Upload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Upload").field("place", &self.place).finish_non_exhaustive()
-    }
-}
-
-impl Upload {
-    /// Writes the next bytes. After an error, nothing remains of the backup.
-    pub async fn write(&mut self, bytes: &[u8]) -> Result<(), PlaceError> {
-        self.waiting.extend_from_slice(bytes);
-        let size = match &self.target {
-            #[cfg(feature = "clouds")]
-            Target::Cloud(parts) => parts.size(),
-            Target::Local(_) | Target::Failed => limits::BACKUP_WRITE_BYTES,
-        };
-        while self.waiting.len() >= size {
-            let next = self.waiting.split_to(size).freeze();
-            self.pass_on(next).await?;
-        }
-        Ok(())
-    }
-
-    /// Completes the backup, which has its name when this returns.
-    pub async fn finish(mut self) -> Result<(), PlaceError> {
-        let last = self.waiting.split().freeze();
-        if !last.is_empty() {
-            self.pass_on(last).await?;
-        }
-        match std::mem::replace(&mut self.target, Target::Failed) {
-            Target::Local(output) => self.places.blocking(&self.place, move || output.finish()).await,
-            #[cfg(feature = "clouds")]
-            Target::Cloud(parts) => parts.finish(&self.place).await,
-            Target::Failed => Err(self.failed_before()),
-        }
-    }
-
-    /// Completes the backup if `written` is a success, and otherwise removes it. Returns `written`.
-    pub(crate) async fn conclude<T, E: From<PlaceError>>(self, written: Result<T, E>) -> Result<T, E> {
-        match written {
-            Ok(_) => self.finish().await?,
-            Err(_) => self.abort().await,
-        }
-        written
-    }
-
-    /// Gives up: removes what was written so far.
-    #[cfg_attr(not(feature = "clouds"), allow(clippy::unused_async))]
-    pub async fn abort(mut self) {
-        match std::mem::replace(&mut self.target, Target::Failed) {
-            #[cfg(feature = "clouds")]
-            Target::Cloud(mut parts) => parts.abort().await,
-            // Dropping an incomplete file removes it.
-            Target::Local(_) | Target::Failed => {}
-        }
-    }
-
-    async fn pass_on(&mut self, bytes: Bytes) -> Result<(), PlaceError> {
-        self.target = match std::mem::replace(&mut self.target, Target::Failed) {
-            Target::Local(mut output) => {
-                let written = move || output.write(&bytes).map(|()| output);
-                Target::Local(self.places.blocking(&self.place, written).await?)
-            }
-            #[cfg(feature = "clouds")]
-            Target::Cloud(parts) => Target::Cloud(parts.write(&self.place, bytes).await?),
-            Target::Failed => return Err(self.failed_before()),
-        };
-        Ok(())
-    }
-
-    fn failed_before(&self) -> PlaceError {
-        self.place.error(Remedy::Wait, "an earlier write failed")
     }
 }
 

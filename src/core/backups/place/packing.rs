@@ -1,15 +1,16 @@
-//! Backups that were packed after they were saved. Gzip is unpacked; for other packings, the error names the command.
+//! Packed backups. Zstd and gzip are unpacked during the download; for other packings, the error names the command.
 
 use std::io::{self, Read};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use flate2::read::MultiGzDecoder;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::compressed::CompressedCopy;
-use super::{ByteStream, Fetched, Place, PlaceError, Places, Remedy, Spool};
+use super::decoding::{Chunks, Decoding, Input, ReadError, peek};
+use super::{Fetched, Kind, Place, PlaceError, Places, Remedy, Spool, encryption, local};
 use crate::core::backups::bolt;
-use crate::core::env::Files as _;
-use crate::core::env::files::{File, Open};
 use crate::core::limits;
 use crate::core::storage::snapshot::is_snapshot;
 
@@ -22,9 +23,11 @@ type Packing = (&'static str, usize, &'static [u8], &'static str);
 const GZIP: Packing = ("gzip", 0, b"\x1f\x8b", "gzip -dc < FILE > backup.db");
 
 /// Tar is the first, because it begins with the name of a file, which may look like another signature.
-const PACKINGS: [Packing; 14] = [
+const PACKINGS: [Packing; 16] = [
     ("tar", 257, b"ustar", "tar -xf FILE"),
     GZIP,
+    ("age", 0, encryption::SIGNATURE, "age -d -i KEYS < FILE > backup.db"),
+    ("age --armor", 0, b"-----BEGIN AGE ENCRYPTED FILE", "age -d -i KEYS < FILE > backup.db"),
     ("zstd", 0, b"\x28\xb5\x2f\xfd", "zstd -dc < FILE > backup.db"),
     // pzstd begins with a skippable frame.
     ("zstd", 0, b"\x50\x2a\x4d\x18", "zstd -dc < FILE > backup.db"),
@@ -52,139 +55,122 @@ fn packing(start: &[u8]) -> Option<Packing> {
     PACKINGS.into_iter().find(matches).filter(|_| !is_backup(start))
 }
 
-/// Checks the start of what gzip has packed, so that no other content is unpacked.
-fn check_unpacked(start: &[u8]) -> Result<(), String> {
+/// Checks the start of what a packing contains, so that no other content is unpacked.
+fn check_unpacked((outer, .., unpack): Packing, start: &[u8]) -> Result<(), String> {
     match packing(start) {
         None if is_backup(start) => Ok(()),
-        None => {
-            Err("it is packed with gzip, and contains neither a backup of etcd nor one of Setstone".into())
-        }
+        None => Err(format!(
+            "it is packed with {outer}, and contains neither a backup of etcd nor one of Setstone"
+        )),
         Some((name @ "tar", .., command)) => {
-            Err(format!("it is packed with {name} and gzip; unpack it first: {command}"))
+            Err(format!("it is packed with {name} and {outer}; unpack it first: {command}"))
         }
         Some((name, ..)) => {
-            Err(format!("it is packed with {name} and then gzip; unpack it first: {}", GZIP.3))
+            Err(format!("it is packed with {name} and then {outer}; unpack it first: {unpack}"))
         }
     }
 }
 
-/// Returns `content`, which ends with an error if it is long, and begins neither as a backup nor as a packed file.
-pub(super) fn while_known(place: &Place, content: ByteStream) -> ByteStream {
-    let (place, mut start, mut length) = (place.clone(), Vec::new(), 0);
+/// Returns `content`, which ends with an error once `check` refuses its length so far.
+fn limited(place: &Place, content: Chunks, check: impl Fn(u64) -> Option<String> + Send + 'static) -> Chunks {
+    let (place, mut length) = (place.clone(), 0);
     let checked = content.map(move |bytes| {
         let bytes = bytes?;
-        start.extend(bytes.iter().take(START_BYTES - start.len()));
         length += bytes.len() as u64;
-        if length > limits::BACKUP_UNKNOWN_BYTES && !is_backup(&start) && packing(&start).is_none() {
-            return Err(place.error(Remedy::Change, "it is neither a backup of etcd nor one of Setstone"));
-        }
-        Ok(bytes)
+        check(length).map_or(Ok(bytes), |reason| Err(place.error(Remedy::Change, reason).into()))
     });
     checked.boxed()
 }
 
-/// Returns the maximum number of bytes to which a file of `packed` bytes may unpack.
-pub(super) fn most_unpacked(packed: u64) -> u64 {
-    packed.saturating_mul(limits::BACKUP_UNPACKED_RATIO).max(limits::BACKUP_UNPACKED_BYTES)
+/// Returns the maximum number of bytes to which `packed` bytes may unpack.
+fn most_unpacked(packing: Packing, packed: u64) -> u64 {
+    let least =
+        if packing == GZIP { limits::BACKUP_UNPACKED_BYTES } else { limits::BACKUP_UNPACKED_ZSTD_BYTES };
+    packed.saturating_mul(limits::BACKUP_UNPACKED_RATIO).max(least)
 }
 
-/// Reads a file from its start.
-struct FileReader {
-    file: Box<dyn File>,
-    offset: u64,
-    /// Offset at which the present step began.
-    step: u64,
-}
-
-impl Read for FileReader {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.offset - self.step > limits::BACKUP_PACKED_STEP_BYTES {
-            let text = format!("{} bytes of it have almost no content", limits::BACKUP_PACKED_STEP_BYTES);
-            return Err(io::Error::new(io::ErrorKind::InvalidData, text));
-        }
-        let count = self.file.read_at(buffer, self.offset)?;
-        self.offset += count as u64;
-        Ok(count)
-    }
-}
-
-/// Returns the next `count` bytes; fewer only at the end.
-fn next(from: impl Read, count: usize) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(count);
-    from.take(count as u64).read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
-fn unreadable(place: &Place, error: &io::Error) -> PlaceError {
-    match error.kind() {
-        io::ErrorKind::InvalidInput | io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
-            place.error(Remedy::Change, format!("the backup is damaged: gzip cannot be unpacked: {error}"))
-        }
-        _ => place.io_error(error),
-    }
+fn decoder(packing: Packing, input: Input) -> io::Result<Box<dyn Read + Send>> {
+    Ok(if packing == GZIP {
+        Box::new(MultiGzDecoder::new(input))
+    } else {
+        Box::new(zstd::Decoder::new(input)?)
+    })
 }
 
 impl Places {
-    /// Returns `fetched` if it is not packed, and otherwise its content in `spool`. `most` gives the limit of the
-    /// content for the size of the packed file.
-    pub(super) async fn unpack(
-        &self,
-        place: &Place,
-        fetched: Fetched,
-        spool: &Spool,
-        most: fn(u64) -> u64,
-    ) -> Result<Fetched, PlaceError> {
-        let packed = fetched.clone();
-        let look = move || {
-            let mut reading =
-                FileReader { file: packed.open(packed.path(), Open::Read)?, offset: 0, step: 0 };
-            Ok((next(&mut reading, START_BYTES)?, reading.file.length()?, reading.file))
-        };
-        let (start, length, file) = self.blocking(place, look).await?;
-        match packing(&start) {
-            None => Ok(fetched),
-            Some(GZIP) => self.unpack_gzip(place, file, spool, most(length)).await,
-            Some((name, .., command)) => {
-                Err(place
-                    .error(Remedy::Change, format!("it is packed with {name}; unpack it first: {command}")))
-            }
-        }
+    /// Returns a backup as a file, for formats that need random access. Anything but a regular file is compressed
+    /// to a file without a name in `spool`, which disappears when it is closed. Zstd and gzip are unpacked to such a
+    /// file; another packing is an error.
+    pub async fn fetch(&self, place: &Place, spool: &Spool) -> Result<Fetched, PlaceError> {
+        Ok(self.fetch_content(place, spool).await?)
     }
 
-    /// Unpacks in steps, so that the work ends when the caller gives up.
-    async fn unpack_gzip(
+    /// Does the same, with an error that tells damage from a missing key.
+    pub(crate) async fn fetch_content(&self, place: &Place, spool: &Spool) -> Result<Fetched, ReadError> {
+        if let Some(file) = self.open_in_place(place).await? {
+            return Ok(file);
+        }
+        let content = self.decrypted(place, self.read(place).await?).await?;
+        let mut content = self.unpacked(place, content, most_unpacked).await?;
+        let mut copy = CompressedCopy::new(self.scratch(spool).await?);
+        while let Some(bytes) = content.try_next().await? {
+            copy.write(&bytes).await?;
+        }
+        Ok(Fetched::copy(place, copy.finish().await?))
+    }
+
+    /// Returns a regular file that is not packed.
+    async fn open_in_place(&self, place: &Place) -> Result<Option<Fetched>, PlaceError> {
+        let Kind::Path(path) = &place.0 else { return Ok(None) };
+        let (files, path) = (self.files.clone(), path.clone());
+        let open = move || {
+            let Some(file) = local::open_regular(&*files, &path)? else { return Ok(None) };
+            let mut start = vec![0; START_BYTES];
+            let count = file.read_at(&mut start, 0)?;
+            start.truncate(count);
+            Ok(packing(&start).is_none().then(|| Fetched::original(path, file, files)))
+        };
+        self.blocking(place, open).await
+    }
+
+    /// Returns `content`, unpacked if it is packed. `most` gives the limit of the result for the packed bytes so far.
+    async fn unpacked(
         &self,
         place: &Place,
-        file: Box<dyn File>,
-        spool: &Spool,
-        most: u64,
-    ) -> Result<Fetched, PlaceError> {
-        let mut output = CompressedCopy::new(self.scratch(spool).await?);
-        let open = move || Ok(Box::new(MultiGzDecoder::new(FileReader { file, offset: 0, step: 0 })));
-        let mut decoder = self.blocking(place, open).await?;
-        let mut offset = 0;
-        loop {
-            decoder.get_mut().step = decoder.get_ref().offset;
-            let read = move || Ok((next(&mut decoder, limits::BACKUP_WRITE_BYTES), decoder));
-            let (bytes, rest) = self.blocking(place, read).await?;
-            let bytes = bytes.map_err(|error| unreadable(place, &error))?;
-            if offset == 0 {
-                check_unpacked(&bytes).map_err(|reason| place.error(Remedy::Change, reason))?;
+        content: Chunks,
+        most: fn(Packing, u64) -> u64,
+    ) -> Result<Chunks, ReadError> {
+        let (start, content) = peek(content, START_BYTES).await?;
+        let found @ (name, .., command) = match packing(&start) {
+            Some(found @ ("gzip" | "zstd", ..)) => found,
+            Some((name, .., command)) => {
+                let reason = format!("it is packed with {name}; unpack it first: {command}");
+                return Err(place.error(Remedy::Change, reason).into());
             }
-            if bytes.is_empty() {
-                return Ok(Fetched::copy(place, output.finish().await?));
+            None if is_backup(&start) => return Ok(content),
+            None => {
+                let unknown = || "it is neither a backup of etcd nor one of Setstone".into();
+                return Ok(limited(place, content, move |length| {
+                    (length > limits::BACKUP_UNKNOWN_BYTES).then(unknown)
+                }));
             }
-            let end = offset + bytes.len() as u64;
-            if end > most {
-                let reason = format!(
-                    "it unpacks to more than the limit of {most} bytes; if it is a backup, unpack it first: {}",
-                    GZIP.3
-                );
-                return Err(place.error(Remedy::Change, reason));
-            }
-            output.write(&bytes).await?;
-            (decoder, offset) = (rest, end);
-        }
+        };
+        let (packed, input) = (Arc::new(AtomicU64::new(0)), Input::default());
+        let counter = packed.clone();
+        let mut source = content
+            .inspect_ok(move |bytes| _ = counter.fetch_add(bytes.len() as u64, Ordering::Relaxed))
+            .boxed();
+        input.fill(&mut source).await?;
+        let decoder = decoder(found, input.clone()).map_err(|error| place.io_error(&error))?;
+        let decoding = Decoding { source, input, decoder, failure: format!("{name} cannot be unpacked") };
+        let (start, content) = peek(decoding.run(self, place), START_BYTES).await?;
+        check_unpacked(found, &start).map_err(|reason| place.error(Remedy::Change, reason))?;
+        Ok(limited(place, content, move |length| {
+            let most = most(found, packed.load(Ordering::Relaxed));
+            (length > most).then(|| {
+                format!("it unpacks to more than the limit of {most} bytes; if it is a backup, unpack it first: {command}")
+            })
+        }))
     }
 }
 

@@ -68,14 +68,14 @@ async fn unpacking_ends_at_the_limit() {
     let disk = OnDisk::new();
     for (bytes, fits) in [(2_000_000, true), (2_000_001, false)] {
         let place = disk.write("packed", &gzip(&backup(bytes)));
-        let packed = disk.places.fetch_as_it_is(&place, &disk.spool()).await.unwrap();
-        let unpacked = disk.places.unpack(&place, packed, &disk.spool(), |_| 2_000_000).await;
-        let said = unpacked.err().map(|error| error.reason);
+        let packed = disk.places.read(&place).await.unwrap().err_into().boxed();
+        let unpacked = disk.places.unpacked(&place, packed, |_, _| 2_000_000).await.unwrap();
+        let said = unpacked.try_collect::<Vec<_>>().await.err().map(|error| error.to_string());
         assert_eq!(said.is_none(), fits);
         assert!(said.is_none_or(|said| said.contains("limit of 2000000 bytes") && said.contains("gzip -dc")));
     }
     assert_eq!(
-        [0, 16 << 20, 1 << 30, u64::MAX].map(most_unpacked),
+        [0, 16 << 20, 1 << 30, u64::MAX].map(|packed| most_unpacked(GZIP, packed)),
         [16 << 30, 16 << 30, 100 << 30, u64::MAX]
     );
 }
@@ -83,7 +83,7 @@ async fn unpacking_ends_at_the_limit() {
 #[tokio::test]
 async fn another_packing_is_named_with_its_command() {
     for (start, name, command) in [
-        (&b"\x28\xb5\x2f\xfd\x04\x58"[..], "zstd", "zstd -dc"),
+        (&b"-----BEGIN AGE ENCRYPTED FILE-----\n"[..], "age --armor", "age -d"),
         (b"\xfd\x37\x7a\x58\x5a\x00\x00", "xz", "xz -dc"),
         (b"BZh91AY&SY", "bzip2", "bzip2 -dc"),
         (b"PK\x03\x04\x14\x00", "zip", "unzip"),
@@ -112,7 +112,7 @@ async fn what_is_not_packed_stays_as_it_is() {
 #[tokio::test]
 async fn empty_members_of_gzip_are_not_read_to_their_end() {
     let empty = gzip(b"");
-    let many = empty.repeat(2 * limits::BACKUP_PACKED_STEP_BYTES as usize / empty.len());
+    let many = empty.repeat(8 * limits::BACKUP_PACKED_STEP_BYTES / empty.len());
     assert!(refusal(&[gzip(&backup(8)), many].concat()).await.contains("almost no content"));
     let (content, mut stored) = (backup(5 << 20), GzEncoder::new(Vec::new(), Compression::none()));
     stored.write_all(&content).unwrap();
@@ -122,11 +122,26 @@ async fn empty_members_of_gzip_are_not_read_to_their_end() {
 #[tokio::test]
 async fn a_stream_without_an_end_is_given_up_unless_it_begins_as_a_backup() {
     let (disk, step) = (OnDisk::new(), bytes::Bytes::from(vec![0; 1 << 20]));
-    for (start, is_known) in [(backup(8), true), (gzip(b""), true), (b"text".to_vec(), false)] {
+    for (start, is_known) in [(backup(8), true), (b"text".to_vec(), false)] {
         let parts = [start.into()].into_iter().chain(std::iter::repeat_n(step.clone(), 17));
-        let content = while_known(&disk.place("pipe"), futures::stream::iter(parts).map(Ok).boxed());
+        let content = futures::stream::iter(parts).map(Ok).boxed();
+        let content = disk.places.unpacked(&disk.place("pipe"), content, most_unpacked).await.unwrap();
         assert_eq!(content.all(async |part| part.is_ok()).await, is_known);
     }
     let endless = disk.places.fetch(&"/dev/zero".parse().unwrap(), &disk.spool()).await;
     assert!(endless.unwrap_err().reason.contains("neither a backup"));
+}
+
+#[tokio::test]
+async fn zstd_is_unpacked_with_all_its_frames_unless_it_is_cut() {
+    let content = [backup(3 << 20), crate::core::env::simulated::noise(1, 3 << 20).into()].concat();
+    let frames = [&content[..3], &content[3..]].map(|part| zstd::encode_all(part, 1).unwrap()).concat();
+    let as_pzstd = [b"\x50\x2a\x4d\x18\x04\0\0\0size", &frames[..]].concat();
+    for packed in [frames, as_pzstd] {
+        assert!(fetch(&packed).await.unwrap() == content);
+        for length in [5, packed.len() / 2, packed.len() - 1] {
+            let said = refusal(&packed[..length]).await;
+            assert!(said.starts_with("the backup is damaged: zstd"), "{said}");
+        }
+    }
 }

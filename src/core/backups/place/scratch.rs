@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
-use super::{Kind, Place, PlaceError, Places, Spool};
+use super::{Place, PlaceError, Places, Spool};
 use crate::core::compression;
 use crate::core::env::files::File;
 
@@ -33,7 +33,7 @@ pub(crate) struct Portion {
 impl Places {
     /// Creates an empty file in `spool`.
     pub(crate) async fn scratch(&self, spool: &Spool) -> Result<Scratch, PlaceError> {
-        let (spool, directory) = (spool.clone(), Place(Kind::Path(spool.directory.clone())));
+        let (spool, directory) = (spool.clone(), Place::of_path(spool.directory.clone()));
         let open =
             move || Ok((spool.unnamed()?, spool.files.space(&spool.directory).map_or(0, |space| space.free)));
         let (file, free) = self.blocking(&directory, open).await?;

@@ -7,6 +7,7 @@ use rustix::fs::{CWD, FileType, Mode, mknodat};
 use super::*;
 use crate::core::env::files::Open;
 use crate::core::env::simulated_files::{Crash, SimulatedFiles};
+use crate::core::limits;
 
 const FILE: &str = "/backups/a.snapshot";
 
@@ -81,7 +82,7 @@ impl OnDisk {
     }
 
     pub(super) fn place(&self, name: &str) -> Place {
-        Place(Kind::Path(self.path(name)))
+        Place::of_path(self.path(name))
     }
 
     pub(super) fn write(&self, name: &str, content: &[u8]) -> Place {

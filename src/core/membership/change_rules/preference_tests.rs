@@ -16,8 +16,11 @@ struct Seen {
 /// Runs voters in the zones a, b and c for half an hour. The first leads, and its hand-overs fail. Returns their seconds.
 fn attempts(preferred: &str, change: impl Fn(&mut Seen, u64)) -> Vec<u64> {
     let (view, Observed { locations, steady, .. }) = cluster(&[0, 1, 2], "abc", "");
-    let usual =
-        Seen { view, survey: Survey { locations, well: steady, self_preferred: [id(2)].into() }, term: 1 };
+    let usual = Seen {
+        view,
+        survey: Survey { locations, well: steady, self_preferred: [id(2)].into(), ..Survey::default() },
+        term: 1,
+    };
     let mut preference =
         LeaderPreference::new(preferred.chars().map(String::from).collect(), Duration::from_mins(10));
     let (mut steadiness, begin) = (Steadiness::new(limits::MOVE_VOTE_AFTER), Instant::now());

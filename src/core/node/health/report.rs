@@ -113,12 +113,16 @@ impl Health {
         let raised_alarms: Vec<_> =
             self.gate.alarms().into_iter().map(|alarm| raised(self.as_raised(alarm))).collect();
         let failures = conditions.failures.iter().map(|(uploads, failing)| failing.text(*uploads));
+        let backup_keys = self.places.key_names();
         MemberStatus {
             alarms: raised_alarms.iter().map(|alarm| alarm.text.clone()).collect(),
             raised_alarms,
             backup_failures: failures.chain(folder_note.clone()).collect(),
             failing_uploads: conditions.failing_uploads(),
             backup_removal_error: self.disk.metrics.changes.removal_error.lock().clone(),
+            backup_keys_lacked_by: self.members_without(backup_keys.as_deref().unwrap_or_default()),
+            backup_keys,
+            backup_key_error: self.places.key_error(),
             folder_note,
             level: figures.level.0,
             level_held_back: led.and_then(|term| conditions.level_held_back(term)).map(Into::into),
@@ -131,6 +135,16 @@ impl Health {
             lag: figures.follows.map(|_| conditions.standby.lag(self.now() as i64)),
             ..MemberStatus::default()
         }
+    }
+
+    /// Returns the names of the peers that cannot decrypt what is encrypted to these keys.
+    fn members_without(&self, keys: &[String]) -> Vec<String> {
+        let survey = self.survey.borrow();
+        let peers = survey.backup_keys.iter().filter(|(name, _)| !keys.is_empty() && **name != self.name);
+        peers
+            .filter(|(_, theirs)| !keys.iter().any(|key| theirs.contains(key)))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// Returns an alarm with the number that its client gave, unless that names a present or former member.

@@ -4,7 +4,9 @@ use crate::config::MemberConfig;
 use crate::config::{Backups, duration};
 use crate::core::settings::draft::Draft;
 use crate::core::settings::setting::Setting;
-use crate::core::settings::values::{boolean, bytes, choice, interval, number, put, quota, retention, some};
+use crate::core::settings::values::{
+    boolean, bytes, choice, interval, number, path, put, quota, retention, some,
+};
 
 const TIMERS: &str = "use --heartbeat-interval and --election-timeout";
 
@@ -53,7 +55,7 @@ pub(super) const MAINTENANCE: &[Setting] = &[
         .by_default("2 GiB"),
     Setting::new("compact-near-quota", "", |d, text| put(&mut d.config.compact_near_quota, boolean(text)))
         .help("Compact the oldest history as the store nears its quota or fills the memory, and disarm the quota's NOSPACE alarm when there is room again. Recommended, on all members. Watchers that are far behind must then read again"),
-    Setting::new("compression", "zstd|off", |d, text| put(&mut d.config.compresses, choice(text, "a compression", &[("zstd", true), ("off", false)])))
+    Setting::new("compression", "zstd|off", |d, text| put(&mut d.config.compresses, compression(text)))
         .help("Compression of the values from 2 KiB on that this member accepts. Every member reads them either way")
         .by_default("zstd"),
     Setting::new("disk-reserve", "BYTES", |d, text| put(&mut d.config.tuning.maintenance.disk_reserve_bytes, bytes(text)))
@@ -71,7 +73,12 @@ pub(super) const MAINTENANCE: &[Setting] = &[
         .help("Interval at which the leader compares the members' stores. 0 disables the check")
         .by_default("0"),
     Setting::new("backup-to", "WHERE", |d, text| some(&mut d.config.tuning.maintenance.backups, text.parse().map(Backups::to)))
-        .help("Folder to which the members make backups by themselves, the same on all members: a directory, s3://BUCKET/FOLDER, gs://BUCKET/FOLDER or az://CONTAINER/FOLDER"),
+        .help("Folder to which the members make backups by themselves, the same on all members: a directory, s3://BUCKET/FOLDER, gs://BUCKET/FOLDER or az://CONTAINER/FOLDER. To encrypt them, write age+s3://…, age+gs://…, age+az://… or age+file://DIRECTORY"),
+    Setting::new("backup-key-file", "FILE", |d, text| some(&mut d.config.backup_key_file, path(text)))
+        .help("With an age+ folder as --backup-to: file with private keys from age-keygen. Each upload is encrypted to all of them. Keep a copy outside the cluster"),
+    Setting::new("backup-compression", "zstd|off", |d, text| needs(d, "backup-compression", "backup-to", compression(text), |config| &mut config.keeping.compresses))
+        .help("With --backup-to: compression of plain full backups. etcdutl needs them unpacked. Encrypted ones are always compressed")
+        .by_default("off"),
     Setting::new("backup-every", "TIME", |d, text| of_backups(d, "backup-every", duration::parse(text), |backups| &mut backups.every))
         .help("With --backup-to: interval between two backups, at least 1m")
         .by_default("6h"),
@@ -84,6 +91,8 @@ pub(super) const MAINTENANCE: &[Setting] = &[
         .by_default("14"),
     Setting::new("seed", "WHERE", |d, text| some(&mut d.config.seed, text.parse()))
         .help("Backup that a new cluster starts from, or a folder with backups: a path, https://…, s3://…, gs://… or az://…, the same on all members. On an existing cluster, it has no effect"),
+    Setting::new("seed-key-file", "FILE", |d, text| needs(d, "seed-key-file", "seed", path(text).map(Some), |config| &mut config.seed_key_file))
+        .help("With --seed: file with the private keys of an encrypted seed. Without it, the seed uses --backup-key-file"),
     Setting::new("seed-at", "TIME|REVISION", |d, text| needs(d, "seed-at", "seed", text.parse().map(Some), |config| &mut config.seeding.wanted.at))
         .help("With a folder as --seed: start from this revision, or from the state at this time, such as 2026-01-31T06:00:00Z. Without it, from the newest upload"),
     Setting::new("seed-cluster", "ID", |d, text| needs(d, "seed-cluster", "seed", text.parse().map(Some), |config| &mut config.seeding.wanted.only))
@@ -97,6 +106,10 @@ pub(super) const MAINTENANCE: &[Setting] = &[
         .help("Role of a new cluster, the same on all members. A standby refuses writes from its first moment, and waits for `setstone standby follow`. On an existing cluster, it has no effect")
         .by_default("primary"),
 ];
+
+fn compression(text: &str) -> Result<bool, String> {
+    choice(text, "a compression", &[("zstd", true), ("off", false)])
+}
 
 /// Stores a setting that has an effect only with another one, which is `backup-to` or `seed`.
 fn needs<T: Default + PartialEq>(

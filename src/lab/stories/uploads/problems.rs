@@ -9,13 +9,13 @@ use crate::lab::world::{Mishap, apply, story};
 const PROMISE: Duration = Duration::from_secs(30);
 const EVERY: Duration = limits::BACKUP_INTERVAL_MIN;
 
-fn codes(cluster: &Cluster) -> BTreeSet<String> {
+pub(super) fn codes(cluster: &Cluster) -> BTreeSet<String> {
     let status = |member| MemberStatus::of(&cluster.node(member).health().status).unwrap();
     (0..cluster.hosts.len()).flat_map(|member| status(member).problems).map(|problem| problem.code).collect()
 }
 
 /// Waits until the members have exactly these problems.
-async fn shows(cluster: &Cluster, expected: &[&str], bound: Duration) {
+pub(super) async fn shows(cluster: &Cluster, expected: &[&str], bound: Duration) {
     let deadline = Instant::now() + bound;
     while !codes(cluster).iter().eq(expected) {
         assert!(Instant::now() < deadline, "{:?} instead of {expected:?}", codes(cluster));
@@ -24,7 +24,7 @@ async fn shows(cluster: &Cluster, expected: &[&str], bound: Duration) {
 }
 
 /// Lets time pass, in which the members have no other problems than these.
-async fn shows_at_most(cluster: &Cluster, allowed: &[&str], time: Duration) {
+pub(super) async fn shows_at_most(cluster: &Cluster, allowed: &[&str], time: Duration) {
     for second in 0..time.as_secs() {
         advance(SECOND).await;
         let found = codes(cluster);

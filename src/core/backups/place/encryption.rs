@@ -1,0 +1,183 @@
+//! Encrypted files (docs/design/encryption.md). A writer encrypts if the place says so. A reader goes by a file's first
+//! bytes, so a folder may hold both kinds.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
+use tokio::sync::OnceCell;
+use tokio::time::timeout;
+
+use super::decoding::{Chunks, Decoding, Input, ReadError, peek};
+use super::keys::{Encrypting, Keys};
+use super::{Place, PlaceError, Places, Remedy};
+use crate::core::limits;
+
+/// First bytes of an encrypted file.
+pub(super) const SIGNATURE: &[u8] = b"age-encryption.org/";
+/// Start of the last line of its header.
+const HEADER_END: &[u8] = b"\n--- ";
+
+/// A file of keys. It is read until it is usable once, so all files of one writer have the same keys.
+pub(super) struct KeyFile {
+    place: Place,
+    /// Whether keys are usable only if they can encrypt.
+    must_encrypt: bool,
+    keys: OnceCell<Arc<Keys>>,
+    last_error: Mutex<Option<String>>,
+}
+
+impl fmt::Debug for KeyFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyFile").field("place", &self.place).finish_non_exhaustive()
+    }
+}
+
+impl KeyFile {
+    async fn read(&self, places: &Places) -> Result<Arc<Keys>, String> {
+        let read = timeout(limits::BACKUP_SILENCE, places.get(&self.place, limits::BACKUP_KEY_FILE_BYTES));
+        let keys = Keys::parse(&read.await.map_err(|_| "reading it hangs")?.map_err(|error| error.reason)?)?;
+        if self.must_encrypt {
+            keys.encrypt().map_err(|error| error.to_string())?;
+        }
+        Ok(Arc::new(keys))
+    }
+}
+
+impl Places {
+    /// Returns this access with the keys of a file, which is read when they are needed.
+    pub(crate) fn with_key_file(self, path: Option<PathBuf>) -> Self {
+        self.with_keys(path, false)
+    }
+
+    /// Returns the same for a member's uploads. Keys that only decrypt then count as unusable.
+    pub(crate) fn with_upload_key_file(self, path: Option<PathBuf>) -> Self {
+        self.with_keys(path, true)
+    }
+
+    fn with_keys(self, path: Option<PathBuf>, must_encrypt: bool) -> Self {
+        let (keys, last_error) = Default::default();
+        let key_file = path
+            .map(|path| Arc::new(KeyFile { place: Place::of_path(path), must_encrypt, keys, last_error }));
+        Self { key_file, ..self }
+    }
+
+    /// Returns the public keys, which are empty until the file was read; `None` without a key file.
+    pub(crate) fn key_names(&self) -> Option<Vec<String>> {
+        Some(self.key_file.as_ref()?.keys.get().map(|keys| keys.names()).unwrap_or_default())
+    }
+
+    /// Returns why the key file was unusable at the last attempt.
+    pub(crate) fn key_error(&self) -> Option<String> {
+        self.key_file.as_ref().filter(|file| !file.keys.initialized())?.last_error.lock().clone()
+    }
+
+    async fn keys(&self) -> Result<Arc<Keys>, String> {
+        let file =
+            self.key_file.as_ref().ok_or("no key was given; name a key file with --backup-key-file")?;
+        file.keys.get_or_try_init(|| Box::pin(file.read(self))).await.cloned().map_err(|why| {
+            file.last_error
+                .lock()
+                .insert(format!("the key file {} cannot be used: {why}", file.place))
+                .clone()
+        })
+    }
+
+    /// Begins to encrypt a file for a place; `None` if that is a plain one.
+    pub(super) async fn encrypting(&self, place: &Place) -> Result<Option<Encrypting>, PlaceError> {
+        let Some(keys) = self.keys_for(place).await? else { return Ok(None) };
+        self.blocking(place, move || keys.encrypt()).await.map(Some)
+    }
+
+    async fn keys_for(&self, place: &Place) -> Result<Option<Arc<Keys>>, PlaceError> {
+        if !place.is_encrypted() {
+            return Ok(None);
+        }
+        self.keys()
+            .await
+            .map(Some)
+            .map_err(|why| place.error(Remedy::Change, format!("cannot encrypt: {why}")))
+    }
+
+    /// Fails if the place is encrypted, and the keys are missing.
+    pub(crate) async fn check_keys(&self, place: &Place) -> Result<(), PlaceError> {
+        self.keys_for(place).await.map(drop)
+    }
+
+    /// Returns the bytes that [`Places::put`] needs for this content. They differ with each call, so repeat only the put.
+    pub(crate) async fn seal(&self, place: &Place, content: Bytes) -> Result<Bytes, PlaceError> {
+        let Some(keys) = self.keys_for(place).await? else { return Ok(content) };
+        self.blocking(place, move || Ok(keys.encrypt()?.finish(&content)?.into())).await
+    }
+
+    /// Returns the content of a file that [`Places::read`] has opened, decrypted if it is encrypted.
+    pub(crate) async fn decrypted(
+        &self,
+        place: &Place,
+        file: super::ByteStream,
+    ) -> Result<Chunks, ReadError> {
+        let (header, mut source) = header(place, file.err_into().boxed()).await?;
+        if header.is_none() {
+            return Ok(source);
+        }
+        let input = Input::default();
+        input.fill(&mut source).await?;
+        let decoder = self.decrypt(place, input.clone()).await?;
+        Ok(Decoding { source, input, decoder, failure: "it was cut or changed".into() }.run(self, place))
+    }
+
+    /// Returns whether a file is encrypted to every key. Fails if it is encrypted to none. It reads only the header.
+    pub(crate) async fn has_all_keys(
+        &self,
+        place: &Place,
+        file: super::ByteStream,
+    ) -> Result<bool, ReadError> {
+        let (Some(start), _) = header(place, file.err_into().boxed()).await? else { return Ok(false) };
+        self.decrypt(place, std::io::Cursor::new(start.clone())).await?;
+        let keys = self.keys().await;
+        Ok(self.blocking(place, move || Ok(keys.is_ok_and(|keys| keys.each_decrypts(&start)))).await?)
+    }
+
+    async fn decrypt(
+        &self,
+        place: &Place,
+        file: impl std::io::Read + Send + 'static,
+    ) -> Result<Box<dyn std::io::Read + Send>, ReadError> {
+        let no_key =
+            |why: &str| ReadError::NoKey(place.error(Remedy::Change, format!("it is encrypted, and {why}")));
+        let keys = self.keys().await.map_err(|why| no_key(&why))?;
+        let content = self.blocking(place, move || Ok(keys.decrypt(file))).await?;
+        content.map_err(|why| ReadError::damaged(place, why))?.ok_or_else(|| {
+            no_key(
+                "the key file lacks its key. After a rotation, older backups need the old key until retention has \
+                 removed them",
+            )
+        })
+    }
+}
+
+/// Returns a start of the file that has the whole header, if the file is encrypted, and the whole file.
+async fn header(place: &Place, file: Chunks) -> Result<(Option<Vec<u8>>, Chunks), ReadError> {
+    let (start, file) = peek(file, SIGNATURE.len()).await?;
+    if start != SIGNATURE {
+        return Ok((None, file));
+    }
+    let (start, file) = peek(file, limits::BACKUP_HEADER_BYTES).await?;
+    // age has no limit of its own, and parses the header again after each line.
+    let end = start.windows(HEADER_END.len()).position(|bytes| bytes == HEADER_END);
+    if end.is_none() {
+        return Err(ReadError::damaged(
+            place,
+            format!("its age header does not end within {} bytes", start.len()),
+        ));
+    }
+    Ok((Some(start), file))
+}
+
+#[cfg(test)]
+#[cfg(feature = "encryption")]
+#[path = "encryption_tests.rs"]
+mod tests;

@@ -1,0 +1,145 @@
+//! The keys of a key file, and all calls to the crate `age`.
+//!
+//! No message quotes the file. Nor does one show an error of `age`: an unoptimized build reads their texts from the
+//! crate's sources, and panics without them.
+
+use std::io::{self, BufReader, Read, Write};
+use std::sync::Arc;
+
+use age::stream::StreamWriter;
+use age::{DecryptError, Decryptor, Encryptor, Identity, Recipient, pq, x25519};
+use parking_lot::Mutex;
+
+use crate::core::limits;
+
+/// Length of a classic public key. A post-quantum one has 2,000 characters, and is cut to this length.
+const NAME_CHARACTERS: usize = 62;
+
+struct Key {
+    identity: Box<dyn Identity + Send + Sync>,
+    recipient: Box<dyn Recipient + Send + Sync>,
+    name: String,
+}
+
+impl Key {
+    fn parse(line: &str) -> Option<Self> {
+        if let Ok(identity) = line.parse::<x25519::Identity>() {
+            return Some(Self::new(identity.to_public(), identity));
+        }
+        line.parse::<pq::Identity>().ok().map(|identity| Self::new(identity.to_public(), identity))
+    }
+
+    fn new(
+        recipient: impl Recipient + ToString + Send + Sync + 'static,
+        identity: impl Identity + Send + Sync + 'static,
+    ) -> Self {
+        let name = recipient.to_string().chars().take(NAME_CHARACTERS).collect();
+        Self { identity: Box::new(identity), recipient: Box::new(recipient), name }
+    }
+}
+
+/// One or more private keys.
+pub(super) struct Keys(Vec<Key>);
+
+impl Keys {
+    /// Parses what `age-keygen` writes, or several such files in a row.
+    pub(super) fn parse(file: &[u8]) -> Result<Self, String> {
+        // A key is ASCII with a checksum. So this reads UTF-16 and byte order marks, and accepts no wrong key.
+        let text: String =
+            file.iter().filter(|byte| (1..0x80).contains(*byte)).map(|byte| char::from(*byte)).collect();
+        let mut keys = Vec::<Key>::new();
+        for (number, line) in (1..).zip(text.lines()) {
+            let line = line.split('#').next().unwrap_or_default().trim();
+            if line.is_empty() || line.starts_with("Public key:") {
+                continue;
+            }
+            let key = Key::parse(line).ok_or_else(|| {
+                let what =
+                    if line.starts_with("age1") { "only a public key" } else { "no private key of age" };
+                format!("line {number} is {what}; use the file that `age-keygen` writes")
+            })?;
+            if keys.iter().all(|known| known.name != key.name) {
+                keys.push(key);
+            }
+            if keys.len() > limits::BACKUP_KEYS {
+                return Err(format!("it has more than the limit of {} keys", limits::BACKUP_KEYS));
+            }
+        }
+        if keys.is_empty() {
+            Err("it has no key; create one with `age-keygen`".into())
+        } else {
+            Ok(Self(keys))
+        }
+    }
+
+    /// Returns the public keys.
+    pub(super) fn names(&self) -> Vec<String> {
+        self.0.iter().map(|key| key.name.clone()).collect()
+    }
+
+    /// Begins a file that each of the keys decrypts.
+    pub(super) fn encrypt(&self) -> io::Result<Encrypting> {
+        let recipients = self.0.iter().map(|key| &*key.recipient as &dyn Recipient);
+        let encryptor = Encryptor::with_recipients(recipients).map_err(|_| {
+            io::Error::other("age cannot encrypt to post-quantum and classic keys at once; use one kind")
+        })?;
+        let output = Output::default();
+        Ok(Encrypting { writer: encryptor.wrap_output(output.clone())?, output })
+    }
+
+    /// Reads the header of a file, and returns its content; `None` if it is encrypted to none of the keys.
+    pub(super) fn decrypt(
+        &self,
+        file: impl Read + Send + 'static,
+    ) -> io::Result<Option<Box<dyn Read + Send>>> {
+        Ok(open(file, &self.0)?.map(|content| Box::new(content) as _))
+    }
+
+    /// Returns whether each key alone decrypts a file with this start.
+    pub(super) fn each_decrypts(&self, start: &[u8]) -> bool {
+        self.0.chunks(1).all(|key| matches!(open(start, key), Ok(Some(_))))
+    }
+}
+
+fn open<R: Read>(file: R, keys: &[Key]) -> io::Result<Option<impl Read + use<R>>> {
+    let identities = keys.iter().map(|key| &*key.identity as &dyn Identity);
+    match Decryptor::new_buffered(BufReader::new(file)).and_then(|header| header.decrypt(identities)) {
+        Ok(content) => Ok(Some(content)),
+        Err(DecryptError::NoMatchingKeys) => Ok(None),
+        Err(_) => Err(io::Error::other("its age header was cut or changed")),
+    }
+}
+
+/// A buffer that can be emptied while a [`StreamWriter`] owns it.
+#[derive(Clone, Default)]
+struct Output(Arc<Mutex<Vec<u8>>>);
+
+impl Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A file that is being encrypted.
+pub(super) struct Encrypting {
+    writer: StreamWriter<Output>,
+    output: Output,
+}
+
+impl Encrypting {
+    /// Adds content, and returns the next bytes of the file.
+    pub(super) fn add(&mut self, content: &[u8]) -> io::Result<Vec<u8>> {
+        self.writer.write_all(content)?;
+        Ok(std::mem::take(&mut self.output.0.lock()))
+    }
+
+    /// Adds the last content, and returns the rest of the file.
+    pub(super) fn finish(mut self, content: &[u8]) -> io::Result<Vec<u8>> {
+        self.writer.write_all(content)?;
+        Ok(std::mem::take(&mut self.writer.finish()?.0.lock()))
+    }
+}

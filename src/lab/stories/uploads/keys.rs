@@ -1,0 +1,172 @@
+//! Encrypted uploads: rollouts of keys, and keys that are wrong.
+
+use age::secrecy::ExposeSecret as _;
+
+use super::problems::{codes, shows, shows_at_most};
+use super::*;
+use crate::core::storage::replace_file;
+use crate::lab::world::{apply, story};
+
+const KEY_FILE: &str = "/backup.key";
+
+#[allow(deprecated)] // Post-quantum keys are slow without optimization.
+fn new_key() -> String {
+    age::x25519::Identity::generate().to_string().expose_secret().to_owned()
+}
+
+fn write_keys(host: &Host, keys: &[&str]) {
+    replace_file(&host.files, KEY_FILE.as_ref(), keys.join("\n").as_bytes()).unwrap();
+}
+
+fn encrypts(config: &mut MemberConfig) {
+    settings(config).to = settings(config).to.with_encryption(true);
+    config.backup_key_file = Some(KEY_FILE.into());
+}
+
+async fn restart_with(cluster: &mut Cluster, member: usize, keys: &[&str]) {
+    cluster.stop(member).await;
+    encrypts(&mut cluster.configs[member]);
+    write_keys(&cluster.hosts[member], keys);
+    cluster.start_again(member).await;
+}
+
+impl Folder {
+    /// Gives the story's checks only this key.
+    fn use_key(&mut self, key: &str) {
+        write_keys(&self.operator, &[key]);
+        self.direct.places = self.direct.places.clone().with_key_file(Some(KEY_FILE.into()));
+    }
+
+    async fn found_encrypted(&mut self, size: u16, key: &str, change: fn(&mut MemberConfig)) -> Cluster {
+        let mut cluster = self.prepare(size, encrypts);
+        cluster.configs.iter_mut().for_each(change);
+        cluster.hosts.iter().for_each(|host| write_keys(host, &[key]));
+        cluster.start_all().await;
+        self.use_key(key);
+        advance(limits::BACKUP_LOOK_INTERVAL + BACKUP + UPLOAD).await;
+        cluster
+    }
+}
+
+#[apply(story!)]
+async fn a_plain_folder_becomes_encrypted_without_a_gap() {
+    let (mut folder, key) = (Folder::new(), new_key());
+    let mut cluster = folder.found(1, |_| ()).await;
+    let plain = put(&cluster, "a", "plain").await;
+    put(&cluster, "b", "plain").await;
+    folder.set_slow(Some((".snapshot", 30 * SECOND)));
+    restart_with(&mut cluster, 0, &[&key]).await;
+    folder.reaches(put(&cluster, "a", "secret").await, 2 * UPLOAD).await;
+    let said = folder.refusal().await;
+    assert!(said.contains("no key was given") && !said.contains("reachable"), "{said}");
+    assert_eq!(folder.export(at(At::Revision(plain))).await.value("a"), b"plain");
+    folder.use_key(&key);
+    assert_eq!(folder.newest().await.value("a"), b"secret", "a plain backup with both kinds of pieces");
+    shows_at_most(&cluster, &[], 120 * SECOND).await;
+    assert_eq!((metric(&cluster, 0, "gaps_total"), folder.sizes(".snapshot").len()), (0, 2));
+}
+
+#[apply(story!)]
+async fn after_a_rotation_the_new_key_alone_restores_even_an_idle_cluster() {
+    for change in [(|_| ()) as fn(&mut MemberConfig), full_backups_only] {
+        let (mut folder, old, new) = (Folder::new(), new_key(), new_key());
+        let mut cluster = folder.found_encrypted(3, &old, change).await;
+        put(&cluster, "a", "1").await;
+        let lease = cluster.client().grant(0, 900).await.unwrap().value.id;
+        folder.use_key(&new);
+        assert!(folder.refusal().await.contains("older backups need the old key"));
+        for keys in [&[&*old, &*new][..], &[&*new]] {
+            for member in 0..3 {
+                restart_with(&mut cluster, member, keys).await;
+            }
+            shows_at_most(&cluster, &["member_down", "incomplete", "peer_unreached"], AUDIT).await;
+            let newest = folder.newest().await;
+            assert_eq!((newest.value("a"), newest.leases[0].id), (&b"1"[..], lease));
+        }
+        assert!(!has_event(&cluster, "have a gap").await);
+        assert!(folder.fetch(at(At::Revision(1))).await.unwrap_err().contains("the old key"));
+        cluster.shutdown().await;
+    }
+}
+
+#[apply(story!)]
+async fn a_replaced_key_gets_one_new_backup() {
+    for change in [(|_| ()) as fn(&mut MemberConfig), full_backups_only] {
+        let (mut folder, new) = (Folder::new(), new_key());
+        let mut cluster = folder.found_encrypted(1, &new_key(), change).await;
+        put(&cluster, "a", "1").await;
+        folder.set_slow(Some((".snapshot", 5 * SECOND)));
+        restart_with(&mut cluster, 0, &[&new]).await;
+        says(&cluster, "lacks its key", AUDIT).await;
+        advance(limits::PIECE_REFUSED + 3 * AUDIT).await;
+        folder.use_key(&new);
+        assert_eq!(folder.newest().await.value("a"), b"1");
+        assert_eq!((codes(&cluster), folder.sizes(".snapshot").len()), ([].into(), 2));
+        cluster.shutdown().await;
+    }
+}
+
+#[apply(story!)]
+async fn a_member_with_a_bad_key_file_serves_and_uploads_nothing_until_it_is_corrected() {
+    let (mut folder, key) = (Folder::new(), new_key());
+    let cluster = folder.found_encrypted(1, "a password", |_| ()).await;
+    put(&cluster, "a", "1").await;
+    advance(2 * AUDIT).await;
+    assert!(codes(&cluster).contains("backup_key_unusable") && folder.sizes("").is_empty());
+    write_keys(&cluster.hosts[0], &[&key]);
+    shows(&cluster, &[], AUDIT).await;
+    folder.use_key(&key);
+    assert_eq!(folder.newest().await.value("a"), b"1");
+}
+
+#[apply(story!)]
+async fn members_without_a_common_key_are_a_problem() {
+    let (mut folder, key, other) = (Folder::new(), new_key(), new_key());
+    let mut cluster = folder.found_encrypted(3, &key, |_| ()).await;
+    let follower = (cluster.leader().await + 1) % 3;
+    restart_with(&mut cluster, follower, &[&other]).await;
+    shows(&cluster, &["backup_keys_differ"], 2 * limits::SURVEY_INTERVAL).await;
+    restart_with(&mut cluster, follower, &[&other, &key]).await;
+    shows(&cluster, &[], 2 * limits::SURVEY_INTERVAL).await;
+}
+
+#[apply(story!)]
+async fn a_seed_waits_for_its_key_and_founds_no_empty_cluster() {
+    let (mut folder, key) = (Folder::new(), new_key());
+    let lost = folder.found_encrypted(1, &key, |_| ()).await;
+    folder.reaches(put(&lost, "a", "1").await, UPLOAD).await;
+    lose(lost).await;
+    let mut cluster = folder.prepare(1, |config| {
+        encrypts(config);
+        seeded(config);
+        config.seeding.may_be_empty = true;
+    });
+    cluster.launch(0).await;
+    for (text, next) in [("cannot be used", new_key()), ("lacks its key", key)] {
+        advance(2 * limits::SEED_RETRY).await;
+        let status = cluster.node(0).health().status;
+        assert!(status["serving"] == false && status.to_string().contains(text), "{status}");
+        write_keys(&cluster.hosts[0], &[&next]);
+    }
+    cluster.serves(0).await;
+    folder.reaches(put(&cluster, "b", "2").await, AUDIT).await;
+    assert_eq!(folder.newest().await.value("a"), b"1");
+}
+
+#[apply(story!)]
+async fn a_full_backup_under_the_name_of_another_is_refused() {
+    let (mut folder, key) = (Folder::new(), new_key());
+    let mut cluster = folder.found(1, |_| ()).await;
+    put(&cluster, "a", "1").await;
+    restart_with(&mut cluster, 0, &[&key]).await;
+    advance(AUDIT).await;
+    cluster.shutdown().await;
+    folder.use_key(&key);
+    let (direct, names) = (&folder.direct, folder.direct.catalog().await.unwrap().backups);
+    let [plain, encrypted] = [0, 1].map(|number| direct.at(&names[number]));
+    let older = direct.places.get(&plain, usize::MAX).await.unwrap();
+    direct.places.put(&plain, direct.places.get(&encrypted, usize::MAX).await.unwrap()).await.unwrap();
+    direct.places.put(&encrypted, older).await.unwrap();
+    assert!(folder.refusal().await.contains("misnamed: it holds revision 1"));
+    assert!(folder.fetch(at(At::Revision(1))).await.unwrap_err().contains("misnamed: it holds revision 2"));
+}
