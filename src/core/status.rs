@@ -82,6 +82,8 @@ parts! {
         pub backup_keys: Option<Vec<String>>,
         /// Why this member cannot use its key file.
         pub backup_key_error: Option<String>,
+        /// Whether its key file no longer has any of the `backup_keys`.
+        pub backup_key_file_replaced: bool,
         /// Names of the serving members that have none of the `backup_keys`.
         pub backup_keys_lacked_by: Vec<String>,
         /// What the folder of backups has that this member lacks, while there is no leader.

@@ -155,7 +155,8 @@ Variables that keep a pod from starting without its TLS, authentication or encry
 {{- define "setstone.requiredVariables" -}}
 {{- if and (include "setstone.sharesSettings" .) (include "setstone.needsFallback" .) }}
 {{- $settings := include "setstone.settings" . | fromYaml }}
-{{- range list "SETSTONE_CERT_FILE" "SETSTONE_CLIENT_CERT_AUTH" "SETSTONE_PEER_CERT_FILE" "SETSTONE_ROOT_PASSWORD_FILE" "SETSTONE_BACKUP_KEY_FILE" }}
+{{- $encryption := ternary (list "SETSTONE_BACKUP_KEY_FILE" "SETSTONE_BACKUP_TO") list (hasKey $settings "SETSTONE_BACKUP_KEY_FILE") }}
+{{- range concat (list "SETSTONE_CERT_FILE" "SETSTONE_CLIENT_CERT_AUTH" "SETSTONE_PEER_CERT_FILE" "SETSTONE_ROOT_PASSWORD_FILE") $encryption }}
 {{- if and (hasKey $settings .) (not (contains (quote .) (toJson $.Values.extraEnvVars))) }}
 - name: {{ . }}
   value: $({{ . }})

@@ -236,6 +236,7 @@ impl<M: Member> Keeper<M> {
     /// order of the members may change.
     async fn step(&mut self) -> Duration {
         let patience = patience(self.settings.every);
+        self.folder.places.compare_key_file().await;
         // The status shows a bad key file, and another member takes the turn.
         let has_keys = self.folder.check_keys().await.is_ok();
         let Some(rank) = self.member.rank().filter(|_| has_keys) else { return limits::BACKUP_LOOK_INTERVAL };
@@ -310,6 +311,9 @@ impl<M: Member> Keeper<M> {
         let (name, bytes, place) = (written.name, written.sum.bytes, self.folder.at(&written.name));
         let verified = self.verify(&place, &written.sum).await;
         self.suspect = verified.is_err().then_some(name);
+        if !matches!(verified, Err(Failure::Differs(_))) {
+            self.unbased.end_renewal(written.taken);
+        }
         match verified {
             Ok(()) => {}
             // A backup that cannot be read may be sound, and may be the only one.
@@ -331,7 +335,6 @@ impl<M: Member> Keeper<M> {
         *self.metrics.changes.removal_error.lock() = None;
         let has_timeline = self.member.id().0.timeline != 0;
         self.unbased.end_if(|chain| chain.precedes(&name) || has_timeline && chain.revision <= name.revision);
-        self.unbased.end_renewal(written.taken);
         self.metrics.backup_time.set(name.seconds as i64);
         self.metrics.backup_bytes.set(bytes as i64);
         tracing::info!(%place, bytes, revision = name.revision, "a backup was made and verified");

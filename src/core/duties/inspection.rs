@@ -168,7 +168,7 @@ impl Tenure<'_> {
             return Ok(None);
         }
         let mut verdict = member.folder.decide(&mut catalog, |catalog| audit(catalog, own, expected)).await?;
-        if member.folder.place.is_encrypted() && matches!(verdict, Verdict::Sound { .. }) {
+        if matches!(verdict, Verdict::Sound { .. }) {
             verdict = self.check_keys(own, &mut catalog).await?.map_or(verdict, Verdict::Undecryptable);
         }
         remembered.open = Lineage::new(&catalog).open_parts();
@@ -189,25 +189,28 @@ impl Tenure<'_> {
     /// Asks for a full backup unless each of this member's keys alone restores the newest state. Returns why the keys
     /// together do not.
     async fn check_keys(&self, own: Branch, catalog: &mut Catalog) -> Result<Option<String>, PlaceError> {
-        let folder = &self.member.folder;
+        let (folder, encrypts) = (&self.member.folder, self.member.folder.place.is_encrypted());
         let uploads = |catalog: &Catalog| Line::whole(&Lineage::new(catalog), own)?.one_upload_per_writer();
-        let (names, mut checked) =
-            (folder.decide(catalog, uploads).await?, self.standing.lock().key_checks.clone());
+        let mut names = folder.decide(catalog, uploads).await?;
+        if !encrypts {
+            // A leader without keys continues no encrypted chain, so only the full backup can need one.
+            names.truncate(1);
+        }
+        let (mut checked, mut renews) = (self.standing.lock().key_checks.clone(), false);
         checked.retain(|name, _| names.contains(name));
-        let mut lacks_keys = false;
         for name in names {
             let Entry::Vacant(entry) = checked.entry(name) else { continue };
             let has_all = match folder.has_all_keys(entry.key()).await {
-                Err(ReadError::Place(error)) => return Err(error),
+                Err(ReadError::Place(error)) if encrypts => return Err(error),
+                // The writer of a plain backup reports if it cannot be read. The next inspection asks again.
+                Err(ReadError::Place(_)) => continue,
                 read => read.map_err(|error| error.to_string()),
             };
-            lacks_keys |= has_all != Ok(true);
+            renews |= has_all != Ok(encrypts);
             entry.insert(has_all.err());
         }
-        if lacks_keys {
-            tracing::info!(
-                "the newest state is not encrypted to all keys of this member; making a full backup"
-            );
+        if renews {
+            tracing::info!("the newest uploads have other keys than this member; making a full backup");
             self.member.progress.unbased.renew();
         }
         let failure = checked.values().flatten().next().cloned();

@@ -30,6 +30,11 @@ pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
     if let Some(error) = &status.backup_key_error {
         found.push(Code::BackupKeyUnusable.at(name, format!("it uploads nothing, because {error}")));
     }
+    if status.backup_key_file_replaced {
+        found.push(
+            Code::BackupKeysDiffer.at(name, "its key file no longer has the keys to which it encrypts"),
+        );
+    }
     if !status.backup_keys_lacked_by.is_empty() {
         let peers = status.backup_keys_lacked_by.join(", ");
         found.push(Code::BackupKeysDiffer.at(name, format!("{peers} cannot decrypt its backups")));

@@ -117,6 +117,10 @@ impl Folder {
     async fn fetch_backup(&self, stretch: &Stretch, spool: &Spool) -> Result<Fetched, ReadError> {
         let (name, place) = (stretch.backup, self.at(&stretch.backup));
         let file = self.places.fetch_content(&place, spool).await?;
+        if stretch.label.timeline == 0 {
+            // Without a label, an operator may have chosen the name.
+            return Ok(file);
+        }
         let copy = file.clone();
         // A file that does not tell is in another format, or is refused when it is opened.
         let found = self.places.blocking(&place, move || Ok(etcd::position(&copy, copy.path()).ok())).await?;

@@ -4,6 +4,7 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -13,7 +14,7 @@ use tokio::time::timeout;
 
 use super::decoding::{Chunks, Decoding, Input, ReadError, peek};
 use super::keys::{Encrypting, Keys};
-use super::{Place, PlaceError, Places, Remedy};
+use super::{Kind, Place, PlaceError, Places, Remedy, local};
 use crate::core::limits;
 
 /// First bytes of an encrypted file.
@@ -28,6 +29,8 @@ pub(super) struct KeyFile {
     must_encrypt: bool,
     keys: OnceCell<Arc<Keys>>,
     last_error: Mutex<Option<String>>,
+    /// Whether the file has lost all of those keys since.
+    is_replaced: AtomicBool,
 }
 
 impl fmt::Debug for KeyFile {
@@ -59,9 +62,10 @@ impl Places {
     }
 
     fn with_keys(self, path: Option<PathBuf>, must_encrypt: bool) -> Self {
-        let (keys, last_error) = Default::default();
-        let key_file = path
-            .map(|path| Arc::new(KeyFile { place: Place::of_path(path), must_encrypt, keys, last_error }));
+        let (keys, last_error, is_replaced) = Default::default();
+        let key_file = path.map(|path| {
+            Arc::new(KeyFile { place: Place::of_path(path), must_encrypt, keys, last_error, is_replaced })
+        });
         Self { key_file, ..self }
     }
 
@@ -73,6 +77,31 @@ impl Places {
     /// Returns why the key file was unusable at the last attempt.
     pub(crate) fn key_error(&self) -> Option<String> {
         self.key_file.as_ref().filter(|file| !file.keys.initialized())?.last_error.lock().clone()
+    }
+
+    /// Looks whether the file still has a key that is in use. Otherwise no seed could read the uploads.
+    pub(crate) async fn compare_key_file(&self) {
+        let Some((file, used)) =
+            self.key_file.as_ref().and_then(|file| Some((file, file.keys.get()?.names())))
+        else {
+            return;
+        };
+        // A pipe can be read only once.
+        if !matches!(self.is_stream(&file.place).await, Ok(true)) {
+            let found = Box::pin(file.read(self)).await.map(|keys| keys.names()).unwrap_or_default();
+            file.is_replaced.store(!found.iter().any(|name| used.contains(name)), Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the result of the last such look.
+    pub(crate) fn is_key_file_replaced(&self) -> bool {
+        self.key_file.as_ref().is_some_and(|file| file.is_replaced.load(Ordering::Relaxed))
+    }
+
+    async fn is_stream(&self, place: &Place) -> Result<bool, PlaceError> {
+        let Kind::Path(path) = &place.0 else { return Ok(true) };
+        let (files, path) = (self.files.clone(), path.clone());
+        self.blocking(place, move || Ok(local::open_regular(&*files, &path)?.is_none())).await
     }
 
     async fn keys(&self) -> Result<Arc<Keys>, String> {

@@ -128,6 +128,8 @@ async fn members_without_a_common_key_are_a_problem() {
     shows(&cluster, &["backup_keys_differ"], 2 * limits::SURVEY_INTERVAL).await;
     restart_with(&mut cluster, follower, &[&other, &key]).await;
     shows(&cluster, &[], 2 * limits::SURVEY_INTERVAL).await;
+    write_keys(&cluster.hosts[follower], &[&new_key()]);
+    shows(&cluster, &["backup_keys_differ"], limits::BACKUP_REST_MAX + SECOND).await;
 }
 
 #[apply(story!)]
@@ -169,4 +171,18 @@ async fn a_full_backup_under_the_name_of_another_is_refused() {
     direct.places.put(&encrypted, older).await.unwrap();
     assert!(folder.refusal().await.contains("misnamed: it holds revision 1"));
     assert!(folder.fetch(at(At::Revision(1))).await.unwrap_err().contains("misnamed: it holds revision 2"));
+}
+
+#[apply(story!)]
+async fn without_encryption_a_leader_replaces_an_encrypted_backup() {
+    let mut folder = Folder::new();
+    let mut cluster = folder.found_encrypted(1, &new_key(), full_backups_only).await;
+    put(&cluster, "a", "1").await;
+    cluster.stop(0).await;
+    settings(&mut cluster.configs[0]).to = folder.direct.place.clone();
+    cluster.configs[0].backup_key_file = None;
+    cluster.start_again(0).await;
+    advance(2 * AUDIT).await;
+    folder.use_key("");
+    assert_eq!((folder.newest().await.value("a"), codes(&cluster)), (&b"1"[..], [].into()));
 }
