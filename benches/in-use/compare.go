@@ -100,7 +100,7 @@ func (b *benchmark) runRounds(ctx context.Context, rows []row, rounds int) {
 	for b.round = range rounds {
 		for index, group := range sharingGroups(rows) {
 			systems := []system{etcdSystem, setstoneSystem}
-			if b.etcd == "" || slices.Contains([]rowKind{busyJoinRow, backupRow, busyUpkeepRow}, group[0].kind) {
+			if b.etcd == "" || slices.Contains([]rowKind{busyJoinRow, backupRow, busyUpkeepRow, automaticBackupRow}, group[0].kind) {
 				systems = []system{setstoneSystem}
 			}
 			if (b.round+index)%2 == 1 {

@@ -37,6 +37,10 @@ func (b *benchmark) addKubernetesRows(rows *rowList) {
 	rows.addMeasured(kubernetesPrefix+"/store", kubernetesRow, on, withPods(memberCount, b.measureKubernetes),
 		fmt.Sprintf("%s, and the writes of %s nodes", stored, grouped(float64(b.scaled(b.nodes)))))
 	rows.addMeasured(kubernetesPrefix+"/nodes-held", nodesHeldRow, on, withPods(memberCount, b.measureNodesHeld), stored)
+	for _, form := range []string{"plain", "encrypted"} {
+		rows.addMeasured(kubernetesPrefix+"/backup-"+form, automaticBackupRow, on,
+			withBackups(form == "encrypted", withPods(memberCount, b.measureAutomaticBackup)), stored+", "+form)
+	}
 	on.limitBytes = 2 << 30
 	rows.addMeasured(kubernetesPrefix+"/upkeep", busyUpkeepRow, on, withPods(memberCount-1, b.measureBusyUpkeep),
 		stored+", as much history, and 2 GiB of memory")

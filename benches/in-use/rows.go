@@ -69,6 +69,7 @@ const (
 	kubernetesRow
 	nodesHeldRow
 	busyUpkeepRow
+	automaticBackupRow
 	leaderRow
 )
 

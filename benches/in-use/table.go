@@ -35,6 +35,8 @@ const (
 	volumeMebibytes
 	anonymousMebibytes
 	sentMebibytes
+	backupMebibytes
+	seedSeconds
 	speedPercent
 	modestP50
 	packetsPerCall
@@ -61,6 +63,7 @@ var headings = [figureCount]string{
 	"Snapshot to a file, s", "Compaction, s", "Restart after a stop, s", "Restart after a kill, s",
 	"Pause at a hand-over, ms", "Pause when the leader is killed, ms",
 	"Filling, s", "Backup, s", "Volume, MiB", "Anonymous memory, MiB", "Sent to the new member, MiB",
+	"Backup, MiB", "Seed, s",
 	"Writers' speed, %", "Modest put and get, p50, ms",
 	"Packets between members per call", "System calls per call", "Context switches per call",
 	"In the worst second, %",
@@ -138,6 +141,7 @@ func (all results) tables(rows []row) string {
 			failedCalls, failedHeavyCalls, lostLeases, elections) +
 		all.table(rows, []rowKind{kubernetesRow}, fillSeconds, p50, p99, failedCalls, cpuMicroseconds, volumeMebibytes,
 			anonymousMebibytes, afterKillSeconds, backupSeconds, joinSeconds, sentMebibytes) +
+		all.table(rows, []rowKind{automaticBackupRow}, backupMebibytes, backupSeconds, p99, failedCalls, seedSeconds) +
 		all.table(rows, []rowKind{leaderRow}, callsPerSecond, p50, p99, elections) +
 		all.table(rows, []rowKind{nodesHeldRow}, nodesHeld) +
 		all.table(rows, []rowKind{busyUpkeepRow}, fillSeconds, volumeMebibytes, afterKillSeconds, joinSeconds, compactionSeconds,
