@@ -41,6 +41,7 @@ impl Scene {
         let (certificate, key) = Authority::new("ca").sign(&Wanted::default());
         scene.write("cert", &certificate);
         scene.write("key", &key);
+        scene.write("encrypted", "age-encryption.org/v1\n--- \n");
         // A key whose line breaks were escaped once too often.
         scene.write("broken", &format!("{}\n\0", pem().replace('\n', "\\n")));
         scene
@@ -140,7 +141,10 @@ fn the_files_of_a_member() {
         peer-client-cert-file peer-client-key-file";
     let (mut scene, [serve, etcd]) = (Scene::new(), members("https"));
     for flag in file_flags("serve") {
-        let others = others(NEEDED, &flag);
+        let mut others = others(NEEDED, &flag);
+        if ["backup-key-file", "seed-key-file"].contains(&&*flag) {
+            others.push_str(" --seed=encrypted");
+        }
         scene.check_path(&format!("{serve} {others} --{flag} %"));
         scene.check(&format!("{serve} {others} {}=%", variable("SETSTONE", &flag)), &pem());
         scene.write("toml", &format!("{flag} = {:?}", pem()));
@@ -189,6 +193,8 @@ fn the_files_and_passwords_of_client_commands() {
             scene.check(&format!("get --help {}=%", variable(prefix, &flag)), SECRET);
         }
     }
+    scene.check_path("snapshot status encrypted --backup-key-file %");
+    scene.check_path("snapshot save backup --encrypt SETSTONE_BACKUP_KEY_FILE=%");
     for (command, rest, side) in [("migrate", "--from=MOCK", "from"), ("make-mirror", "MOCK", "dest")] {
         for flag in file_flags(command).iter().filter(|flag| flag.starts_with(side)) {
             let others = others(&format!("{side}-cert {side}-key"), flag);

@@ -195,9 +195,11 @@ async fn export(
     let copied = copy.await;
     upload.conclude(copied).await?;
     working.end();
+    let place = place.with_encryption(false);
     if global.json {
         let time = saved.origin.map(|origin| folder::names::time(origin.millis));
-        let document = json!({ "file": place.with_encryption(false).to_string(), "bytes": bytes, "revision": revision, "time": time });
+        let document =
+            json!({ "file": place.to_string(), "bytes": bytes, "revision": revision, "time": time });
         output::print_json(out, &document)?;
     } else {
         writeln!(out, "Snapshot saved at {place}\nRevision {revision}")?;
@@ -230,10 +232,11 @@ async fn save(places: &Places, place: &Place, global: &Global, out: &mut dyn Wri
              ({error}). If other members serve, save from one of them"
         );
     }
+    let place = place.with_encryption(false);
     if global.json {
         let document = json!({
             "header": header_json(&answer.header),
-            "file": place.with_encryption(false).to_string(),
+            "file": place.to_string(),
             "bytes": bytes,
             "version": version,
             "confirmed": unconfirmed.is_none(),

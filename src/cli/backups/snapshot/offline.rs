@@ -36,9 +36,10 @@ pub(super) async fn save(
     let Saved { backup, cluster, loss } = &mut reading.saved;
     let bytes = data_dir::write::<Failure>(backup, places, place).await?;
     working.end();
+    let place = place.with_encryption(false);
     if global.json {
         let document = json!({
-            "file": place.with_encryption(false).to_string(),
+            "file": place.to_string(),
             "bytes": bytes,
             "cluster_id": output::id(cluster.0),
             "revision": backup.revision(),

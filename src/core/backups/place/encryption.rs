@@ -2,6 +2,7 @@
 //! bytes, so a folder may hold both kinds.
 
 use std::fmt;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +15,10 @@ use tokio::time::timeout;
 
 use super::decoding::{Chunks, Decoding, Input, ReadError, peek};
 use super::keys::{Encrypting, Keys};
-use super::{Kind, Place, PlaceError, Places, Remedy, local};
+use super::{Place, PlaceError, Places, Remedy};
+use crate::core::env::files::read_small;
+use crate::core::env::real_files::{read_input, shown_key_path};
+use crate::core::env::{Files, run_blocking, simulated};
 use crate::core::limits;
 
 /// First bytes of an encrypted file.
@@ -24,7 +28,8 @@ const HEADER_END: &[u8] = b"\n--- ";
 
 /// A file of keys. It is read until it is usable once, so all files of one writer have the same keys.
 pub(super) struct KeyFile {
-    place: Place,
+    /// People also give the key itself here, so no message shows it as it is.
+    path: PathBuf,
     /// Whether keys are usable only if they can encrypt.
     must_encrypt: bool,
     keys: OnceCell<Arc<Keys>>,
@@ -35,18 +40,31 @@ pub(super) struct KeyFile {
 
 impl fmt::Debug for KeyFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("KeyFile").field("place", &self.place).finish_non_exhaustive()
+        f.debug_struct("KeyFile").finish_non_exhaustive()
     }
 }
 
 impl KeyFile {
-    async fn read(&self, places: &Places) -> Result<Arc<Keys>, String> {
-        let read = timeout(limits::BACKUP_SILENCE, places.get(&self.place, limits::BACKUP_KEY_FILE_BYTES));
-        let keys = Keys::parse(&read.await.map_err(|_| "reading it hangs")?.map_err(|error| error.reason)?)?;
+    async fn read(self: &Arc<Self>, places: &Places) -> Result<Arc<Keys>, String> {
+        let (file, files) = (self.clone(), places.files.clone());
+        let read = run_blocking(&*places.tasks, move || {
+            let unusable = |why| format!("the key file {} cannot be used: {why}", shown_key_path(&file.path));
+            file.parse(&*files).map(Arc::new).map_err(unusable)
+        });
+        let read = timeout(limits::BACKUP_SILENCE, read).await.map_err(|_| "reading the key file hangs")?;
+        read.map_err(|error| error.to_string())?
+    }
+
+    /// Blocks.
+    fn parse(&self, files: &dyn Files) -> io::Result<Keys> {
+        let (path, most) = (&self.path, limits::BACKUP_KEY_FILE_BYTES as u64);
+        let bytes =
+            if simulated::is_virtual() { read_small(files, path, most) } else { read_input(path, most) };
+        let keys = Keys::parse(&bytes?).map_err(io::Error::other)?;
         if self.must_encrypt {
-            keys.encrypt().map_err(|error| error.to_string())?;
+            keys.encrypt()?;
         }
-        Ok(Arc::new(keys))
+        Ok(keys)
     }
 }
 
@@ -63,9 +81,8 @@ impl Places {
 
     fn with_keys(self, path: Option<PathBuf>, must_encrypt: bool) -> Self {
         let (keys, last_error, is_replaced) = Default::default();
-        let key_file = path.map(|path| {
-            Arc::new(KeyFile { place: Place::of_path(path), must_encrypt, keys, last_error, is_replaced })
-        });
+        let key_file =
+            path.map(|path| Arc::new(KeyFile { path, must_encrypt, keys, last_error, is_replaced }));
         Self { key_file, ..self }
     }
 
@@ -86,11 +103,8 @@ impl Places {
         else {
             return;
         };
-        // A pipe can be read only once.
-        if !matches!(self.is_stream(&file.place).await, Ok(true)) {
-            let found = Box::pin(file.read(self)).await.map(|keys| keys.names()).unwrap_or_default();
-            file.is_replaced.store(!found.iter().any(|name| used.contains(name)), Ordering::Relaxed);
-        }
+        let found = file.read(self).await.map(|keys| keys.names()).unwrap_or_default();
+        file.is_replaced.store(!found.iter().any(|name| used.contains(name)), Ordering::Relaxed);
     }
 
     /// Returns the result of the last such look.
@@ -98,21 +112,11 @@ impl Places {
         self.key_file.as_ref().is_some_and(|file| file.is_replaced.load(Ordering::Relaxed))
     }
 
-    async fn is_stream(&self, place: &Place) -> Result<bool, PlaceError> {
-        let Kind::Path(path) = &place.0 else { return Ok(true) };
-        let (files, path) = (self.files.clone(), path.clone());
-        self.blocking(place, move || Ok(local::open_regular(&*files, &path)?.is_none())).await
-    }
-
     async fn keys(&self) -> Result<Arc<Keys>, String> {
         let file =
             self.key_file.as_ref().ok_or("no key was given; name a key file with --backup-key-file")?;
-        file.keys.get_or_try_init(|| Box::pin(file.read(self))).await.cloned().map_err(|why| {
-            file.last_error
-                .lock()
-                .insert(format!("the key file {} cannot be used: {why}", file.place))
-                .clone()
-        })
+        let keys = file.keys.get_or_try_init(|| file.read(self)).await;
+        keys.cloned().inspect_err(|why| *file.last_error.lock() = Some(why.clone()))
     }
 
     /// Begins to encrypt a file for a place; `None` if that is a plain one.
@@ -165,7 +169,7 @@ impl Places {
         file: super::ByteStream,
     ) -> Result<bool, ReadError> {
         let (Some(start), _) = header(place, file.err_into().boxed()).await? else { return Ok(false) };
-        self.decrypt(place, std::io::Cursor::new(start.clone())).await?;
+        self.decrypt(place, io::Cursor::new(start.clone())).await?;
         let keys = self.keys().await;
         Ok(self.blocking(place, move || Ok(keys.is_ok_and(|keys| keys.each_decrypts(&start)))).await?)
     }
@@ -173,8 +177,8 @@ impl Places {
     async fn decrypt(
         &self,
         place: &Place,
-        file: impl std::io::Read + Send + 'static,
-    ) -> Result<Box<dyn std::io::Read + Send>, ReadError> {
+        file: impl io::Read + Send + 'static,
+    ) -> Result<Box<dyn io::Read + Send>, ReadError> {
         let no_key =
             |why: &str| ReadError::NoKey(place.error(Remedy::Change, format!("it is encrypted, and {why}")));
         let keys = self.keys().await.map_err(|why| no_key(&why))?;

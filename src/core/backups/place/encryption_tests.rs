@@ -35,7 +35,8 @@ fn a_place_keeps_its_encryption_in_text_and_in_its_files() {
         assert_eq!(place(text).join("one").to_string(), format!("{text}/one"));
         assert!(place(text).join("one").is_encrypted());
     }
-    assert!(!place("age+backups").is_encrypted());
+    assert!(!place("./age+backups").is_encrypted());
+    assert!("age+/backups".parse::<Place>().unwrap_err().contains("age+file:///backups"));
     assert!("age+age+s3://bucket".parse::<Place>().is_err());
 }
 

@@ -51,7 +51,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 
@@ -136,8 +136,11 @@ impl FromStr for Place {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text.strip_prefix(ENCRYPTED).filter(|rest| rest.contains("://")) {
+        match text.strip_prefix(ENCRYPTED) {
             None => Ok(Self(Kind::parse(text)?, Form::Plain)),
+            Some(path) if !path.contains("://") => {
+                Err(format!("write age+file://{path} to encrypt, or ./{text} for a plain file of this name"))
+            }
             Some(rest) if cfg!(feature = "encryption") => Ok(Self(Kind::parse(rest)?, Form::Encrypted)),
             Some(_) => Err(WITHOUT_ENCRYPTION.into()),
         }
@@ -336,9 +339,10 @@ impl Places {
     }
 
     /// Returns all of a small file or object. Fails if it has more than `most_bytes`.
+    #[cfg(test)]
     pub(crate) async fn get(&self, place: &Place, most_bytes: usize) -> Result<Bytes, PlaceError> {
         let mut content = self.read(place).await?;
-        let mut all = BytesMut::new();
+        let mut all = bytes::BytesMut::new();
         while let Some(bytes) = content.next().await.transpose()? {
             if bytes.len() > most_bytes - all.len() {
                 return Err(
