@@ -388,8 +388,6 @@ fn wrong_values_are_refused_by_name() {
         ("backup: {every: often}", "every"),
         ("backup: {keepFor: long}", "keepFor"),
         ("seedAt: 0", "seedAt"),
-        ("backup: {to: 'age+s3://b'}", "backup.keySecret"),
-        ("seed: 'age+s3://b'", "seedKeySecret"),
         ("backup: {to: /b, compression: gzip}", "compression"),
         ("seedRevision: higher", "seedRevision"),
         ("logLevel: verbose", "logLevel"),
@@ -402,6 +400,8 @@ fn wrong_values_are_refused_by_name() {
     }
     for (values, named) in [
         ("auth: {rbac: {create: true}}", "auth.rbac.existingSecret"),
+        ("backup: {to: 'age+s3://b'}", "backup.keySecret"),
+        ("seed: 'age+s3://b'", "seedKeySecret"),
         ("backup: {to: /b, every: 59s}", "backup.every must be at least 1m"),
         ("podLabels: {app.kubernetes.io/name: etcd}", "podLabels cannot change"),
         ("nodeAffinityPreset: {type: hard}", "nodeAffinityPreset.key"),
