@@ -22,15 +22,16 @@ type Packing = (&'static str, usize, &'static [u8], &'static str);
 
 const GZIP: Packing = ("gzip", 0, b"\x1f\x8b", "gzip -dc < FILE > backup.db");
 
-/// Tar is the first, because it begins with the name of a file, which may look like another signature.
+/// The first match counts. Packed bytes may contain the signature of tar, so the packings that are read precede it. The
+/// others follow, because tar begins with the name of a file, which may look like their signature.
 const PACKINGS: [Packing; 16] = [
-    ("tar", 257, b"ustar", "tar -xf FILE"),
     GZIP,
     ("age", 0, encryption::SIGNATURE, "age -d -i KEYS < FILE > backup.db"),
     ("age --armor", 0, b"-----BEGIN AGE ENCRYPTED FILE", "age -d -i KEYS < FILE > backup.db"),
     ("zstd", 0, b"\x28\xb5\x2f\xfd", "zstd -dc < FILE > backup.db"),
     // pzstd begins with a skippable frame.
     ("zstd", 0, b"\x50\x2a\x4d\x18", "zstd -dc < FILE > backup.db"),
+    ("tar", 257, b"ustar", "tar -xf FILE"),
     ("xz", 0, b"\xfd7zXZ\0", "xz -dc < FILE > backup.db"),
     ("lzma", 0, b"\x5d\0\0", "xz --format=lzma -dc < FILE > backup.db"),
     ("bzip2", 0, b"BZh", "bzip2 -dc < FILE > backup.db"),
@@ -51,8 +52,9 @@ fn is_backup(start: &[u8]) -> bool {
 fn packing(start: &[u8]) -> Option<Packing> {
     let matches =
         |(_, at, signature, _): &Packing| start.get(*at..).is_some_and(|it| it.starts_with(signature));
-    // A key in a backup may look like the signature of tar.
-    PACKINGS.into_iter().find(matches).filter(|_| !is_backup(start))
+    // A key in a backup may look like the signature of tar. But a signature at the start decides: zstd can leave
+    // bbolt's magic number at the offset that it has in a backup.
+    PACKINGS.into_iter().find(matches).filter(|(_, at, ..)| *at == 0 || !is_backup(start))
 }
 
 /// Checks the start of what a packing contains, so that no other content is unpacked.

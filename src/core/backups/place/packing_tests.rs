@@ -145,3 +145,15 @@ async fn zstd_is_unpacked_with_all_its_frames_unless_it_is_cut() {
         }
     }
 }
+
+#[tokio::test]
+async fn packed_bytes_may_look_like_a_database_or_like_tar() {
+    // The header of a frame, and that of its only block, which has 1,024 raw bytes.
+    let header = b"\x28\xb5\x2f\xfd\x00\x48\x01\x20\x00";
+    let database = include_bytes!("../../../../tests/fixtures/etcd/snapshot-3.7.3.db");
+    for (at, signature) in [(16, &database[16..20]), (257, b"ustar")] {
+        let mut packed = [header, &database[..1024]].concat();
+        packed[at..][..signature.len()].copy_from_slice(signature);
+        assert_eq!(fetch(&packed).await.unwrap(), packed[header.len()..]);
+    }
+}
