@@ -84,6 +84,9 @@ async fn history_refuses_no_push_and_live_data_does() {
 async fn one_log_line_explains_many_refusals() {
     let (cluster, log) = (small(1).await, tempfile::NamedTempFile::new().unwrap());
     let warnings = tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing::Level::WARN);
+    // With one subscriber in the process, tracing-core asks only the thread that first reaches a log line whether it is
+    // wanted (`Rebuilder::JustOne`). That may be the thread of another test.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
     let _in_use = tracing::subscriber::set_default(warnings.with_writer(log.reopen().unwrap()).finish());
     let queue = queue(&cluster.client().keyspace("shop/"), "mail");
     let jobs = fill(&queue).await;
