@@ -53,7 +53,7 @@ func (b *benchmark) measureAutomaticBackup(ctx context.Context, s *store, plane 
 	if err := errors.Join(err, s.loseAll()); err != nil {
 		return err
 	}
-	result[p99], result[failedCalls] = writes.P99, float64(writes.Failed)
+	result[p99], result[longestCall], result[failedCalls] = writes.P99, writes.Longest, float64(writes.Failed)
 	result[seedSeconds], err = timed(ctx, largeStepTimeout, s.startAll)
 	return err
 }

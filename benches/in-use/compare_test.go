@@ -18,7 +18,7 @@ func TestAPercentileNeedsEnoughSamples(t *testing.T) {
 	for index := range times {
 		times[index] = float64(1000 - index)
 	}
-	if got := summarize(times); got != (tally{Calls: 1000, P50: 500, P99: 990, P999: 999}) {
+	if got := summarize(times); got != (tally{Calls: 1000, P50: 500, P99: 990, P999: 999, Longest: 1000}) {
 		t.Errorf("1,000 samples: %v", got)
 	}
 	if got := summarize(times[:999]); got.P999 != 0 || got.P99 == 0 {

@@ -66,6 +66,7 @@ func (b *benchmark) measureKubernetes(ctx context.Context, s *store, plane *cont
 		return err
 	}
 	result[p50], result[p99], result[failedCalls] = writes.P50, writes.P99, float64(writes.Failed)
+	result[longestCall] = writes.Longest
 	result[cpuMicroseconds] = float64((after - before).Microseconds()) / float64(writes.Calls)
 	result[anonymousMebibytes], result[volumeMebibytes] = slices.Max(memory), volume/(1<<20)
 	follower := s.memberAt(s.access.Endpoints[1])
@@ -99,6 +100,7 @@ func (b *benchmark) measureBusyUpkeep(ctx context.Context, s *store, plane *cont
 		return err
 	}
 	result[p99], result[failedCalls], result[elections] = writes.P99, float64(writes.Failed), float64(lastTerm-term)
+	result[longestCall] = writes.Longest
 	result[anonymousMebibytes], result[volumeMebibytes] = slices.Max(memory), volume/(1<<20)
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 type tally struct {
 	Calls          int
 	P50, P99, P999 float64
+	Longest        float64
 	// Only the modest client of a bad day reports these.
 	Failed, Slow, LostLeases int
 }

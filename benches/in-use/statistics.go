@@ -19,10 +19,14 @@ func percentile(sorted []float64, perMille int) float64 {
 	return sorted[rank-1]
 }
 
-// summarize sorts the times of calls, and returns their number and percentiles.
+// summarize sorts the times of calls, and returns their number, their percentiles and the longest.
 func summarize(times []float64) tally {
 	slices.Sort(times)
-	return tally{Calls: len(times), P50: percentile(times, 500), P99: percentile(times, 990), P999: percentile(times, 999)}
+	result := tally{Calls: len(times), P50: percentile(times, 500), P99: percentile(times, 990), P999: percentile(times, 999)}
+	if len(times) > 0 {
+		result.Longest = times[len(times)-1]
+	}
+	return result
 }
 
 func sum(values []float64) (total float64) {

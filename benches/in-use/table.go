@@ -18,6 +18,7 @@ const (
 	p50
 	p99
 	p999
+	longestCall
 	snapshots
 	transferSeconds
 	joinSeconds
@@ -57,7 +58,7 @@ const (
 )
 
 var headings = [figureCount]string{
-	"Calls/s", "Server CPU per call, µs", "p50, ms", "p99, ms", "p99.9, ms", "Setstone's snapshots",
+	"Calls/s", "Server CPU per call, µs", "p50, ms", "p99, ms", "p99.9, ms", "Longest, ms", "Setstone's snapshots",
 	"Transfer, s", "From the start until it serves, s", "Disk, bytes per call",
 	"All members, MiB", "Largest member, MiB",
 	"Snapshot to a file, s", "Compaction, s", "Restart after a stop, s", "Restart after a kill, s",
@@ -139,13 +140,13 @@ func (all results) tables(rows []row) string {
 			packetsPerCall, systemCallsPerCall, contextSwitchesPerCall) +
 		all.table(rows, []rowKind{badDayRow}, p99, failedPercent, slowPercent, callsPerSecond, growthMebibytes,
 			failedCalls, failedHeavyCalls, lostLeases, elections) +
-		all.table(rows, []rowKind{kubernetesRow}, fillSeconds, p50, p99, failedCalls, cpuMicroseconds, volumeMebibytes,
+		all.table(rows, []rowKind{kubernetesRow}, fillSeconds, p50, p99, longestCall, failedCalls, cpuMicroseconds, volumeMebibytes,
 			anonymousMebibytes, afterKillSeconds, backupSeconds, joinSeconds, sentMebibytes) +
-		all.table(rows, []rowKind{automaticBackupRow}, backupMebibytes, backupSeconds, p99, failedCalls, seedSeconds) +
+		all.table(rows, []rowKind{automaticBackupRow}, backupMebibytes, backupSeconds, p99, longestCall, failedCalls, seedSeconds) +
 		all.table(rows, []rowKind{leaderRow}, callsPerSecond, p50, p99, elections) +
 		all.table(rows, []rowKind{nodesHeldRow}, nodesHeld) +
 		all.table(rows, []rowKind{busyUpkeepRow}, fillSeconds, volumeMebibytes, afterKillSeconds, joinSeconds, compactionSeconds,
-			backupSeconds, anonymousMebibytes, p99, failedCalls, elections)
+			backupSeconds, anonymousMebibytes, p99, longestCall, failedCalls, elections)
 }
 
 // json returns the figures of each round by row and system. It omits those that are 0.
