@@ -137,6 +137,13 @@ impl SimulatedFiles {
         (disk.total, disk.free) = (bytes, bytes);
     }
 
+    /// Returns how many bytes of all files a sync would have to write.
+    #[cfg(test)]
+    pub(crate) fn unsynced_bytes(&self) -> usize {
+        let sectors = |node: &Node| if let Node::File(data) = node { data.dirty.len() } else { 0 };
+        self.disk.lock().nodes.values().map(sectors).sum::<usize>() * SECTOR as usize
+    }
+
     /// Sets the free space, in bytes.
     pub fn set_free(&self, bytes: u64) {
         self.disk.lock().free = bytes;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 /// Number of bytes that are read or written at once, when a backup is copied.
 pub const BACKUP_WRITE_BYTES: usize = 1 << 20;
-/// Number of bytes of a backup between two fsyncs. Regular fsyncs keep the last one short.
-pub const BACKUP_SYNC_BYTES: u64 = 64 << 20;
+/// Number of bytes of a backup between two fsyncs. A log on the same disk waits for each: 28 ms at 150 MB/s.
+pub const BACKUP_SYNC_BYTES: u64 = super::SNAPSHOT_SYNC_BYTES as u64;
 /// Minimum size of the parts in which a backup is uploaded, in bytes. Amazon S3 takes no parts below 5 MiB. One
 /// part is in memory.
 pub const BACKUP_PART_BYTES: usize = 8 << 20;

@@ -115,7 +115,7 @@ impl PartialFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_at(bytes, self.written)?;
         self.written += bytes.len() as u64;
-        if self.written - self.synced > limits::BACKUP_SYNC_BYTES {
+        if self.written - self.synced >= limits::BACKUP_SYNC_BYTES {
             self.file.sync_data()?;
             self.synced = self.written;
         }

@@ -2,7 +2,9 @@ use std::time::{Duration, SystemTime};
 
 use super::*;
 use crate::core::backups::place::Remedy;
+use crate::core::backups::place::local::Output;
 use crate::core::backups::place::tests::{OnDisk, content, save};
+use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::identity::ClusterId;
 
 fn automatic(cluster: u64, member: u16, seconds: u64) -> String {
@@ -85,4 +87,14 @@ async fn a_backup_replaces_the_leftover_of_its_name_at_once() {
 #[test]
 fn the_name_of_a_small_file_is_recognized() {
     assert_eq!(leftover(unique(Path::new("piece")).to_str().unwrap()), Some(Leftover::Small));
+}
+
+#[test]
+fn few_bytes_of_a_backup_wait_for_the_disk() {
+    let disk = SimulatedFiles::new(1);
+    let mut output = Output::create(&(Arc::new(disk.clone()) as _), Path::new("/backup")).unwrap();
+    for _ in 0..10 {
+        output.write(&vec![7; limits::BACKUP_WRITE_BYTES]).unwrap();
+        assert!(disk.unsynced_bytes() < limits::SNAPSHOT_SYNC_BYTES);
+    }
 }

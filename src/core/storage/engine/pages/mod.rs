@@ -73,6 +73,8 @@ pub struct PageStore {
     is_closed: AtomicBool,
     /// The pages that could not be read.
     damaged: Mutex<BTreeSet<First>>,
+    /// Held during a sync, because Linux may report a failure to only one of two.
+    sync_turn: Mutex<()>,
     has_failed_sync: AtomicBool,
 }
 
@@ -205,6 +207,7 @@ impl PageStore {
             turn: Mutex::default(),
             is_closed: AtomicBool::new(false),
             damaged: Mutex::default(),
+            sync_turn: Mutex::default(),
             has_failed_sync: AtomicBool::new(false),
         }
     }
@@ -213,6 +216,7 @@ impl PageStore {
     fn writer(&self) -> Result<MappedMutexGuard<'_, Writer>> {
         let writer = self.writer.lock();
         self.check_open()?;
+        self.check_synced()?;
         MutexGuard::try_map(writer, Option::as_mut)
             .map_err(|_| EngineError::Io(std::io::ErrorKind::ReadOnlyFilesystem.into()))
     }
@@ -232,6 +236,21 @@ impl PageStore {
             return Err(std::io::Error::other("the history could not be synced").into());
         }
         Ok(())
+    }
+
+    /// Runs `sync` on files of pages. After a failure they are never trusted again: Linux may have dropped what it could
+    /// not write, and reports the next sync as a success.
+    fn syncing(&self, sync: impl FnOnce() -> Result<()>) -> Result<()> {
+        let turn = self.sync_turn.lock();
+        self.check_open()?;
+        self.check_synced()?;
+        let Err(error) = sync() else { return Ok(()) };
+        self.has_failed_sync.store(true, Ordering::Release);
+        drop(turn);
+        // A running commit may write the tree anew.
+        let _writer = self.writer.lock();
+        let _ = edits::forget(&*self.files, &self.directory);
+        Err(std::io::Error::other(format!("the history could not be synced: {error}")).into())
     }
 
     /// Reads a page from its file, and notes damage.
@@ -370,8 +389,9 @@ impl Engine for PageStore {
         while is_before_end(&from) {
             let found = self.page(|tree| {
                 // The first page may lie behind the span. Its damage must not fail the scan.
-                let (first, place) = tree.holding(&from).filter(|(first, _)| is_before_end(first))?;
-                Some(((first, place), tree.after(first).map(|(next, _)| next.to_vec())))
+                let mut pages = tree.pages_from(&from);
+                let page = pages.next().filter(|(first, _)| is_before_end(first))?;
+                Some((page, pages.next().map(|(next, _)| next.to_vec())))
             })?;
             let Some((page, next)) = found else { break };
             for (key, value) in page.records().skip_while(|(key, _)| *key < &from[..]) {
@@ -419,7 +439,15 @@ impl Engine for PageStore {
                 return Err(EngineError::Io(std::io::ErrorKind::StorageFull.into()));
             }
             let mut emptied = Emptied::new(&self.tree.read(), number);
-            while !self.empty_step(&mut *self.writer()?, &mut emptied)? {}
+            let mut is_empty = false;
+            while !is_empty {
+                let mut writer = self.writer()?;
+                is_empty = self.empty_step(&mut writer, &mut emptied)?;
+                let file = writer.appender.file.clone();
+                drop(writer);
+                // Otherwise the steps outrun the disk, and the log's syncs wait behind all of them.
+                self.syncing(|| Ok(file.sync_data()?))?;
+            }
         }
         Ok(())
     }
@@ -450,7 +478,7 @@ impl Engine for PageStore {
 
     /// Fails if a page could not be read, so that the caller does not trust the files.
     fn close(&self) -> Result<()> {
-        let _writer = self.writer.lock();
+        let _turns = (self.writer.lock(), self.sync_turn.lock());
         if self.is_closed.swap(true, Ordering::AcqRel) {
             return Ok(());
         }

@@ -80,11 +80,13 @@ pub(crate) struct ReceivedPages {
     earlier: Option<(u32, Arc<dyn File>)>,
     /// `None` until a page is added.
     appender: Option<Appender>,
+    /// Bytes of its file that were added since the last sync.
+    unsynced: usize,
 }
 
 impl ReceivedPages {
     pub(crate) fn new(files: Arc<dyn Files>, directory: &Path, places: Places) -> Self {
-        Self { files, directory: directory.to_owned(), places, earlier: None, appender: None }
+        Self { files, directory: directory.to_owned(), places, earlier: None, appender: None, unsynced: 0 }
     }
 
     /// Returns the next page if an earlier attempt has stored it. Call it only before the first [`Self::add`].
@@ -110,16 +112,36 @@ impl ReceivedPages {
     pub(crate) fn add(&mut self, first: &[u8], stored: &Bytes) -> Result<ReceivedPage> {
         let place = self.places.advance(stored.len());
         let page = checked(&self.directory, first, place, files::content(stored.clone()))?;
-        let appender = match self.appender.take() {
+        let mut appender = match self.appender.take() {
             Some(appender) if appender.number == place.file => appender,
             before => {
-                before.map_or(Ok(()), |mut before| before.write())?;
+                before.map_or(Ok(()), |mut before| self.complete(&mut before))?;
                 self.continue_at(place)?
             }
         };
         let (head, content) = stored.split_at(FRAME as usize);
-        self.appender.insert(appender).append_frame(head, content)?;
+        appender.append_frame(head, content)?;
+        self.unsynced += stored.len();
+        // Otherwise the transfer outruns the disk, and the syncs of a log on it wait behind all of it.
+        if self.unsynced >= limits::SNAPSHOT_SYNC_BYTES {
+            self.complete(&mut appender)?;
+        }
+        self.appender = Some(appender);
         Ok(ReceivedPage(page))
+    }
+
+    /// Makes the pages of `appender` durable.
+    fn complete(&mut self, appender: &mut Appender) -> Result<()> {
+        appender.write()?;
+        self.unsynced = 0;
+        self.sync(&*appender.file, appender.number)
+    }
+
+    /// Syncs the file with this number, or else removes it. After a failed sync, neither reading the file nor another
+    /// sync proves anything about the disk.
+    fn sync(&self, file: &dyn File, number: u32) -> Result<()> {
+        let remove = || self.files.remove_file(&files::path(&self.directory, number));
+        Ok(file.sync_data().map_err(|error| remove().err().unwrap_or(error))?)
     }
 
     /// Removes what an earlier attempt has left from `place` on.
@@ -142,10 +164,7 @@ impl ReceivedPages {
         let last = if self.places.end == (1, 0) { 0 } else { self.places.end.0 };
         remove_files(&*self.files, &self.directory, last)?;
         for number in 1..=last {
-            let path = files::path(&self.directory, number);
-            // After a failed sync, neither reading the file nor another sync proves anything about the disk.
-            let synced = self.files.open(&path, Open::Write)?.sync_data();
-            synced.map_err(|error| self.files.remove_file(&path).err().unwrap_or(error))?;
+            self.sync(&*self.files.open(&files::path(&self.directory, number), Open::Write)?, number)?;
         }
         for number in 1..=last {
             self.files.rename(&files::path(&self.directory, number), &files::path(target, number))?;

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
 
@@ -15,7 +14,7 @@ use super::ahead::Ahead;
 use super::files::{self, Appender, PageAddress};
 use super::page::Page;
 use super::tree::{First, Used};
-use super::{PageStore, checked, edits, page, read_page};
+use super::{PageStore, checked, page, read_page};
 use crate::core::env::Files;
 use crate::core::env::files::{File, Open};
 use crate::core::limits::Threshold;
@@ -45,7 +44,6 @@ impl PageStore {
         directory: &Path,
         note: &mut Note<'_>,
     ) -> Result<bool> {
-        self.check_synced()?;
         let Some(mut shared) = self.link_files(directory)? else { return Ok(false) };
         for (from, to) in spans {
             let mut next = Some(Bytes::clone(from));
@@ -60,14 +58,7 @@ impl PageStore {
             }
         }
         shared.copies.write()?;
-        self.sync(&shared).map_err(|error| {
-            // Linux may have dropped what it could not write, and reports the next sync as a success.
-            self.has_failed_sync.store(true, Ordering::Release);
-            let _ = edits::forget(&*self.files, &self.directory);
-            std::io::Error::other(format!("the history could not be synced: {error}"))
-        })?;
-        // A clean stop syncs the same files, and Linux may have reported a failure only to that sync.
-        self.check_open()?;
+        self.syncing(|| self.sync(&shared))?;
         let saved = SharedPages::open(&*self.files, directory)?;
         for (first, place) in &shared.new_pages {
             self.check_open()?;
@@ -104,13 +95,12 @@ impl PageStore {
     fn next_pages(&self, from: &[u8], to: &[u8], shared: &mut Shared<'_>) -> Result<(Pages, Option<Bytes>)> {
         let tree = self.tree.read();
         let mut pages = Vec::new();
-        let mut next = tree.holding(from);
-        while let Some((first, place)) = next.filter(|(first, _)| &first[..] < to) {
+        let mut rest = tree.pages_from(from).peekable();
+        while let Some((first, place)) = rest.next_if(|(first, _)| &first[..] < to) {
             if Threshold::ShareStepPages.is_reached_by(pages.len()) {
                 return Ok((pages, Some(Bytes::copy_from_slice(first))));
             }
-            let after = tree.after(first);
-            let is_whole = &first[..] >= from && after.is_some_and(|(after, _)| &after[..] <= to);
+            let is_whole = &first[..] >= from && rest.peek().is_some_and(|(after, _)| &after[..] <= to);
             if is_whole && shared.linked.contains(&place.file) {
                 pages.push((first.clone(), place));
             } else {
@@ -125,7 +115,6 @@ impl PageStore {
                     pages.push((first, place));
                 }
             }
-            next = after;
         }
         Ok((pages, None))
     }
@@ -180,9 +169,13 @@ impl SharedPages {
     pub(crate) fn read_stored(&self, place: &[u8], out: &mut BytesMut) -> Result<()> {
         let (place, start) = (PageAddress::decode(place)?, out.len());
         let missing = || files::damaged("a page is missing", &files::path(&self.directory, place.file));
-        let file = &self.files.get(&place.file).ok_or_else(missing)?.file;
+        let used = self.files.get(&place.file).ok_or_else(missing)?;
+        if let Ok(Some(frame)) = self.ahead.frame(used, place) {
+            out.extend_from_slice(&frame);
+            return Ok(());
+        }
         out.resize(start + place.frame() as usize, 0);
-        let count = file.read_at(out.get_mut(start..).unwrap_or_default(), place.offset)?;
+        let count = used.file.read_at(out.get_mut(start..).unwrap_or_default(), place.offset)?;
         if count as u64 == place.frame() { Ok(()) } else { Err(missing()) }
     }
 }

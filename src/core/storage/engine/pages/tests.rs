@@ -384,3 +384,41 @@ fn moving_pages_never_makes_the_store_larger() {
     assert!(!store.empty_step(&mut writer, &mut emptied).unwrap());
     assert_eq!(store.size_on_disk().unwrap(), before);
 }
+
+/// Returns a store whose files all have some dead pages, and 6 MB of live ones.
+fn fragmented(files: &SimulatedFiles) -> PageStore {
+    let (store, mut model) = (open(files), Model::new());
+    for group in 0..10 {
+        change(
+            &store,
+            &mut model,
+            (group * 200..(group + 1) * 200).map(|number| (number, Some(4_000))).collect(),
+        );
+    }
+    change(&store, &mut model, (0..2_000).step_by(4).map(|number| (number, None)).collect());
+    store
+}
+
+#[test]
+fn a_defragmentation_leaves_the_disk_no_backlog() {
+    let files = SimulatedFiles::new(1);
+    let store = fragmented(&files);
+    store.defragment().unwrap();
+    let tree = store.tree.read();
+    let before = files.unsynced_bytes();
+    tree.files.values().for_each(|used| used.file.sync_data().unwrap());
+    assert!(tree.size() > 6_000_000);
+    assert_eq!(files.unsynced_bytes(), before);
+}
+
+#[test]
+fn pages_that_a_defragmentation_could_not_sync_are_not_used_again() {
+    let files = SimulatedFiles::new(1);
+    let store = fragmented(&files);
+    let commit = last_commit(&store);
+    files.fail_sync_after(1);
+    assert!(store.defragment().unwrap_err().to_string().contains("could not be synced"));
+    assert!(store.commit(Batch::default()).is_err());
+    assert!(store.close().is_err());
+    assert!(open_at(&files, commit).is_err());
+}

@@ -76,6 +76,15 @@ impl Tree {
             .or_else(|| self.pages.first_key_value().map(|(first, place)| (first, *place)))
     }
 
+    /// Returns the page to which `key` belongs, and those after it. That takes one search if a page begins with `key`.
+    pub(super) fn pages_from(&self, key: &[u8]) -> impl Iterator<Item = (&First, PageAddress)> {
+        let later = self.pages.range::<[u8], _>((Bound::Included(key), Bound::Unbounded));
+        let mut later = later.map(|(first, place)| (first, *place)).peekable();
+        let begins_page = later.peek().is_some_and(|(first, _)| &first[..] == key);
+        let within = if begins_page { None } else { self.floor(Bound::Excluded(key)) };
+        within.into_iter().chain(later)
+    }
+
     /// Returns the page after the one that begins with `first`.
     pub(super) fn after(&self, first: &[u8]) -> Option<(&First, PageAddress)> {
         let range = (Bound::Excluded(first), Bound::Unbounded);

@@ -192,3 +192,29 @@ fn another_transfer_removes_the_pages_of_the_one_before() {
     to.receive("another", 10).unwrap();
     assert_eq!(incoming(&files).len(), 1);
 }
+
+#[test]
+fn few_received_bytes_wait_for_the_disk() {
+    let (sender, files) = (Sender::new(1_500), disk(2));
+    let mut arrival = sender.begin(&open(&files)).unwrap();
+    for chunk in sender.bytes.chunks(100_000) {
+        arrival.write(arrival.offset(), chunk).unwrap();
+        assert!(files.unsynced_bytes() <= crate::core::limits::SNAPSHOT_SYNC_BYTES);
+    }
+}
+
+#[test]
+fn pages_that_could_not_be_synced_are_sent_again() {
+    let sender = Sender::new(300);
+    for syncs in 0.. {
+        let files = disk(syncs);
+        let to = open(&files);
+        files.fail_sync_after(syncs);
+        if sender.send(&sender.bytes, &to).is_ok() {
+            return assert!(syncs > 5);
+        }
+        let received = sender.send(&sender.bytes, &to).unwrap();
+        files.crash(Crash::LoseAll);
+        sender.check(&open(&files), &received);
+    }
+}
