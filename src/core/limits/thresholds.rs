@@ -52,6 +52,8 @@ thresholds! {
     /// in it before the engine is asked.
     NearRevisions = 1_024, tiny [1, 2, 5];
     CompactionStepRecords = super::COMPACTION_STEP_RECORDS, tiny [1, 3, 7];
+    /// Raw size of the records at which a step of compaction ends, in bytes. Writes wait meanwhile.
+    CompactionStepBytes = 1 << 20, tiny [1, 300];
     /// Number of changes that a start reads in a tenth of a second. A copy of the index that saves less is not made.
     IndexCopyChanges = 100_000, tiny [8, 30];
     /// Number of keys that are copied at a time. Writes wait meanwhile.

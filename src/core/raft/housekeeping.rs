@@ -7,6 +7,7 @@ use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::compaction_pace::{self, CompactionPace};
 use super::handle::Consensus;
 use super::machine::{MachineError, When};
 use super::membership::change::heard_within;
@@ -185,6 +186,17 @@ impl Consensus {
         snapshots.predates_defragmentation() || snapshots.bytes() > most()
     }
 
+    /// Whether a pass that began for the compaction at `revision` may pause. It may not if the next compaction has
+    /// overtaken it, if a client or a repair waits for it, or if the member needs what it frees.
+    fn compaction_has_time(&self, revision: i64) -> bool {
+        let figures = self.machine().figures();
+        figures.is_compacting()
+            && figures.compacted == revision
+            && !self.machine().is_compaction_hurried(revision)
+            && !self.machine().is_damaged()
+            && !self.is_short_of_room()
+    }
+
     /// Whether the next snapshot shares files with the state, and so takes next to no space.
     pub(crate) fn links_snapshots(&self) -> bool {
         self.snapshots().links_at(self.level())
@@ -263,17 +275,19 @@ pub(super) async fn trim_cache(consensus: Consensus) {
 }
 
 /// Removes compacted records and replaced contents from the engine in bounded steps. Writes can run between two
-/// steps.
+/// steps, and earn pauses.
 pub(super) async fn compact(consensus: Consensus) {
     let (duty, mut is_blocked) = (consensus.duty(Task::Compaction), false);
     let mut ticks = tokio::time::interval(COMPACTION_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        let mut pace = CompactionPace::new(consensus.machine().figures().revision);
         tokio::select! {
             _ = ticks.tick() => {}
             () = consensus.machine().wait_to_compact() => {}
         }
         let (metrics, started, mut has_removed) = (&consensus.metrics().store, Instant::now(), false);
+        let (target, mut has_time) = (consensus.machine().figures().compacted, true);
         loop {
             consensus.machine().wait_idle().await;
             consensus.machine().engine().wait_for_spare_room().await;
@@ -283,7 +297,13 @@ pub(super) async fn compact(consensus: Consensus) {
                     (has_removed, is_blocked) = (true, false);
                     duty.succeeded(Duration::ZERO);
                     metrics.compaction_step_millis.observe(millis(step));
-                    tokio::task::yield_now().await;
+                    has_time = has_time && consensus.compaction_has_time(target);
+                    if has_time && pace.note_step(step.elapsed(), consensus.machine().figures().revision) {
+                        // Leaves the lock of the state and the processor to the writes.
+                        tokio::time::sleep(compaction_pace::PAUSE).await;
+                    } else {
+                        tokio::task::yield_now().await;
+                    }
                 }
                 Ok(false) => break,
                 Err(error @ MachineError::Unreadable) => {

@@ -40,7 +40,7 @@ mod tokens;
 mod views;
 
 use std::ops::{Bound, ControlFlow};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -201,6 +201,8 @@ pub struct Machine {
     installs: AtomicU64,
     /// Revision up to which compacted records were removed from the engine.
     compacted_on_disk: watch::Sender<i64>,
+    /// See [`Self::hurry_compaction`].
+    hurried_compaction: AtomicI64,
     /// Notified when there are records to remove.
     to_compact: Notify,
     /// Notified when a lease was granted.
@@ -265,6 +267,7 @@ impl Machine {
             restores: AtomicU64::new(0),
             installs: AtomicU64::new(0),
             compacted_on_disk,
+            hurried_compaction: AtomicI64::new(0),
             to_compact: Notify::new(),
             leases_granted: Notify::new(),
             access,
@@ -323,6 +326,16 @@ impl Machine {
     pub(crate) async fn wait_compacted_on_disk(&self, revision: i64) {
         // Fails only if the sender is gone, and `self` owns it.
         let _ = self.compacted_on_disk.subscribe().wait_for(|done| *done >= revision).await;
+    }
+
+    /// Notes that a client needs the records up to `revision` removed soon.
+    pub(in crate::core::raft) fn hurry_compaction(&self, revision: i64) {
+        self.hurried_compaction.store(revision, Ordering::Relaxed);
+    }
+
+    /// Whether a client needs that for the compaction at `revision`.
+    pub(in crate::core::raft) fn is_compaction_hurried(&self, revision: i64) -> bool {
+        self.hurried_compaction.load(Ordering::Relaxed) == revision
     }
 
     /// Whether calls must authenticate, and the users of the simple tokens.

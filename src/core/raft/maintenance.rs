@@ -1,5 +1,7 @@
 //! Maintenance of this member's store at a client's request: hashes and defragmentation.
 
+use std::time::Duration;
+
 use tokio::time::Instant;
 
 use super::handle::Consensus;
@@ -10,6 +12,9 @@ use crate::core::identity::NodeId;
 use crate::core::mvcc::command::Refusal;
 use crate::core::mvcc::{HashForm, layout};
 use crate::core::storage::engine::EngineError;
+
+/// Longest time for which a defragmentation waits for compaction. etcdctl gives the whole call 5 s by default.
+const COMPACTION_PATIENCE: Duration = Duration::from_secs(2);
 
 impl Consensus {
     /// Returns a checksum of everything that clients have stored in the local state, and its revision.
@@ -46,6 +51,15 @@ impl Consensus {
         let limit = crate::core::limits::CORRUPT_CHECK_TIMEOUT + self.slowest_pass();
         let hash = tokio::time::timeout(limit, self.inner.peers.hash(member, revision, limit)).await;
         hash.unwrap_or(Err(Error::TimedOut))
+    }
+
+    /// Defragments the engine. Clients compact first, so a compaction that has paused for writes may catch up.
+    pub(super) async fn defragment_for_client(&self) -> Result<(), Error> {
+        let machine = &self.inner.machine;
+        let compacted = machine.figures().compacted;
+        machine.hurry_compaction(compacted);
+        let _ = tokio::time::timeout(COMPACTION_PATIENCE, machine.wait_compacted_on_disk(compacted)).await;
+        self.defragment_engine().await
     }
 
     /// Rewrites the engine's files without dead data. Reads and writes continue.

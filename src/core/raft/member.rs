@@ -413,7 +413,7 @@ impl Store for Consensus {
     }
 
     fn defragment(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(self.defragment_engine())
+        Box::pin(self.defragment_for_client())
     }
 
     fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {

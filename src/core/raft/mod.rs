@@ -19,6 +19,7 @@
 //! | | `adapters` | log and state as openraft requires them |
 //! | core | `peers` | connections and messages to peers |
 //! | | `sickness` | whether a member's disk is sick |
+//! | | `compaction_pace` | when compaction pauses for writes |
 //! | | `callers` | which callers wait for a sick disk |
 //! | | `space` | whether a write fits on the disk |
 //! | | `proposals` | forwarding and group commit |
@@ -42,6 +43,7 @@ pub(crate) mod adapters;
 mod backups;
 mod callers;
 pub mod codec;
+mod compaction_pace;
 mod disk;
 mod entry_times;
 pub mod gate;

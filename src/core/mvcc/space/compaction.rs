@@ -90,8 +90,8 @@ impl State {
             // These changes are written first. The next step meets the error again, and loses nothing if it fails.
             Err(_) if !changes.is_empty() => {}
             Err(_) => self.begin_recount(history, end)?,
-            Ok(found) if found == count => must_store = !changes.is_empty(),
-            Ok(_) => self.pass_end(),
+            Ok(true) => must_store = !changes.is_empty(),
+            Ok(false) => self.pass_end(),
         }
         changes.puts.extend(must_store.then(|| small::progress(&self.progress)));
         self.area.place(&mut changes);
@@ -110,23 +110,28 @@ impl State {
         }
     }
 
-    /// Compacts up to `count` records between the cursor and `end`, and returns their number. After an error, state and
-    /// changes are those of the records before the one that failed.
+    /// Compacts up to `count` records between the cursor and `end`, and fewer large ones. Returns whether more may
+    /// follow. After an error, state and changes are those of the records before the one that failed.
     fn compact_records(
         &mut self,
         history: &dyn History,
         end: Revision,
         count: usize,
         changes: &mut Changes,
-    ) -> Result<usize, Refusal> {
+    ) -> Result<bool, Refusal> {
         let history = self.area.of(history);
         let found = record_reader::records_before(&history, self.progress.cursor, end, count)?;
+        let mut read = 0;
         for (base, value) in &found {
+            if Threshold::CompactionStepBytes.is_reached_by(read) {
+                return Ok(true);
+            }
+            read += record::counted_bytes(value)?;
             self.compact_record(&history, *base, value, changes)?;
             self.progress.cursor = record_reader::after(*base);
         }
         Threshold::CompactionStepRecords.note_crossed_if(|| found.len() == count);
-        Ok(found.len())
+        Ok(found.len() == count)
     }
 
     fn compact_record(

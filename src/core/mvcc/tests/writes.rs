@@ -445,3 +445,16 @@ fn a_range_is_deleted_after_compaction_has_removed_the_lowest_keys() {
     assert_eq!(store.delete("job/", "job0"), 30);
     assert_eq!((store.state.keys(), store.state.revision()), (1, revision + 1));
 }
+
+#[test]
+fn a_step_of_compaction_reads_few_large_values() {
+    let (mut store, value) = (Store::default(), "v".repeat(600 << 10));
+    let last = (0..8).map(|_| store.put("k", &value)).max().unwrap();
+    store.compact(last).unwrap();
+    let mut values_left = Vec::new();
+    while store.step(limits::COMPACTION_STEP_RECORDS) {
+        values_left.push(store.state.history_bytes() / value.len() as u64);
+    }
+    assert_eq!(values_left, [6, 4, 2, 1]);
+    store.reload();
+}

@@ -13,7 +13,7 @@ use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
 use crate::core::env::simulated::withheld;
 use crate::core::env::{Tasks, run_blocking};
 use crate::core::limits::Threshold;
-use crate::core::mvcc::command::{LogPosition, Rejection, Request};
+use crate::core::mvcc::command::{Command, Compact, LogPosition, Rejection, Request};
 use crate::core::mvcc::{Deferred, Frames, Treatment};
 use crate::core::raft::codec::{self, Stamp};
 use crate::core::raft::machine::operations;
@@ -212,6 +212,12 @@ impl Machine {
             self.summary.update_all(&state);
         } else {
             self.summary.update(&state);
+        }
+        // Only one member answers a physical compaction, but its client goes on to defragment all.
+        let is_physical =
+            |request: &Request| matches!(request.command, Command::Compact(Compact { physical: true, .. }));
+        if state.compacted() > compacted && requests.iter().any(is_physical) {
+            self.hurry_compaction(state.compacted());
         }
         if state.compacted() > compacted || state.has_leftovers() {
             self.to_compact.notify_one();

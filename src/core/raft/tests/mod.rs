@@ -7,6 +7,7 @@ mod bad_links;
 mod clocks_tests;
 mod cluster;
 mod codecs;
+mod compaction;
 mod compression;
 mod corruption_tests;
 mod crashes;

@@ -106,6 +106,16 @@ impl Consensus {
         *since = excess.map(|_| since.unwrap_or_else(Instant::now));
     }
 
+    /// Whether writes may soon be refused or wait: the store has three quarters of its quota, the volume has no room to
+    /// restore it, or `duties::memory` is freeing memory.
+    pub(in crate::core::raft) fn is_short_of_room(&self) -> bool {
+        let room = &self.inner.room;
+        room.quota.is_some_and(|quota| self.used_bytes() >= quota - quota / 4)
+            || room.is_low()
+            || room.for_copies().restorable < self.inner.machine.figures().stored_bytes
+            || room.headroom.index_limit().is_some()
+    }
+
     fn awaits_memory(&self) -> bool {
         self.inner
             .room
