@@ -42,6 +42,13 @@ const _: () = {
     is_unwind_safe::<setstone::transport::messages::Messages<()>>();
 };
 
+/// Programs may move a parsed command line, or a reference to it, into `catch_unwind`.
+#[cfg(feature = "cli")]
+const _: () = {
+    const fn is_unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    is_unwind_safe::<setstone::cli::Cli>();
+};
+
 /// The released server of the peers' calls passes them on to the core, which has no member yet.
 #[tokio::test]
 async fn the_released_service_between_members_answers() {

@@ -2,6 +2,7 @@
 //! own answers cannot show that.
 
 use std::io::Write as _;
+use std::panic::AssertUnwindSafe;
 use std::sync::mpsc;
 use std::time::Instant;
 
@@ -16,9 +17,12 @@ use crate::core::limits;
 use crate::core::proto::etcdserverpb::{AuthStatusRequest, AuthStatusResponse};
 
 /// A check that runs beside the command. Dropping it waits for the check, up to [`limits::ENDPOINT_CHECK_WAIT`] after
-/// its start.
+/// its start. The released `Cli` contains it, and is unwind safe.
 #[derive(Debug, Default)]
-pub(in crate::cli) struct EndpointCheck(Mutex<Option<(Instant, mpsc::Receiver<()>)>>);
+pub(in crate::cli) struct EndpointCheck(AssertUnwindSafe<Mutex<Option<Begun>>>);
+
+/// When a check began, and a channel that closes at its end.
+type Begun = (Instant, mpsc::Receiver<()>);
 
 impl EndpointCheck {
     /// Starts the check, once.
