@@ -35,7 +35,7 @@ func TestOnlyALongTrialConfirmsTheNodesHeld(t *testing.T) {
 }
 
 func TestKubernetesRunsOnlyByName(t *testing.T) {
-	for text, want := range map[string]int{"": 0, "store": 0, "kubernetes": 3, "kubernetes/store": 1} {
+	for text, want := range map[string]int{"": 0, "store": 0, "kubernetes": 5, "kubernetes/store": 1} {
 		chosen, err := choose((&benchmark{}).rows(), text)
 		others := func(r row) bool { return !strings.HasPrefix(r.id, kubernetesPrefix) }
 		if got := len(slices.DeleteFunc(chosen, others)); err != nil || got != want {
