@@ -272,7 +272,7 @@ async fn a_live_etcd_with_many_keys_moves_in_little_memory() {
 
 /// Starts pods with this directory for their control socket, and waits until they are ready.
 async fn pods(replicas: u16, run: &Path) -> Playground {
-    let mut options = playground::Options::new(support::SETSTONE);
+    let mut options = playground::Options::new(support::measured_binary());
     options.replicas = replicas;
     options.run = Some(run.join("run"));
     let pods = Playground::start(options).await.unwrap();

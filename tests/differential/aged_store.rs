@@ -27,7 +27,7 @@ const PAST: usize = 1;
 #[ignore = "needs etcd in ETCD_BIN"]
 async fn an_aged_store_answers_as_etcd_does() {
     let keys = std::env::var("DIFFERENTIAL_KEYS").map_or(3_000, |text| text.parse().unwrap());
-    let binary = std::env::var("SETSTONE_BIN").unwrap_or_else(|_| support::SETSTONE.into());
+    let binary = support::measured_binary();
     for seed in seeds_or(0..1) {
         Box::pin(live(&binary, seed, keys)).await;
     }

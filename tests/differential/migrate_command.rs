@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use harness::command::command;
 use harness::{Process, Signal};
 
-use crate::support::setstone;
+use crate::support::measured_binary;
 
 /// Deadline for everything that a test waits for.
 pub const PATIENCE: Duration = Duration::from_mins(2);
@@ -18,8 +19,8 @@ pub struct Migrate {
 impl Migrate {
     /// Starts the command for the cluster at `to`.
     pub fn start(to: &str, arguments: &[&str]) -> Self {
-        let mut process =
-            Process::start_with_one_log(setstone(&["--endpoints", to, "migrate"]).args(arguments));
+        let mut migrate = command(measured_binary(), &["--endpoints", to, "migrate"]);
+        let mut process = Process::start_with_one_log(migrate.args(arguments));
         process.patience = PATIENCE;
         Self { process, is_cut_over: arguments.contains(&"--cut-over") }
     }

@@ -14,6 +14,11 @@ use tonic::transport::Channel;
 /// Path of the binary.
 pub const SETSTONE: &str = env!("CARGO_BIN_EXE_setstone");
 
+/// Returns the path of the binary for a test that measures it: `SETSTONE_BIN`, or else that of this build.
+pub fn measured_binary() -> String {
+    std::env::var("SETSTONE_BIN").unwrap_or_else(|_| SETSTONE.into())
+}
+
 /// Returns a command of the binary, without the settings in the test's environment.
 pub fn setstone(arguments: &[&str]) -> Command {
     harness::command::command(SETSTONE, arguments)
