@@ -195,11 +195,14 @@ fn another_transfer_removes_the_pages_of_the_one_before() {
 
 #[test]
 fn few_received_bytes_wait_for_the_disk() {
-    let (sender, files) = (Sender::new(1_500), disk(2));
+    /// Room for the list of pages, which arrives first in a file of its own.
+    const LIST_BYTES: usize = 256 << 10;
+    // A file of pages is synced at its end anyway. It has an eighth of the bytes, which must exceed the limit.
+    let (sender, files) = (Sender::new(6_000), disk(2));
     let mut arrival = sender.begin(&open(&files)).unwrap();
     for chunk in sender.bytes.chunks(100_000) {
         arrival.write(arrival.offset(), chunk).unwrap();
-        assert!(files.unsynced_bytes() <= crate::core::limits::SNAPSHOT_SYNC_BYTES);
+        assert!(files.unsynced_bytes() <= crate::core::limits::SNAPSHOT_SYNC_BYTES + LIST_BYTES);
     }
 }
 
