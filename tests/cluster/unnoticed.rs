@@ -8,7 +8,7 @@ use harness::waiting::Looks;
 use setstone::playground::Status;
 
 use super::world::{World, status_of};
-use crate::support::SETSTONE;
+use crate::support::{SETSTONE, measured_binary};
 
 const ROOT: &str = "root:secret";
 
@@ -38,8 +38,7 @@ async fn a_client_without_retries_notices_no_planned_operation() {
     let password = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&password, "secret").unwrap();
     let settings = ["--root-password-file", password.path().to_str().unwrap(), "--bcrypt-cost", "4"];
-    let program = std::env::var_os("SETSTONE_BIN").unwrap_or(SETSTONE.into());
-    let world = World::with(&settings, |options| options.binary = program.into()).await;
+    let world = World::with(&settings, |options| options.binary = measured_binary().into()).await;
     settled(&world, 3).await;
     let playground = &world.playground;
     let service = format!("service={}", playground.status().service);

@@ -1,17 +1,16 @@
 //! `ls`, `export` and `import` on a real etcd.
 
-use harness::command::{assert_fails, command, etcd_directory, run_with_input, stdout, succeeds, tool};
+use harness::command::{assert_fails, command, etcd_directory, run_with_input, stdout, succeeds};
 
 use crate::etcd::Etcd;
+use crate::support::measured_binary;
 
 #[tokio::test]
 #[ignore = "needs etcd in ETCD_BIN"]
 async fn keys_are_imported_listed_and_exported_on_etcd() {
     let etcd = Etcd::start_with(&etcd_directory(), &["--max-txn-ops=20", "--max-request-bytes=50000"]).await;
     let endpoints = format!("--endpoints={}", etcd.address);
-    let ours = |words: &[&str]| {
-        tool("SETSTONE_BIN", env!("CARGO_BIN_EXE_setstone"), &[words, &[endpoints.as_str()]].concat())
-    };
+    let ours = |words: &[&str]| command(measured_binary(), &[words, &[endpoints.as_str()]].concat());
     let line =
         |n: usize| format!("{{\"key\":\"p/{}/{n:03}\",\"value\":\"{}\"}}\n", n / 100, "v".repeat(n * 20));
     let text = (0..300).map(line).collect::<String>() + "{\"key_hex\":\"702fff\",\"value_hex\":\"00ff\"}\n";

@@ -217,7 +217,7 @@ async fn a_long_life_keeps_the_promises_of_the_manual() {
     let lives = Path::new(env!("CARGO_TARGET_TMPDIR")).join("lives");
     let root = lives.join(format!("{seed}-{}", std::process::id()));
     say(format!("life {seed}; after a failure, its logs stay in {}", root.display()));
-    let program = std::env::var_os("SETSTONE_BIN").map_or(crate::support::SETSTONE.into(), PathBuf::from);
+    let program = PathBuf::from(crate::support::measured_binary());
     // The level rises only after an upgrade from the older one.
     let release = if seed % 2 == 0 { LATEST } else { FIFTH };
     let (release, mut dice) = (Programs::unpack(release), Dice(seed));
