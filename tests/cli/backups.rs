@@ -1,6 +1,5 @@
 //! Backups to files, to standard output and to object stores, by command and by the members themselves.
 
-#[path = "offline.rs"]
 mod offline;
 
 use super::stores::{Breaking, Cloud, Limit, ObjectStore};
@@ -67,13 +66,13 @@ fn value(key: u32) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "needs versitygw"]
+#[ignore = "weekly stores: needs object stores"]
 fn a_backup_goes_to_amazon_and_back() {
     goes_there_and_back(Cloud::Amazon);
 }
 
 #[test]
-#[ignore = "needs azurite-blob"]
+#[ignore = "weekly stores: needs object stores"]
 fn a_backup_goes_to_azure_and_back() {
     goes_there_and_back(Cloud::Azure);
 }
@@ -146,7 +145,7 @@ fn comes_back(store: &ObjectStore, member: &Member, saved: &str) {
 }
 
 #[test]
-#[ignore = "needs versitygw"]
+#[ignore = "weekly stores: needs object stores"]
 fn a_member_makes_backups_by_itself() {
     let store = ObjectStore::start(Cloud::Amazon);
     let directory = tempfile::tempdir().unwrap();

@@ -85,7 +85,7 @@ fn an_encrypted_folder_is_listed_without_its_key_and_seeds_a_cluster_with_plain_
 }
 
 #[test]
-#[ignore = "needs age, zstd and ETCD_BIN"]
+#[ignore = "slow: needs age, zstd, etcd"]
 fn stock_tools_restore_a_full_backup() {
     let folder = Folder::new();
     let keys = folder.beside("keys");

@@ -29,7 +29,7 @@ fn within_memory(member: &Member, arguments: &[&str], input: &Path, output: &Pat
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "weekly large"]
 fn a_million_keys_are_exported_and_imported_in_128_mib() {
     let directory = tempfile::tempdir().unwrap();
     let [array, exported, report] = ["array", "exported", "report"].map(|name| directory.path().join(name));

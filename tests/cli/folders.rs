@@ -177,7 +177,7 @@ fn write_month(folder: &Folder, backup: &str) -> i64 {
 }
 
 #[test]
-#[ignore = "needs a minute, and a release build in SETSTONE_BIN for its figures"]
+#[ignore = "weekly large"]
 fn a_large_folder_seeds_in_little_memory() {
     let (folder, empty) = (Folder::new(), Member::start(&["--memory"]));
     empty.must(&format!("snapshot save {}", folder.beside("empty.db")));

@@ -90,7 +90,7 @@ fn peak_of_writes(member: &Member, folder: Option<&str>) -> (u64, Duration) {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "weekly large"]
 fn a_large_store_takes_no_more_memory_than_a_small_one() {
     let (mib, value_bytes) = (setting("LARGE_MIB", 1_024), setting("LARGE_VALUE_BYTES", 16 << 10));
     let directory = tempfile::tempdir().unwrap();

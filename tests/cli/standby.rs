@@ -239,7 +239,7 @@ pub(super) fn unpack_release(commit: &str, folder: &Path) -> std::path::PathBuf 
 }
 
 #[test]
-#[ignore = "needs the released binaries"]
+#[ignore = "slow and weekly upgrade: needs recent releases"]
 fn through_an_upgrade_a_standby_follows_and_a_halted_one_stays_halted() {
     use harness::command::command;
     let root = tempfile::tempdir().unwrap();
@@ -301,7 +301,7 @@ fn through_an_upgrade_a_standby_follows_and_a_halted_one_stays_halted() {
 }
 
 #[test]
-#[ignore = "needs the released binaries"]
+#[ignore = "slow and weekly upgrade: needs recent releases"]
 fn through_an_upgrade_an_old_standby_takes_only_the_place_of_a_primary() {
     let root = tempfile::tempdir().unwrap();
     let old = Member::start_as(&mut harness::command::command(

@@ -36,7 +36,7 @@ fn plan(nodes: u32, seconds: u32) -> Vec<(Duration, &'static str, usize)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs an optimized build in SETSTONE_BIN"]
+#[ignore = "weekly lag"]
 async fn a_distant_standby_lags_by_less_than_a_second() {
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse::<u32>().unwrap());
     let (nodes, root) = (setting("STANDBY_NODES", 500), tempfile::tempdir().unwrap());

@@ -177,7 +177,7 @@ async fn assert_has_all(store: &Remote, log: &[Written], values: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs an optimized build in SETSTONE_BIN"]
+#[ignore = "weekly lag"]
 async fn ten_switchovers_lose_nothing_copy_nothing_and_pause_writes_briefly() {
     let bytes =
         std::env::var("SWITCHOVER_MB").map_or(1_000, |text| text.parse::<usize>().unwrap()) * 1_000_000;

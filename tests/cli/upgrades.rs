@@ -72,7 +72,7 @@ fn status(member: &Member) -> serde_json::Value {
 }
 
 #[test]
-#[ignore = "needs the released binaries"]
+#[ignore = "slow and weekly upgrade: needs recent releases"]
 fn through_an_upgrade_new_members_do_not_repeat_a_skipped_deletion() {
     let folder = tempfile::tempdir().unwrap();
     for raiser in [this_version(), &unpack_release(LATEST, folder.path())] {
@@ -91,7 +91,7 @@ fn through_an_upgrade_new_members_do_not_repeat_a_skipped_deletion() {
 }
 
 #[test]
-#[ignore = "needs the released binaries"]
+#[ignore = "slow and weekly upgrade: needs recent releases"]
 fn through_an_upgrade_a_disk_that_was_lost_for_a_gap_is_recovered() {
     let site = Site::new();
     let [old] = site.start(&site.old, &[]);
@@ -116,7 +116,7 @@ fn through_an_upgrade_a_disk_that_was_lost_for_a_gap_is_recovered() {
 }
 
 #[test]
-#[ignore = "needs the released binaries"]
+#[ignore = "slow and weekly upgrade: needs recent releases"]
 fn through_an_upgrade_members_that_join_a_recovery_do_not_repeat_a_skipped_deletion() {
     let site = Site::new();
     let members = site.start::<3>(&site.old, &[]);
@@ -135,7 +135,7 @@ fn through_an_upgrade_members_that_join_a_recovery_do_not_repeat_a_skipped_delet
 }
 
 #[test]
-#[ignore = "needs the released binaries"]
+#[ignore = "slow and weekly upgrade: needs recent releases"]
 fn through_an_upgrade_stores_that_differ_are_restored_from_the_folder() {
     let site = Site::new();
     let folder = site.path("backups");
@@ -161,7 +161,7 @@ fn through_an_upgrade_stores_that_differ_are_restored_from_the_folder() {
 }
 
 #[test]
-#[ignore = "needs the released binaries"]
+#[ignore = "slow and weekly upgrade: needs recent releases"]
 fn through_an_upgrade_from_the_last_release_a_standby_follows_in_every_mix() {
     let root = tempfile::tempdir().unwrap();
     let (old, new) = (&*unpack_release(LATEST, root.path()), this_version());

@@ -63,7 +63,7 @@ async fn a_killed_leader_takes_no_lease_along() {
 
 /// Compares the output of etcd's own tool, in any version.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcdctl"]
+#[ignore = "slow: needs etcdctl"]
 async fn etcdctl_is_at_home() {
     run(&mut command("etcdctl", &["version"]));
     let world = World::start(&[]).await;

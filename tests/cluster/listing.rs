@@ -103,7 +103,7 @@ async fn a_set_that_was_corrected_founds_its_cluster_but_not_a_second_one() {
 
 /// `automountServiceAccountToken: false`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a machine without a service account token"]
+#[ignore = "slow: needs no service account"]
 async fn pods_without_a_token_serve_and_say_what_they_cannot_follow() {
     let token = Path::new("/var/run/secrets/kubernetes.io/serviceaccount/token");
     assert!(!token.exists(), "the pods would find {}", token.display());

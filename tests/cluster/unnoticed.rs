@@ -33,7 +33,7 @@ async fn settled(world: &World, size: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs BYSTANDER"]
+#[ignore = "slow: needs bystander"]
 async fn a_client_without_retries_notices_no_planned_operation() {
     let password = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&password, "secret").unwrap();

@@ -144,38 +144,38 @@ pub async fn at_level(world: &World, level: Level, newest: Level) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries"]
+#[ignore = "slow and weekly upgrade: needs recent releases"]
 async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
     roll(LATEST, &Programs::unpack(LATEST)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries"]
+#[ignore = "slow and weekly upgrade: needs recent releases"]
 async fn a_rollout_from_the_release_before_can_be_taken_back_too() {
     roll(FIFTH, &Programs::unpack(FIFTH)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries, and is slow"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn a_rollout_from_the_fourth_release_can_be_taken_back_too() {
     roll(FOURTH, &Programs::unpack(FOURTH)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries, and is slow"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn a_rollout_from_the_third_release_can_be_taken_back_too() {
     roll(THIRD, &Programs::unpack(THIRD)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries, and is slow"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn a_rollout_from_the_second_release_can_be_taken_back_too() {
     roll(SECOND, &Programs::unpack(SECOND)).await;
 }
 
 /// docs/upgrading.md recommends this flag. Its other way, the levels, is checked in each rollout.
 #[test]
-#[ignore = "needs the released binaries"]
+#[ignore = "weekly upgrade: needs all releases"]
 fn the_help_tells_the_two_releases_of_one_version_apart() {
     for (release, has_flag) in [(SECOND, false), (THIRD, true)] {
         let programs = Programs::unpack(release);
@@ -185,13 +185,13 @@ fn the_help_tells_the_two_releases_of_one_version_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries, and is slow"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn a_rollout_from_the_first_release_can_be_taken_back_too() {
     roll(FIRST, &Programs::unpack(FIRST)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn founders_of_two_versions_start_at_the_level_that_both_read() {
     let new = Path::new(SETSTONE);
     // A release before the third that coordinates the founders starts the cluster at the first level.
@@ -220,7 +220,7 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries, and is slow"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn a_mix_with_a_recent_release_survives_faults_under_either_leader() {
     for release in [FIFTH, LATEST] {
         survive_faults_beside(release).await;
@@ -228,7 +228,7 @@ async fn a_mix_with_a_recent_release_survives_faults_under_either_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries, and is slow"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn a_mix_with_an_older_openraft_survives_faults_under_either_leader() {
     survive_faults_beside(FOURTH).await;
 }
@@ -330,7 +330,7 @@ fn identity_of(world: &World, ordinal: Ordinal) -> PathBuf {
 }
 
 #[test]
-#[ignore = "needs xz"]
+#[ignore = "slow: needs xz"]
 fn what_a_release_saved_is_read() {
     [FIRST, SECOND, THIRD, FOURTH, FIFTH, LATEST].into_iter().for_each(read_backup_of);
 }
@@ -363,20 +363,20 @@ fn text(value: &serde_json::Value) -> String {
 }
 
 #[test]
-#[ignore = "needs xz, curl, jq and Python"]
+#[ignore = "slow: needs xz, curl, jq, python3"]
 fn what_a_release_stored_is_whole() {
     let check = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/releases/check-store");
     println!("{}", succeeds(&mut command(check, &[SETSTONE])));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn members_of_the_release_lose_a_vote_gain_it_and_lead_afterwards() {
     move_votes_beside(LATEST).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released binaries"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn members_of_earlier_releases_lose_a_vote_and_gain_it_too() {
     for release in [FOURTH, FIFTH] {
         move_votes_beside(release).await;

@@ -24,7 +24,7 @@ const LIVE: usize = 0;
 const PAST: usize = 1;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow and weekly aged: needs etcd"]
 async fn an_aged_store_answers_as_etcd_does() {
     let keys = std::env::var("DIFFERENTIAL_KEYS").map_or(3_000, |text| text.parse().unwrap());
     let binary = support::measured_binary();

@@ -114,7 +114,7 @@ impl Sides {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_signal_unblocks_the_etcd() {
     let sides = Sides::start(&etcd_directory()).await;
     for (signal, name) in [(Signal::INT, "SIGINT"), (Signal::TERM, "SIGTERM"), (Signal::HUP, "SIGHUP")] {
@@ -129,7 +129,7 @@ async fn a_signal_unblocks_the_etcd() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn the_preflight_finds_every_refused_call_before_the_etcd_is_blocked() {
     let sides = Sides::start(&etcd_directory()).await;
     sides.theirs.grant(7, 3_600).await.unwrap();
@@ -161,7 +161,7 @@ async fn the_preflight_finds_every_refused_call_before_the_etcd_is_blocked() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn the_etcd_stays_blocked_unless_the_cluster_has_refused_to_open() {
     let sides = Sides::start(&etcd_directory()).await;
     let refusal = Act::Fail(Code::FailedPrecondition, Refusal::NotContinued.to_string().leak());
@@ -183,7 +183,7 @@ async fn the_etcd_stays_blocked_unless_the_cluster_has_refused_to_open() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_cluster_that_comes_back_empty_does_not_count_as_opened() {
     let (sides, empty) = (Sides::start(&etcd_directory()).await, member().await);
     let command = sides.stuck_cut_over(&["--timeout", "2s"]).await;
@@ -195,7 +195,7 @@ async fn a_cluster_that_comes_back_empty_does_not_count_as_opened() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_cluster_keeps_its_root_only_if_the_etcd_has_no_authentication() {
     for is_secured_later in [false, true] {
         let sides = Sides::start(&etcd_directory()).await;

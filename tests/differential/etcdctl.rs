@@ -14,7 +14,6 @@ use setstone::client::{Kv as _, Options, Remote};
 
 use crate::support::started;
 
-#[path = "txn_words.rs"]
 mod txn_words;
 
 /// Command lines. Those that write leave the same state behind when they run twice. `<` begins the standard input.
@@ -117,7 +116,7 @@ const VARYING: [&str; 14] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn command_lines_have_the_same_output_and_exit_code() {
     let directory = super::etcd_directory();
     let node = started(Config::in_memory("differential")).await;

@@ -6,7 +6,7 @@ use crate::etcd::Etcd;
 use crate::support::measured_binary;
 
 #[tokio::test]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn keys_are_imported_listed_and_exported_on_etcd() {
     let etcd = Etcd::start_with(&etcd_directory(), &["--max-txn-ops=20", "--max-request-bytes=50000"]).await;
     let endpoints = format!("--endpoints={}", etcd.address);

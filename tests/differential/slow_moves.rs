@@ -30,25 +30,25 @@ fn older(version: &str) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs older versions of etcd in OLDER_ETCD_BIN"]
+#[ignore = "weekly migrate: needs etcd, older etcd"]
 async fn etcd_3_4_moves() {
     Box::pin(version_moves(&older("3.4"), "3.4.")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs older versions of etcd in OLDER_ETCD_BIN"]
+#[ignore = "weekly migrate: needs etcd, older etcd"]
 async fn etcd_3_5_moves() {
     Box::pin(version_moves(&older("3.5"), "3.5.")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs older versions of etcd in OLDER_ETCD_BIN"]
+#[ignore = "weekly migrate: needs etcd, older etcd"]
 async fn etcd_3_6_moves() {
     Box::pin(version_moves(&older("3.6"), "3.6.")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "weekly migrate: needs etcd"]
 async fn etcd_3_7_moves() {
     Box::pin(version_moves(&etcd_directory(), "3.7.")).await;
 }
@@ -203,7 +203,7 @@ async fn no_lock_has_two_holders(directory: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "weekly migrate: needs etcd"]
 async fn the_etcd_is_unblocked_when_the_cluster_is_lost() {
     let sides = Sides::start(&etcd_directory()).await;
     let command = sides.stuck_cut_over(&["--cut-over-timeout", "15s"]).await;
@@ -216,7 +216,7 @@ async fn the_etcd_is_unblocked_when_the_cluster_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "weekly migrate: needs etcd"]
 async fn the_message_says_how_to_unblock_an_etcd_that_was_not_reached() {
     let mut sides = Sides::start(&etcd_directory()).await;
     let command = sides.stuck_cut_over(&[]).await;
@@ -228,7 +228,7 @@ async fn the_message_says_how_to_unblock_an_etcd_that_was_not_reached() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "weekly migrate: needs etcd"]
 async fn a_cut_over_whose_alarm_was_disarmed_does_not_open_the_cluster() {
     let sides = Sides::start(&etcd_directory()).await;
     let command = sides.stuck_cut_over(&[]).await;

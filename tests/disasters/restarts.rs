@@ -81,7 +81,7 @@ async fn a_recovery_right_after_the_loss_of_the_majority_is_carried_out() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "slow: needs root"]
 fn a_request_of_root_belongs_to_the_user_of_the_member() {
     let root = tempfile::tempdir().unwrap();
     let [member] = cluster(root.path());

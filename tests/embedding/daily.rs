@@ -8,21 +8,12 @@
 //! * `values`: typed values, views and streams; kinds of errors
 //! * `views`: views that cannot be right; the revisions of writes
 
-#[path = "daily/changes.rs"]
 mod changes;
-#[path = "daily/places.rs"]
 mod places;
-#[path = "daily/queue_failures.rs"]
 mod queue_failures;
-#[path = "daily/queue_room.rs"]
 mod queue_room;
-#[path = "daily/queues.rs"]
 mod queues;
-#[path = "daily/tasks.rs"]
 mod tasks;
-#[path = "daily/toolkit.rs"]
 mod toolkit;
-#[path = "daily/values.rs"]
 mod values;
-#[path = "daily/views.rs"]
 mod views;

@@ -68,7 +68,7 @@ pub(super) async fn stops(etcd: &Path) {
 }
 
 #[tokio::test]
-#[ignore = "needs older versions of etcd in OLDER_ETCD_BIN"]
+#[ignore = "weekly migrate: needs older etcd"]
 async fn older_etcds_start_on_no_part_of_the_directory() {
     let directory = std::env::var_os("OLDER_ETCD_BIN").expect("see tests/tools/etcd/build-older");
     for version in ["3.4", "3.5", "3.6"] {

@@ -114,7 +114,7 @@ async fn answers(program: &[&str]) -> Answers {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn every_probe_answers_as_etcds_does() {
     let etcd = etcd_directory().join("etcd");
     let etcd = [etcd.to_str().unwrap()];

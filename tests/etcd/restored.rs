@@ -93,7 +93,7 @@ async fn at(member: &Member, revision: i64) -> Result<(String, i64), String> {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn etcd_reads_a_backup_that_has_limits() {
     let root = tempfile::tempdir().unwrap();
     let (mut source, file) = (Member::new(root.path(), "source"), root.path().join("limited.db"));
@@ -111,7 +111,7 @@ async fn etcd_reads_a_backup_that_has_limits() {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn one_member_imports_once_and_never_goes_back_by_itself() {
     let root = tempfile::tempdir().unwrap();
     let (backup, mut member) = (backup(root.path(), "saved").await, Member::new(root.path(), "m"));
@@ -173,7 +173,7 @@ async fn one_member_imports_once_and_never_goes_back_by_itself() {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn three_members_found_one_cluster_from_equal_directories_and_only_join_afterwards() {
     let root = tempfile::tempdir().unwrap();
     let (saved, other) = tokio::join!(backup(root.path(), "saved"), backup(root.path(), "other"));
@@ -220,7 +220,7 @@ async fn three_members_found_one_cluster_from_equal_directories_and_only_join_af
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn the_directory_of_an_etcd_is_imported_whole_or_not_at_all() {
     let root = tempfile::tempdir().unwrap();
     let mut member = Member::new(root.path(), "m");
@@ -241,7 +241,7 @@ async fn the_directory_of_an_etcd_is_imported_whole_or_not_at_all() {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN, and Debian's etcdctl 3.4"]
+#[ignore = "slow: needs etcd, etcdctl"]
 async fn a_restore_by_version_3_4_names_its_members_too() {
     let root = tempfile::tempdir().unwrap();
     let (backup, mut members) =
@@ -259,7 +259,7 @@ async fn a_restore_by_version_3_4_names_its_members_too() {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_member_with_data_has_the_folder_member_also_without_a_quorum() {
     let root = tempfile::tempdir().unwrap();
     let mut members = ["m0", "m1"].map(|name| Member::new(root.path(), name));
@@ -278,7 +278,7 @@ async fn a_member_with_data_has_the_folder_member_also_without_a_quorum() {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_member_among_etcds_says_so_and_leaves_the_way_back() {
     let root = tempfile::tempdir().unwrap();
     let backup = backup(root.path(), "saved").await;
@@ -308,13 +308,13 @@ async fn a_member_among_etcds_says_so_and_leaves_the_way_back() {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn etcd_starts_on_no_part_of_the_directory() {
     super::member_folder::stops(&etcd_directory().join("etcd")).await;
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_restore_beside_the_marker_is_imported() {
     let root = tempfile::tempdir().unwrap();
     let (mut member, restored) = (Member::new(root.path(), "m"), root.path().join("restored"));
@@ -327,7 +327,7 @@ async fn a_restore_beside_the_marker_is_imported() {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN, and the right to mount"]
+#[ignore = "slow: needs etcd, root"]
 async fn only_an_existing_store_starts_with_a_volume_at_member() {
     let root = tempfile::tempdir().unwrap();
     let mut member = Member::new(root.path(), "m");

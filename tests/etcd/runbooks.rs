@@ -37,7 +37,7 @@ fn the_status_of_a_backup_has_the_formats_of_etcdutl() {
 }
 
 #[tokio::test]
-#[ignore = "needs ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn tables_and_the_status_of_a_backup_equal_those_of_etcds_tools() {
     let root = tempfile::tempdir().unwrap();
     let member = Member::alone(root.path(), "m").await;

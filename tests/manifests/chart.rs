@@ -67,7 +67,7 @@ fn without_release(value: &mut Value) {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn the_chart_holds_what_the_base_holds() {
     // Only the chart can lower its memory request to a user's limit, so the base keeps the released one.
     let rendered = render("setstone", "initialReplicaCount: 3\nresources: {requests: {memory: 64Mi}}");
@@ -232,7 +232,7 @@ const VALUES: &[(&str, &str)] = &[
 ];
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn kubernetes_knows_every_field_whatever_the_values() {
     for (values, part) in VALUES {
         let rendered = render("a", values);
@@ -252,7 +252,7 @@ fn kubernetes_knows_every_field_whatever_the_values() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn the_programs_settings_are_spelt_as_it_reads_them() {
     let words = words_of_help();
     let values = "{seed: /s, seedMayBeEmpty: true, seedAt: 7, seedCluster: a, seedRevision: jump, preferredLeaderZones: [a],
@@ -267,7 +267,7 @@ fn the_programs_settings_are_spelt_as_it_reads_them() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn members_and_the_check_find_the_key_file_and_start_without_it() {
     let rendered = render("a", "backup: {to: /b, keySecret: k, check: {schedule: '@daily'}}").unwrap();
     let object = |kind: &str, name: &str| &rendered[&(kind.to_owned(), name.to_owned())];
@@ -286,7 +286,7 @@ fn members_and_the_check_find_the_key_file_and_start_without_it() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn a_source_founds_a_standby_and_restarts_no_member() {
     let with_and_without = |kind: &str, is_shared: bool| {
         ["east:2379", ""].map(|source| {
@@ -303,7 +303,7 @@ fn a_source_founds_a_standby_and_restarts_no_member() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn the_pod_of_a_standby_finds_both_clusters_and_is_no_member() {
     let objects = render("a", STANDBY).unwrap();
     let pod = &objects[&("Deployment".to_owned(), "a-setstone-standby".to_owned())]["spec"]["template"];
@@ -328,7 +328,7 @@ fn the_pod_of_a_standby_finds_both_clusters_and_is_no_member() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn two_releases_in_one_namespace_do_not_hear_each_other() {
     let values = "{podAntiAffinityPreset: hard, networkPolicy: {allowExternal: false}, metrics: {serviceMonitor: {enabled: true}}}";
     let (one, other) = (render("a", values).unwrap(), render("b", values).unwrap());
@@ -375,7 +375,7 @@ fn selectors(value: &Value, found: &mut Vec<Value>) {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn wrong_values_are_refused_by_name() {
     for (values, named) in [
         ("replicas: 5", "replicas"),
@@ -416,7 +416,7 @@ fn wrong_values_are_refused_by_name() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn without_a_cluster_to_look_at_scaling_changes_only_the_number_of_pods() {
     for rbac in [true, false] {
         let [one, five] = [1, 5].map(|count| {
@@ -430,7 +430,7 @@ fn without_a_cluster_to_look_at_scaling_changes_only_the_number_of_pods() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn a_pause_that_would_delete_the_volumes_is_refused() {
     let with = |replicas: u32, policy: &str| {
         render("a", &format!("{{replicaCount: {replicas}, persistentVolumeClaimRetentionPolicy: {policy}}}"))
@@ -443,7 +443,7 @@ fn a_pause_that_would_delete_the_volumes_is_refused() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn helm_finds_nothing_to_complain_about() {
     succeeds(tool("HELM", "helm", &["lint", "--strict", "k8s/chart"]).current_dir(root()));
 }

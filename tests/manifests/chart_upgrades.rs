@@ -53,7 +53,7 @@ fn notes(objects: &Objects) -> &str {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn with_a_digest_each_revision_keeps_its_settings() {
     for first in [install(""), install("sharedConfigMap: false")] {
         let second = upgrade(&first, "{sharedConfigMap: false, logLevel: debug}").unwrap();
@@ -70,7 +70,7 @@ fn with_a_digest_each_revision_keeps_its_settings() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn pods_of_both_revisions_start_after_a_tool_has_pruned() {
     for values in ["quota: 1Gi", "quota: 1Gi\nsharedConfigMap: true"] {
         let (old, new) = (install(values), install(&format!("{values}\nlogLevel: warn")));
@@ -82,7 +82,7 @@ fn pods_of_both_revisions_start_after_a_tool_has_pruned() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn upgrades_keep_the_number_of_founders() {
     for mode in ["", "sharedConfigMap: false"] {
         for mut cluster in [install("initialReplicaCount: 5"), with_digest("", "")] {
@@ -97,7 +97,7 @@ fn upgrades_keep_the_number_of_founders() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn a_patch_of_the_config_map_reaches_the_pods() {
     for cluster in [Objects::new(), install(""), install("sharedConfigMap: false"), with_digest("", "")] {
         let mut new = upgrade(&cluster, "backup: {to: /values}").unwrap();
@@ -108,7 +108,7 @@ fn a_patch_of_the_config_map_reaches_the_pods() {
 
 /// Older versions of Helm 3 cannot roll back to an object that exists outside the release.
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn config_maps_with_a_digest_stay_in_the_release_until_they_are_deleted() {
     let old = with_digest("logLevel: info", "logLevel: debug");
     let mut new = upgrade(&upgrade(&old, "logLevel: warn").unwrap(), "").unwrap();
@@ -120,7 +120,7 @@ fn config_maps_with_a_digest_stay_in_the_release_until_they_are_deleted() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn a_pod_that_restarts_during_a_rollback_keeps_its_tls() {
     const TLS: &str = "auth: {client: {secureTransport: true, enableAuthentication: true}}";
     let old = with_digest("", TLS);
@@ -139,7 +139,7 @@ fn a_pod_that_restarts_during_a_rollback_keeps_its_tls() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn a_pod_that_may_lose_its_fallback_requires_its_tls() {
     const TLS: &str = "auth: {client: {secureTransport: true}}";
     let old = with_digest("", TLS);
@@ -156,7 +156,7 @@ fn a_pod_that_may_lose_its_fallback_requires_its_tls() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn another_name_is_refused() {
     let cluster = install("");
     assert!(notes(&cluster).contains("found no earlier"), "a set in a third namespace cannot be seen");
@@ -172,7 +172,7 @@ fn another_name_is_refused() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn the_notes_name_what_an_upgrade_leaves_unchanged() {
     const LARGER: &str = "{quota: 4Gi, persistence: {size: 16Gi}}";
     for (installed, values, part, is_said) in [
@@ -196,7 +196,7 @@ fn the_notes_name_what_an_upgrade_leaves_unchanged() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn the_notes_name_claims_of_an_earlier_template() {
     let claim = |name: &str| {
         let spec = json!({ "storageClassName": "slow", "resources": { "requests": { "storage": "1Gi" } } });
@@ -211,7 +211,7 @@ fn the_notes_name_claims_of_an_earlier_template() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn pods_avoid_each_other_on_nodes_without_zones() {
     for (values, key) in [
         ("", Some("kubernetes.io/hostname")),

@@ -343,7 +343,7 @@ fn every_value_of_the_schema_has_a_test() {
 }
 
 #[test]
-#[ignore = "needs helm; `.ci/run` runs it"]
+#[ignore = "slow: needs helm"]
 fn every_value_takes_effect_or_fails_by_name() {
     let chart = Parent::new(&Objects::new());
     let mut without = BTreeMap::new();
@@ -363,7 +363,7 @@ fn every_value_takes_effect_or_fails_by_name() {
 }
 
 #[test]
-#[ignore = "needs helm; `.ci/run` runs it"]
+#[ignore = "slow: needs helm"]
 fn a_value_that_another_one_excludes_fails_by_name() {
     for (others, beginnings) in EXCLUSIONS {
         let chart = root().join("k8s/chart");
@@ -382,7 +382,7 @@ fn a_value_that_another_one_excludes_fails_by_name() {
 }
 
 #[test]
-#[ignore = "needs helm; `.ci/run` runs it"]
+#[ignore = "slow: needs helm"]
 fn a_feature_that_is_switched_off_ignores_its_values() {
     let chart = root().join("k8s/chart");
     for (switch, off, values) in SWITCHES {
@@ -392,7 +392,7 @@ fn a_feature_that_is_switched_off_ignores_its_values() {
 }
 
 #[test]
-#[ignore = "needs helm; `.ci/run` runs it"]
+#[ignore = "slow: needs helm"]
 fn values_for_a_parent_chart_fail_without_one() {
     let parent = Parent::new(&Objects::new());
     for (path, value) in [
@@ -409,7 +409,7 @@ fn values_for_a_parent_chart_fail_without_one() {
 }
 
 #[test]
-#[ignore = "needs helm; `.ci/run` runs it"]
+#[ignore = "slow: needs helm"]
 fn an_upgrade_fails_if_it_asks_for_what_a_stateful_set_cannot_change() {
     let installed = |values: &Value| {
         let objects = render(&root().join("k8s/chart"), values).unwrap();
@@ -437,7 +437,7 @@ fn an_upgrade_fails_if_it_asks_for_what_a_stateful_set_cannot_change() {
 }
 
 #[test]
-#[ignore = "needs helm; `.ci/run` runs it"]
+#[ignore = "slow: needs helm"]
 fn openshift_assigns_the_user() {
     let flags = ["--api-versions", "security.openshift.io/v1"];
     let objects = render_with(&root().join("k8s/chart"), "setstone", "", &flags).unwrap();
@@ -446,7 +446,7 @@ fn openshift_assigns_the_user() {
 }
 
 #[test]
-#[ignore = "needs helm; `.ci/run` runs it"]
+#[ignore = "slow: needs helm"]
 fn a_mesh_is_told_which_ports_have_tls() {
     for (port, secured, plain) in
         [("client", "setstone", "setstone-peers"), ("peer", "setstone-peers", "setstone")]

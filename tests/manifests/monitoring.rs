@@ -131,7 +131,7 @@ fn each_metric_of_etcd_is_exported_with_its_labels_or_listed_as_missing() {
 }
 
 #[test]
-#[ignore = "needs promtool"]
+#[ignore = "slow: needs promtool"]
 fn each_alert_fires_when_it_should_and_not_on_a_healthy_cluster() {
     let folder = root().join("k8s/monitoring");
     let tests = std::fs::read_to_string(folder.join("alerts-test.yaml")).unwrap();

@@ -81,7 +81,7 @@ pub(super) fn kustomize(overlays: &[(&str, &str)]) -> Vec<Value> {
 }
 
 #[test]
-#[ignore = "needs kubectl"]
+#[ignore = "slow: needs kubectl"]
 fn patched_settings_reach_the_pods_and_get_a_digest_only_on_request() {
     let mut names = BTreeSet::new();
     for (overlay, variable) in [
@@ -113,7 +113,7 @@ fn patched_settings_reach_the_pods_and_get_a_digest_only_on_request() {
 
 /// Roles for version 0.3 use the set's name. Those for 0.4 use its alias, or switch the digest off.
 #[test]
-#[ignore = "needs kubectl"]
+#[ignore = "slow: needs kubectl"]
 fn a_patched_role_can_name_the_stateful_set() {
     for (name, generator, components) in [
         ("setstone", "", ""),
@@ -138,7 +138,7 @@ fn a_patched_role_can_name_the_stateful_set() {
 
 /// Renders two installations in one namespace, each with a prefix or suffix of its own.
 #[test]
-#[ignore = "needs kubectl"]
+#[ignore = "slow: needs kubectl"]
 fn two_installations_in_a_namespace_share_nothing() {
     let objects = kustomize(&[
         ("a", "resources: [../k8s/base]\nnamePrefix: a-\ncomponents: [../k8s/components/egress]\n"),

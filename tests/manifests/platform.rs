@@ -15,7 +15,7 @@ fn template(values: &str, wanted: &str) -> Value {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn pods_with_our_role_get_a_token_whatever_their_account_says() {
     for (values, mounted) in [
         ("serviceAccount: {create: false, name: hardened}", Some(true)),
@@ -29,7 +29,7 @@ fn pods_with_our_role_get_a_token_whatever_their_account_says() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn opting_out_of_the_token_removes_its_alert_and_no_other() {
     let all = documents(&root().join("k8s/monitoring/alerts.yaml")).remove(0);
     let mut others = all.clone();
@@ -48,7 +48,7 @@ fn opting_out_of_the_token_removes_its_alert_and_no_other() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn the_egress_rules_are_those_of_the_component_and_cover_every_pod() {
     let values = "{networkPolicy: {allowExternalEgress: false}, standby: {source: 'east:2379'},
         backup: {to: /b, check: {schedule: '@daily'}}}";
@@ -74,7 +74,7 @@ fn the_egress_rules_are_those_of_the_component_and_cover_every_pod() {
 }
 
 #[test]
-#[ignore = "needs helm and kubectl"]
+#[ignore = "slow: needs helm, kubectl"]
 fn an_autoscaler_may_evict_only_pods_whose_data_outlives_them() {
     const EVICTABLE: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
     let own = format!("podAnnotations: {{{EVICTABLE}: 'tmp,audit'}}");
@@ -98,7 +98,7 @@ fn an_autoscaler_may_evict_only_pods_whose_data_outlives_them() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn the_default_memory_request_yields_to_a_lower_limit() {
     for (resources, request) in [
         ("{}", Some("256Mi")),
@@ -119,7 +119,7 @@ fn the_default_memory_request_yields_to_a_lower_limit() {
 }
 
 #[test]
-#[ignore = "needs helm"]
+#[ignore = "slow: needs helm"]
 fn a_follower_leaves_a_dead_node_whatever_the_members_tolerate() {
     let brief = ["not-ready", "unreachable"].map(|taint| {
         let key = format!("node.kubernetes.io/{taint}");

@@ -12,9 +12,7 @@
     missing_docs
 )]
 
-#[path = "kube_shapes/server.rs"]
 mod server;
-#[path = "kube_shapes/watchers.rs"]
 mod watchers;
 
 use std::collections::BTreeMap;

@@ -16,17 +16,10 @@
     missing_docs
 )]
 
-#[path = "tls/clients.rs"]
 mod clients;
-#[path = "tls/etcd.rs"]
 mod etcd;
-#[path = "tls/peers.rs"]
 mod peers;
-#[path = "tls/pods.rs"]
 mod pods;
-#[path = "tls/shelf.rs"]
 mod shelf;
-#[path = "tls/strangers.rs"]
 mod strangers;
-#[path = "tls/world.rs"]
 mod world;

@@ -249,7 +249,7 @@ async fn an_engine_directory_that_is_damaged_heals() {
 }
 
 #[tokio::test]
-#[ignore = "needs the right to mount"]
+#[ignore = "slow: needs root"]
 async fn a_directory_on_a_volume_that_cannot_be_written() {
     let directory = tempfile::tempdir().unwrap();
     volume(directory.path()).await;

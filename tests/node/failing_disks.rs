@@ -58,7 +58,7 @@ fn assert_reports(output: &str, beginning: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs strace"]
+#[ignore = "slow: needs strace"]
 async fn a_sync_that_fails_while_serving_ends_the_process_with_a_message() {
     for syncs in SYNCS {
         let (disk, mut member) = Disk::with_member().await;
@@ -71,7 +71,7 @@ async fn a_sync_that_fails_while_serving_ends_the_process_with_a_message() {
 }
 
 #[tokio::test]
-#[ignore = "needs strace"]
+#[ignore = "slow: needs strace"]
 async fn a_sync_that_fails_while_stopping_leaves_a_state_that_is_not_trusted() {
     for syncs in SYNCS {
         let (disk, mut member) = Disk::with_member().await;
@@ -86,7 +86,7 @@ async fn a_sync_that_fails_while_stopping_leaves_a_state_that_is_not_trusted() {
 }
 
 #[tokio::test]
-#[ignore = "needs strace"]
+#[ignore = "slow: needs strace"]
 async fn a_sync_that_fails_while_starting_ends_the_process_with_a_message() {
     let (disk, member) = Disk::with_member().await;
     assert_eq!(member.terminate().await, 0);
@@ -104,7 +104,7 @@ async fn a_sync_that_fails_while_starting_ends_the_process_with_a_message() {
 }
 
 #[tokio::test]
-#[ignore = "needs strace"]
+#[ignore = "slow: needs strace"]
 async fn a_member_serves_without_the_calls_that_some_file_systems_lack() {
     for (calls, error) in
         [("sync_file_range", "EINVAL"), ("statfs,fstatfs", "ENOSYS"), ("statfs,fstatfs", "EPERM")]

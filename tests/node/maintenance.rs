@@ -335,7 +335,7 @@ async fn health_tells_of_alarms_and_readiness_of_corruption_only() {
 
 /// The installed versions of etcdctl can save our snapshots.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcdctl"]
+#[ignore = "slow: needs etcdctl"]
 async fn stock_etcdctl_saves_a_snapshot() {
     let node = Node::start(Config::in_memory("alone")).await.unwrap();
     let store = node.client();

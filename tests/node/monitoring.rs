@@ -72,7 +72,7 @@ fn evaluate(series: &str, directory: &Path) -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs promtool"]
+#[ignore = "slow: needs promtool"]
 async fn etcds_alerts_are_silent_on_a_healthy_cluster() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = TestCluster::start_in(directory.path(), 3).await.unwrap();

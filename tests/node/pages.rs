@@ -27,7 +27,7 @@ async fn ask(address: SocketAddr, path: &str, body: &str) -> (Duration, String) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "filling 100,000 keys takes a minute; `.ci/all pages` runs it"]
+#[ignore = "weekly pages"]
 async fn pages_of_five_members_with_many_keys() {
     let root = tempfile::tempdir().unwrap();
     let mut members = process::start_cluster::<5>(root.path(), &["--log", "warn"]).await;

@@ -209,14 +209,14 @@ async fn the_identity_of_one_of_three_members() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes long; `.ci/all damage` runs it"]
+#[ignore = "weekly damage"]
 async fn every_file_of_the_only_member() {
     // With so many changes, a stop writes a copy of the key index.
     sweep_alone(100_000, None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes long; `.ci/all damage` runs it"]
+#[ignore = "weekly damage"]
 async fn every_kind_of_file_of_one_of_three_members() {
     sweep_one_of_three(PAGES, 12, |_| true).await;
 }

@@ -169,7 +169,7 @@ async fn spans_are_sent_again_when_the_collector_was_unavailable() {
 }
 
 #[tokio::test]
-#[ignore = "needs a collector of OpenTelemetry"]
+#[ignore = "weekly traces: needs collector"]
 async fn a_real_collector_understands_the_spans() {
     let address = free_address();
     let settings = format!(

@@ -38,7 +38,7 @@ fn says_full(text: &str) -> bool {
 }
 
 #[tokio::test]
-#[ignore = "needs the right to mount"]
+#[ignore = "slow: needs root"]
 async fn a_volume_that_reports_no_size_is_not_full() {
     // ramfs ignores the size.
     let volume = Volume::of_kind("ramfs", 48);
@@ -50,7 +50,7 @@ async fn a_volume_that_reports_no_size_is_not_full() {
 }
 
 #[tokio::test]
-#[ignore = "needs the right to mount"]
+#[ignore = "slow: needs root"]
 async fn a_full_volume_is_told_and_left_alone() {
     let volume = Volume::new(48);
     // The volume is new: the member waits, says for what, and continues once there is space.
@@ -87,7 +87,7 @@ async fn a_full_volume_is_told_and_left_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the right to mount"]
+#[ignore = "slow: needs root"]
 async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged() {
     let volume = Volume::new(64);
     volume.fill(24 << 20);
@@ -134,7 +134,7 @@ async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the right to mount"]
+#[ignore = "slow: needs root"]
 async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_itself() {
     let volume = Volume::new(128);
     volume.fill(32 << 20);
@@ -179,7 +179,7 @@ async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_it
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the right to mount"]
+#[ignore = "slow: needs root"]
 async fn what_waits_when_a_volume_fills_up_is_refused_too() {
     let volume = Volume::new(160);
     let member = start_on(&volume, &[]).await;

@@ -1,4 +1,4 @@
-//! The check of a seed, for `tests/simulation.rs` and `tests/sweeps.rs`.
+//! The check of a seed, for `tests/simulation` and `tests/sweeps.rs`.
 
 use setstone::simulation::{Options, Report, run};
 

@@ -26,7 +26,7 @@ fn votes_do_not_split_again_and_again() {
 }
 
 #[test]
-#[ignore = "needs the patches"]
+#[ignore = "weekly planted"]
 fn every_flaw_causes_its_complaint() {
     let table = table("--bugs");
     for patch in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/planted")).unwrap() {

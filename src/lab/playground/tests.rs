@@ -16,7 +16,7 @@ const DEADLINE: Duration = Duration::from_mins(1);
 /// A pod, not a test. It is ready while its volume has no file `not-ready`, and sends its name to clients. It
 /// ends at SIGTERM, unless its volume has a file `stubborn`, and when its standard input closes.
 #[test]
-#[ignore = "a pod, which the tests of the playground start"]
+#[ignore = "no test: the tests of the playground start it as a pod"]
 fn a_pod() {
     let Ok(address) = std::env::var("SETSTONE_POD_IP") else { return };
     let address: Ipv4Addr = address.parse().unwrap();

@@ -48,7 +48,7 @@ fn chromium() -> Option<PathBuf> {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "slow: needs chromium"]
 fn browser() {
     let chromium = chromium().expect("Chromium must be on the PATH");
     let (prepare, mut run) = languages::node("browser", "session.js");

@@ -130,7 +130,7 @@ async fn a_member_that_compacts_reports_only_its_records_as_in_use() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_backlog_leaves_room_on_etcd() {
     let (root, etcd) = (tempfile::tempdir().unwrap(), std::env::var("ETCD_BIN").expect("ETCD_BIN") + "/etcd");
     let mut member =

@@ -34,7 +34,7 @@ async fn they_work_embedded_and_remote() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn they_work_on_etcd() {
     let (root, etcd) = (tempfile::tempdir().unwrap(), std::env::var("ETCD_BIN").expect("ETCD_BIN") + "/etcd");
     let mut member = harness::etcd::Member::new(&[&etcd, "--unsafe-no-fsync"], root.path(), "default");

@@ -1,7 +1,7 @@
 //! Tests Setstone on a real Kubernetes, and prints a table with a row for each test.
 //!
 //! ```text
-//! KUBECTL="kubectl" cargo run --example kubernetes-tests -- [GROUP…]
+//! KUBECTL="kubectl" cargo run -p setstone-kubernetes --bin kubernetes-tests -- [GROUP…]
 //! ```
 //!
 //! Each group installs Setstone in its own namespace, and runs its rows one after another under a load that

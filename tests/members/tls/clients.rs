@@ -199,7 +199,7 @@ async fn the_command_line_speaks_tls() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcdctl in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn etcdctl_speaks_tls() {
     speaks_tls(etcd_directory().join("etcdctl").to_str().unwrap()).await;
 }

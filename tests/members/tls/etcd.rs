@@ -32,7 +32,7 @@ async fn members_behind_etcds_flags_speak_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcdctl in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn etcdctl_reaches_members_behind_etcds_flags() {
     let program = etcd_directory().join("etcdctl");
     with_cluster(async |endpoints, shelf| etcdctl(&program, endpoints, shelf).await).await;

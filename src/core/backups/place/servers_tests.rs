@@ -31,7 +31,7 @@ async fn has_folders(store: &ObjectStore) {
 }
 
 #[tokio::test]
-#[ignore = "needs versitygw"]
+#[ignore = "weekly stores: needs object stores"]
 async fn amazon_has_folders_with_several_pages_and_takes_checksums() {
     let store = ObjectStore::start(Cloud::Amazon);
     has_folders(&store).await;
@@ -50,7 +50,7 @@ async fn amazon_has_folders_with_several_pages_and_takes_checksums() {
 }
 
 #[tokio::test]
-#[ignore = "needs azurite-blob"]
+#[ignore = "weekly stores: needs object stores"]
 async fn azure_has_folders() {
     has_folders(&ObjectStore::start(Cloud::Azure)).await;
 }

@@ -374,7 +374,7 @@ fn of_openssl(
 }
 
 #[tokio::test]
-#[ignore = "needs openssl"]
+#[ignore = "slow: needs openssl"]
 async fn certificates_of_openssl_count_as_in_go() {
     const PLAIN: &str = "basicConstraints=CA:FALSE";
     let directory = tempfile::tempdir().unwrap();

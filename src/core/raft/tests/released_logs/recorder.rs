@@ -30,7 +30,7 @@ const STARTS: usize = 3;
 const BATCHES: usize = 900;
 
 #[tokio::test]
-#[ignore = "needs the binary of a release; `.ci/record-log` runs it"]
+#[ignore = "no test: `.ci/record-log` runs it"]
 async fn record_the_log_of_a_release() {
     let [release, binary] = ["RELEASE", "RELEASE_BIN"].map(|name| std::env::var(name).expect(name));
     let (volume, address) = (tempfile::tempdir().unwrap(), harness::ports::free_address().to_string());

@@ -1,22 +1,22 @@
 //! Three real pods with real sockets and volumes, which are killed, stopped, paused and moved under load.
 //!
-//! * `cluster/world.rs`: the pods
-//! * `cluster/load.rs`: the load, and the check of what it saw
-//! * `cluster/scaling.rs`, `cluster/steps.rs`: the number of pods changes, also in many steps while something
+//! * `world.rs`: the pods
+//! * `load.rs`: the load, and the check of what it saw
+//! * `scaling.rs`, `steps.rs`: the number of pods changes, also in many steps while something
 //!   else is wrong
-//! * `cluster/pods.rs`: pods are deleted
-//! * `cluster/volumes.rs`, `cluster/restored.rs`: one volume, or all of them, are lost, restored or exchanged
-//! * `cluster/founding.rs`: first installs are disturbed
-//! * `cluster/second_day.rs`: the size, the ordinals, the namespace or TLS differ from those of the first install
-//! * `cluster/outside.rs`: DNS and the API server are unavailable
-//! * `cluster/listing.rs`: pods read more than the size from the API server, or have no token for it
-//! * `cluster/upgrade.rs`: pods roll from the release to this version and back
-//! * `cluster/operating.rs`: an operator recovers the cluster and changes its members
-//! * `cluster/zones.rs`: a zone is down
-//! * `cluster/leases.rs`: leases survive changes of the leader
-//! * `cluster/backups.rs`: a backup is restored under load, or starts a cluster
-//! * `cluster/unnoticed.rs`: a client without retries runs through planned operations
-//! * `cluster/life`: a primary and a standby with all features, through drawn events
+//! * `pods.rs`: pods are deleted
+//! * `volumes.rs`, `restored.rs`: one volume, or all of them, are lost, restored or exchanged
+//! * `founding.rs`: first installs are disturbed
+//! * `second_day.rs`: the size, the ordinals, the namespace or TLS differ from those of the first install
+//! * `outside.rs`: DNS and the API server are unavailable
+//! * `listing.rs`: pods read more than the size from the API server, or have no token for it
+//! * `upgrade.rs`: pods roll from the release to this version and back
+//! * `operating.rs`: an operator recovers the cluster and changes its members
+//! * `zones.rs`: a zone is down
+//! * `leases.rs`: leases survive changes of the leader
+//! * `backups.rs`: a backup is restored under load, or starts a cluster
+//! * `unnoticed.rs`: a client without retries runs through planned operations
+//! * `life`: a primary and a standby with all features, through drawn events
 
 #![allow(clippy::pedantic, clippy::type_complexity)]
 #![allow(
@@ -27,42 +27,25 @@
     missing_docs
 )]
 
-#[path = "cluster/backups.rs"]
 mod backups;
-#[path = "cluster/founding.rs"]
 mod founding;
-#[path = "cluster/leases.rs"]
 mod leases;
-#[path = "cluster/life/mod.rs"]
 mod life;
-#[path = "cluster/listing.rs"]
 mod listing;
-#[path = "cluster/load.rs"]
 mod load;
-#[path = "cluster/operating.rs"]
 mod operating;
-#[path = "cluster/outside.rs"]
 mod outside;
-#[path = "cluster/pods.rs"]
 mod pods;
-#[path = "cluster/restored.rs"]
 mod restored;
-#[path = "cluster/scaling.rs"]
 mod scaling;
-#[path = "cluster/second_day.rs"]
 mod second_day;
-#[path = "cluster/steps.rs"]
 mod steps;
+#[path = "../support/mod.rs"]
 mod support;
-#[path = "cluster/unnoticed.rs"]
 mod unnoticed;
-#[path = "cluster/upgrade.rs"]
 mod upgrade;
-#[path = "cluster/volumes.rs"]
 mod volumes;
-#[path = "cluster/world.rs"]
 mod world;
-#[path = "cluster/zones.rs"]
 mod zones;
 
 use std::time::Duration;

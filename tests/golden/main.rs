@@ -1,26 +1,20 @@
 //! Compares our answers with the recorded ones of etcd 3.7.3. All rows go through the JSON gateway
-//! (`golden/gateway.rs`). The KV, Txn, compaction and lease rows are repeated over gRPC, and the health rows
-//! over HTTP. `golden/beyond.rs` and `golden/websocket.rs` cover behaviour of the gateway that no row shows.
+//! (`gateway.rs`). The KV, Txn, compaction and lease rows are repeated over gRPC, and the health rows
+//! over HTTP. `beyond.rs` and `websocket.rs` cover behaviour of the gateway that no row shows.
 //!
 //! The rows are requests to etcd's JSON gateway, in order, against an empty store. The descriptors turn their
 //! bodies into messages and the answers back into JSON, which is compared by value. Ids, terms and sizes
 //! differ.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
-#[path = "golden/access.rs"]
 mod access;
-#[path = "golden/beyond.rs"]
 mod beyond;
-#[path = "golden/fake.rs"]
 mod fake;
-#[path = "golden/gateway.rs"]
 mod gateway;
-#[path = "golden/locks.rs"]
 mod locks;
-#[path = "golden/pages.rs"]
 mod pages;
+#[path = "../support/mod.rs"]
 mod support;
-#[path = "golden/websocket.rs"]
 mod websocket;
 
 use std::net::SocketAddr;
@@ -96,10 +90,7 @@ against_both!(
 );
 
 fn rows() -> Vec<Value> {
-    include_str!("golden/etcd-3.7.3-answers.jsonl")
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect()
+    include_str!("etcd-3.7.3-answers.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 fn row(number: usize) -> Value {

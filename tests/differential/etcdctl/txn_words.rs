@@ -71,7 +71,7 @@ fn script(dice: &mut Dice, round: usize) -> (String, String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn command_lines_of_generated_transactions_store_the_same_bytes() {
     let node = started(Config::in_memory("differential")).await;
     let (store, address) = (node.client(), node.addresses().client);

@@ -9,11 +9,8 @@
     missing_docs
 )]
 
-#[path = "disasters/member.rs"]
 mod member;
-#[path = "disasters/quarantine.rs"]
 mod quarantine;
-#[path = "disasters/restarts.rs"]
 mod restarts;
 
 use harness::disasters::{blocks, sections};

@@ -9,21 +9,13 @@
     missing_docs
 )]
 
-#[path = "etcd/installers.rs"]
 mod installers;
-#[path = "etcd/member_folder.rs"]
 mod member_folder;
-#[path = "etcd/member_ids.rs"]
 mod member_ids;
-#[path = "etcd/outages.rs"]
 mod outages;
-#[path = "etcd/probes.rs"]
 mod probes;
-#[path = "etcd/restored.rs"]
 mod restored;
-#[path = "etcd/runbooks.rs"]
 mod runbooks;
-#[path = "etcd/sockets.rs"]
 mod sockets;
 
 use std::path::Path;

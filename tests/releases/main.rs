@@ -3,37 +3,27 @@
 
 #![allow(deprecated, missing_docs, clippy::pedantic, clippy::unwrap_used)]
 
-#[path = "releases/14cec6d.rs"]
+#[path = "14cec6d.rs"]
 mod _14cec6d;
-#[path = "releases/14cec6d_client.rs"]
+#[path = "14cec6d_client.rs"]
 mod _14cec6d_client;
-#[path = "releases/14cec6d_client_items.rs"]
+#[path = "14cec6d_client_items.rs"]
 mod _14cec6d_client_items;
-#[path = "releases/14cec6d_items.rs"]
+#[path = "14cec6d_items.rs"]
 mod _14cec6d_items;
-#[path = "releases/6e9ef0e.rs"]
+#[path = "6e9ef0e.rs"]
 mod _6e9ef0e;
-#[path = "releases/6e9ef0e_names.rs"]
+#[path = "6e9ef0e_names.rs"]
 mod _6e9ef0e_names;
-#[path = "releases/d0b9095.rs"]
 mod d0b9095;
-#[path = "releases/d0b9095_client.rs"]
 mod d0b9095_client;
-#[path = "releases/d0b9095_items.rs"]
 mod d0b9095_items;
-#[path = "releases/d13297b.rs"]
 mod d13297b;
-#[path = "releases/d13297b_items.rs"]
 mod d13297b_items;
-#[path = "releases/d13297b_names.rs"]
 mod d13297b_names;
-#[path = "releases/e8a0646.rs"]
 mod e8a0646;
-#[path = "releases/e8a0646_items.rs"]
 mod e8a0646_items;
-#[path = "releases/ffebf6a.rs"]
 mod ffebf6a;
-#[path = "releases/ffebf6a_items.rs"]
 mod ffebf6a_items;
 
 /// Programs of d0b9095 may move a reader of messages into `catch_unwind`.

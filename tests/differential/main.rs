@@ -4,64 +4,48 @@
 //! `ETCD_BIN` names the directory with the binaries of etcd 3.7.3. The tests run only with `--ignored`.
 //! `DIFFERENTIAL_SEEDS` (`0..4`) and `DIFFERENTIAL_CALLS` extend the run. Equal seeds make equal programs.
 //!
-//! * `differential/etcd.rs`: the etcd process
-//! * `differential/program.rs`: the calls
-//! * `differential/aging.rs`: calls that make a store large and old
-//! * `differential/aged_store.rs`: such a store, with restarts and a member that joins
-//! * `differential/auth.rs`: programs about users, roles and tokens
-//! * `differential/side.rs`: one of the two servers and its answers
-//! * `differential/watching.rs`: one watch stream
-//! * `differential/json.rs`: the gateways, with unusual JSON
-//! * `differential/backups.rs`: backups of one server as the content of the other
-//! * `differential/daily.rs`: views, transactions and single tasks of the Rust client, on etcd
-//! * `differential/etcdctl.rs`: command lines of etcdctl
-//! * `differential/export.rs`: `ls`, `export` and `import` on etcd
-//! * `differential/migrating.rs`: a live etcd that moves into a cluster
-//! * `differential/cutting_over.rs`: cut-overs that fail, or meet authentication
-//! * `differential/slow_moves.rs`: moves from older versions of etcd, which `OLDER_ETCD_BIN` has, and long waits
-//! * `differential/migrate_command.rs`: the process of `setstone migrate`
-//! * `differential/proxy.rs`: a proxy that disturbs chosen calls
+//! * `etcd.rs`: the etcd process
+//! * `program.rs`: the calls
+//! * `aging.rs`: calls that make a store large and old
+//! * `aged_store.rs`: such a store, with restarts and a member that joins
+//! * `auth.rs`: programs about users, roles and tokens
+//! * `side.rs`: one of the two servers and its answers
+//! * `watching.rs`: one watch stream
+//! * `json.rs`: the gateways, with unusual JSON
+//! * `backups.rs`: backups of one server as the content of the other
+//! * `daily.rs`: views, transactions and single tasks of the Rust client, on etcd
+//! * `etcdctl.rs`: command lines of etcdctl
+//! * `export.rs`: `ls`, `export` and `import` on etcd
+//! * `migrating.rs`: a live etcd that moves into a cluster
+//! * `cutting_over.rs`: cut-overs that fail, or meet authentication
+//! * `slow_moves.rs`: moves from older versions of etcd, which `OLDER_ETCD_BIN` has, and long waits
+//! * `migrate_command.rs`: the process of `setstone migrate`
+//! * `proxy.rs`: a proxy that disturbs chosen calls
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
-#[path = "differential/aged_store.rs"]
 mod aged_store;
-#[path = "differential/aging.rs"]
 mod aging;
-#[path = "differential/auth.rs"]
 mod auth;
-#[path = "differential/backups.rs"]
 mod backups;
-#[path = "differential/cutting_over.rs"]
 mod cutting_over;
-#[path = "differential/daily.rs"]
 mod daily;
-#[path = "differential/etcd.rs"]
 mod etcd;
-#[path = "differential/etcdctl.rs"]
 mod etcdctl;
-#[path = "differential/export.rs"]
 mod export;
-#[path = "differential/json.rs"]
 mod json;
-#[path = "hostile/messages.rs"]
+#[path = "../hostile/messages.rs"]
 mod messages;
-#[path = "differential/migrate_command.rs"]
 mod migrate_command;
-#[path = "differential/migrating.rs"]
 mod migrating;
-#[path = "differential/program.rs"]
 mod program;
-#[path = "differential/proxy.rs"]
 mod proxy;
 #[allow(dead_code)] // It belongs to other tests, and these use a part of it.
-#[path = "members/tls/shelf.rs"]
+#[path = "../members/tls/shelf.rs"]
 mod shelf;
-#[path = "differential/side.rs"]
 mod side;
-#[path = "differential/slow_moves.rs"]
 mod slow_moves;
+#[path = "../support/mod.rs"]
 mod support;
-#[path = "differential/watching.rs"]
 mod watching;
 
 use std::collections::VecDeque;
@@ -148,7 +132,7 @@ fn calls() -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn random_programs_are_answered_as_etcd_does() {
     let directory = etcd_directory();
     for (what, why) in KNOWN {
@@ -170,7 +154,7 @@ async fn random_programs_are_answered_as_etcd_does() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn users_and_roles_are_answered_as_etcd_does() {
     let directory = etcd_directory();
     for seed in seeds() {
@@ -185,7 +169,7 @@ async fn users_and_roles_are_answered_as_etcd_does() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn random_json_is_taken_as_etcd_takes_it() {
     let directory = etcd_directory();
     for seed in seeds() {
@@ -197,7 +181,7 @@ async fn random_json_is_taken_as_etcd_takes_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_backup_becomes_an_etcd_and_its_backup_a_member_with_equal_answers() {
     let directory = etcd_directory();
     let node = cutting_over::member().await;
@@ -207,14 +191,14 @@ async fn a_backup_becomes_an_etcd_and_its_backup_a_member_with_equal_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn the_daily_calls_of_the_client_work_on_etcd() {
     let etcd = etcd::Etcd::start(&etcd_directory()).await;
     daily::work_on(etcd.address).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_live_etcd_moves_into_a_cluster() {
     let directory = etcd_directory();
     for has_users in [false, true] {
@@ -230,7 +214,7 @@ async fn a_live_etcd_moves_into_a_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_live_etcd_is_loaded_again_if_the_stores_differ() {
     let directory = etcd_directory();
     let etcd = etcd::Etcd::start(&directory).await;
@@ -240,7 +224,7 @@ async fn a_live_etcd_is_loaded_again_if_the_stores_differ() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_live_etcd_is_followed_past_its_errors() {
     let etcd = etcd::Etcd::start(&etcd_directory()).await;
     let node = started(Config::in_memory("differential")).await;
@@ -249,7 +233,7 @@ async fn a_live_etcd_is_followed_past_its_errors() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_live_etcd_moves_while_leaders_are_killed() {
     let directory = etcd_directory();
     let mut etcd = etcd::Etcd::start_three(&directory).await;
@@ -260,7 +244,7 @@ async fn a_live_etcd_moves_while_leaders_are_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd in ETCD_BIN"]
+#[ignore = "slow: needs etcd"]
 async fn a_live_etcd_with_many_keys_moves_in_little_memory() {
     let directory = etcd_directory();
     let etcd = etcd::Etcd::start(&directory).await;

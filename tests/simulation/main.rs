@@ -9,35 +9,20 @@
     missing_docs
 )]
 
-#[path = "simulation/check.rs"]
 mod check;
-#[path = "simulation/disaster.rs"]
 mod disaster;
-#[path = "simulation/exchange_check.rs"]
 mod exchange_check;
-#[path = "simulation/invariants.rs"]
 mod invariants;
-#[path = "simulation/later.rs"]
 mod later;
-#[path = "simulation/leases.rs"]
 mod leases;
-#[path = "simulation/lock_check.rs"]
 mod lock_check;
-#[path = "simulation/origin.rs"]
 mod origin;
-#[path = "simulation/os_clock.rs"]
 mod os_clock;
-#[path = "simulation/passing.rs"]
 mod passing;
-#[path = "simulation/permission_check.rs"]
 mod permission_check;
-#[path = "simulation/plan.rs"]
 mod plan;
-#[path = "simulation/scenarios.rs"]
 mod scenarios;
-#[path = "simulation/upkeep_check.rs"]
 mod upkeep_check;
-#[path = "simulation/watch_check.rs"]
 mod watch_check;
 
 use std::process::{Command, Output};

@@ -2,23 +2,17 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
-#[path = "embedding/admin.rs"]
 mod admin;
-#[path = "embedding/daily.rs"]
 mod daily;
 #[allow(dead_code)] // Its `main`.
-#[path = "../examples/queue.rs"]
+#[path = "../../examples/queue.rs"]
 mod example_queue;
-#[path = "embedding/life.rs"]
 mod life;
-#[path = "embedding/prelude.rs"]
 mod prelude;
-#[path = "embedding/rescue.rs"]
 mod rescue;
-#[path = "embedding/saved.rs"]
 mod saved;
-#[path = "embedding/stores.rs"]
 mod stores;
+#[path = "../support/mod.rs"]
 mod support;
 
 use std::path::Path;

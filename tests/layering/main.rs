@@ -8,11 +8,8 @@
     missing_docs
 )]
 
-#[path = "layering/circles.rs"]
 mod circles;
-#[path = "layering/planted.rs"]
 mod planted;
-#[path = "layering/spawns.rs"]
 mod spawns;
 
 use std::collections::BTreeMap;

@@ -2,14 +2,12 @@
 //! never read. Each must be refused or bounded, while other clients are served.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
-#[path = "hostile/descriptors.rs"]
 mod descriptors;
-#[path = "golden/fake.rs"]
+#[path = "../golden/fake.rs"]
 mod fake;
-#[path = "hostile/messages.rs"]
 mod messages;
-#[path = "hostile/strangers.rs"]
 mod strangers;
+#[path = "../support/mod.rs"]
 mod support;
 
 use std::net::SocketAddr;

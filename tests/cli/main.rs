@@ -21,80 +21,43 @@ use harness::command::{assert_fails, code, json, run, run_with_input, stderr, st
 use harness::files::{edit, entries};
 use harness::{Process, Signal};
 
-#[path = "cli/audit.rs"]
 mod audit;
-#[path = "cli/backups.rs"]
 mod backups;
-#[path = "cli/blocked_log.rs"]
 mod blocked_log;
-#[path = "cli/changes.rs"]
 mod changes;
-#[path = "cli/clusters.rs"]
 mod clusters;
-#[path = "cli/encryption.rs"]
 mod encryption;
-#[path = "cli/etcdctl.rs"]
 mod etcdctl;
-#[path = "cli/expiry.rs"]
 mod expiry;
-#[path = "cli/export.rs"]
 mod export;
-#[path = "cli/export_large.rs"]
 mod export_large;
-#[path = "cli/folders.rs"]
 mod folders;
-#[path = "cli/gap_copies.rs"]
 mod gap_copies;
-#[path = "cli/gaps.rs"]
 mod gaps;
-#[path = "cli/inputs.rs"]
 mod inputs;
-#[path = "cli/large.rs"]
 mod large;
-#[path = "cli/link.rs"]
 mod link;
-#[path = "cli/loads.rs"]
 mod loads;
-#[path = "cli/locks.rs"]
 mod locks;
-#[path = "cli/misplaced_secrets.rs"]
 mod misplaced_secrets;
-#[path = "cli/mistakes.rs"]
 mod mistakes;
-#[path = "cli/open_files.rs"]
 mod open_files;
-#[path = "cli/problems.rs"]
 mod problems;
-#[path = "cli/restore_keys.rs"]
 mod restore_keys;
-#[path = "cli/secrets.rs"]
 mod secrets;
-#[path = "cli/sharing.rs"]
 mod sharing;
-#[path = "cli/slow.rs"]
 mod slow;
-#[path = "cli/standby.rs"]
 mod standby;
-#[path = "cli/standby_commands.rs"]
 mod standby_commands;
-#[path = "cli/standby_lag.rs"]
 mod standby_lag;
-#[path = "cli/stores.rs"]
 mod stores;
-#[path = "cli/strange.rs"]
 mod strange;
-#[path = "cli/switchovers.rs"]
 mod switchovers;
 #[cfg(target_os = "linux")]
-#[path = "cli/terminal.rs"]
 mod terminal;
-#[path = "cli/upgrades.rs"]
 mod upgrades;
-#[path = "cli/users.rs"]
 mod users;
-#[path = "cli/watching.rs"]
 mod watching;
-#[path = "cli/web.rs"]
 mod web;
 
 /// A member in its own process, with its addresses as arguments.

@@ -13,8 +13,8 @@
 //!     --ignored --nocapture
 //! ```
 
-#[path = "strangers/attacks.rs"]
 mod attacks;
+#[path = "../world/mod.rs"]
 mod world;
 
 use std::net::SocketAddr;
@@ -55,7 +55,7 @@ fn a_short_visit() {
 
 /// Runs as long as the variable says (see the header).
 #[test]
-#[ignore = "long; on demand"]
+#[ignore = "weekly strangers"]
 fn a_long_visit() {
     visit(Duration::from_secs(variable("STRANGERS_SECONDS", 600)), Some(3.0));
 }

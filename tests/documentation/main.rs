@@ -8,7 +8,6 @@
     missing_docs
 )]
 
-#[path = "documentation/manual.rs"]
 mod manual;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -183,7 +182,7 @@ fn every_release_is_in_the_table_and_is_tested() {
     let commits: BTreeSet<_> = versions().0.into_iter().map(|release| release.commit).collect();
     let stores = std::fs::read_dir(root().join("tests/fixtures/releases")).unwrap();
     assert_eq!(commits, stores.map(|store| store.unwrap().file_name().into_string().unwrap()).collect());
-    for file in ["tests/releases.rs", "tests/cluster/upgrade.rs", ".ci/all"] {
+    for file in ["tests/releases/main.rs", "tests/cluster/upgrade.rs", ".ci/all"] {
         let text = std::fs::read_to_string(root().join(file)).unwrap();
         assert!(commits.iter().all(|commit| text.contains(commit)), "{file} lacks one of {commits:?}");
     }

@@ -13,19 +13,12 @@
     missing_docs
 )]
 
-#[path = "manifests/chart.rs"]
 mod chart;
-#[path = "manifests/chart_upgrades.rs"]
 mod chart_upgrades;
-#[path = "manifests/chart_values.rs"]
 mod chart_values;
-#[path = "manifests/kinds.rs"]
 mod kinds;
-#[path = "manifests/monitoring.rs"]
 mod monitoring;
-#[path = "manifests/names.rs"]
 mod names;
-#[path = "manifests/platform.rs"]
 mod platform;
 
 use std::collections::{BTreeMap, BTreeSet};

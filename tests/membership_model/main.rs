@@ -45,25 +45,15 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic, missing_docs)]
 
-#[path = "membership_model/consensus.rs"]
 mod consensus;
-#[path = "membership_model/heal.rs"]
 mod heal;
-#[path = "membership_model/leading.rs"]
 mod leading;
-#[path = "membership_model/model.rs"]
 mod model;
-#[path = "membership_model/pods.rs"]
 mod pods;
-#[path = "membership_model/rules.rs"]
 mod rules;
-#[path = "membership_model/scenarios.rs"]
 mod scenarios;
-#[path = "membership_model/start.rs"]
 mod start;
-#[path = "membership_model/state.rs"]
 mod state;
-#[path = "membership_model/votes.rs"]
 mod votes;
 
 use model::{Model, property};

@@ -3,18 +3,13 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
-#[path = "members/auth.rs"]
 mod auth;
-#[path = "members/client.rs"]
 mod client;
-#[path = "members/kube_shapes.rs"]
 mod kube_shapes;
-#[path = "members/parts.rs"]
 mod parts;
-#[path = "members/restore.rs"]
 mod restore;
+#[path = "../support/mod.rs"]
 mod support;
-#[path = "members/tls.rs"]
 mod tls;
 
 /// Connects to the client port of a member.
