@@ -78,12 +78,13 @@ pub mod prelude {
     pub use crate::{Node, client::Embedded};
 }
 
-/// What `tests/membership_model` needs of the core. It is not a public API.
+/// What `tests/membership_model` needs of the core, and the list of fuzz targets. It is not a public API.
 #[cfg(feature = "simulation")]
 #[doc(hidden)]
 pub mod internal {
     pub use crate::core::membership::{Observed, next_step};
     pub use crate::core::status::Location;
+    pub use crate::lab::fuzzing::all::fuzz_targets;
 }
 
 /// The Rust snippets of the documentation, as tests.

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use setstone::fuzzing::TARGETS;
+use setstone::internal::fuzz_targets;
 
 /// Number of changed versions of each input.
 const CHANGES: usize = 64;
@@ -12,7 +12,7 @@ const CHANGES: usize = 64;
 #[test]
 fn no_input_of_the_corpus_does_harm() {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fuzz/corpus");
-    for (name, target) in TARGETS {
+    for (name, target) in fuzz_targets() {
         let mut inputs: Vec<_> =
             std::fs::read_dir(corpus.join(name)).unwrap().map(|entry| entry.unwrap().path()).collect();
         inputs.sort();

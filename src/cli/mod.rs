@@ -26,14 +26,14 @@
 
 mod access;
 mod advice;
-mod backups;
+pub(crate) mod backups;
 mod bench;
 pub(crate) mod cluster;
-mod data;
+pub(crate) mod data;
 mod disks;
 mod etcdctl;
 pub mod exit;
-mod inputs;
+pub(crate) mod inputs;
 mod manual;
 pub(crate) mod migrate;
 pub(crate) mod printing;

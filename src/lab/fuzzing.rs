@@ -5,9 +5,20 @@
 //!
 //! Built with `--cfg fuzzing`, the parsers skip checksums. Otherwise the fuzzers would never reach the code
 //! behind them.
+//!
+//! The public items are released. Further targets are private modules, which `all` lists.
 
 // A panic is how an entry point reports a failure.
 #![allow(clippy::missing_panics_doc)]
+
+pub(crate) mod all;
+mod folder;
+#[cfg(feature = "cli")]
+mod import;
+#[cfg(feature = "encryption")]
+mod keys;
+#[cfg(feature = "cli")]
+mod txn;
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -35,7 +46,7 @@ use crate::core::storage::{Batch, Engine, LogId, MemoryEngine, log, snapshot};
 /// A fuzz target: its name, which is also the name of its corpus, and its entry point.
 pub type Target = (&'static str, fn(&[u8]));
 
-/// All fuzz targets.
+/// The fuzz targets whose entry points are public.
 pub const TARGETS: [Target; 8] = [
     ("log", log_reader),
     ("snapshot", snapshot_reader),

@@ -78,7 +78,7 @@ pub(in crate::cli) async fn run(
 }
 
 /// Reads and checks the whole input.
-fn stage(input: impl Read) -> io::Result<Staged> {
+pub(crate) fn stage(input: impl Read) -> io::Result<Staged> {
     let working = Working::on("checking the keys");
     let mut parser = Parser::new(unicode::utf8(input)?, OBJECT_BYTES);
     let mut count = 0;

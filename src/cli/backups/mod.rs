@@ -5,7 +5,7 @@
 //! * `snapshot_status`: verifies a backup
 //! * `snapshot`: the command, and its other subcommands
 
-pub(super) mod import;
+pub(crate) mod import;
 pub(super) mod restore;
 pub(super) mod restore_keys;
 pub(super) mod snapshot;

@@ -23,6 +23,6 @@ pub(super) mod ls;
 mod prefix_read;
 pub(super) mod put;
 pub(super) mod txn;
-pub(super) mod txn_script;
+pub(crate) mod txn_script;
 pub(super) mod watch;
 pub(super) mod watch_lines;

@@ -52,7 +52,7 @@ enum Operation {
 ///
 /// # Errors
 /// A line is invalid, or there is a fourth part.
-pub(in crate::cli) fn parse(script: &str, dialect: Dialect) -> Result<Txn, ScriptError> {
+pub(crate) fn parse(script: &str, dialect: Dialect) -> Result<Txn, ScriptError> {
     let mut txn = Txn::default();
     let mut section = 0;
     for (index, text) in script.trim_start_matches('\u{feff}').lines().enumerate() {

@@ -14,4 +14,4 @@ pub(super) mod saved;
 pub(super) mod services;
 pub(super) mod settings;
 pub(super) mod tls;
-pub(super) mod words;
+pub(crate) mod words;

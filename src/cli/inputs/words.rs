@@ -6,7 +6,7 @@ use crate::core::limits::SCRIPT_WORDS;
 
 /// The rules for quotes. In both, double quotes allow escapes, and single quotes do not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum Dialect {
+pub(crate) enum Dialect {
     /// As in a shell, but a word that begins with `{` or `[` keeps its quotes and backslashes.
     Setstone,
     /// A quote counts only at the start of a word, and its partner ends the word. The escapes are those of Go.
@@ -18,7 +18,7 @@ type Word<'a> = Result<(Vec<u8>, &'a str), String>;
 
 impl Dialect {
     /// Returns the words of a line.
-    pub(in crate::cli) fn split(self, text: &str) -> Result<Vec<Vec<u8>>, String> {
+    pub(crate) fn split(self, text: &str) -> Result<Vec<Vec<u8>>, String> {
         match self {
             Self::Setstone => split(text, str::trim_start, |rest| {
                 if rest.starts_with(['{', '[']) { json_word(rest) } else { self.shell_word(rest) }

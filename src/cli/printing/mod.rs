@@ -9,5 +9,5 @@ pub(super) mod outage;
 pub(super) mod output;
 pub(super) mod progress;
 pub(crate) mod screen;
-pub(super) mod text;
+pub(crate) mod text;
 pub(super) mod write_out;

@@ -14,7 +14,7 @@ const EXPECTED: &str = r#"expected an object such as {"key":"a","value":"b"}"#;
 
 /// A key of the file.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Pair {
+pub(crate) struct Pair {
     pub key: Vec<u8>,
     pub value: Vec<u8>,
     /// Line on which its object starts.

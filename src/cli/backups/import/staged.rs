@@ -12,7 +12,7 @@ use crate::core::sha256::Sha256;
 const MAX_KEYS: usize = 50_000_000;
 
 /// Distinct keys in the order of the input. A record has the line, two lengths, the key and the value.
-pub(super) struct Staged {
+pub(crate) struct Staged {
     file: Box<dyn File>,
     length: u64,
 }
@@ -46,7 +46,7 @@ impl Staged {
         )))
     }
 
-    pub(super) fn pairs(self) -> impl Iterator<Item = io::Result<Pair>> {
+    pub(crate) fn pairs(self) -> impl Iterator<Item = io::Result<Pair>> {
         let mut offset = 0;
         std::iter::from_fn(move || (offset < self.length).then(|| self.read(&mut offset)))
     }

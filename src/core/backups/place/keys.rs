@@ -39,11 +39,11 @@ impl Key {
 }
 
 /// One or more private keys.
-pub(super) struct Keys(Vec<Key>);
+pub(crate) struct Keys(Vec<Key>);
 
 impl Keys {
     /// Parses what `age-keygen` writes, or several such files in a row.
-    pub(super) fn parse(file: &[u8]) -> Result<Self, String> {
+    pub(crate) fn parse(file: &[u8]) -> Result<Self, String> {
         // A key is ASCII with a checksum. So this reads UTF-16 and byte order marks, and accepts no wrong key.
         let text: String =
             file.iter().filter(|byte| (1..0x80).contains(*byte)).map(|byte| char::from(*byte)).collect();
@@ -73,12 +73,12 @@ impl Keys {
     }
 
     /// Returns the public keys.
-    pub(super) fn names(&self) -> Vec<String> {
+    pub(crate) fn names(&self) -> Vec<String> {
         self.0.iter().map(|key| key.name.clone()).collect()
     }
 
     /// Begins a file that each of the keys decrypts.
-    pub(super) fn encrypt(&self) -> io::Result<Encrypting> {
+    pub(crate) fn encrypt(&self) -> io::Result<Encrypting> {
         let recipients = self.0.iter().map(|key| &*key.recipient as &dyn Recipient);
         let encryptor = Encryptor::with_recipients(recipients).map_err(|_| {
             io::Error::other("age cannot encrypt to post-quantum and classic keys at once; use one kind")
@@ -88,7 +88,7 @@ impl Keys {
     }
 
     /// Reads the header of a file, and returns its content; `None` if it is encrypted to none of the keys.
-    pub(super) fn decrypt(
+    pub(crate) fn decrypt(
         &self,
         file: impl Read + Send + 'static,
     ) -> io::Result<Option<Box<dyn Read + Send>>> {
@@ -96,7 +96,7 @@ impl Keys {
     }
 
     /// Returns whether each key alone decrypts a file with this start.
-    pub(super) fn each_decrypts(&self, start: &[u8]) -> bool {
+    pub(crate) fn each_decrypts(&self, start: &[u8]) -> bool {
         self.0.chunks(1).all(|key| matches!(open(start, key), Ok(Some(_))))
     }
 }
@@ -125,7 +125,7 @@ impl Write for Output {
 }
 
 /// A file that is being encrypted.
-pub(super) struct Encrypting {
+pub(crate) struct Encrypting {
     writer: StreamWriter<Output>,
     output: Output,
 }
@@ -138,7 +138,7 @@ impl Encrypting {
     }
 
     /// Adds the last content, and returns the rest of the file.
-    pub(super) fn finish(mut self, content: &[u8]) -> io::Result<Vec<u8>> {
+    pub(crate) fn finish(mut self, content: &[u8]) -> io::Result<Vec<u8>> {
         self.writer.write_all(content)?;
         Ok(std::mem::take(&mut self.writer.finish()?.0.lock()))
     }

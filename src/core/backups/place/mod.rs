@@ -29,7 +29,7 @@ mod encryption;
 mod fetched;
 mod folders;
 #[cfg_attr(not(feature = "encryption"), path = "no_keys.rs")]
-mod keys;
+pub(crate) mod keys;
 mod local;
 pub mod name;
 mod packing;

@@ -1,4 +1,0 @@
-//! See `setstone::fuzzing`.
-#![no_main]
-
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| setstone::fuzzing::peer_messages(bytes));
