@@ -1,14 +1,12 @@
-//! What docs/upgrading.md promises for a store in which 0.4.0 has skipped a deletion, and for a standby of 0.5.0.
+//! What docs/upgrading.md promises for a store in which 0.4.0 has skipped a deletion, and for standbys of later releases.
 
 use std::path::PathBuf;
 
 use harness::command::command;
+use harness::releases::{self, Release};
 
-use super::standby::{release_with_notes, unpack_release};
+use super::standby::release_with_notes;
 use super::*;
-
-/// 0.5.0, which raises a cluster to level 5, but keeps its log.
-const LATEST: &str = "e8a0646";
 
 fn this_version() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_setstone"))
@@ -72,10 +70,11 @@ fn status(member: &Member) -> serde_json::Value {
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_new_members_do_not_repeat_a_skipped_deletion() {
     let folder = tempfile::tempdir().unwrap();
-    for raiser in [this_version(), &unpack_release(LATEST, folder.path())] {
+    // 0.5.0 raises a cluster to level 5, but keeps its log.
+    for raiser in [this_version(), &releases::version("0.5.0").unpack(folder.path())] {
         let site = Site::new();
         let [old] = site.start(&site.old, &[]);
         age(&old);
@@ -91,7 +90,7 @@ fn through_an_upgrade_new_members_do_not_repeat_a_skipped_deletion() {
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_a_disk_that_was_lost_for_a_gap_is_recovered() {
     let site = Site::new();
     let [old] = site.start(&site.old, &[]);
@@ -116,7 +115,7 @@ fn through_an_upgrade_a_disk_that_was_lost_for_a_gap_is_recovered() {
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_members_that_join_a_recovery_do_not_repeat_a_skipped_deletion() {
     let site = Site::new();
     let members = site.start::<3>(&site.old, &[]);
@@ -135,7 +134,7 @@ fn through_an_upgrade_members_that_join_a_recovery_do_not_repeat_a_skipped_delet
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_stores_that_differ_are_restored_from_the_folder() {
     let site = Site::new();
     let folder = site.path("backups");
@@ -161,10 +160,21 @@ fn through_an_upgrade_stores_that_differ_are_restored_from_the_folder() {
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_from_the_last_release_a_standby_follows_in_every_mix() {
+    follow_in_every_mix(releases::last());
+}
+
+/// 0.5.0 has roles, but its members and its copier send fewer fields.
+#[test]
+#[ignore = "slow and weekly upgrade: needs releases"]
+fn through_an_upgrade_from_0_5_0_a_standby_follows_in_every_mix() {
+    follow_in_every_mix(releases::version("0.5.0"));
+}
+
+fn follow_in_every_mix(release: Release) {
     let root = tempfile::tempdir().unwrap();
-    let (old, new) = (&*unpack_release(LATEST, root.path()), this_version());
+    let (old, new) = (&*release.unpack(root.path()), this_version());
     let start = |program, name: &str| {
         Member::start_as(
             command(program, &["serve", "--exit-with-stdin", "--data-dir"]).arg(root.path().join(name)),

@@ -1,8 +1,8 @@
 //! Rolls three pods from a released version to this one and back, one after another, under a load that
 //! checks every answer.
 //!
-//! The release is a binary outside the repository. `SETSTONE_RELEASES` names the folder with one folder for
-//! each release, which `.ci/releases` makes. The stores that the releases wrote are in `tests/fixtures/releases`.
+//! The release is a binary outside the repository, which `.ci/releases` provides. The stores that the releases wrote
+//! are in `tests/fixtures/releases`.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use harness::command::{command, succeeds};
+use harness::releases::{self, Release};
 use harness::waiting::{self, until};
 use rustix::process::Signal;
 use setstone::backups;
@@ -27,31 +28,15 @@ use super::world::World;
 use super::zones::voters_are;
 use crate::support::SETSTONE;
 
-/// A released version.
-#[derive(Clone, Copy)]
-pub struct Release {
-    commit: &'static str,
-    reads: Level,
-}
-
-const FIRST: Release = Release { commit: "ffebf6a", reads: Level::FIRST };
-const SECOND: Release = Release { commit: "d0b9095", reads: Level(2) };
-const THIRD: Release = Release { commit: "14cec6d", reads: Level(3) };
-const FOURTH: Release = Release { commit: "6e9ef0e", reads: Level(4) };
-pub const FIFTH: Release = Release { commit: "d13297b", reads: Level(4) };
-pub const LATEST: Release = Release { commit: "e8a0646", reads: Level(5) };
-
-impl Release {
-    /// Returns part of the message with which it refuses a disk of the newest level, or `None` if it reads that level.
-    fn refusal(self) -> Option<String> {
-        match self.reads {
-            Level::NEWEST => None,
-            Level::FIRST => {
-                Some(format!("format version {}; this version of setstone supports 1", Level::NEWEST.0))
-            }
-            Level(reads @ ..=3) => Some(format!("which reads up to level {reads}. Nothing was changed")),
-            Level(reads) => Some(format!("which reads levels 1 to {reads}. Nothing was changed")),
+/// Returns part of the message with which a release refuses a disk of the newest level, or `None` if it reads that level.
+fn refusal(release: Release) -> Option<String> {
+    match Level(release.level) {
+        Level::NEWEST => None,
+        Level::FIRST => {
+            Some(format!("format version {}; this version of setstone supports 1", Level::NEWEST.0))
         }
+        Level(reads @ ..=3) => Some(format!("which reads up to level {reads}. Nothing was changed")),
+        Level(reads) => Some(format!("which reads levels 1 to {reads}. Nothing was changed")),
     }
 }
 
@@ -70,13 +55,10 @@ pub struct Programs {
 
 impl Programs {
     pub fn unpack(release: Release) -> Self {
-        let releases = std::env::var_os("SETSTONE_RELEASES")
-            .expect("SETSTONE_RELEASES must name the folder that .ci/releases prints");
-        let name = format!("setstone-{}-linux.xz", std::env::consts::ARCH);
-        let archive = Path::new(&releases).join(release.commit).join(name);
+        // A test may loop over releases, so its output must tell which one has failed.
+        println!("with the release {release}");
         let folder = tempfile::tempdir().unwrap();
-        let released = folder.path().join("released");
-        write_program(&released, &decompress(&archive));
+        let released = release.unpack(folder.path());
         Self { folder, released }
     }
 
@@ -144,67 +126,47 @@ pub async fn at_level(world: &World, level: Level, newest: Level) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
-    roll(LATEST, &Programs::unpack(LATEST)).await;
+    roll(releases::last()).await;
 }
 
+/// Starts from the release before the last new level, so that the level does rise.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 async fn a_rollout_from_the_release_before_can_be_taken_back_too() {
-    roll(FIFTH, &Programs::unpack(FIFTH)).await;
+    roll(releases::last_of_lower_level()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
-async fn a_rollout_from_the_fourth_release_can_be_taken_back_too() {
-    roll(FOURTH, &Programs::unpack(FOURTH)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
-async fn a_rollout_from_the_third_release_can_be_taken_back_too() {
-    roll(THIRD, &Programs::unpack(THIRD)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
-async fn a_rollout_from_the_second_release_can_be_taken_back_too() {
-    roll(SECOND, &Programs::unpack(SECOND)).await;
+#[ignore = "weekly upgrade: needs releases"]
+async fn rollouts_from_all_other_releases_can_be_taken_back_too() {
+    let with_own_test = [releases::last(), releases::last_of_lower_level()];
+    for release in releases::all().into_iter().filter(|release| !with_own_test.contains(release)) {
+        roll(release).await;
+    }
 }
 
 /// docs/upgrading.md recommends this flag. Its other way, the levels, is checked in each rollout.
 #[test]
-#[ignore = "weekly upgrade: needs all releases"]
+#[ignore = "weekly upgrade: needs releases"]
 fn the_help_tells_the_two_releases_of_one_version_apart() {
-    for (release, has_flag) in [(SECOND, false), (THIRD, true)] {
-        let programs = Programs::unpack(release);
+    for (level, has_flag) in [(2, false), (3, true)] {
+        let programs = Programs::unpack(releases::last_up_to_level(level));
         let help = succeeds(&mut command(&programs.released, &["serve", "--help"]));
         assert_eq!(help.contains("--backup-changes"), has_flag);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
-async fn a_rollout_from_the_first_release_can_be_taken_back_too() {
-    roll(FIRST, &Programs::unpack(FIRST)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
+#[ignore = "weekly upgrade: needs releases"]
 async fn founders_of_two_versions_start_at_the_level_that_both_read() {
     let new = Path::new(SETSTONE);
+    let [first, second, third] = [1, 2, 3].map(releases::last_up_to_level);
     // A release before the third that coordinates the founders starts the cluster at the first level.
-    for (release, old, level) in [
-        (LATEST, 0, LATEST.reads),
-        (FIFTH, 0, FIFTH.reads),
-        (FOURTH, 0, FOURTH.reads),
-        (THIRD, 0, THIRD.reads),
-        (THIRD, 1, THIRD.reads),
-        (SECOND, 1, SECOND.reads),
-        (FIRST, 2, FIRST.reads),
-        (SECOND, 0, Level::FIRST),
-    ] {
+    let mut cases = vec![(third, 0, 3), (third, 1, 3), (second, 1, 2), (first, 2, 1), (second, 0, 1)];
+    cases.extend(releases::since("0.3.0").into_iter().map(|release| (release, 0, release.level)));
+    for (release, old, level) in cases {
         let programs = Programs::unpack(release);
         programs.choose_each([0, 1, 2].map(|at| if at == old { &*programs.released } else { new }), "1h");
         let world = World::with(&[], |options| options.binary = programs.current()).await;
@@ -212,25 +174,25 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
             let put = Put { key: "k".into(), ..Put::default() };
             until("a write succeeds", async || world.member(ordinal).put(put.clone()).await.ok()).await;
             let version = world.member(ordinal).version().await.unwrap();
-            let reads = if ordinal == old { release.reads } else { Level::NEWEST };
-            assert_eq!((version.level, version.newest_level), (level, reads), "pod {ordinal}");
+            let reads = if ordinal == old { Level(release.level) } else { Level::NEWEST };
+            assert_eq!((version.level, version.newest_level), (Level(level), reads), "pod {ordinal}");
         }
         world.stop().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
+#[ignore = "weekly upgrade: needs releases"]
 async fn a_mix_with_a_recent_release_survives_faults_under_either_leader() {
-    for release in [FIFTH, LATEST] {
+    for release in releases::since("0.4.0") {
         survive_faults_beside(release).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
+#[ignore = "weekly upgrade: needs releases"]
 async fn a_mix_with_an_older_openraft_survives_faults_under_either_leader() {
-    survive_faults_beside(FOURTH).await;
+    survive_faults_beside(releases::version("0.3.0")).await;
 }
 
 /// In each mix, the new leader must find the end of a shorter log.
@@ -270,14 +232,16 @@ async fn lead(world: &World, ordinal: Ordinal) {
 }
 
 /// Rolls from a release to this version, back, and forward again. Then lets the level rise.
-async fn roll(release: Release, programs: &Programs) {
+async fn roll(release: Release) {
+    let programs = Programs::unpack(release);
+    let old_level = Level(release.level);
     let (released, new) = (programs.released.clone(), PathBuf::from(SETSTONE));
     programs.choose(&released, "0s");
     let world = World::with(&[], |options| options.binary = programs.current()).await;
-    at_level(&world, release.reads, release.reads).await;
+    at_level(&world, old_level, old_level).await;
     let load = Load::start(&world, "load");
     load.more(200).await;
-    for (program, newest) in [(&new, Level::NEWEST), (&released, release.reads), (&new, Level::NEWEST)] {
+    for (program, newest) in [(&new, Level::NEWEST), (&released, old_level), (&new, Level::NEWEST)] {
         programs.choose(program, "1h");
         for ordinal in [2, 1, 0] {
             replace(&world, ordinal).await;
@@ -289,7 +253,7 @@ async fn roll(release: Release, programs: &Programs) {
             use_client(&released, &world, "by the released client");
             use_client(&new, &world, "by the new client");
         }
-        at_level(&world, release.reads, newest).await;
+        at_level(&world, old_level, newest).await;
     }
     // The same version again, which may now raise the level at once.
     programs.choose(&new, "0s");
@@ -305,7 +269,7 @@ async fn roll(release: Release, programs: &Programs) {
     let history = load.stop().await;
 
     programs.choose(&released, "0s");
-    if let Some(refusal) = release.refusal() {
+    if let Some(refusal) = refusal(release) {
         // The release refuses the disk, names the versions, and leaves the disk untouched.
         world.playground.kill(2).await.unwrap();
         until("the release refuses the disk", async || world.log_of(2).contains(&refusal).then_some(()))
@@ -332,7 +296,7 @@ fn identity_of(world: &World, ordinal: Ordinal) -> PathBuf {
 #[test]
 #[ignore = "slow: needs xz"]
 fn what_a_release_saved_is_read() {
-    [FIRST, SECOND, THIRD, FOURTH, FIFTH, LATEST].into_iter().for_each(read_backup_of);
+    releases::all().into_iter().for_each(read_backup_of);
 }
 
 fn read_backup_of(release: Release) {
@@ -370,15 +334,15 @@ fn what_a_release_stored_is_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
+#[ignore = "weekly upgrade: needs releases"]
 async fn members_of_the_release_lose_a_vote_gain_it_and_lead_afterwards() {
-    move_votes_beside(LATEST).await;
+    move_votes_beside(releases::last()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
+#[ignore = "weekly upgrade: needs releases"]
 async fn members_of_earlier_releases_lose_a_vote_and_gain_it_too() {
-    for release in [FOURTH, FIFTH] {
+    for release in releases::since("0.3.0").into_iter().filter(|release| *release != releases::last()) {
         move_votes_beside(release).await;
     }
 }

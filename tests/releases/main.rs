@@ -1,19 +1,17 @@
 //! Programs that were written against the released versions. They must compile and run as they are: add to this
-//! folder at a release, and never change what it has.
+//! folder at a release, and never change what it has. `list.txt` lists the releases. A module is named after its
+//! commit, with `_` before a leading digit.
 
 #![allow(deprecated, missing_docs, clippy::pedantic, clippy::unwrap_used)]
 
-#[path = "14cec6d.rs"]
 mod _14cec6d;
-#[path = "14cec6d_client.rs"]
 mod _14cec6d_client;
-#[path = "14cec6d_client_items.rs"]
 mod _14cec6d_client_items;
-#[path = "14cec6d_items.rs"]
 mod _14cec6d_items;
-#[path = "6e9ef0e.rs"]
+mod _3bd5bf7;
+mod _3bd5bf7_items;
+mod _3bd5bf7_names;
 mod _6e9ef0e;
-#[path = "6e9ef0e_names.rs"]
 mod _6e9ef0e_names;
 mod d0b9095;
 mod d0b9095_client;

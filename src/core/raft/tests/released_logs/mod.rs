@@ -20,6 +20,8 @@ mod writes;
 
 use std::sync::Arc;
 
+use harness::releases::Release;
+
 use self::recording::{Recorded, Recording, SmallState};
 use crate::core::env::tasks::Threads;
 use crate::core::mvcc::{Digest, State};
@@ -30,8 +32,8 @@ use crate::core::raft::messages::wire::{self, Applied};
 use crate::core::raft::types::{self, Entry, Replies};
 use crate::core::storage::{self, MemoryEngine};
 
-/// The releases before 0.5.0, which have no log.
-const BEFORE_THE_RULE: [&str; 5] = ["ffebf6a", "d0b9095", "14cec6d", "6e9ef0e", "d13297b"];
+/// The first release that has a log.
+const FIRST_WITH_LOG: &str = "0.5.0";
 
 #[tokio::test]
 async fn a_leader_gets_the_results_of_each_release() {
@@ -64,21 +66,16 @@ async fn a_follower_that_restarts_gets_the_results_of_each_release() {
 
 /// Returns an empty member for each release, and the release's log.
 fn releases() -> Vec<(Replay, Recording)> {
-    let folders = std::fs::read_dir(recording::RELEASES).unwrap();
-    let names = folders.map(|folder| folder.unwrap().file_name().into_string().unwrap());
-    let begin = |release: String| {
-        let recording = Recording::read(&release);
+    let begin = |release: Release| {
         let machine = Arc::new(Machine::load(Arc::new(MemoryEngine::new())).unwrap());
-        (Replay { release, machine, expected: SmallState::default() }, recording)
+        (Replay { release, machine, expected: SmallState::default() }, Recording::read(release.commit))
     };
-    let all: Vec<_> = names.filter(|name| !BEFORE_THE_RULE.contains(&name.as_str())).map(begin).collect();
-    assert!(!all.is_empty(), "no release has a log");
-    all
+    harness::releases::since(FIRST_WITH_LOG).into_iter().map(begin).collect()
 }
 
 /// A member of this version that applies the log of a release.
 struct Replay {
-    release: String,
+    release: Release,
     machine: Arc<Machine>,
     expected: SmallState,
 }

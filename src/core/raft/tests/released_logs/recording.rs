@@ -9,7 +9,7 @@ use prost::Message;
 use crate::core::proto::{log, peer};
 
 /// The folder that has a folder for each release.
-pub(super) const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases");
+const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases");
 const FILE: &str = "log.zst";
 
 #[derive(Message)]
