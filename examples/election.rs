@@ -18,7 +18,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Returns the values that the observer saw.
-pub async fn run() -> Result<Vec<String>, Box<dyn Error>> {
+async fn run() -> Result<Vec<String>, Box<dyn Error>> {
     let node = Node::builder().in_memory().start().await?;
     let store = node.client();
     let ttl = Duration::from_secs(10);
@@ -45,4 +45,9 @@ pub async fn run() -> Result<Vec<String>, Box<dyn Error>> {
     seen.push(String::from_utf8(leader.value.to_vec())?);
     node.shutdown().await;
     Ok(seen)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_observer_sees_each_leader() {
+    assert_eq!(run().await.unwrap(), ["10.0.0.1", "10.0.0.1, draining", "10.0.0.2"]);
 }

@@ -22,7 +22,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Counts a visit of the store. Returns the number of visits so far.
-pub async fn run(directory: Option<PathBuf>) -> Result<u64, Box<dyn Error>> {
+async fn run(directory: Option<PathBuf>) -> Result<u64, Box<dyn Error>> {
     let config = directory.map_or_else(|| Config::in_memory("embedded"), Config::on_disk);
     // Only this program uses the store. With `serve_clients`, the member also serves other programs, and with
     // `cluster` it is one of several.
@@ -56,4 +56,13 @@ pub async fn run(directory: Option<PathBuf>) -> Result<u64, Box<dyn Error>> {
 async fn count_visit(store: &Keyspace) -> Result<u64, Box<dyn Error>> {
     let visits = store.typed::<u64>().update("visits", |old| Some(old.unwrap_or(0) + 1)).await?;
     Ok(visits.unwrap_or(0))
+}
+
+#[tokio::test]
+async fn the_example_runs_and_finds_its_directory_again() {
+    let directory = tempfile::tempdir().unwrap();
+    assert_eq!(run(None).await.unwrap(), 1);
+    for visits in 1..=3 {
+        assert_eq!(run(Some(directory.path().join("data"))).await.unwrap(), visits);
+    }
 }

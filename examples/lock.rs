@@ -19,7 +19,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Runs two workers one after the other. Returns the name of the last one.
-pub async fn run() -> Result<String, Box<dyn Error>> {
+async fn run() -> Result<String, Box<dyn Error>> {
     let node = Node::builder().in_memory().start().await?;
     let store = node.client();
     let first = Lock::acquire(store.clone(), "migrations", Duration::from_secs(10)).await?;
@@ -53,4 +53,9 @@ pub async fn run() -> Result<String, Box<dyn Error>> {
 async fn work(store: &Embedded, lock: &Lock, who: &str) -> Result<(), Box<dyn Error>> {
     let written = when(lock.is_held()).then(put("version", who)).run(store).await?;
     if written.value.succeeded { Ok(()) } else { Err("the lock was lost".into()) }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_second_worker_writes_last() {
+    assert_eq!(run().await.unwrap(), "second");
 }

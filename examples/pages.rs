@@ -21,7 +21,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Returns the number of pages and the number of pairs.
-pub async fn run() -> Result<(usize, usize), Box<dyn Error>> {
+async fn run() -> Result<(usize, usize), Box<dyn Error>> {
     let node = Node::builder().in_memory().start().await?;
     let store = node.client();
     for hundred in 0..10 {
@@ -46,4 +46,9 @@ pub async fn run() -> Result<(usize, usize), Box<dyn Error>> {
     }
     node.shutdown().await;
     Ok((count, pairs))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_pages_have_every_key() {
+    assert_eq!(run().await.unwrap(), (7, 1_000));
 }

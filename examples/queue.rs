@@ -34,7 +34,7 @@ async fn main() -> Result<(), Failure> {
 }
 
 /// Sends a webhook to each receiver. Returns how many were delivered, and how many were set aside.
-pub async fn run() -> Result<(usize, usize), Failure> {
+async fn run() -> Result<(usize, usize), Failure> {
     let node = Node::builder().in_memory().start().await?;
     let store = node.client().keyspace("");
     // The job of a process that dies returns after ten seconds.
@@ -129,4 +129,10 @@ async fn start_receivers() -> Result<String, Failure> {
     let url = format!("http://{}", listener.local_addr()?);
     tokio::spawn(axum::serve(listener, routes).into_future());
     Ok(url)
+}
+
+#[tokio::test]
+async fn the_example_delivers_its_webhooks_and_sets_one_aside() {
+    let outcome = tokio::time::timeout(Duration::from_secs(30), Box::pin(run())).await;
+    assert_eq!(outcome.unwrap().unwrap(), (2, 1));
 }

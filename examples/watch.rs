@@ -19,7 +19,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Keeps a copy of all keys below `services/`. Returns the final copy.
-pub async fn run() -> Result<BTreeMap<String, String>, Box<dyn Error>> {
+async fn run() -> Result<BTreeMap<String, String>, Box<dyn Error>> {
     let node = Node::builder().in_memory().start().await?;
     let store = node.client();
     store.put("services/web", "10.0.0.1").await?;
@@ -66,4 +66,10 @@ pub async fn run() -> Result<BTreeMap<String, String>, Box<dyn Error>> {
     }
     node.shutdown().await;
     Ok(copy)
+}
+
+#[tokio::test]
+async fn the_example_keeps_its_copy() {
+    let copy = run().await.unwrap();
+    assert_eq!(copy.into_iter().collect::<Vec<_>>(), [("services/db".into(), "10.0.0.3".into())]);
 }

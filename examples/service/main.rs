@@ -119,3 +119,15 @@ fn answer(result: Result<impl serde::Serialize, Error>) -> Answer {
         Err((_, text)) => (StatusCode::INTERNAL_SERVER_ERROR, text),
     }
 }
+
+#[tokio::test]
+async fn a_merge_moves_one_counter_into_the_other() {
+    let node = Node::builder().in_memory().start().await.unwrap();
+    let store = || State(node.client());
+    for name in ["a", "b", "b"] {
+        increment(store(), Path(name.into())).await;
+    }
+    assert_eq!(merge(store(), Path(("a".into(), "b".into()))).await, (StatusCode::OK, "3\n".into()));
+    assert_eq!(increment(store(), Path("b".into())).await, (StatusCode::OK, "1\n".into()));
+    node.shutdown().await;
+}

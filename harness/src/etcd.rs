@@ -18,7 +18,7 @@ pub struct Member {
     pub program: Vec<String>,
     /// Value of `--name`.
     pub name: String,
-    /// Scheme of both URLs.
+    /// Scheme of both URLs. With `unix`, sockets beside the data directory replace the ports.
     pub scheme: &'static str,
     /// Address of the client port.
     pub client: SocketAddr,
@@ -32,6 +32,15 @@ pub struct Member {
     pub log: PathBuf,
     /// The last process that was started.
     pub process: Option<Process>,
+}
+
+/// Returns the program of the members under test: `etcd` of this binary, or else the words of `SETSTONE_STORE`.
+/// With `SETSTONE_STORE=DIR/etcd`, a test of a client runs against etcd itself.
+pub fn program(setstone: impl FnOnce() -> String) -> Vec<String> {
+    match std::env::var("SETSTONE_STORE") {
+        Ok(words) => words.split_whitespace().map(str::to_owned).collect(),
+        Err(_) => vec![setstone(), "etcd".into()],
+    }
 }
 
 /// Returns the flag `--initial-cluster` with these members.
@@ -61,13 +70,20 @@ impl Member {
 
     /// Returns the client URL.
     pub fn client_url(&self) -> String {
-        format!("{}://{}", self.scheme, self.client)
+        self.url("client", &self.client.to_string())
     }
 
     /// Returns the peer URL.
     pub fn peer_url(&self) -> String {
         let host = self.peer_host.map_or_else(|| self.peer.ip().to_string(), str::to_owned);
-        format!("{}://{host}:{}", self.scheme, self.peer.port())
+        self.url("peer", &format!("{host}:{}", self.peer.port()))
+    }
+
+    fn url(&self, kind: &str, address: &str) -> String {
+        match self.scheme {
+            "unix" => format!("unix://{}-{kind}.sock:1", self.data.display()),
+            scheme => format!("{scheme}://{address}"),
+        }
     }
 
     /// Returns the flags for name, URLs and data directory. They use each spelling that Go accepts.

@@ -8,17 +8,22 @@ pub mod blocking;
 pub mod bystander;
 #[cfg(feature = "certificates")]
 pub mod certificates;
+pub mod cluster;
 pub mod command;
 mod dice;
 pub mod disasters;
 pub mod etcd;
 pub mod files;
 pub mod frames;
+pub mod history;
 mod member;
 pub mod metrics;
 pub mod mock;
+#[cfg(feature = "object-store")]
+pub mod object_store;
 pub mod ports;
 mod process;
+pub mod releases;
 #[path = "../../src/core/status.rs"]
 #[allow(missing_docs)]
 pub mod status;
@@ -27,6 +32,7 @@ mod volume;
 pub mod waiting;
 pub mod web;
 
+pub use cluster::Cluster;
 pub use dice::{Dice, noise, prose};
 pub use member::Member;
 pub use process::{Process, signal_to};

@@ -2,7 +2,11 @@
 
 mod offline;
 
-use super::stores::{Breaking, Cloud, Limit, ObjectStore};
+use harness::object_store::{Cloud, ObjectStore};
+use harness::ports::free_addresses;
+
+use super::clusters::start_cluster;
+use super::stores::{Breaking, Limit, objects, run_at, run_through};
 use super::*;
 
 #[test]
@@ -39,15 +43,9 @@ fn a_backup_goes_to_a_file_or_to_standard_output() {
 
 #[test]
 fn a_member_without_a_quorum_gives_its_backup_with_a_warning() {
-    let (folder, peers) = (tempfile::tempdir().unwrap(), [(); 3].map(|()| free_address()).join(","));
-    let mut members = ["0", "1", "2"].map(|ordinal| {
-        let mut command = serve(&["--ordinal", ordinal, "--peers", &peers, "--data-dir"]);
-        Member::from(harness::Member::spawn(command.arg(folder.path().join(ordinal))))
-    });
-    for member in &mut members {
-        block_on(member.process.serves());
-    }
-    let ([last, others @ ..], file) = (members, folder.path().join("backup.db"));
+    let folder = tempfile::tempdir().unwrap();
+    let [last, others @ ..] = start_cluster::<3>(folder.path(), &free_addresses::<3>());
+    let file = folder.path().join("backup.db");
     let save = |is_confirmed: bool, timeout| {
         let saved = last.run(&["snapshot", "save", file.to_str().unwrap(), "--json", "--timeout", timeout]);
         assert_eq!(code(&saved), 0, "{saved:?}");
@@ -86,11 +84,11 @@ fn goes_there_and_back(cloud: Cloud) {
         assert_eq!(code(&run_with_input(&mut put, value(key))), 0);
     }
     let saved = cloud.place("backups/by-hand/a.db");
-    let save = |to: &str| store.run(&["snapshot", "save", to, "--endpoints", &member.endpoint]);
+    let save = |to: &str| run_at(&store, &["snapshot", "save", to, "--endpoints", &member.endpoint]);
     for _ in 0..2 {
         let saved = save(&saved);
         assert_eq!(code(&saved), 0, "{}", stderr(&saved));
-        assert_eq!(store.objects("by-hand"), ["a.db"]);
+        assert_eq!(objects(&store, "by-hand"), ["a.db"]);
     }
     for (place, said) in [
         (cloud.place("missing/a.db"), "there is no such bucket"),
@@ -120,24 +118,24 @@ fn breaks_while_writing(store: &ObjectStore, member: &Member) {
     let broken = Breaking::before(&store.address, Limit::Sent(12_000_000));
     let place = store.cloud.place("backups/by-hand/b.db");
     let failed =
-        store.run_through(&broken.address, &["snapshot", "save", &place, "--endpoints", &member.endpoint]);
+        run_through(store, &broken.address, &["snapshot", "save", &place, "--endpoints", &member.endpoint]);
     assert_eq!(code(&failed), 1, "{}", stderr(&failed));
     assert!(stderr(&failed).contains(&format!("{place}: ")), "{}", stderr(&failed));
-    assert_eq!(store.objects("by-hand"), ["a.db"]);
+    assert_eq!(objects(store, "by-hand"), ["a.db"]);
 }
 
 /// Connections end in the middle of downloads, which go on from there.
 fn comes_back(store: &ObjectStore, member: &Member, saved: &str) {
     let broken = Breaking::before(&store.address, Limit::Received(&[9_000_000, 100, 5_000_000]));
-    let through = |arguments: &[&str]| store.run_through(&broken.address, arguments);
+    let through = |arguments: &[&str]| run_through(store, &broken.address, arguments);
     let status = through(&["snapshot", "status", saved, "--json"]);
     assert_eq!(code(&status), 0, "{}", stderr(&status));
     assert!(stdout(&status).contains("\"total_key\":15"), "{}", stdout(&status));
     assert_eq!(code(&member.run(&["del", "k1"])), 0);
-    let restored = store.run(&["snapshot", "restore", saved, "--yes", "--endpoints", &member.endpoint]);
+    let restored = run_at(store, &["snapshot", "restore", saved, "--yes", "--endpoints", &member.endpoint]);
     assert_eq!(code(&restored), 0, "{}", stderr(&restored));
     assert!(member.run(&["get", "k1", "--value-only"]).stdout == value(1));
-    let missing = store.run(&["snapshot", "status", &store.cloud.place("backups/by-hand/c.db")]);
+    let missing = run_at(store, &["snapshot", "status", &store.cloud.place("backups/by-hand/c.db")]);
     assert!(stderr(&missing).contains("there is no backup of this name"), "{}", stderr(&missing));
 
     let seeded = Member::start_as(store.settings(&mut serve(&["--memory", "--seed", saved]), &store.address));
@@ -157,7 +155,7 @@ fn a_member_makes_backups_by_itself() {
             serve(&["--data-dir", &data, "--backup-to", "s3://backups/auto", "--backup-every", "24h"]);
         let member = Member::start_as(store.settings(&mut serve, &store.address));
         until("a backup", || (member.process.metric("setstone_backup_time_seconds") != 0.0).then_some(()));
-        made = store.objects("auto");
+        made = objects(&store, "auto");
         assert_eq!(made.len(), 1, "{made:?}");
         member.stop();
     }

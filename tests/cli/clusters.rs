@@ -1,8 +1,21 @@
 //! Members that are not the one cluster that their operator means.
 
+use std::net::SocketAddr;
+
+use harness::cluster::{spawn_peer, start_peers};
+use harness::ports::free_addresses;
 use setstone::client::{Kv, Options, Remote};
 
 use super::*;
+
+fn serve_below(folder: &Path, ordinal: usize) -> Command {
+    serve(&["--data-dir", folder.join(ordinal.to_string()).to_str().unwrap()])
+}
+
+/// Starts the first `COUNT` of these peers, with their data below `folder`.
+pub fn start_cluster<const COUNT: usize>(folder: &Path, peers: &[SocketAddr]) -> [Member; COUNT] {
+    block_on(start_peers::<COUNT>(peers, |ordinal| serve_below(folder, ordinal))).map(Member::from)
+}
 
 #[test]
 fn a_pod_without_its_name_founds_no_cluster_but_keeps_one_that_it_has() {
@@ -82,24 +95,14 @@ fn commands_and_the_client_warn_about_endpoints_of_different_clusters() {
 #[test]
 fn a_copy_at_other_addresses_stays_away_from_the_original() {
     let folder = tempfile::tempdir().unwrap();
-    let spawn = |ordinal: usize, peers: &[String]| {
-        let mut command =
-            serve(&["--ordinal", &ordinal.to_string(), "--peers", &peers.join(","), "--data-dir"]);
-        Member::from(harness::Member::spawn(command.arg(folder.path().join(ordinal.to_string()))))
-    };
-    let start = |count: usize, peers: &[String]| {
-        let mut members: Vec<_> = (0..count).map(|ordinal| spawn(ordinal, peers)).collect();
-        members.iter_mut().for_each(|member| block_on(member.process.serves()));
-        members
-    };
-    let [old, new] = [(); 2].map(|()| [(); 3].map(|()| free_address()));
-    drop(start(3, &old));
+    drop(start_cluster::<3>(folder.path(), &free_addresses::<3>()));
 
-    let mut refused = spawn(0, &new[..2]);
+    let new = free_addresses::<3>();
+    let mut refused = Member::from(spawn_peer(&mut serve_below(folder.path(), 0), 0, &new[..2]));
     assert_eq!(refused.ended().code(), Some(10));
     assert!(refused.process.log().contains("--peers lacks ordinal 2"));
 
-    let copy = start(2, &new);
+    let copy = start_cluster::<2>(folder.path(), &new);
     until_printed(&copy[1].endpoint, || copy[0].run(&["members", "--json"]));
     let health = copy[0].run(&["endpoint", "health", "--cluster"]);
     assert_eq!(stdout(&health).matches("is healthy").count(), 2, "{health:?}");

@@ -31,7 +31,7 @@ fn seeded(place: &str) -> Member {
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_an_old_backup_with_a_gap_loads() {
     let folder = Folder::new();
     let old = aged(&folder, &["--backup-to", &folder.path, "--backup-changes"]);
@@ -53,7 +53,7 @@ fn through_an_upgrade_an_old_backup_with_a_gap_loads() {
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_a_last_revision_without_changes_reaches_backups_and_standbys() {
     let folder = Folder::new();
     let (old, standby) = (aged(&folder, &[]), Member::start(&["--memory"]));

@@ -4,7 +4,7 @@ use super::standby::release_with_notes;
 use super::*;
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_a_store_with_a_gap_in_its_history_opens_whole() {
     let root = tempfile::tempdir().unwrap();
     let release = release_with_notes(root.path());

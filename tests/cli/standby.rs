@@ -223,23 +223,11 @@ fn a_forced_promotion_states_what_it_has_and_uses_no_revision_twice() {
 
 /// Unpacks 0.4.0, the last release that keeps a standby's findings in leases.
 pub(super) fn release_with_notes(folder: &Path) -> std::path::PathBuf {
-    unpack_release("d13297b", folder)
-}
-
-/// Unpacks the program of a released commit.
-pub(super) fn unpack_release(commit: &str, folder: &Path) -> std::path::PathBuf {
-    let releases = std::env::var("SETSTONE_RELEASES")
-        .expect("SETSTONE_RELEASES must name the folder that .ci/releases prints");
-    let (archive, program) =
-        (format!("{releases}/{commit}/setstone-{}-linux.xz", std::env::consts::ARCH), folder.join(commit));
-    harness::command::succeeds(
-        Command::new("sh").args(["-c", r#"xz -dc "$0" > "$1" && chmod +x "$1""#, &archive]).arg(&program),
-    );
-    program
+    harness::releases::version("0.4.0").unpack(folder)
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_a_standby_follows_and_a_halted_one_stays_halted() {
     use harness::command::command;
     let root = tempfile::tempdir().unwrap();
@@ -301,7 +289,7 @@ fn through_an_upgrade_a_standby_follows_and_a_halted_one_stays_halted() {
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs recent releases"]
+#[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_an_old_standby_takes_only_the_place_of_a_primary() {
     let root = tempfile::tempdir().unwrap();
     let old = Member::start_as(&mut harness::command::command(

@@ -1,40 +1,29 @@
 //! Commands for an object store on loopback, and connections to it that break.
 
-#[path = "store_servers.rs"]
-mod servers;
-
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 
 use harness::mock::Server;
-
-pub use servers::{Cloud, ObjectStore};
+use harness::object_store::ObjectStore;
 
 use super::*;
 
-impl ObjectStore {
-    /// Adds the settings for this server, or for one in front of it, to a command.
-    pub fn settings<'a>(&self, command: &'a mut Command, address: &str) -> &'a mut Command {
-        harness::command::without_variables(command, &["AWS_", "GOOGLE_", "GCE_", "AZURE_"]);
-        command.envs(self.cloud.variables(address))
-    }
+/// Runs a command with the settings of a store.
+pub fn run_at(store: &ObjectStore, arguments: &[&str]) -> Output {
+    run_through(store, &store.address, arguments)
+}
 
-    pub fn run(&self, arguments: &[&str]) -> Output {
-        self.run_through(&self.address, arguments)
-    }
+/// Like [`run_at`], but the requests go to `address`.
+pub fn run_through(store: &ObjectStore, address: &str, arguments: &[&str]) -> Output {
+    run(store.settings(&mut setstone(arguments), address))
+}
 
-    /// Runs a command whose requests go to `address`.
-    pub fn run_through(&self, address: &str, arguments: &[&str]) -> Output {
-        run(self.settings(&mut setstone(arguments), address))
-    }
-
-    pub fn objects(&self, folder: &str) -> Vec<String> {
-        let listed =
-            self.run(&["snapshot", "list", &self.cloud.place(&format!("backups/{folder}")), "--json"]);
-        let list = json(&listed);
-        let names = list["backups"].as_array().unwrap().iter();
-        names.map(|backup| backup["name"].as_str().unwrap().to_owned()).collect()
-    }
+/// Returns the names of the backups in a folder.
+pub fn objects(store: &ObjectStore, folder: &str) -> Vec<String> {
+    let place = store.cloud.place(&format!("backups/{folder}"));
+    let list = json(&run_at(store, &["snapshot", "list", &place, "--json"]));
+    let backups = list["backups"].as_array().unwrap().iter();
+    backups.map(|backup| backup["name"].as_str().unwrap().to_owned()).collect()
 }
 
 /// A server that passes bytes on to another one, and breaks connections.

@@ -1,6 +1,6 @@
 //! etcd's Go client sees no error in planned operations, through the Service or with all endpoints.
 //!
-//! `SETSTONE_BIN` may name another program for the pods. `tests/clients/tests/unnoticed.rs` covers `setstone etcd`.
+//! `SETSTONE_BIN` may name another program for the pods. `tests/sessions/unnoticed.rs` covers `setstone etcd`.
 
 use harness::bystander::{self, Bystander, Calls, PATIENCE};
 use harness::command::{command, run_async, said};

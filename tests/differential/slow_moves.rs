@@ -19,7 +19,7 @@ use super::etcd_directory;
 use super::migrate_command::Migrate;
 use super::migrating::{Load, catches_up, compare, revision, write};
 use super::proxy::Act;
-use super::shelf::Shelf;
+use crate::support::shelf::Shelf;
 
 /// Returns the directory of an older etcd.
 fn older(version: &str) -> PathBuf {

@@ -4,9 +4,6 @@
 
 mod admin;
 mod daily;
-#[allow(dead_code)] // Its `main`.
-#[path = "../../examples/queue.rs"]
-mod example_queue;
 mod life;
 mod prelude;
 mod rescue;

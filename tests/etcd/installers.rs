@@ -8,7 +8,7 @@ use harness::ports::free_addresses;
 use harness::web::{Connection, get, request, try_get};
 use setstone::client::{ClientTls, Connector};
 
-use super::{Member, SETSTONE, etcd};
+use super::{Calls as _, Member, SETSTONE, etcd, prepared};
 
 /// Returns a port's answer to an HTTP request over TLS.
 async fn https(address: SocketAddr, path: &str) -> String {
@@ -28,7 +28,7 @@ async fn start(member: &mut Member, flags: &[String]) {
 #[tokio::test]
 async fn ports_with_and_without_tls_serve_side_by_side_also_after_a_restart_without_the_initial_flags() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::new(root.path(), "default");
+    let mut member = prepared(root.path(), "default");
     std::fs::create_dir(&member.data).unwrap();
     for name in ["config", "name"] {
         std::fs::write(member.data.join(name), "of the installer").unwrap();
@@ -65,7 +65,7 @@ async fn ports_with_and_without_tls_serve_side_by_side_also_after_a_restart_with
 #[tokio::test]
 async fn the_unspecified_address_covers_both_families_and_the_settings_of_serve_apply() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::new(root.path(), "default");
+    let mut member = prepared(root.path(), "default");
     let (port, password) = (member.client.port(), root.path().join("password"));
     std::fs::write(&password, "\u{feff}correct horse\r\n\r\n").unwrap();
     let flags = [
@@ -98,7 +98,7 @@ async fn certificates_keys_and_passwords_may_come_from_pipes() {
         shell.envs([("CA", &authority.pem), ("CERT", &certificate), ("KEY", &key)]);
         shell
     };
-    let mut member = Member::new(root.path(), "m");
+    let mut member = prepared(root.path(), "m");
     member.scheme = "https";
     let mut server = shell(
         "exec $0 etcd --root-password-file /dev/fd/8 --auth-token jwt,sign-method=HS256,priv-key=/dev/fd/7",
@@ -126,7 +126,7 @@ async fn certificates_keys_and_passwords_may_come_from_pipes() {
 async fn the_log_names_a_peer_whose_name_cannot_be_resolved() {
     let root = tempfile::tempdir().unwrap();
     let (mut member, silent) =
-        (Member::new(root.path(), "m"), std::net::UdpSocket::bind("127.0.0.1:0").unwrap());
+        (prepared(root.path(), "m"), std::net::UdpSocket::bind("127.0.0.1:0").unwrap());
     let cluster = format!("--initial-cluster=m={},n=http://n.peers.test:2380", member.peer_url());
     member.spawn(&[&cluster, &format!("--dns-server={}", silent.local_addr().unwrap())]);
     member.says(r#"cannot resolve the name of a peer; trying again","name":"n.peers.test""#).await;

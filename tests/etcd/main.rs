@@ -22,7 +22,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use harness::Cluster;
 use harness::command::{code, command, run, stderr, stdout};
+use harness::etcd::{Member, initial_cluster};
 use harness::ports::{free_address, free_addresses};
 use harness::web::get;
 use setstone::proto::etcdserverpb::cluster_client::ClusterClient;
@@ -45,53 +47,50 @@ fn output(arguments: &[&str]) -> (i32, String, String) {
     (code(&done), stdout(&done).into(), stderr(&done).into())
 }
 
-/// A member, with the calls of etcd's clients.
-struct Member(harness::etcd::Member);
-
-impl std::ops::Deref for Member {
-    type Target = harness::etcd::Member;
-
-    fn deref(&self) -> &Self::Target {
-        &self.0
-    }
-}
-
-impl std::ops::DerefMut for Member {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.0
-    }
-}
-
 async fn until<T>(what: &str, look: impl AsyncFnMut() -> Option<T>) -> T {
     harness::waiting::within(harness::etcd::PATIENCE, what, look).await
 }
 
-async fn start_all(members: &mut [Member], more: &[&str]) {
-    members.iter_mut().for_each(|member| member.spawn(more));
-    for member in members {
-        member.serves().await;
+/// Gives some members an address in their peer URL, and some `localhost`.
+fn vary_peer_host(member: &mut Member) {
+    member.peer_host = (!member.name.starts_with('m')).then_some("localhost");
+}
+
+/// Returns a member that does not run yet.
+fn prepared(root: &Path, name: &str) -> Member {
+    let mut member = Member::new(&[SETSTONE, "etcd"], root, name);
+    vary_peer_host(&mut member);
+    member
+}
+
+/// Returns members that do not run yet.
+fn prepared_cluster(names: &[&str]) -> Cluster {
+    let mut members = Cluster::new(&[SETSTONE, "etcd"], names);
+    members.iter_mut().for_each(vary_peer_host);
+    members
+}
+
+/// Starts a member as a cluster of its own.
+async fn alone(root: &Path, name: &str) -> Member {
+    let mut member = prepared(root, name);
+    member.start(&[]).await;
+    member
+}
+
+impl Calls for Member {
+    fn endpoint(&self) -> String {
+        self.client_url()
     }
 }
 
-impl Member {
-    /// Prepares a member. Some have an address in their peer URL, some `localhost`.
-    fn new(root: &Path, name: &str) -> Self {
-        let mut member = harness::etcd::Member::new(&[SETSTONE, "etcd"], root, name);
-        member.peer_host = (!name.starts_with('m')).then_some("localhost");
-        Self(member)
-    }
-
-    /// Prepares a member, and starts it as a cluster of its own.
-    async fn alone(root: &Path, name: &str) -> Self {
-        let mut member = Self::new(root, name);
-        member.start(&[]).await;
-        member
-    }
+/// The calls of etcd's clients to one member.
+trait Calls {
+    fn endpoint(&self) -> String;
 
     /// Returns a command of `setstone etcdctl` for this member.
     fn ctl(&self, line: &str) -> Command {
         let mut ctl =
-            command(SETSTONE, &["etcdctl", "--command-timeout=1m", "--endpoints", &self.client_url()]);
+            command(SETSTONE, &["etcdctl", "--command-timeout=1m", "--endpoints", &self.endpoint()]);
         ctl.args(line.split(' '));
         ctl
     }
@@ -102,7 +101,7 @@ impl Member {
     }
 
     fn channel(&self) -> Channel {
-        Endpoint::from_shared(self.client_url()).unwrap().timeout(Duration::from_secs(10)).connect_lazy()
+        Endpoint::from_shared(self.endpoint()).unwrap().timeout(Duration::from_secs(10)).connect_lazy()
     }
 
     fn cluster(&self) -> ClusterClient<Channel> {
@@ -163,10 +162,6 @@ impl Member {
     }
 }
 
-fn initial_cluster(members: &[&Member]) -> String {
-    harness::etcd::initial_cluster(members.iter().map(|member| &member.0))
-}
-
 fn id_of(members: &[Listed], name: &str) -> u64 {
     members.iter().find(|member| member.name == name).unwrap().id
 }
@@ -205,7 +200,7 @@ fn wrong_words_are_refused_by_name() {
 async fn variables_and_a_file_start_a_member_that_listens_in_several_places() {
     let root = tempfile::tempdir().unwrap();
     let [first, second, peer, metrics] = free_addresses();
-    let mut member = Member::new(root.path(), "from-variables");
+    let mut member = prepared(root.path(), "from-variables");
     member.client = first;
     let urls = format!("http://{first},http://{second}");
     let mut variables = etcd(&[]);
@@ -252,12 +247,11 @@ async fn variables_and_a_file_start_a_member_that_listens_in_several_places() {
 
 #[tokio::test]
 async fn three_founders_serve_restart_and_one_that_lost_its_disk_is_replaced_by_the_runbook() {
-    let root = tempfile::tempdir().unwrap();
-    let mut members = ["m0", "m1", "m2"].map(|name| Member::new(root.path(), name));
-    let cluster = initial_cluster(&members.each_ref());
-    start_all(&mut members, &[&cluster, "--initial-cluster-token=one", "--initial-cluster-state=new"]).await;
+    let mut members = prepared_cluster(&["m0", "m1", "m2"]);
+    let cluster = members.initial();
+    members.start_all(&[&cluster, "--initial-cluster-token=one", "--initial-cluster-state=new"]).await;
     let listed = members[1].members().await;
-    for member in &members {
+    for member in members.iter() {
         let found = listed.iter().find(|found| found.name == member.name).unwrap();
         assert_eq!(
             (&found.peer_ur_ls, &found.client_ur_ls),
@@ -267,10 +261,10 @@ async fn three_founders_serve_restart_and_one_that_lost_its_disk_is_replaced_by_
     }
     members[2].put("k", "v").await.unwrap();
     // After the first start, flags about the cluster have no effect. Flags about the member itself still do.
-    for member in &mut members {
+    for member in members.iter_mut() {
         member.terminate().await;
     }
-    start_all(&mut members, &["--initial-cluster-token=other", "--initial-cluster-state=existing"]).await;
+    members.start_all(&["--initial-cluster-token=other", "--initial-cluster-state=existing"]).await;
     assert_eq!(members[0].get("k", false).await.unwrap().as_deref(), Some("v"));
     members[0].terminate().await;
     members[0]
@@ -307,9 +301,8 @@ async fn three_founders_serve_restart_and_one_that_lost_its_disk_is_replaced_by_
 
 #[tokio::test]
 async fn one_becomes_three_and_two_by_hand_whoever_is_killed_meanwhile() {
-    let root = tempfile::tempdir().unwrap();
-    let mut members = ["a", "b", "c"].map(|name| Member::new(root.path(), name));
-    let alone = initial_cluster(&[&members[0]]);
+    let mut members = prepared_cluster(&["a", "b", "c"]);
+    let alone = initial_cluster([&members[0]]);
     members[0].start(&[&alone]).await;
     members[0].put("k", "v").await.unwrap();
     let taken = members[0].add(&members[0].peer_url(), false).await.unwrap_err();
@@ -329,7 +322,7 @@ async fn one_becomes_three_and_two_by_hand_whoever_is_killed_meanwhile() {
     let last = members[0].remove(id_of(&members[0].members().await, "a")).await.unwrap_err();
     assert_eq!(last.message(), "etcdserver: re-configuration failed due to not enough started members");
 
-    let cluster = initial_cluster(&members.each_ref());
+    let cluster = members.initial();
     for at in [1, 2] {
         let url = members[at].peer_url();
         members[0].add_soon(&url, false).await;
@@ -368,13 +361,12 @@ async fn one_becomes_three_and_two_by_hand_whoever_is_killed_meanwhile() {
 
 #[tokio::test]
 async fn a_learner_serves_little_until_it_is_promoted() {
-    let root = tempfile::tempdir().unwrap();
-    let mut members = ["a", "b", "c"].map(|name| Member::new(root.path(), name));
+    let mut members = prepared_cluster(&["a", "b", "c"]);
     members[0].start(&[]).await;
     members[0].put("k", "v").await.unwrap();
     let added = members[0].add_soon(&members[1].peer_url(), true).await;
     assert!(added.is_learner);
-    let promote = async |members: &[Member; 3]| {
+    let promote = async |members: &Cluster| {
         members[0].cluster().member_promote(MemberPromoteRequest { id: added.id }).await
     };
     let early = promote(&members).await.unwrap_err();
@@ -390,7 +382,7 @@ async fn a_learner_serves_little_until_it_is_promoted() {
         (second.code(), second.message()),
         (Code::FailedPrecondition, "etcdserver: too many learner members in cluster")
     );
-    let cluster = initial_cluster(&[&members[0], &members[1]]);
+    let cluster = initial_cluster(&members[..2]);
     members[1].start(&[&cluster, "--initial-cluster-state", "existing"]).await;
     members[0].until_members(&[("a", true), ("b", false)]).await;
     let refused = |status: Status| {
@@ -431,16 +423,15 @@ async fn a_learner_serves_little_until_it_is_promoted() {
 
 #[tokio::test]
 async fn a_survivor_goes_on_alone_only_if_the_others_are_gone() {
-    let root = tempfile::tempdir().unwrap();
-    let mut members = ["a", "b", "c"].map(|name| Member::new(root.path(), name));
-    let cluster = initial_cluster(&members.each_ref());
-    start_all(&mut members, &[&cluster]).await;
+    let mut members = prepared_cluster(&["a", "b", "c"]);
+    let cluster = members.initial();
+    members.start_all(&[&cluster]).await;
     members[0].put("k", "v").await.unwrap();
     until("it is everywhere", async || members[0].get("k", true).await.unwrap()).await;
     members[0].terminate().await;
     members[0].start(&["--force-new-cluster"]).await;
     assert_eq!(members[0].members().await.len(), 3, "the others are there: {}", members[0].said());
-    for member in &mut members {
+    for member in members.iter_mut() {
         member.kill();
     }
     members[0].start(&["--force-new-cluster"]).await;

@@ -6,12 +6,12 @@ use std::path::Path;
 use harness::command::{command, succeeds};
 
 use super::restored::{is_refused, lose_own_files};
-use super::{Member, SETSTONE, initial_cluster, start_all};
+use super::{Calls as _, Member, SETSTONE, initial_cluster, prepared, prepared_cluster};
 
 #[tokio::test]
 async fn a_copy_of_the_folder_founds_no_cluster() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::new(root.path(), "m");
+    let mut member = prepared(root.path(), "m");
     member.start(&[]).await;
     member.terminate().await;
     // Follows links, as an installer does that sets the owner of each path.
@@ -27,10 +27,9 @@ async fn a_copy_of_the_folder_founds_no_cluster() {
 
 #[tokio::test]
 async fn members_that_have_only_the_folder_join() {
-    let root = tempfile::tempdir().unwrap();
-    let mut members = ["m0", "m1", "m2"].map(|name| Member::new(root.path(), name));
-    let cluster = initial_cluster(&members.each_ref());
-    start_all(&mut members, &[&cluster]).await;
+    let mut members = prepared_cluster(&["m0", "m1", "m2"]);
+    let cluster = members.initial();
+    members.start_all(&[&cluster]).await;
     members[0].put("k", "v").await.unwrap();
     lose_own_files(&mut members[0]);
     members[0].start(&[&cluster]).await;
@@ -38,7 +37,7 @@ async fn members_that_have_only_the_folder_join() {
 
     members.iter_mut().for_each(lose_own_files);
     members.iter_mut().for_each(|member| member.spawn(&[&cluster]));
-    for member in &mut members {
+    for member in members.iter_mut() {
         member.says("waiting for a leader that can tell which member this is").await;
     }
 }
@@ -46,10 +45,10 @@ async fn members_that_have_only_the_folder_join() {
 /// Checks that an etcd starts neither on a member's directory, nor without `member`, nor on `member` alone.
 pub(super) async fn stops(etcd: &Path) {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::new(root.path(), "m");
+    let mut member = prepared(root.path(), "m");
     let fails = async |member: &mut Member, reason: &str| {
         let mut etcd = command(etcd, &[]);
-        etcd.args(member.flags()).arg(initial_cluster(&[member]));
+        etcd.args(member.flags()).arg(initial_cluster([&*member]));
         member.replace(&mut etcd);
         assert_ne!(member.exit_code().await, 0);
         assert!(member.process().log().contains(reason), "{reason}");

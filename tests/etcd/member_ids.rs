@@ -5,10 +5,9 @@ use harness::web::ask;
 
 use super::*;
 
-async fn three(root: &Path) -> [Member; 3] {
-    let mut members = ["m0", "m1", "m2"].map(|name| Member::new(root, name));
-    let cluster = initial_cluster(&members.each_ref());
-    start_all(&mut members, &[&cluster]).await;
+async fn three() -> Cluster {
+    let mut members = prepared_cluster(&["m0", "m1", "m2"]);
+    members.start_all(&[&members.initial()]).await;
     members
 }
 
@@ -21,8 +20,7 @@ async fn raise_alarm(member: &Member, id: u64) {
 #[tokio::test]
 async fn an_id_of_another_cluster_names_no_member() {
     let root = tempfile::tempdir().unwrap();
-    let (staging, production) =
-        tokio::join!(Member::alone(root.path(), "a"), Member::alone(root.path(), "b"));
+    let (staging, production) = tokio::join!(alone(root.path(), "a"), alone(root.path(), "b"));
     assert_fails(&run(&mut production.ctl("member remove nobody")), 128, "there are b (0#1)");
     for id in [staging.members().await[0].id, 1] {
         for action in ["remove", "promote", &format!("update --peer-urls={}", staging.peer_url())] {
@@ -37,15 +35,14 @@ async fn an_id_of_another_cluster_names_no_member() {
 
 #[tokio::test]
 async fn headers_alarms_metrics_and_status_agree() {
-    let root = tempfile::tempdir().unwrap();
-    let members = three(root.path()).await;
+    let members = three().await;
     let listed = members[0].members().await;
     let is_listed = |id: &str| listed.iter().any(|member| format!("{:x}", member.id) == id);
-    let all = members.each_ref().map(|member| member.client_url()).join(",");
+    let all = members.iter().map(Member::client_url).collect::<Vec<_>>().join(",");
     let to_node = format!("move-leader 1#1 --endpoints={all}");
     until("the leader moves", async || run(&mut members[0].ctl(&to_node)).status.success().then_some(()))
         .await;
-    for member in &members {
+    for member in members.iter() {
         let id = id_of(&listed, &member.name);
         let hex = format!("{id:x}");
         assert_eq!(member.must("member list").matches(&hex).count(), 1);
@@ -80,7 +77,7 @@ async fn headers_alarms_metrics_and_status_agree() {
 #[tokio::test]
 async fn ids_outlast_a_restore_and_a_restart_and_no_backup_has_them() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::alone(root.path(), "m").await;
+    let mut member = alone(root.path(), "m").await;
     let (id, backup) = (member.members().await[0].id, root.path().join("backup").display().to_string());
     member.must(&format!("snapshot save {backup}"));
     member.must(&format!("snapshot restore {backup} --yes"));
@@ -88,15 +85,14 @@ async fn ids_outlast_a_restore_and_a_restart_and_no_backup_has_them() {
     member.terminate().await;
     member.start(&[]).await;
     assert_eq!(member.members().await[0].id, id);
-    let mut copy = Member::new(root.path(), "copy");
+    let mut copy = prepared(root.path(), "copy");
     copy.start(&["--seed", &backup]).await;
     assert!(![id, 1].contains(&copy.members().await[0].id));
 }
 
 #[tokio::test]
 async fn a_recovery_takes_member_ids_and_keeps_their_mapping() {
-    let root = tempfile::tempdir().unwrap();
-    let mut members = three(root.path()).await;
+    let mut members = three().await;
     let listed = members[0].members().await;
     let gone = ["m1", "m2"].map(|name| id_of(&listed, name));
     let cluster = json(&run(&mut members[0].ctl("get k -w json")))["header"]["cluster_id"].as_u64().unwrap();
@@ -113,7 +109,7 @@ async fn a_recovery_takes_member_ids_and_keeps_their_mapping() {
 #[tokio::test]
 async fn a_cluster_that_serve_has_founded_keeps_its_ids() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::new(root.path(), "m");
+    let mut member = prepared(root.path(), "m");
     let mut founder = harness::Member::spawn(command(SETSTONE, &["serve", "--data-dir"]).arg(&member.data));
     founder.serves().await;
     assert_eq!(founder.terminate().await, 0);

@@ -18,7 +18,7 @@ async fn prints(process: &mut Process, text: &str) {
 #[tokio::test]
 async fn only_locks_and_leadership_end_in_an_outage() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::alone(root.path(), "m").await;
+    let mut member = alone(root.path(), "m").await;
     member.must("put e/1 before");
     member.must("lease grant 15 --id 7");
     let mut keeper = begin(&member, "lease keep-alive 7");
@@ -50,8 +50,7 @@ async fn only_locks_and_leadership_end_in_an_outage() {
 #[tokio::test]
 async fn a_mirror_waits_for_both_clusters_unless_one_never_answered() {
     let root = tempfile::tempdir().unwrap();
-    let (mut source, mut copy) =
-        tokio::join!(Member::alone(root.path(), "a"), Member::alone(root.path(), "b"));
+    let (mut source, mut copy) = tokio::join!(alone(root.path(), "a"), alone(root.path(), "b"));
     let arrives = async |copy: &Member, key| until(key, async || copy.get(key, false).await.ok()?).await;
     source.must("put first v");
     let line = format!("make-mirror {}", copy.client);
@@ -72,7 +71,7 @@ async fn a_mirror_waits_for_both_clusters_unless_one_never_answered() {
 #[tokio::test]
 async fn a_mirror_continues_its_first_copy_after_an_outage_of_the_source() {
     let root = tempfile::tempdir().unwrap();
-    let (mut source, copy) = tokio::join!(Member::alone(root.path(), "a"), Member::alone(root.path(), "b"));
+    let (mut source, copy) = tokio::join!(alone(root.path(), "a"), alone(root.path(), "b"));
     // More than the buffers of a connection hold.
     for number in 0..48 {
         source.put(&format!("k{number:02}"), &"v".repeat(1 << 20)).await.unwrap();

@@ -9,7 +9,7 @@ use harness::command::etcd_directory;
 use harness::ports::free_addresses;
 use harness::web::{ask, get, try_get};
 
-use super::{Member, SETSTONE, initial_cluster, until};
+use super::{Calls as _, Member, SETSTONE, initial_cluster, until};
 
 const PROBES: [&str; 21] = [
     "/health",
@@ -61,11 +61,10 @@ async fn until_says(address: SocketAddr, path: &str, text: &str) {
 /// Takes a store through all states.
 async fn answers(program: &[&str]) -> Answers {
     let root = tempfile::tempdir().unwrap();
-    let [mut first, mut second] =
-        ["a", "b"].map(|name| Member(harness::etcd::Member::new(program, root.path(), name)));
+    let [mut first, mut second] = ["a", "b"].map(|name| Member::new(program, root.path(), name));
     let [metrics, of_second] = free_addresses();
     let listen = |address| format!("--listen-metrics-urls=http://{address}");
-    let (alone, both) = (initial_cluster(&[&first]), initial_cluster(&[&first, &second]));
+    let (alone, both) = (initial_cluster([&first]), initial_cluster([&first, &second]));
     let mut all = Answers::new();
 
     first.spawn(&[&listen(metrics), &both]);

@@ -10,7 +10,7 @@ use harness::command::{command, etcd_directory, succeeds};
 use setstone::proto::etcdserverpb::RangeRequest;
 use setstone::proto::etcdserverpb::kv_client::KvClient;
 
-use super::{Member, SETSTONE, initial_cluster, start_all, until};
+use super::{Calls as _, Member, SETSTONE, initial_cluster, prepared, prepared_cluster, until};
 
 const OUTDATED: &str = "member/outdated-etcd";
 
@@ -21,7 +21,7 @@ fn tool(name: &str) -> Command {
 /// Starts the real etcd in the place of a member, and waits until it has written a key.
 async fn start_etcd(member: &mut Member, value: &str, more: &[&str]) {
     let mut etcd = tool("etcd");
-    etcd.args(member.flags()).arg(initial_cluster(&[member])).args(more);
+    etcd.args(member.flags()).arg(initial_cluster([&*member])).args(more);
     member.replace(&mut etcd);
     until("etcd serves", async || member.get("k", false).await.ok()).await;
     member.put("k", value).await.unwrap();
@@ -29,7 +29,7 @@ async fn start_etcd(member: &mut Member, value: &str, more: &[&str]) {
 
 /// Returns a snapshot of an etcd, in which `k` was `before` at revision 2 and is `value` at revision 3.
 async fn backup(root: &Path, value: &str) -> PathBuf {
-    let (mut source, file) = (Member::new(root, &format!("m-{value}")), root.join(format!("{value}.db")));
+    let (mut source, file) = (prepared(root, &format!("m-{value}")), root.join(format!("{value}.db")));
     start_etcd(&mut source, "before", &[]).await;
     source.put("k", value).await.unwrap();
     succeeds(tool("etcdctl").args(["--endpoints", &source.client_url(), "snapshot", "save"]).arg(&file));
@@ -61,7 +61,7 @@ fn put_database_back(member: &Member) {
 async fn shuts_etcd_out(member: &mut Member) {
     assert!(member.data.join("member/wal").is_dir());
     let mut etcd = tool("etcd");
-    etcd.args(member.flags()).arg(initial_cluster(&[member]));
+    etcd.args(member.flags()).arg(initial_cluster([&*member]));
     member.replace(&mut etcd);
     assert_ne!(member.exit_code().await, 0);
     assert!(member.process().log().contains("both member and proxy"));
@@ -96,15 +96,15 @@ async fn at(member: &Member, revision: i64) -> Result<(String, i64), String> {
 #[ignore = "slow: needs etcd"]
 async fn etcd_reads_a_backup_that_has_limits() {
     let root = tempfile::tempdir().unwrap();
-    let (mut source, file) = (Member::new(root.path(), "source"), root.path().join("limited.db"));
+    let (mut source, file) = (prepared(root.path(), "source"), root.path().join("limited.db"));
     source.start(&[]).await;
     source.put("k", "saved").await.unwrap();
     let setstone = |arguments| command(env!("CARGO_BIN_EXE_setstone"), arguments);
     succeeds(setstone(&["limit", "set", "k", "--keys", "1"]).args(["--endpoints", &source.client_url()]));
     succeeds(tool("etcdctl").args(["--endpoints", &source.client_url(), "snapshot", "save"]).arg(&file));
     succeeds(tool("etcdutl").args(["snapshot", "status"]).arg(&file));
-    let mut member = Member::new(root.path(), "m");
-    restore_member(&file, &member, &initial_cluster(&[&member]));
+    let mut member = prepared(root.path(), "m");
+    restore_member(&file, &member, &initial_cluster([&member]));
     start_etcd(&mut member, "later", &[]).await;
     assert_eq!(at(&member, 2).await, Ok(("saved".into(), 3)));
     assert_eq!(succeeds(tool("etcdctl").args(["--endpoints", &member.client_url(), "role", "list"])), "");
@@ -114,7 +114,7 @@ async fn etcd_reads_a_backup_that_has_limits() {
 #[ignore = "slow: needs etcd"]
 async fn one_member_imports_once_and_never_goes_back_by_itself() {
     let root = tempfile::tempdir().unwrap();
-    let (backup, mut member) = (backup(root.path(), "saved").await, Member::new(root.path(), "m"));
+    let (backup, mut member) = (backup(root.path(), "saved").await, prepared(root.path(), "m"));
     restore(&backup, &member.data, &[]);
     let files = files_of_etcd(&member, "member");
     fs::copy(&backup, member.data.join("snapshot.db")).unwrap();
@@ -177,8 +177,8 @@ async fn one_member_imports_once_and_never_goes_back_by_itself() {
 async fn three_members_found_one_cluster_from_equal_directories_and_only_join_afterwards() {
     let root = tempfile::tempdir().unwrap();
     let (saved, other) = tokio::join!(backup(root.path(), "saved"), backup(root.path(), "other"));
-    let mut members = ["m0", "m1", "m2"].map(|name| Member::new(root.path(), name));
-    let cluster = initial_cluster(&members.each_ref());
+    let mut members = prepared_cluster(&["m0", "m1", "m2"]);
+    let cluster = members.initial();
     for member in &members[1..] {
         restore_member(&saved, member, &cluster);
     }
@@ -195,11 +195,11 @@ async fn three_members_found_one_cluster_from_equal_directories_and_only_join_af
         restore_member(&other, &members[0], &cluster);
     }
     restore_member(&saved, &members[0], &cluster);
-    start_all(&mut members, &[]).await;
+    members.start_all(&[]).await;
     members[0].until_members(&[("m0", true), ("m1", true), ("m2", true)]).await;
     assert_eq!(at(&members[2], 0).await, Ok(("saved".into(), 3)));
     members[2].put("k", "later").await.unwrap();
-    start_all(&mut members, &[]).await;
+    members.start_all(&[]).await;
 
     // One member loses its files, and one is restored while the others run.
     lose_own_files(&mut members[0]);
@@ -208,13 +208,13 @@ async fn three_members_found_one_cluster_from_equal_directories_and_only_join_af
     members[1].kill();
     restore_member(&other, &members[1], &cluster);
     members[1].start(&[]).await;
-    for member in &members {
+    for member in members.iter() {
         assert_eq!(until("a read", async || at(member, 0).await.ok()).await, ("later".into(), 4));
     }
 
     members.iter_mut().for_each(lose_own_files);
     members.iter_mut().for_each(|member| member.spawn(&[&cluster]));
-    for member in &mut members {
+    for member in members.iter_mut() {
         member.says("waiting for a leader that can tell which member this is").await;
     }
 }
@@ -223,10 +223,10 @@ async fn three_members_found_one_cluster_from_equal_directories_and_only_join_af
 #[ignore = "slow: needs etcd"]
 async fn the_directory_of_an_etcd_is_imported_whole_or_not_at_all() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::new(root.path(), "m");
+    let mut member = prepared(root.path(), "m");
     let log = format!("--wal-dir={}", root.path().join("wal").display());
     start_etcd(&mut member, "only in the log", &[&log, "--backend-batch-interval=1h"]).await;
-    let mut second = Member::new(root.path(), "m");
+    let mut second = prepared(root.path(), "m");
     is_refused(&mut second, &[&log], "a running etcd uses the file").await;
     is_refused(&mut member, &[&log], "its log has changes up to entry").await;
     is_refused(&mut member, &[], "its log may hold more than its database").await;
@@ -244,16 +244,15 @@ async fn the_directory_of_an_etcd_is_imported_whole_or_not_at_all() {
 #[ignore = "slow: needs etcd, etcdctl"]
 async fn a_restore_by_version_3_4_names_its_members_too() {
     let root = tempfile::tempdir().unwrap();
-    let (backup, mut members) =
-        (backup(root.path(), "saved").await, ["m0", "m1"].map(|name| Member::new(root.path(), name)));
-    let cluster = initial_cluster(&members.each_ref());
-    for member in &members {
+    let (backup, mut members) = (backup(root.path(), "saved").await, prepared_cluster(&["m0", "m1"]));
+    let cluster = members.initial();
+    for member in members.iter() {
         let mut etcdctl =
             command("/usr/bin/etcdctl", &["snapshot", "restore", backup.to_str().unwrap(), &cluster]);
         etcdctl.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url()]);
         succeeds(etcdctl.arg("--data-dir").arg(&member.data));
     }
-    start_all(&mut members, &[]).await;
+    members.start_all(&[]).await;
     members[0].until_members(&[("m0", true), ("m1", true)]).await;
     assert_eq!(at(&members[1], 0).await, Ok(("saved".into(), 3)));
 }
@@ -261,13 +260,12 @@ async fn a_restore_by_version_3_4_names_its_members_too() {
 #[tokio::test]
 #[ignore = "slow: needs etcd"]
 async fn a_member_with_data_has_the_folder_member_also_without_a_quorum() {
-    let root = tempfile::tempdir().unwrap();
-    let mut members = ["m0", "m1"].map(|name| Member::new(root.path(), name));
-    let cluster = initial_cluster(&members.each_ref());
-    start_all(&mut members, &[&cluster]).await;
+    let mut members = prepared_cluster(&["m0", "m1"]);
+    let cluster = members.initial();
+    members.start_all(&[&cluster]).await;
     members[0].put("k", "v").await.unwrap();
     assert!(members.iter().all(|member| !member.said().contains("run etcd")));
-    for member in &mut members {
+    for member in members.iter_mut() {
         shuts_etcd_out(member).await;
         fs::remove_dir_all(member.data.join("member")).unwrap();
     }
@@ -282,16 +280,16 @@ async fn a_member_with_data_has_the_folder_member_also_without_a_quorum() {
 async fn a_member_among_etcds_says_so_and_leaves_the_way_back() {
     let root = tempfile::tempdir().unwrap();
     let backup = backup(root.path(), "saved").await;
-    let mut members = ["m0", "m1"].map(|name| Member::new(root.path(), name));
+    let mut members = prepared_cluster(&["m0", "m1"]);
     let secure = |flag: String| flag.replace("http:", "https:");
-    let cluster = secure(initial_cluster(&members.each_ref()));
+    let cluster = secure(members.initial());
     let own = |member: &Member| secure(format!("--initial-advertise-peer-urls={}", member.peer_url()));
     let spawn = |member: &mut Member, mut program: Command| {
         let listen = secure(format!("--listen-peer-urls={}", member.peer_url()));
         program.args(member.flags()).args([&own(member), &listen, &cluster, "--peer-auto-tls"]);
         member.replace(&mut program);
     };
-    for member in &members {
+    for member in members.iter() {
         restore(&backup, &member.data, &["--name", &member.name, &own(member), &cluster]);
     }
     spawn(&mut members[0], tool("etcd"));
@@ -317,7 +315,7 @@ async fn etcd_starts_on_no_part_of_the_directory() {
 #[ignore = "slow: needs etcd"]
 async fn a_restore_beside_the_marker_is_imported() {
     let root = tempfile::tempdir().unwrap();
-    let (mut member, restored) = (Member::new(root.path(), "m"), root.path().join("restored"));
+    let (mut member, restored) = (prepared(root.path(), "m"), root.path().join("restored"));
     restore(&backup(root.path(), "saved").await, &restored, &[]);
     member.start(&[]).await;
     lose_own_files(&mut member);
@@ -330,7 +328,7 @@ async fn a_restore_beside_the_marker_is_imported() {
 #[ignore = "slow: needs etcd, root"]
 async fn only_an_existing_store_starts_with_a_volume_at_member() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::new(root.path(), "m");
+    let mut member = prepared(root.path(), "m");
     let folder = member.data.join("member");
     // The mount is on the same device, and ends with the process.
     let spawn = |member: &mut Member| {
@@ -346,7 +344,7 @@ async fn only_an_existing_store_starts_with_a_volume_at_member() {
     };
     fs::create_dir_all(&folder).unwrap();
     refuses(&mut member, 0).await;
-    restore_member(&backup(root.path(), "saved").await, &member, &initial_cluster(&[&member]));
+    restore_member(&backup(root.path(), "saved").await, &member, &initial_cluster([&member]));
     refuses(&mut member, 2).await;
     member.start(&[]).await;
     spawn(&mut member);

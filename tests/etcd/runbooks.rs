@@ -11,7 +11,7 @@ const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/s
 #[tokio::test]
 async fn tables_have_frames_only_in_the_place_of_etcdctl() {
     let root = tempfile::tempdir().unwrap();
-    let member = Member::alone(root.path(), "m").await;
+    let member = alone(root.path(), "m").await;
     let id = format!("{:x}", member.members().await[0].id);
     let word =
         |text: &str, line, column| text.lines().nth(line)?.split_whitespace().nth(column).map(str::to_owned);
@@ -40,7 +40,7 @@ fn the_status_of_a_backup_has_the_formats_of_etcdutl() {
 #[ignore = "slow: needs etcd"]
 async fn tables_and_the_status_of_a_backup_equal_those_of_etcds_tools() {
     let root = tempfile::tempdir().unwrap();
-    let member = Member::alone(root.path(), "m").await;
+    let member = alone(root.path(), "m").await;
     let compare = |tool: &str, words: &[&str]| {
         let ours = succeeds(command(SETSTONE, &["etcdctl"]).args(words));
         assert_eq!(ours, succeeds(&mut command(etcd_directory().join(tool), words)));
@@ -56,7 +56,7 @@ async fn tables_and_the_status_of_a_backup_equal_those_of_etcds_tools() {
 #[tokio::test]
 async fn the_log_has_time_and_message_under_both_names() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::alone(root.path(), "m").await;
+    let mut member = alone(root.path(), "m").await;
     member.terminate().await;
     for line in member.said().lines() {
         let line: serde_json::Value = serde_json::from_str(line).unwrap();
@@ -68,7 +68,7 @@ async fn the_log_has_time_and_message_under_both_names() {
 #[tokio::test]
 async fn a_client_that_answers_no_ping_is_cut_off_as_the_flags_say() {
     let root = tempfile::tempdir().unwrap();
-    let mut member = Member::new(root.path(), "m");
+    let mut member = prepared(root.path(), "m");
     member.start(&["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=1s"]).await;
     let mut connection = tokio::net::TcpStream::connect(member.client).await.unwrap();
     connection.write_all(&frames::greeting()).await.unwrap();

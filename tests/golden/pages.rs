@@ -1,13 +1,12 @@
 //! The web pages at `/`, and what they ask the member for.
 
-use harness::ports::free_address;
 use harness::waiting::until;
 use harness::web::{self, Answer, Version};
 use http::Request;
 use serde_json::Value;
-use setstone::config::Cluster;
 use setstone::{Config, Node};
 
+use crate::support::cluster::{Member, Members};
 use crate::support::started;
 
 const BROWSER: &str = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8";
@@ -64,46 +63,40 @@ async fn pages_of_every_origin_may_call_by_default() {
 /// Two of three members run. Each tells what both report, and why the third does not.
 #[tokio::test]
 async fn a_member_reports_about_all_pods() {
-    let peers: Vec<_> = (0..3).map(|_| free_address()).collect();
-    let start = async |ordinal: u16| {
-        let cluster = Cluster::Fixed { ordinal, peers: peers.iter().map(ToString::to_string).collect() };
-        let admin = Some(([127, 0, 0, 1], 0).into());
-        let name = format!("pod-{ordinal}");
-        let listen_peer = peers[usize::from(ordinal)];
-        Node::start(Config { cluster, listen_peer, listen_admin: admin, ..Config::in_memory(&name) })
-            .await
-            .unwrap()
-    };
-    let pods = async |node: &Node| {
-        let mut answer = get(node.addresses().admin.unwrap(), "/pods", "*/*").await;
+    let mut members = Members::in_memory(3);
+    for member in members.iter_mut() {
+        member.config.listen_admin = Some(([127, 0, 0, 1], 0).into());
+    }
+    let pods = async |member: &Member| {
+        let mut answer = get(member.node().addresses().admin.unwrap(), "/pods", "*/*").await;
         assert_eq!((answer.status, answer.header("content-type")), (200, "application/json"));
         answer.json().await["pods"].as_array().unwrap().clone()
     };
-    let first = start(0).await;
+    members[0].start().await;
     // Before there is a cluster, the member tells whom it misses.
     let alone =
-        until("all pods are named", async || Some(pods(&first).await).filter(|pods| pods.len() == 3)).await;
+        until("all pods are named", async || Some(pods(&members[0]).await).filter(|pods| pods.len() == 3))
+            .await;
     assert_eq!((&alone[0]["isAnswering"], &alone[0]["status"]["ready"]), (&true.into(), &false.into()));
     assert!(alone[1]["reason"].as_str().unwrap().contains("does not answer"), "{}", alone[1]);
 
-    let rest = [start(1).await, start(2).await];
+    members[1].start().await;
+    members[2].start().await;
     let all_ready = |pods: &Vec<Value>| pods.iter().all(|pod| pod["status"]["ready"] == true);
-    let all = until("all are ready", async || Some(pods(&first).await).filter(all_ready)).await;
+    let all = until("all are ready", async || Some(pods(&members[0]).await).filter(all_ready)).await;
     let names: Vec<_> = all.iter().map(|pod| (&pod["ordinal"], &pod["status"]["name"])).collect();
-    let expected: Vec<(Value, Value)> = (0..3).map(|n| (n.into(), format!("pod-{n}").into())).collect();
+    let expected: Vec<(Value, Value)> = (0..3).map(|n| (n.into(), format!("member-{n}").into())).collect();
     assert_eq!(names, expected.iter().map(|(ordinal, name)| (ordinal, name)).collect::<Vec<_>>());
-    let mut events = get(first.addresses().admin.unwrap(), "/events", "*/*").await;
+    let mut events = get(members[0].node().addresses().admin.unwrap(), "/events", "*/*").await;
     let events = events.json().await;
     assert!(events["events"][0]["at"].as_str().unwrap().ends_with('Z'), "{events}");
 
-    let [second, third] = rest;
-    third.shutdown().await;
+    members[2].stop().await;
     let missing = until("the third is missing", async || {
-        Some(pods(&second).await).filter(|pods| pods[2]["status"].is_null())
+        Some(pods(&members[1]).await).filter(|pods| pods[2]["status"].is_null())
     })
     .await;
-    assert_eq!(missing[2]["address"], peers[2].to_string());
+    assert_eq!(missing[2]["address"], members[2].config.listen_peer.to_string());
     assert!(missing[2]["reason"].as_str().unwrap().contains("does not answer"), "{}", missing[2]);
-    first.shutdown().await;
-    second.shutdown().await;
+    members.stop_all().await;
 }

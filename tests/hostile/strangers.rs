@@ -7,7 +7,6 @@ use harness::frames::{SETTINGS, headers, skip_to, unlimited_greeting};
 use harness::ports::connect_from;
 use harness::web::{Connection, Reply, get, request};
 use setstone::client::Kv;
-use setstone::config::Cluster;
 use setstone::limits::{self, PerAddress};
 use setstone::proto::etcdserverpb as pb;
 use setstone::{Config, Node};
@@ -17,6 +16,7 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use super::{MEMORY, all_keys, channel, eventually, fake, put, unary};
+use crate::support::cluster::Members;
 use crate::support::started;
 
 const START: Duration = Duration::from_secs(30);
@@ -208,14 +208,9 @@ async fn refused_requests_are_counted_by_their_reason() {
 async fn the_peer_port_closes_connections_that_say_nothing() {
     let _shared = MEMORY.read().await;
     // The other member never starts. This one waits for it and listens.
-    let config = Config {
-        cluster: Cluster::Fixed {
-            ordinal: 0,
-            peers: vec![harness::ports::free_address().to_string(), "127.0.0.1:2".into()],
-        },
-        ..Config::in_memory("strangers")
-    };
-    let node = Node::start(config).await.unwrap();
+    let mut members = Members::in_memory(2);
+    members[0].start().await;
+    let node = members[0].node();
     let mut silent = TcpStream::connect(node.addresses().peer.unwrap()).await.unwrap();
     silent.write_all(b"PRI * HT").await.unwrap();
     // The member has timers of its own, so the test uses real time.
@@ -223,8 +218,8 @@ async fn the_peer_port_closes_connections_that_say_nothing() {
     let limit = limits::CONNECTION_HEADER_TIMEOUT + START;
     let _ = tokio::time::timeout(limit, silent.read_to_end(&mut rest)).await.expect("it is closed");
     let line = "setstone_refused_connections_total{port=\"peer\",reason=\"silent\"}";
-    assert_eq!(counted(&node, line), 1);
-    node.shutdown().await;
+    assert_eq!(counted(node, line), 1);
+    members.stop_all().await;
 }
 
 /// A peer may send a round trip's worth of entries. A client's streams have small windows, because there are many.
@@ -232,9 +227,9 @@ async fn the_peer_port_closes_connections_that_say_nothing() {
 async fn peers_have_larger_windows_than_clients() {
     const INITIAL_WINDOW_SIZE: [u8; 2] = [0, 4];
     let _shared = MEMORY.read().await;
-    let peers = vec![harness::ports::free_address().to_string(), "127.0.0.1:2".into()];
-    let config = Config { cluster: Cluster::Fixed { ordinal: 0, peers }, ..Config::in_memory("strangers") };
-    let node = Node::start(config).await.unwrap();
+    let mut members = Members::in_memory(2);
+    members[0].start().await;
+    let node = members[0].node();
     for (port, expected) in
         [(node.addresses().peer.unwrap(), 4_u32 << 20), (node.addresses().client, 256 << 10)]
     {
@@ -246,7 +241,7 @@ async fn peers_have_larger_windows_than_clients() {
         let window = settings.chunks(6).find_map(|setting| setting.strip_prefix(&INITIAL_WINDOW_SIZE));
         assert_eq!(window, Some(&expected.to_be_bytes()[..]));
     }
-    node.shutdown().await;
+    members.stop_all().await;
 }
 
 /// Probes, metrics and status must reveal neither keys and values, nor users and roles.

@@ -1,14 +1,4 @@
-//! Transactions and pages of the Rust client, over the network and within the process; and the examples.
-
-#[allow(dead_code)]
-#[path = "../../examples/election.rs"]
-mod election_example;
-#[allow(dead_code)]
-#[path = "../../examples/lock.rs"]
-mod lock_example;
-#[allow(dead_code)]
-#[path = "../../examples/pages.rs"]
-mod pages_example;
+//! Transactions and pages of the Rust client, over the network and within the process.
 
 use futures::StreamExt as _;
 use harness::waiting::soon;
@@ -124,12 +114,4 @@ async fn pages_are_the_same_in_this_process_and_over_the_network() {
     let keys: Vec<_> = found.iter().map(|kv| kv.key.clone()).collect();
     assert_eq!(keys, (0..60).map(|number| format!("big/{number:02}")).collect::<Vec<_>>());
     cluster.shutdown().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_examples_run() {
-    assert_eq!(lock_example::run().await.unwrap(), "second");
-    let seen = election_example::run().await.unwrap();
-    assert_eq!(seen, ["10.0.0.1", "10.0.0.1, draining", "10.0.0.2"]);
-    assert_eq!(pages_example::run().await.unwrap(), (7, 1_000));
 }

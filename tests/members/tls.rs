@@ -1,7 +1,6 @@
 //! TLS on real ports: who is admitted on the client port and the peer port, and certificates that are
 //! replaced under load.
 //!
-//! * `tls/shelf.rs`: the files of certificates
 //! * `tls/strangers.rs`, `tls/clients.rs`: the client port
 //! * `tls/pods.rs`, `tls/peers.rs`: the peer port of pods with DNS names
 //! * `tls/etcd.rs`: etcd's command line
@@ -20,6 +19,5 @@ mod clients;
 mod etcd;
 mod peers;
 mod pods;
-mod shelf;
 mod strangers;
 mod world;

@@ -8,41 +8,42 @@ use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item};
 use setstone::{Error, ErrorKind};
 
-use crate::members::{MIB, Members, connection_to};
+use crate::members::{MIB, connection_to, with_short_logs};
+use crate::support::cluster::Members;
 
 const VALUE_BYTES: usize = 256 << 10;
 const KEYS: usize = 256;
 const RAW: u64 = (KEYS * VALUE_BYTES) as u64;
 /// Size of the store with its compressed values, nearly.
 const STORED: u64 = RAW / 8;
-/// What [`Members`] keep free for the log.
+/// What the members keep free for the log.
 const FLOOR: u64 = 20 * MIB;
 
 /// Starts a member with a short log, on a volume that has `free` bytes left.
 async fn with_free(free: u64) -> Members {
-    let members = Members::new(1).started().await;
+    let members = with_short_logs(1).started().await;
     let mut value = harness::noise(VALUE_BYTES / 8);
     value.resize(VALUE_BYTES, b' ');
-    members.fill_with(0, "k", KEYS, &value).await;
+    members[0].fill_with("k", KEYS, &value).await;
     for _ in 0..2 {
-        members.snapshot(0).await;
+        members[0].snapshot().await;
     }
-    eventually("a short log", || members.volumes[0].used() < STORED + 18 * MIB).await;
+    eventually("a short log", || members[0].volume.used() < STORED + 18 * MIB).await;
     leave_free(&members, free).await;
     members
 }
 
 /// Shrinks the volume, and waits until the member knows it.
 async fn leave_free(members: &Members, free: u64) {
-    let volume = &members.volumes[0];
+    let volume = &members[0].volume;
     volume.total.store(volume.used() + free, Ordering::Relaxed);
-    let known = || members.node(0).metrics().disk_free_bytes.get() as u64;
+    let known = || members[0].node().metrics().disk_free_bytes.get() as u64;
     eventually("a check of the volume", || known() < 1 << 30).await;
 }
 
 /// Returns whether the exported figures say that the member refuses writes.
 fn lacks_room(members: &Members) -> bool {
-    members.metric(0, "setstone_disk_free_bytes") < members.metric(0, "setstone_disk_needed_bytes")
+    members[0].metric("setstone_disk_free_bytes") < members[0].metric("setstone_disk_needed_bytes")
 }
 
 async fn length_of(mut backup: Snapshot) -> Result<u64, Error> {
@@ -52,7 +53,7 @@ async fn length_of(mut backup: Snapshot) -> Result<u64, Error> {
 
 /// Runs `work`, and writes meanwhile. Every write must succeed.
 async fn while_writing<T>(members: &Members, work: impl Future<Output = T>) -> T {
-    let store = members.store(0);
+    let store = members[0].store();
     let writes = async {
         let mut ticks = tokio::time::interval(LOOK);
         loop {
@@ -77,27 +78,27 @@ async fn restore_too_much(members: &Members) {
     };
     let head = Head { revision: KEYS as i64 + 1, bytes: RAW, ..Head::default() };
     let items = futures::stream::iter((2..=head.revision).map(item));
-    let refusal = connection_to(members.node(0)).restore(head, None, items).await.unwrap_err().to_string();
+    let refusal = connection_to(members[0].node()).restore(head, None, items).await.unwrap_err().to_string();
     assert!(refusal.contains("has no room for"), "{refusal}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_begins_no_segment_of_the_log_that_would_make_writes_fail() {
-    let mut members = Members::new(1).started().await;
+    let mut members = with_short_logs(1).started().await;
     // Three quarters of the first segment, so the log has nothing to give back.
-    members.fill(0, "k", 24, VALUE_BYTES).await;
-    members.snapshot(0).await;
+    members[0].fill("k", 24, VALUE_BYTES).await;
+    members[0].snapshot().await;
     // Room for a copy of these 6 MiB, and half a segment more.
     leave_free(&members, FLOOR + 10 * MIB).await;
     while_writing(&members, restore_too_much(&members)).await;
-    Kv::put(&members.store(0), "later", "1").await.unwrap();
+    Kv::put(&members[0].store(), "later", "1").await.unwrap();
     members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_room_for_one_stored_copy_is_enough_for_writes_and_four_backups() {
     let mut members = with_free(FLOOR + 3 * STORED / 2).await;
-    let store = members.store(0);
+    let store = members[0].store();
     let save = async || length_of(store.snapshot().await?.value).await;
     let lengths = while_writing(&members, futures::future::try_join_all([(); 4].map(|()| save()))).await;
     let fits = |bytes: &u64| (RAW..RAW + RAW / 10).contains(bytes);
@@ -110,8 +111,8 @@ async fn the_room_for_one_stored_copy_is_enough_for_writes_and_four_backups() {
 async fn a_backup_that_is_not_fetched_gives_way_to_writes() {
     let mut members = with_free(FLOOR + 4 * STORED).await;
     // More than a segment of the log, which the member would leave to the backup.
-    members.fill(0, "l", 16, VALUE_BYTES).await;
-    let (store, volume) = (members.store(0), members.volumes[0].clone());
+    members[0].fill("l", 16, VALUE_BYTES).await;
+    let (store, volume) = (members[0].store(), members[0].volume.clone());
     let held = store.snapshot().await.unwrap().value;
     let all = DeleteRange { key: "k".into(), range_end: "m".into(), prev_kv: false };
     Client::delete(&store, all).await.unwrap();
@@ -138,7 +139,7 @@ async fn a_backup_that_is_not_fetched_gives_way_to_writes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_needs_room_for_what_it_stores_and_is_saved_again() {
     let mut members = with_free(FLOOR + 3 * STORED).await;
-    let (store, file) = (members.store(0), members.root.path().join("backup.db").display().to_string());
+    let (store, file) = (members[0].store(), members.root.path().join("backup.db").display().to_string());
     let lease = store.grant(0, 600).await.unwrap().value.id;
     store.backup(&file).await.unwrap();
     let _held = store.snapshot().await.unwrap();
@@ -165,7 +166,7 @@ async fn a_restore_needs_room_for_what_it_stores_and_is_saved_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_volume_that_refuses_writes_says_so_and_still_gives_a_backup() {
     let mut members = with_free(FLOOR + 2 * STORED).await;
-    let (store, volume) = (members.store(0), &members.volumes[0]);
+    let (store, volume) = (members[0].store(), &members[0].volume);
     until("the alarm", async || {
         // The member frees what it can.
         volume.total.store(volume.used() + FLOOR / 2, Ordering::Relaxed);

@@ -6,7 +6,7 @@ use setstone::client::{Client, Kv, Refusal};
 use setstone::{Config, Error, Node};
 use tokio::time::Instant;
 
-use crate::members::{MIB, Members};
+use crate::members::{MIB, with_short_logs};
 use crate::support::{bytes_of, member_status};
 
 const POD_BYTES: usize = 12_000;
@@ -20,8 +20,8 @@ async fn start(config: Config, compression: &str, quota: &str) -> Node {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_files_shrink_and_the_quota_counts_raw_bytes_so_that_a_backup_fits_it() {
-    let (members, other) = (Members::new(1), Members::new(1));
-    let node = start(members.configs[0].clone(), "zstd", "4MiB").await;
+    let (members, other) = (with_short_logs(1), with_short_logs(1));
+    let node = start(members[0].config.clone(), "zstd", "4MiB").await;
     let (store, mut pods) = (node.client(), 0);
     let refusal = loop {
         match Kv::put(&store, format!("pod{pods}"), prose(pods, POD_BYTES)).await {
@@ -40,19 +40,19 @@ async fn the_files_shrink_and_the_quota_counts_raw_bytes_so_that_a_backup_fits_i
 
     for (compression, is_small) in [("zstd", true), ("off", false)] {
         let seed = Some(backup.to_str().unwrap().parse().unwrap());
-        let node = start(Config { seed, ..other.configs[0].clone() }, compression, "4MiB").await;
+        let node = start(Config { seed, ..other[0].config.clone() }, compression, "4MiB").await;
         assert!(node.client().get_prefix("").await.unwrap() == content);
         assert_eq!(member_status(&node).disk.state_bytes < 3 * MIB, is_small, "{compression}");
         node.shutdown().await;
-        std::fs::remove_dir_all(&other.volumes[0].root).unwrap();
+        std::fs::remove_dir_all(&other[0].volume.root).unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_without_compression_reads_compressed_values_and_writes_raw_ones() {
-    let (members, value) = (Members::new(1), prose(1, 1 << 20));
+    let (members, value) = (with_short_logs(1), prose(1, 1 << 20));
     for (compression, state_bytes) in [("zstd", 0..2 * MIB), ("off", 3 * MIB..u64::MAX)] {
-        let node = start(members.configs[0].clone(), compression, "1GiB").await;
+        let node = start(members[0].config.clone(), compression, "1GiB").await;
         for number in 0..3 {
             Kv::put(&node.client(), format!("{compression}{number}"), value.clone()).await.unwrap();
         }
@@ -65,8 +65,8 @@ async fn a_member_without_compression_reads_compressed_values_and_writes_raw_one
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_of_compressed_zeros_is_cut_by_its_raw_size() {
-    let mut members = Members::new(1).started().await;
-    members.fill_with(0, "k", 30, &vec![0; 100_000]).await;
-    eventually("a snapshot", || members.node(0).metrics().snapshots_made.get() > 0).await;
+    let mut members = with_short_logs(1).started().await;
+    members[0].fill_with("k", 30, &vec![0; 100_000]).await;
+    eventually("a snapshot", || members[0].node().metrics().snapshots_made.get() > 0).await;
     members.stop_all().await;
 }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use harness::command::{code, command, run, stderr};
@@ -11,17 +10,12 @@ use harness::files::{contents, copy, edit, entries};
 use harness::waiting::Looks;
 use setstone::client::Kv;
 use setstone::config::{Cluster, Data, Maintenance, Tuning};
-use setstone::env::Env;
-use setstone::env::clock::SystemClock;
-use setstone::env::network::Tcp;
-use setstone::env::random::SystemRandom;
-use setstone::env::real_names::Dns;
 use setstone::env::simulated_files::SimulatedFiles;
-use setstone::env::tasks::Threads;
 use setstone::testing::TestCluster;
 use setstone::{Config, Error, Node};
 
 use crate::process::{self, refused};
+use crate::support::cluster::env_with;
 use crate::support::{ClientPort as _, SETSTONE};
 
 pub const DISK: i32 = 12;
@@ -272,19 +266,6 @@ fn in_own_mounts(script: &str, directory: &Path) -> (i32, String) {
     (code(&output), stderr(&output).to_owned())
 }
 
-/// Returns an environment with simulated files.
-pub fn world(files: &SimulatedFiles) -> Env {
-    Env {
-        clock: Arc::new(SystemClock),
-        random: Arc::new(SystemRandom),
-        files: Arc::new(files.clone()),
-        network: Arc::new(Tcp::default()),
-        names: Arc::new(Dns::at(&[([127, 0, 0, 1], 53).into()]).unwrap()),
-        tasks: Arc::new(Threads),
-        owner: None,
-    }
-}
-
 #[tokio::test]
 async fn a_volume_that_becomes_read_only_or_full_while_it_is_used() {
     // The member must not watch the free space here.
@@ -293,7 +274,7 @@ async fn a_volume_that_becomes_read_only_or_full_while_it_is_used() {
     let config = || Config { tuning: tuning.clone(), ..Config::in_memory("alone") };
     for full in [false, true] {
         let files = SimulatedFiles::new(7);
-        let node = Node::start_in(config(), world(&files)).await.unwrap();
+        let node = Node::start_in(config(), env_with(files.clone())).await.unwrap();
         let store = node.client();
         Kv::put(&store, "k", "acknowledged").await.unwrap();
         if full {
@@ -320,7 +301,7 @@ async fn a_volume_that_becomes_read_only_or_full_while_it_is_used() {
 
         // The member either refuses to start, or says why it is not ready. Without the cause, all data is
         // there.
-        match Node::start_in(config(), world(&files)).await {
+        match Node::start_in(config(), env_with(files.clone())).await {
             Err(error) => {
                 assert!(matches!(error, Error::Disk(_)), "{error:?}");
                 assert!(
@@ -336,7 +317,7 @@ async fn a_volume_that_becomes_read_only_or_full_while_it_is_used() {
         }
         files.set_free(1 << 40);
         files.set_read_only(false);
-        let node = Node::start_in(config(), world(&files)).await.unwrap();
+        let node = Node::start_in(config(), env_with(files.clone())).await.unwrap();
         let pair = Kv::get(&node.client(), "k").await.unwrap().unwrap();
         assert_eq!(&pair.value[..], b"acknowledged");
         node.shutdown().await;

@@ -14,16 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::support::{ClientPort as _, known_leader, started};
 
-#[tokio::test]
-async fn the_example_runs_and_finds_its_directory_again() {
-    let directory = tempfile::tempdir().unwrap();
-    assert_eq!(crate::embedded::run(None).await.unwrap(), 1);
-    for visits in 1..=3 {
-        let data = Some(directory.path().join("data"));
-        assert_eq!(crate::embedded::run(data).await.unwrap(), visits);
-    }
-}
-
 /// Uses the short methods with any kind of client.
 async fn short_calls(store: &impl Client, prefix: &str) {
     let key = format!("{prefix}/a");

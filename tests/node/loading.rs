@@ -17,8 +17,8 @@ use setstone::proto::peer::{AppendRequest, DescribeRequest, PrepareRequest, raft
 use setstone::{Config, Node};
 use tonic::Code;
 
-use crate::disks::world;
 use crate::support::channel;
+use crate::support::cluster::env_with;
 
 /// Files that open those of the log only while `held` is free.
 #[derive(Debug)]
@@ -73,9 +73,8 @@ impl Files for Slow {
 /// Returns the environment of a node that has written `k` and stopped. Its files open only while the lock is
 /// free.
 async fn written(seed: u64, config: Config) -> (Arc<RwLock<()>>, setstone::env::Env) {
-    let (files, held) = (SimulatedFiles::new(seed), Arc::new(RwLock::new(())));
-    let slow = Slow { files: files.clone(), held: held.clone() };
-    let env = setstone::env::Env { files: Arc::new(slow), ..world(&files) };
+    let held = Arc::new(RwLock::new(()));
+    let env = env_with(Slow { files: SimulatedFiles::new(seed), held: held.clone() });
     let node = Node::start_in(config, env.clone()).await.unwrap();
     Kv::put(&node.client(), "k", "v").await.unwrap();
     node.shutdown().await;

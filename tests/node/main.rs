@@ -15,8 +15,6 @@ mod addresses;
 mod backups;
 mod compression;
 mod disks;
-#[path = "../../examples/embedded.rs"]
-mod embedded;
 mod failing_disks;
 mod habits;
 mod heavy;
@@ -44,5 +42,3 @@ mod traces;
 mod unknown;
 mod volumes;
 mod watch;
-#[path = "../../examples/watch.rs"]
-mod watch_example;

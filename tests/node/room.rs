@@ -8,9 +8,10 @@ use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item};
 
 use crate::disks::kept;
-use crate::members::{MIB, Members, connection_to};
+use crate::members::{MIB, connection_to, with_short_logs};
 use crate::process;
 use crate::support::ClientPort as _;
+use crate::support::cluster::Members;
 use crate::support::member_status;
 
 const QUOTA: u64 = 64 * MIB;
@@ -35,15 +36,15 @@ fn the_manifests_meet_the_rule() {
 }
 
 async fn at_quota(count: u16, volume: u64) -> Members {
-    let mut members = Members::new(count);
-    for (config, on) in members.configs.iter_mut().zip(&members.volumes) {
-        config.tuning.maintenance.quota_bytes = QUOTA as i64;
-        on.total.store(volume, Ordering::Relaxed);
+    let mut members = with_short_logs(count);
+    for member in members.iter_mut() {
+        member.config.tuning.maintenance.quota_bytes = QUOTA as i64;
+        member.volume.total.store(volume, Ordering::Relaxed);
     }
     let members = members.started().await;
-    members.fill(0, "k", KEYS, VALUE_BYTES).await;
+    members[0].fill("k", KEYS, VALUE_BYTES).await;
     for at in 0..usize::from(count) {
-        members.snapshot(at).await;
+        members[at].snapshot().await;
     }
     members
 }
@@ -51,11 +52,9 @@ async fn at_quota(count: u16, volume: u64) -> Members {
 /// Runs `work`, and writes meanwhile. No write may be refused for lack of room.
 async fn writing_beside(members: &Members, at: usize, what: &str, work: impl Future<Output = ()>) {
     let write = async || {
-        let written = Kv::put(&members.store(at), "beside", "1").await;
+        let written = Kv::put(&members[at].store(), "beside", "1").await;
         let disks = || -> Vec<_> {
-            (0..members.configs.len())
-                .map(|at| members.node(at).health().status["disk"].to_string())
-                .collect()
+            (0..members.len()).map(|at| members[at].node().health().status["disk"].to_string()).collect()
         };
         assert!(!written.is_err_and(|error| error.to_string().contains("space")), "{what}: {:?}", disks());
     };
@@ -73,41 +72,44 @@ async fn writing_beside(members: &Members, at: usize, what: &str, work: impl Fut
 }
 
 async fn holds_all(members: &Members, at: usize) {
-    assert_eq!(members.content(at).await.iter().filter(|pair| pair.value.len() == VALUE_BYTES).count(), KEYS);
+    assert_eq!(
+        members[at].content().await.iter().filter(|pair| pair.value.len() == VALUE_BYTES).count(),
+        KEYS
+    );
 }
 
 /// These need the room of one copy beside the store, so less than the rule is enough.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_at_its_quota_catches_up_is_repaired_and_joins_anew() {
     let mut members = at_quota(3, volume_for(QUOTA, 32 * MIB)).await;
-    members.volumes[2].total.store(2 * QUOTA + 48 * MIB, Ordering::Relaxed);
-    let root = members.volumes[2].root.clone();
+    members[2].volume.total.store(2 * QUOTA + 48 * MIB, Ordering::Relaxed);
+    let root = members[2].volume.root.clone();
     for what in ["catch-up", "repair", "a lost log"] {
-        members.stop(2).await;
+        members[2].stop().await;
         match what {
             "catch-up" => {
-                members.fill(0, "missed", 1, 20).await;
-                let missed = members.applied(0);
+                members[0].fill("missed", 1, 20).await;
+                let missed = members[0].applied();
                 for number in 0..20 {
-                    members.fill(0, &format!("small{number}"), 1, 20).await;
+                    members[0].fill(&format!("small{number}"), 1, 20).await;
                 }
                 for at in [0, 1] {
-                    members.snapshot(at).await;
-                    let purged = || member_status(members.node(at)).consensus.purged_index;
+                    members[at].snapshot().await;
+                    let purged = || member_status(members[at].node()).consensus.purged_index;
                     eventually("the log is cut", || purged() > Some(missed)).await;
                 }
             }
             "repair" => {
-                members.flip(2, "k000020");
+                members[2].flip("k000020");
                 let _ = std::fs::remove_dir_all(root.join("state/index"));
             }
             _ => std::fs::remove_dir_all(root.join("log")).unwrap(),
         }
-        members.start(2).await.unwrap();
+        members[2].start().await;
         writing_beside(&members, 0, what, members.all_serve()).await;
         holds_all(&members, 2).await;
-        assert!(members.node(2).metrics().snapshots_received.get() > 0, "{what}");
-        eventually("one copy", || members.volumes[2].used() < QUOTA + 32 * MIB).await;
+        assert!(members[2].node().metrics().snapshots_received.get() > 0, "{what}");
+        eventually("one copy", || members[2].volume.used() < QUOTA + 32 * MIB).await;
     }
     members.stop_all().await;
 }
@@ -115,15 +117,15 @@ async fn a_member_at_its_quota_catches_up_is_repaired_and_joins_anew() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_at_its_quota_is_defragmented_saved_and_restored() {
     let mut members = at_quota(1, volume_for(QUOTA, 32 * MIB)).await;
-    let store = members.store(0);
+    let store = members[0].store();
     // Every file gets a dead page, so that all are rewritten.
     for number in (0..KEYS).step_by(10) {
         Kv::delete(&store, format!("k{number:06}")).await.unwrap();
     }
     let revision = Kv::put(&store, "x", "1").await.unwrap();
     store.compact(Compact { revision, physical: true }).await.unwrap();
-    writing_beside(&members, 0, "defragmentation", members.snapshot(0)).await;
-    members.fill(0, "l", KEYS / 10, VALUE_BYTES).await;
+    writing_beside(&members, 0, "defragmentation", members[0].snapshot()).await;
+    members[0].fill("l", KEYS / 10, VALUE_BYTES).await;
 
     let save = async {
         let mut backup = store.snapshot().await.unwrap().value;
@@ -139,7 +141,7 @@ async fn a_member_at_its_quota_is_defragmented_saved_and_restored() {
         Ok(vec![Item { item: Some(Kind::Change(change)) }])
     };
     let head = Head { revision: KEYS as i64 + 1, bytes: (KEYS * VALUE_BYTES) as u64, ..Head::default() };
-    let connection = connection_to(members.node(0));
+    let connection = connection_to(members[0].node());
     let restore = async {
         connection.restore(head, None, futures::stream::iter((0..KEYS).map(change))).await.unwrap();
     };
@@ -152,13 +154,13 @@ async fn a_member_at_its_quota_is_defragmented_saved_and_restored() {
 async fn a_full_volume_costs_no_state_and_a_rebuild_takes_no_room() {
     let mut members = at_quota(1, 1 << 40).await;
     members.stop_all().await;
-    let volume = members.volumes[0].clone();
+    let volume = members[0].volume.clone();
     let pages =
         || kept(&volume.root.join("state/pages")).into_iter().filter(|(_, bytes)| bytes.len() as u64 > MIB);
     let before: Vec<_> = pages().collect();
     // The identity file fits, and the tree does not.
     volume.total.store(volume.used() + 8_192, Ordering::Relaxed);
-    let refused = members.start(0).await.unwrap_err().to_string();
+    let refused = members[0].try_start().await.unwrap_err().to_string();
     assert!(refused.contains("engine") && refused.contains("space"), "{refused}");
     assert!(pages().eq(before));
 
@@ -167,9 +169,9 @@ async fn a_full_volume_costs_no_state_and_a_rebuild_takes_no_room() {
         if is_rebuilt {
             std::fs::remove_dir_all(volume.root.join("state")).unwrap();
         }
-        members.start(0).await.unwrap();
+        members[0].start().await;
         holds_all(&members, 0).await;
-        assert_eq!(members.node(0).metrics().state_rebuild_seconds.get() > 0.0, is_rebuilt);
+        assert_eq!(members[0].node().metrics().state_rebuild_seconds.get() > 0.0, is_rebuilt);
         members.stop_all().await;
     }
 }

@@ -3,17 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use harness::ports::free_address;
 use setstone::client::{Client, Credentials, Kv, Options, Remote};
-use setstone::config::{Cluster, Data};
+use setstone::config::Data;
 use setstone::{Config, Node};
 use tokio::time::Instant;
 
+use crate::support::cluster::Members;
 use crate::support::{bytes_of, started};
-
-fn patience() -> Instant {
-    Instant::now() + Duration::from_secs(60)
-}
 
 /// Saves a store with three keys, and returns its revision.
 async fn save(to: &Path) -> i64 {
@@ -29,57 +25,39 @@ async fn save(to: &Path) -> i64 {
     revision
 }
 
-/// Starts three members that have this seed.
-async fn start(peers: &[String], data: &Path, seed: &Path) -> Vec<Node> {
-    let mut nodes = Vec::new();
-    for (ordinal, peer) in (0..).zip(peers) {
-        let name = format!("s-{ordinal}");
-        let config = Config {
-            data: Data::Directory(data.join(&name)),
-            cluster: Cluster::Fixed { ordinal, peers: peers.to_vec() },
-            listen_peer: peer.parse().unwrap(),
-            seed: Some(seed.to_str().unwrap().parse().unwrap()),
-            ..Config::in_memory(&name)
-        };
-        nodes.push(Node::start(config).await.unwrap());
-    }
-    nodes
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn three_members_start_from_a_backup_once() {
-    let directory = tempfile::tempdir().unwrap();
-    let (seed, data) = (directory.path().join("seed.db"), directory.path());
-    let peers: Vec<String> = (0..3).map(|_| free_address().to_string()).collect();
+    let mut members = Members::new(3);
+    let seed = members.root.path().join("seed.db");
+    for member in members.iter_mut() {
+        member.config.seed = Some(seed.to_str().unwrap().parse().unwrap());
+    }
     // Nothing is founded while the backup is missing.
-    let nodes = start(&peers, data, &seed).await;
-    let deadline = patience();
+    members.start_all().await;
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
-        let said = nodes[0].ready(Instant::now() + Duration::from_millis(100)).await.unwrap_err().to_string();
+        let soon = Instant::now() + Duration::from_millis(100);
+        let said = members[0].node().ready(soon).await.unwrap_err().to_string();
         if said.contains("seed.db") {
             break;
         }
         assert!(Instant::now() < deadline, "{said}");
     }
     let revision = save(&seed).await;
-    for node in &nodes {
-        node.ready(patience()).await.unwrap();
-        let pair = Kv::get(&node.client(), "a").await.unwrap().unwrap();
+    for member in members.iter() {
+        member.ready().await;
+        let pair = Kv::get(&member.store(), "a").await.unwrap().unwrap();
         assert_eq!((&pair.value[..], pair.mod_revision), (&b"new"[..], revision));
     }
-    assert_eq!(Kv::put(&nodes[1].client(), "b", "later").await.unwrap(), revision + 1);
-    for node in nodes {
-        node.shutdown().await;
-    }
+    assert_eq!(Kv::put(&members[1].store(), "b", "later").await.unwrap(), revision + 1);
+    members.stop_all().await;
     // The setting stays, and changes nothing any more.
-    let nodes = start(&peers, data, &seed).await;
-    for node in &nodes {
-        node.ready(patience()).await.unwrap();
-        assert_eq!(&Kv::get(&node.client(), "b").await.unwrap().unwrap().value[..], b"later");
+    members.start_all().await;
+    for member in members.iter() {
+        member.ready().await;
+        assert_eq!(&Kv::get(&member.store(), "b").await.unwrap().unwrap().value[..], b"later");
     }
-    for node in nodes {
-        node.shutdown().await;
-    }
+    members.stop_all().await;
 }
 
 /// Returns a client with this name and password, or without any.

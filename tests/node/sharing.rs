@@ -11,7 +11,7 @@ use setstone::config::Data;
 use setstone::{Config, ErrorKind, Node};
 use tokio::time::Instant;
 
-use crate::members::Members;
+use crate::members::with_short_logs;
 use crate::snapshots::first_level_volume;
 
 /// Runs a command of the binary against a member. Returns what it prints, or its error.
@@ -24,11 +24,11 @@ async fn cli(member: SocketAddr, line: &str) -> Result<String, String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_writers_at_all_members_stop_exactly_at_the_limit_and_a_new_disk_learns_it() {
-    let mut members = Members::new(3).started().await;
-    let addresses = [0, 1, 2].map(|at| members.node(at).addresses().client);
+    let mut members = with_short_logs(3).started().await;
+    let addresses = [0, 1, 2].map(|at| members[at].node().addresses().client);
     until("the limit", async || cli(addresses[1], "limit set a/ --keys 100").await.ok()).await;
     let writer = async |number: usize| {
-        let store = members.store(number % 3);
+        let store = members[number % 3].store();
         for round in 0.. {
             match Kv::put(&store, format!("a/{number:02}/{round:03}"), "x").await {
                 Err(error) if error.kind() == ErrorKind::LimitExceeded => {
@@ -45,16 +45,16 @@ async fn concurrent_writers_at_all_members_stop_exactly_at_the_limit_and_a_new_d
     assert!(error.to_string().contains("may have 100 keys and has 100"), "{error}");
     assert_eq!(remote.alarms().await.unwrap().value, []);
 
-    members.stop(2).await;
-    std::fs::remove_dir_all(&members.volumes[2].root).unwrap();
-    members.fill(0, "other/", 64, 64 << 10).await;
-    members.snapshot(0).await;
-    members.snapshot(1).await;
-    members.start(2).await.unwrap();
+    members[2].stop().await;
+    std::fs::remove_dir_all(&members[2].volume.root).unwrap();
+    members[0].fill("other/", 64, 64 << 10).await;
+    members[0].snapshot().await;
+    members[1].snapshot().await;
+    members[2].start().await;
     members.all_serve().await;
     let expected = json!([{ "prefix": "a/", "keys": 100, "bytes": 900, "max_keys": 100, "max_bytes": null }]);
     for at in 0..3 {
-        let address = members.node(at).addresses().client;
+        let address = members[at].node().addresses().client;
         let listed = until("the limits", async || cli(address, "limit list --json").await.ok()).await;
         assert_eq!(serde_json::from_str::<Value>(&listed).unwrap()["limits"], expected);
     }
@@ -63,9 +63,9 @@ async fn concurrent_writers_at_all_members_stop_exactly_at_the_limit_and_a_new_d
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_rewrites_one_key_without_end_stops_no_other_and_is_in_the_audit_log() {
-    let (members, folder) = (Members::new(1), tempfile::tempdir().unwrap());
+    let (members, folder) = (with_short_logs(1), tempfile::tempdir().unwrap());
     let path = folder.path().join("audit.log");
-    let builder = Node::builder().config(members.configs[0].clone()).set("audit-log", path.to_str().unwrap());
+    let builder = Node::builder().config(members[0].config.clone()).set("audit-log", path.to_str().unwrap());
     let node =
         builder.set("quota-backend-bytes", "4MiB").set("compact-near-quota", "true").start().await.unwrap();
     node.ready(Instant::now() + DEADLINE).await.unwrap();

@@ -11,7 +11,8 @@ use harness::waiting::until;
 use setstone::client::{Client, Compact, KeyValue, Kv};
 use setstone::env::simulated::mix;
 
-use crate::members::{Members, flip};
+use crate::members::{flip, with_short_logs};
+use crate::support::cluster::Members;
 
 /// More pages than a frame of the tree has.
 const PAGES: usize = 4_300;
@@ -81,9 +82,9 @@ fn harm(root: &Path, older: &Path, name: &Path, harm: Harm, dice: &mut Dice) -> 
 
 /// Gives the store a history: overwritten, deleted and compacted keys, compressed values, and a lease.
 async fn live(members: &Members, at: usize, round: usize) {
-    let store = members.store(at);
-    members.fill(at, "k", 100, 2_000 + round).await;
-    members.fill_with(at, "pod", 100, &harness::prose(round as u64, 12_000 + round % 2 * 20_000)).await;
+    let store = members[at].store();
+    members[at].fill("k", 100, 2_000 + round).await;
+    members[at].fill_with("pod", 100, &harness::prose(round as u64, 12_000 + round % 2 * 20_000)).await;
     let lease = until("a lease", async || store.grant(0, 1_000_000).await.ok()).await.value.id;
     until("a write", async || store.put_with_lease(format!("leased{round}"), "v", lease).await.ok()).await;
     until("a deletion", async || Kv::delete(&store, format!("k{:06}", 100 + round)).await.ok()).await;
@@ -91,17 +92,17 @@ async fn live(members: &Members, at: usize, round: usize) {
 
 /// Starts a harmed member as a kubelet would, until it serves or says why it does not. Returns its keys, or the reason.
 async fn outcome(members: &mut Members, at: usize) -> Result<Vec<KeyValue>, String> {
-    let is_alone = members.configs.len() == 1;
+    let is_alone = members.len() == 1;
     for _ in 0..4 {
-        members.start(at).await.map_err(|error| error.to_string())?;
+        members[at].try_start().await.map_err(|error| error.to_string())?;
         let look = async || {
-            let report = members.node(at).health();
+            let report = members[at].node().health();
             let status = report.status["start"].to_string();
-            match members.failure(at) {
+            match members[at].failure() {
                 Some(_) => Some(None),
                 None if is_alone && status.contains("the disk is lost") => Some(Some(Err(status))),
                 None if report.serving => {
-                    members.store(at).get_prefix("").await.ok().map(|keys| Some(Ok(keys)))
+                    members[at].store().get_prefix("").await.ok().map(|keys| Some(Ok(keys)))
                 }
                 None => None,
             }
@@ -109,31 +110,31 @@ async fn outcome(members: &mut Members, at: usize) -> Result<Vec<KeyValue>, Stri
         if let Some(outcome) = until("an outcome", look).await {
             return outcome;
         }
-        members.stop(at).await;
+        members[at].stop().await;
     }
     panic!("the member ends again and again");
 }
 
 /// Sweeps the directory of the only member: `trials` for each kind of file, or all with `None`.
 async fn sweep_alone(small_keys: usize, trials: Option<usize>) {
-    let mut members = Members::new(1).started().await;
-    let (root, mut dice) = (members.volumes[0].root.clone(), Dice::new());
+    let mut members = with_short_logs(1).started().await;
+    let (root, mut dice) = (members[0].volume.root.clone(), Dice::new());
     let [older, stopped, killed] = ["older", "stopped", "killed"].map(|name| members.root.path().join(name));
-    members.fill(0, "k", PAGES, 2_200).await;
-    members.fill(0, "s", small_keys, 20).await;
-    members.snapshot(0).await;
+    members[0].fill("k", PAGES, 2_200).await;
+    members[0].fill("s", small_keys, 20).await;
+    members[0].snapshot().await;
     members.stop_all().await;
     copy(&root, &older);
     members = members.started().await;
     live(&members, 0, 0).await;
-    let revision = Kv::put(&members.store(0), "x", "1").await.unwrap();
-    members.store(0).compact(Compact { revision, physical: true }).await.unwrap();
-    members.snapshot(0).await;
+    let revision = Kv::put(&members[0].store(), "x", "1").await.unwrap();
+    members[0].store().compact(Compact { revision, physical: true }).await.unwrap();
+    members[0].snapshot().await;
     live(&members, 0, 1).await;
     members.stop_all().await;
     // A start writes the whole tree, and no change follows it.
     members = members.started().await;
-    let content = members.content(0).await;
+    let content = members[0].content().await;
     copy(&root, &killed);
     members.stop_all().await;
     copy(&root, &stopped);
@@ -171,17 +172,17 @@ async fn sweep_alone(small_keys: usize, trials: Option<usize>) {
 
 /// Harms the files of one of three members that `chooses`, one after the other. The member always heals.
 async fn sweep_one_of_three(pages: usize, rounds: usize, chooses: fn(&Path) -> bool) {
-    let mut members = Members::new(3).started().await;
+    let mut members = with_short_logs(3).started().await;
     let (root, older, mut dice) =
-        (members.volumes[2].root.clone(), members.root.path().join("older"), Dice::new());
-    members.fill(0, "k", pages, 2_200).await;
+        (members[2].volume.root.clone(), members.root.path().join("older"), Dice::new());
+    members[0].fill("k", pages, 2_200).await;
     for (round, how) in HARMS.into_iter().cycle().take(rounds * HARMS.len()).enumerate() {
-        members.stop(2).await;
+        members[2].stop().await;
         copy(&root, &older);
-        members.start(2).await.unwrap();
+        members[2].start().await;
         live(&members, 0, round).await;
-        let content = members.content(2).await;
-        members.stop(2).await;
+        let content = members[2].content().await;
+        members[2].stop().await;
         let mut files = names(&root);
         files.retain(|name| chooses(name));
         let kind = kind_of(&files[dice.below(files.len())]);

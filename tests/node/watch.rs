@@ -133,12 +133,6 @@ async fn every_client_watches() {
 }
 
 #[tokio::test]
-async fn the_example_keeps_its_copy() {
-    let copy = crate::watch_example::run().await.unwrap();
-    assert_eq!(copy.into_iter().collect::<Vec<_>>(), [("services/db".into(), "10.0.0.3".into())]);
-}
-
-#[tokio::test]
 async fn a_client_that_wants_a_leader_is_told_when_there_is_none() {
     let mut cluster = TestCluster::start(3).await.unwrap();
     let address = cluster.node(0).unwrap().addresses().client;

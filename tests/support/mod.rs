@@ -1,6 +1,11 @@
 //! Helpers of several test programs that need the library or the binary. All others are in the package `harness`.
 // Each test program uses only a part of this module.
-#![allow(dead_code, clippy::unwrap_used)]
+#![allow(dead_code, clippy::unwrap_used, clippy::indexing_slicing, clippy::disallowed_methods)]
+
+pub mod cluster;
+pub mod network;
+pub mod shelf;
+pub mod volume;
 
 use std::fmt::Display;
 use std::process::Command;

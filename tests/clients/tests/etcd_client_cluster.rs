@@ -1,8 +1,6 @@
 //! Tests a cluster of three with the crate `etcd-client`. The tests cover those scenarios of the crate's own
 //! tests that are not in `etcd_client.rs`, and a leader that is killed and restarted.
 
-mod world;
-
 use std::time::{Duration, Instant};
 
 use etcd_client::{
@@ -10,7 +8,8 @@ use etcd_client::{
     LeaseGrantOptions, LeaseTimeToLiveOptions, LockOptions, Permission, ProclaimOptions, PutOptions,
     ResignOptions, RoleRevokePermissionOptions, UserAddOptions, WatchOptions, WatchStream,
 };
-use world::cluster::Cluster;
+use harness::Cluster;
+use setstone_clients::start_cluster;
 
 /// Timeout for one call. It may span an election.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -49,7 +48,7 @@ async fn soon<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T, Error>)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn its_own_scenarios_and_a_leader_that_is_killed() {
-    let mut cluster = Cluster::start("etcd-client");
+    let mut cluster = start_cluster();
     let client = connect(&cluster, None).await.unwrap();
     macro_rules! scenario {
         ($name:literal, $run:expr) => {
@@ -224,10 +223,10 @@ async fn maintenance(mut client: Client) {
 
 async fn members(cluster: &mut Cluster, mut client: Client) {
     use etcd_client::MemberAddOptions;
-    let url = cluster.another().peer_url();
+    let url = cluster.add("m3").peer_url();
     let options = MemberAddOptions::new().with_is_learner();
     let added = client.member_add([url], Some(options)).await.unwrap().member().unwrap().id();
-    cluster.start_added();
+    cluster.spawn_stopped("existing");
     soon("the learner is promoted", async || client.member_promote(added).await).await;
     let all = client.member_list().await.unwrap();
     assert!(all.members().iter().any(|member| member.id() == added && !member.is_learner()));
@@ -238,11 +237,11 @@ async fn members(cluster: &mut Cluster, mut client: Client) {
     assert!(moved.await.header().is_some());
     soon("it is removed", async || client.member_remove(added).await).await;
     assert_eq!(client.member_list().await.unwrap().members().len(), 3);
-    cluster.forget_last();
+    cluster.pop();
 }
 
 async fn endpoints(cluster: &Cluster, mut client: Client) {
-    let one = cluster.members()[0].client.to_string();
+    let one = cluster[0].client.to_string();
     client.put("endpoint", "x", None).await.unwrap();
     client.remove_endpoint(&one).await.unwrap();
     assert_eq!(client.get("endpoint", None).await.unwrap().count(), 1);
@@ -277,7 +276,7 @@ async fn leader_killed(cluster: &mut Cluster, mut client: Client) {
     write(&mut client, 50).await;
     let held = soon("the lock's key", async || client.get(lock.key(), None).await).await;
     assert_eq!(held.count(), 1, "the lock is still held");
-    tokio::task::block_in_place(|| cluster.restart());
+    tokio::task::block_in_place(|| cluster.start_stopped("new"));
     let last = write(&mut client, 50).await;
     // The client does not resume a watch, so the test starts a new one after the last event.
     let (mut expected, mut revision) = (0, begin);

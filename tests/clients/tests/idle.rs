@@ -1,12 +1,10 @@
 //! CPU usage of the released binary in an idle cluster. (`cargo test` checks that an idle cluster writes
 //! nothing.)
 
-mod world;
-
 use std::time::Duration;
 
 use harness::usage::{cpu, resident};
-use world::cluster::Cluster;
+use setstone_clients::start_cluster;
 
 const SPAN: Duration = Duration::from_secs(10);
 /// Maximum share of one core for each member.
@@ -15,7 +13,7 @@ const MEMORY_BYTES: u64 = 60 << 20;
 
 #[test]
 fn a_member_that_nobody_asks_takes_little() {
-    let cluster = Cluster::start("idle");
+    let cluster = start_cluster();
     let times = || cluster.process_ids().into_iter().map(cpu);
     // The work after the start takes a while.
     harness::blocking::until("idle members compute little", || {

@@ -27,9 +27,6 @@ mod link;
 mod operator;
 mod schedule;
 mod site;
-#[path = "../../cli/store_servers.rs"]
-#[allow(dead_code)]
-mod store_servers;
 mod throttle;
 mod unnoticed;
 
@@ -40,12 +37,12 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use harness::Dice;
+use harness::{Dice, releases};
 use setstone::identity::Level;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-use super::upgrade::{FIFTH, LATEST, Programs};
+use super::upgrade::Programs;
 use certificates::Certificates;
 use ledger::Ledger;
 use schedule::{Coverage, Event, Round};
@@ -72,10 +69,6 @@ struct Life {
     pen: Mutex<()>,
     /// Time and revision of each such check.
     checked: RefCell<Vec<(Instant, i64)>>,
-}
-
-fn free_address() -> String {
-    harness::ports::free_address().to_string()
 }
 
 fn number(variable: &str, default: u64) -> u64 {
@@ -210,7 +203,7 @@ impl Life {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[ignore = "weekly life: needs root, recent releases, object stores, bystander"]
+#[ignore = "weekly life: needs root, releases, object stores, bystander"]
 async fn a_long_life_keeps_the_promises_of_the_manual() {
     let (seed, begin) = (number("LIFE_SEED", 0), Instant::now());
     let end = begin + Duration::from_mins(number("LIFE_MINUTES", 25));
@@ -218,8 +211,8 @@ async fn a_long_life_keeps_the_promises_of_the_manual() {
     let root = lives.join(format!("{seed}-{}", std::process::id()));
     say(format!("life {seed}; after a failure, its logs stay in {}", root.display()));
     let program = PathBuf::from(crate::support::measured_binary());
-    // The level rises only after an upgrade from the older one.
-    let release = if seed % 2 == 0 { LATEST } else { FIFTH };
+    // The last release may have the newest level already. After the other one, the level always rises.
+    let release = if seed % 2 == 0 { releases::last() } else { releases::last_of_lower_level() };
     let (release, mut dice) = (Programs::unpack(release), Dice(seed));
     let life = Life::install(&root, &release.released).await;
     let story = async {

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use harness::command::{command, run_async, said};
 use harness::disasters::blocks;
+use harness::object_store::{Cloud, ObjectStore};
 use harness::status::MemberStatus;
 use harness::{Process, Volume};
 use setstone::client::{Credentials, Options, Remote};
@@ -18,7 +19,6 @@ use setstone::playground::PodManagement;
 use tokio::time::{Instant, timeout};
 
 use super::link::Link;
-use super::store_servers::{Cloud, ObjectStore};
 use super::throttle::Throttle;
 use super::{PATIENCE, SECOND, certificates, number, say};
 use crate::world::{World, ask_admin};

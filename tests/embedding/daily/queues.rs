@@ -265,8 +265,3 @@ async fn a_job_that_a_restore_sets_aside_again_returns_again() {
     node.client().restore(backup.to_str().unwrap()).await.unwrap();
     assert_eq!(drain(&queue).await, [7]);
 }
-
-#[tokio::test]
-async fn the_example_delivers_its_webhooks_and_sets_one_aside() {
-    assert_eq!(soon("the example", Box::pin(crate::example_queue::run())).await.unwrap(), (2, 1));
-}

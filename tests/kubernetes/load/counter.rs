@@ -6,11 +6,11 @@
 //! An acknowledged increment returns the sum. That must differ from all other sums, and exceed every sum that was
 //! acknowledged before the request was sent. This finds a lost increment even if an unknown one makes up for it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use harness::history::{Kind, Outcome};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Failure;
 use super::connection::Connection;
-use super::history::{self, History, Outcome};
+use super::record::{self, Record};
 
 const PATH: &str = "/counters/load";
 /// Pause of a writer between two calls. It limits the rate, because each increment also causes a write of the audit.
@@ -44,17 +44,16 @@ pub struct Tally {
 pub struct Counter {
     /// Address of the Service.
     address: String,
-    history: Arc<History>,
+    record: Arc<Record>,
     /// Outcomes by the name of the pod.
     tallies: Mutex<BTreeMap<String, Tally>>,
-    sums: Mutex<BTreeSet<i64>>,
     stop: CancellationToken,
 }
 
 impl Counter {
-    pub fn new(address: &str, history: Arc<History>) -> Arc<Self> {
-        let (tallies, sums, stop) = Default::default();
-        Arc::new(Self { address: address.to_owned(), history, tallies, sums, stop })
+    pub fn new(address: &str, record: Arc<Record>) -> Arc<Self> {
+        let (tallies, stop) = Default::default();
+        Arc::new(Self { address: address.to_owned(), record, tallies, stop })
     }
 
     /// Gives a writer to every pod that the Service leads to. Returns after [`Counter::finish`], when all writers have
@@ -93,29 +92,27 @@ impl Counter {
     /// Increments the counter once, and records the outcome. Returns the sum if it was acknowledged, and an error if
     /// the connection broke.
     async fn increment(&self, pod: &str, connection: &mut Connection) -> Result<Option<i64>, Failure> {
-        let (before, asked) = (self.history.acknowledged.load(Ordering::SeqCst), history::now());
+        let call = self.record.history.begin();
+        let asked = record::now();
         let answer = connection.call("POST", PATH).await;
         let outcome = match &answer {
             Ok((200, text)) if text.parse::<i64>().is_ok() => Outcome::Acknowledged(text.parse()?),
             Ok((503, text)) => Outcome::Failed(format!("{pod}: 503 {text}")),
             Ok((504, text)) => Outcome::Unknown(format!("{pod}: 504 {text}")),
             Ok((status, text)) => {
-                self.history.violation(format!("{pod} answered an increment with {status} {text}"));
+                let detail = format!("{pod} answered an increment with {status} {text}");
+                self.record.history.violated(Kind::UnexpectedAnswer, detail);
                 Outcome::Unknown(format!("{pod}: {status} {text}"))
             }
             Err(error) => Outcome::Unknown(format!("{pod}: no answer: {error}")),
         };
-        self.history.wrote(asked, &outcome);
+        self.record.write_ended(asked, &outcome);
         let mut tallies = self.tallies.lock();
         let tally = tallies.entry(pod.to_owned()).or_default();
         match outcome {
             Outcome::Acknowledged(sum) => {
                 tally.acknowledged += 1;
-                if !self.sums.lock().insert(sum) {
-                    self.history.violation(format!("{pod} acknowledged the sum {sum} a second time"));
-                } else if sum <= before {
-                    self.history.violation(format!("{pod} acknowledged the sum {sum} after {before}"));
-                }
+                self.record.history.acknowledged(call, &format!("an increment at {pod}"), sum);
                 return Ok(Some(sum));
             }
             Outcome::Failed(_) => tally.failed += 1,
@@ -144,6 +141,6 @@ impl Counter {
                 counter = self.increment(&pod, &mut connection).await.ok().flatten();
             }
         }
-        json!({ "counter": counter, "pods": self.tallies(), "violations": self.history.violations() })
+        json!({ "counter": counter, "pods": self.tallies(), "violations": self.record.violations() })
     }
 }

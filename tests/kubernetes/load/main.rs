@@ -21,8 +21,8 @@
 
 mod connection;
 mod counter;
-mod history;
 mod lists;
+mod record;
 mod workers;
 
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use connection::Connection;
 use counter::Counter;
-use history::History;
+use record::Record;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -72,14 +72,15 @@ async fn main() -> Result<(), Failure> {
 }
 
 async fn run(target: Target) -> Result<(), Failure> {
-    let history = Arc::new(History::default());
-    let mut workers = workers::start(&target, &history)?;
+    let record = Arc::new(Record::default());
+    let mut workers = workers::start(&target, &record)?;
     println!("writing to {target}");
-    control(&history, async |command| match command {
+    control(&record, async |command| match command {
         "finish" => {
-            let writes = workers.finish().await;
-            let wrong = workers::check(&target, &history, &writes).await;
-            Some(json!({ "writes": writes.len(), "reads": history.reads(), "wrong": wrong }))
+            workers.finish().await;
+            let wrong = workers::check(&target, &record).await;
+            let history = &record.history;
+            Some(json!({ "writes": history.writes().len(), "reads": history.read_count(), "wrong": wrong }))
         }
         _ => None,
     })
@@ -87,11 +88,11 @@ async fn run(target: Target) -> Result<(), Failure> {
 }
 
 async fn count(address: &str) -> Result<(), Failure> {
-    let history = Arc::new(History::default());
-    let counter = Counter::new(address, history.clone());
+    let record = Arc::new(Record::default());
+    let counter = Counter::new(address, record.clone());
     let mut running = Some(tokio::spawn(counter.clone().run()));
     println!("counting at {address}");
-    control(&history, async |command| match command {
+    control(&record, async |command| match command {
         "tallies" => Some(json!(counter.tallies())),
         "finish" => Some(counter.finish(running.take()).await),
         _ => None,
@@ -100,7 +101,7 @@ async fn count(address: &str) -> Result<(), Failure> {
 }
 
 /// Answers commands until SIGTERM. `own` answers those that depend on the kind of load.
-async fn control(history: &History, mut own: impl AsyncFnMut(&str) -> Option<Value>) -> Result<(), Failure> {
+async fn control(record: &Record, mut own: impl AsyncFnMut(&str) -> Option<Value>) -> Result<(), Failure> {
     let listener = TcpListener::bind(CONTROL).await?;
     // The first process in a container has no default action for SIGTERM.
     let mut stop = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
@@ -113,8 +114,8 @@ async fn control(history: &History, mut own: impl AsyncFnMut(&str) -> Option<Val
         let mut line = String::new();
         stream.read_line(&mut line).await?;
         let answer = match line.trim().split(' ').collect::<Vec<_>>()[..] {
-            ["mark"] => history::now().to_string(),
-            ["report", since] => serde_json::to_string(&history.report(since.parse()?))?,
+            ["mark"] => record::now().to_string(),
+            ["report", since] => serde_json::to_string(&record.report(since.parse()?))?,
             _ => own(line.trim()).await.map_or("not understood".into(), |answer| answer.to_string()),
         };
         stream.get_mut().write_all(answer.as_bytes()).await?;

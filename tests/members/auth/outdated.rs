@@ -7,7 +7,6 @@ use setstone::proto::content::Head;
 use setstone::{Node, limits};
 
 use super::anonymous::{Call, Outcome, Round};
-use super::held::stop_all;
 use super::phases::open_cluster;
 use super::tokens::jwt;
 use super::world::*;
@@ -79,29 +78,29 @@ async fn a_token_is_void_in_another_cluster_with_the_same_key_and_auth_revision(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_missed_a_new_password_passes_on_no_change_of_users() {
-    let (_directory, mut members) = open_cluster(3).await;
-    let leads = known_leader(&members[0].node().client()).await;
+    let mut members = open_cluster(3).await;
+    let leads = known_leader(&members[0].store()).await;
     let lags = (leads + 1) % 3;
     set_up(&remote(members[leads].address(), None)).await;
     let calls = Calls::to(members[lags].address()).await;
     let token = calls.token("root", "root").await.unwrap();
     assert_eq!(said(&calls.with_token(&token).range("r", "", false).await), Said::Fine);
 
-    members[lags].hold();
+    members[lags].network.hold();
     let root = remote(members[leads].address(), Some(("root", "root")));
     root.user_change_password("root", "changed").await.unwrap();
     let changes = |call: &Call| ["AuthDisable", "RoleAdd"].contains(&call.name());
     let round = Round::send_with(members[lags].address(), Some(&token), changes).await;
     // This call follows the others, and shows that the member still accepts the token.
     assert_eq!(said(&calls.with_token(&token).range("r", "", true).await), Said::Fine);
-    members[lags].release();
+    members[lags].network.release();
     for (call, outcome) in round.outcomes().await {
         assert!(matches!(outcome, Outcome::Failed(_)), "{}: {outcome:?}", call.name());
     }
     let root = remote(members[leads].address(), Some(("root", "changed")));
     assert_eq!(root.role_list().await.unwrap().value, ["r", "root"]);
     assert!(root.auth_status().await.unwrap().value.enabled);
-    stop_all(&mut members).await;
+    members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

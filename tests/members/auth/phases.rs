@@ -10,30 +10,44 @@ use setstone::proto::content::item::Item as Kind;
 use setstone::proto::content::{Change, Head, Item};
 use setstone::proto::{authpb, etcdserverpb as pb};
 use setstone::{Config, Error};
-use tempfile::TempDir;
+use tokio::time::Instant;
 
 use super::anonymous::{Call, KEY, Outcome, Round, call_until_all_ask_for_a_user};
-use super::held::{Member, start_all, stop_all};
 use super::world::*;
-use crate::support::member_status;
-use crate::support::{bytes_of, known_leader};
+use crate::support::cluster::{Member, Members};
+use crate::support::{bytes_of, known_leader, member_status};
+
+/// Waits until a member serves. Restarts it if it ends because its disk must change, as a kubelet does.
+async fn serves(member: &mut Member) {
+    let deadline = Instant::now() + 2 * PATIENCE;
+    while let Err(error) = member.node().ready(deadline).await {
+        assert!(matches!(error, Error::Disk(_)), "{error}");
+        member.stop().await;
+        member.start().await;
+    }
+}
+
+/// Starts members, and waits until each [`serves`].
+async fn start_all(members: &mut [Member]) {
+    join_all(members.iter_mut().map(Member::start)).await;
+    join_all(members.iter_mut().map(serves)).await;
+}
 
 /// Starts a cluster without users, and waits until every member has caught up.
-pub async fn open_cluster(count: u16) -> (TempDir, Vec<Member>) {
-    let directory = tempfile::tempdir().unwrap();
-    let mut members = Member::cluster(directory.path(), count);
+pub async fn open_cluster(count: u16) -> Members {
+    let mut members = Members::new(count);
     start_all(&mut members).await;
     // A member is ready a moment before it knows that there are no users. This call waits for that.
-    for member in &members {
-        member.node().client().status().await.unwrap();
+    for member in members.iter() {
+        member.store().status().await.unwrap();
     }
-    (directory, members)
+    members
 }
 
 /// Enables authentication, and then writes the secret.
 async fn close(member: &Member) {
     set_up(&remote(member.address(), None)).await;
-    Kv::put(&member.node().client(), KEY, "for root").await.unwrap();
+    Kv::put(&member.store(), KEY, "for root").await.unwrap();
 }
 
 /// Starts a member while a client calls all its methods, and waits until it serves.
@@ -41,7 +55,7 @@ async fn start_under_calls(member: &mut Member) {
     let calls = call_until_all_ask_for_a_user(member.address());
     let start = async {
         member.start().await;
-        member.serves().await;
+        serves(member).await;
     };
     tokio::join!(calls, start);
 }
@@ -50,7 +64,7 @@ async fn start_under_calls(member: &mut Member) {
 async fn start_held_under_calls(member: &mut Member) {
     let calls = call_until_all_ask_for_a_user(member.address());
     let start = async {
-        member.hold();
+        member.network.hold();
         member.start().await;
         let runs = || member_status(member.node()).consensus.failure.is_none();
         eventually("consensus runs", runs).await;
@@ -58,8 +72,8 @@ async fn start_held_under_calls(member: &mut Member) {
         // This call does not wait for the leader, so the member has seen the others when it is answered.
         Round::send(member.address(), |call| call.name() == "Status").await.assert_refused().await;
         assert!(matches!(member.node().requires_authentication().await, Err(Error::NotServing(_))));
-        member.release();
-        tokio::join!(round.assert_refused(), member.serves());
+        member.network.release();
+        tokio::join!(round.assert_refused(), serves(member));
     };
     tokio::join!(calls, start);
     assert_eq!(member.node().requires_authentication().await, Ok(true));
@@ -67,10 +81,10 @@ async fn start_held_under_calls(member: &mut Member) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn not_while_it_replays_its_log_nor_while_it_stops() {
-    let (_directory, mut members) = open_cluster(1).await;
+    let mut members = open_cluster(1).await;
     let member = &mut members[0];
     for number in 0..200 {
-        Kv::put(&member.node().client(), format!("before/{number}"), "v").await.unwrap();
+        Kv::put(&member.store(), format!("before/{number}"), "v").await.unwrap();
     }
     close(member).await;
     let address = member.address();
@@ -84,42 +98,41 @@ async fn not_while_it_replays_its_log_nor_while_it_stops() {
         () = calls => {}
         _ = async { tokio::join!(round.assert_refused(), member.stop()) } => {}
     }
-    std::fs::remove_dir_all(member.directory.join("state")).unwrap();
+    std::fs::remove_dir_all(member.volume.root.join("state")).unwrap();
     start_under_calls(member).await;
     member.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn not_with_a_disk_from_before_the_users_nor_with_an_empty_one() {
-    let (_directory, mut members) = open_cluster(3).await;
+    let mut members = open_cluster(3).await;
     members[2].stop().await;
     close(&members[0]).await;
     start_held_under_calls(&mut members[2]).await;
     members[2].stop().await;
-    std::fs::remove_dir_all(&members[2].directory).unwrap();
+    std::fs::remove_dir_all(&members[2].volume.root).unwrap();
     start_held_under_calls(&mut members[2]).await;
-    stop_all(&mut members).await;
+    members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn not_with_a_rolled_back_volume() {
-    let (directory, mut members) = open_cluster(3).await;
-    let old = directory.path().join("old");
+    let mut members = open_cluster(3).await;
+    let old = members.root.path().join("old");
     members[2].stop().await;
-    copy(&members[2].directory, &old);
+    copy(&members[2].volume.root, &old);
     start_all(&mut members[2..]).await;
     close(&members[2]).await;
     members[2].stop().await;
-    std::fs::remove_dir_all(&members[2].directory).unwrap();
-    std::fs::rename(old, &members[2].directory).unwrap();
+    std::fs::remove_dir_all(&members[2].volume.root).unwrap();
+    std::fs::rename(old, &members[2].volume.root).unwrap();
     start_under_calls(&mut members[2]).await;
-    stop_all(&mut members).await;
+    members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn not_as_a_new_pod_that_installs_a_snapshot() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut members = Member::cluster(directory.path(), 3);
+    let mut members = Members::new(3);
     let all: Vec<Cluster> = members.iter().map(|member| member.config.cluster.clone()).collect();
     for member in &mut members[..2] {
         let Config { cluster: Cluster::Fixed { peers, .. }, tuning, .. } = &mut member.config else {
@@ -132,39 +145,39 @@ async fn not_as_a_new_pod_that_installs_a_snapshot() {
     close(&members[0]).await;
     let has_cut = |member: &Member| member_status(member.node()).consensus.purged_index.is_some();
     until("both members have cut their logs", async || {
-        Kv::put(&members[0].node().client(), "k", harness::noise(16 << 10)).await.unwrap();
+        Kv::put(&members[0].store(), "k", harness::noise(16 << 10)).await.unwrap();
         members[..2].iter().all(has_cut).then_some(())
     })
     .await;
-    stop_all(&mut members).await;
+    members.stop_all().await;
     for (member, cluster) in members.iter_mut().zip(all) {
         member.config.cluster = cluster;
     }
     start_all(&mut members[..2]).await;
     start_held_under_calls(&mut members[2]).await;
     assert_ne!(member_status(members[2].node()).disk.snapshot_bytes, 0);
-    stop_all(&mut members).await;
+    members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn not_while_a_cluster_starts_from_a_backup_with_users() {
-    let (directory, mut source) = open_cluster(1).await;
+    let mut source = open_cluster(1).await;
     close(&source[0]).await;
-    let bytes = bytes_of(source[0].node().client().snapshot().await.unwrap().value).await;
-    stop_all(&mut source).await;
-    let seed = directory.path().join("seed.db");
+    let bytes = bytes_of(source[0].store().snapshot().await.unwrap().value).await;
+    source.stop_all().await;
+    let seed = source.root.path().join("seed.db");
     std::fs::write(&seed, bytes).unwrap();
-    let mut members = Member::cluster(&directory.path().join("seeded"), 2);
-    for member in &mut members {
+    let mut members = Members::new(2);
+    for member in members.iter_mut() {
         member.config.seed = Some(seed.to_str().unwrap().parse().unwrap());
     }
     join_all(members.iter_mut().map(start_under_calls)).await;
-    stop_all(&mut members).await;
+    members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_serves_its_users_until_it_restarts_and_no_other_client_while_it_recovers() {
-    let (_directory, mut members) = open_cluster(2).await;
+    let mut members = open_cluster(2).await;
     close(&members[0]).await;
     let anonymous = Calls::to(members[0].address()).await;
     let (root, alice) = (anonymous.user("root").await, anonymous.user("alice").await);
@@ -186,7 +199,7 @@ async fn a_survivor_serves_its_users_until_it_restarts_and_no_other_client_while
     let (cluster, node) =
         (setstone::identity::ClusterId(header.cluster_id), setstone::identity::NodeId(header.member_id));
     let recovery = Request::Recover(Recovery { cluster, node, everyone: true, ..Recovery::default() });
-    std::fs::write(survivor.directory.join(REQUEST_FILE), recovery.encode()).unwrap();
+    std::fs::write(survivor.volume.root.join(REQUEST_FILE), recovery.encode()).unwrap();
     survivor.start().await;
     let round = Round::send(survivor.address(), |_| true).await;
     let ended = tokio::time::timeout(PATIENCE, survivor.node().failed()).await.unwrap();
@@ -196,8 +209,8 @@ async fn a_survivor_serves_its_users_until_it_restarts_and_no_other_client_while
     // The only voter would wait a minute for an answer of the other pod.
     members[1].start().await;
     start_under_calls(&mut members[0]).await;
-    assert!(Kv::get(&members[0].node().client(), KEY).await.unwrap().is_some());
-    stop_all(&mut members).await;
+    assert!(Kv::get(&members[0].store(), KEY).await.unwrap().is_some());
+    members.stop_all().await;
 }
 
 /// The secret value, and its base64.
@@ -211,7 +224,7 @@ fn reads(call: &Call) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn not_with_what_a_restore_brings_into_an_open_cluster() {
-    let (_directory, mut members) = open_cluster(1).await;
+    let mut members = open_cluster(1).await;
     let address = members[0].address();
     let change = |value: &'static str| {
         let (key, value) = (KEY.into(), value.into());
@@ -246,15 +259,15 @@ async fn not_with_what_a_restore_brings_into_an_open_cluster() {
     assert!(matches!(ended, Some(Err(_) | Ok(Watched::Compacted(_)))), "{ended:?}");
     call_until_all_ask_for_a_user(address).await;
     drop(connection);
-    stop_all(&mut members).await;
+    members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_missed_the_users_passes_on_no_change_of_the_cluster() {
-    let (_directory, mut members) = open_cluster(3).await;
-    let leads = known_leader(&members[0].node().client()).await;
+    let mut members = open_cluster(3).await;
+    let leads = known_leader(&members[0].store()).await;
     let lags = (leads + 1) % 3;
-    members[lags].hold();
+    members[lags].network.hold();
     close(&members[leads]).await;
     let changes = [
         "Put",
@@ -274,39 +287,39 @@ async fn a_member_that_missed_the_users_passes_on_no_change_of_the_cluster() {
     {
         assert!(matches!(&outcome, Outcome::Served(range) if range["kvs"].is_null()), "{outcome:?}");
     }
-    members[lags].release();
+    members[lags].network.release();
     round.assert_refused().await;
-    assert_eq!(members[leads].node().client().alarms().await.unwrap().value, []);
-    stop_all(&mut members).await;
+    assert_eq!(members[leads].store().alarms().await.unwrap().value, []);
+    members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_starting_member_reports_no_old_revision_and_no_old_write_as_new() {
-    let (_directory, mut members) = open_cluster(3).await;
+    let mut members = open_cluster(3).await;
     members[2].stop().await;
     let mut revision = 0;
     for _ in 0..20 {
-        revision = Kv::put(&members[0].node().client(), "k", "old").await.unwrap();
+        revision = Kv::put(&members[0].store(), "k", "old").await.unwrap();
     }
     let member = &mut members[2];
-    member.hold();
+    member.network.hold();
     member.start().await;
     eventually("consensus runs", || member_status(member.node()).consensus.failure.is_none()).await;
     let client: Remote = remote(member.address(), None);
     let mut watcher = Client::watch(&client, Watch { key: "k".into(), ..Watch::default() });
-    let embedded = member.node().client();
+    let embedded = member.store();
     let release = async {
         for (_, outcome) in
             Round::send(member.address(), |call| call.name() == "Status").await.outcomes().await
         {
             assert!(matches!(&outcome, Outcome::Failed(text) if text.contains("is starting")), "{outcome:?}");
         }
-        member.release();
+        member.network.release();
     };
     let (began, status, ()) = tokio::join!(watcher.next(), embedded.status(), release);
     assert!(matches!(began, Some(Ok(Watched::Began(at))) if at == revision), "{began:?}");
     assert_eq!(status.unwrap().header.revision, revision);
     assert_eq!(client.status().await.unwrap().header.revision, revision);
     drop((watcher, client));
-    stop_all(&mut members).await;
+    members.stop_all().await;
 }

@@ -10,8 +10,8 @@ use harness::etcd::{Member, initial_cluster};
 use harness::waiting::until;
 use setstone::client::{self, ClientTls, Connector, Kv, Options, Remote};
 
-use super::shelf::Shelf;
 use super::world::options;
+use crate::support::shelf::Shelf;
 use crate::support::{SETSTONE, leader_among};
 
 /// Starts three members that use TLS on all ports. Also returns their flag `--initial-cluster`.

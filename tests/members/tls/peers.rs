@@ -10,13 +10,13 @@ use setstone::identity::NodeId;
 use setstone::proto::peer::membership_client::MembershipClient;
 use setstone::proto::peer::raft_client::RaftClient;
 use setstone::proto::peer::{DescribeRequest, Envelope, RetireRequest, VoteRequest};
-use setstone::transport::tls::Tls;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
 use super::pods::Pods;
 use super::world::{connected, is_refused, refused};
+use crate::support::known_leader;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_form_a_cluster_and_survive_their_leader() {
@@ -28,15 +28,15 @@ async fn members_form_a_cluster_and_survive_their_leader() {
         assert!(member.peer_urls[0].starts_with("https://s-"), "{members:?}");
         assert!(member.client_urls[0].starts_with("http://s-"), "only peers speak TLS here: {members:?}");
     }
-    let leader = pods.leader().await;
-    pods.kill(leader);
+    let leader = known_leader(&client).await;
+    pods.members[leader].kill();
     let others: Vec<usize> = (0..3).filter(|ordinal| *ordinal != leader).collect();
     let client = pods.client(&others);
     until("writes go on", async || client.put("k", "w").await.ok()).await;
-    pods.start(leader).await;
-    pods.ready(leader).await;
+    until("the pod starts", async || pods.members[leader].try_start().await.ok()).await;
+    pods.members[leader].ready().await;
     assert_eq!(pods.client(&[leader]).get("k").await.unwrap().unwrap().value, "w");
-    pods.stop_all().await;
+    pods.members.stop_all().await;
 }
 
 /// Connects to a peer port with a certificate, and makes a request that every peer may make.
@@ -64,7 +64,8 @@ fn channel(at: SocketAddr, name: &str, tls: ClientTls) -> Channel {
 async fn whoever_is_no_member_gets_nowhere() {
     let mut pods = Pods::new();
     let crl = pods.shelf.put("crl.pem", &pods.authority.revoke(&[66]));
-    pods.start_with(0, Tls { crl: Some(crl), ..pods.tls(0) }).await;
+    pods.members[0].config.peer_tls.as_mut().unwrap().tls.crl = Some(crl);
+    pods.members[0].start().await;
     let (at, name) = (pods.peer_port(0), pods.name(0));
     let member = pods.name(1);
     let hosts: &[&str] = &[&member];
@@ -87,17 +88,17 @@ async fn whoever_is_no_member_gets_nowhere() {
         ("another set's pod", sign(&Wanted { hosts: elsewhere, ..good.clone() }), "wrong_name"),
         ("a pod of another place", sign(&Wanted { hosts: outside, ..good.clone() }), "wrong_name"),
     ] {
-        let before = refused(pods.node(0), "peer", reason);
+        let before = refused(pods.members[0].node(), "peer", reason);
         let tls = pods.shelf.client("stranger", &pods.authority, shown.as_ref());
         ask(at, &name, tls).await.expect_err(who);
-        is_refused(pods.node(0), "peer", reason, before).await;
+        is_refused(pods.members[0].node(), "peer", reason, before).await;
     }
     let mut plain = connected(at).await;
     plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
     let mut answer = Vec::new();
     // The connection may be closed with a reset.
     let _ = plain.read_to_end(&mut answer).await;
-    is_refused(pods.node(0), "peer", "plain_text", 0).await;
+    is_refused(pods.members[0].node(), "peer", "plain_text", 0).await;
     // A certificate for every pod, or for several, is valid. This also shows that earlier refusals had no
     // other cause.
     let wild: &[&str] = &["*.peers.shop.svc.cluster.local"];
@@ -106,12 +107,12 @@ async fn whoever_is_no_member_gets_nowhere() {
             pods.shelf.client("peer", &pods.authority, sign(&Wanted { hosts, ..good.clone() }).as_ref());
         assert_eq!(ask(at, &name, tls).await.unwrap(), name);
     }
-    pods.stop_all().await;
+    pods.members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_speaks_for_itself_only() {
-    let pods = Pods::running().await;
+    let mut pods = Pods::running().await;
     let (at, name) = (pods.peer_port(0), pods.name(0));
     let files = pods.shelf.path("pod-1.crt");
     let identity = setstone::client::KeyPair { certificate: files, key: pods.shelf.path("pod-1.key") };
@@ -144,16 +145,16 @@ async fn a_pod_speaks_for_itself_only() {
     };
     assert_eq!(retire(id(2)).await.unwrap_err().code(), Code::PermissionDenied);
     assert!(retire(id(1)).await.is_ok());
-    pods.stop_all().await;
+    pods.members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_with_another_pods_certificate_is_no_member_until_it_has_its_own() {
     let mut pods = Pods::running().await;
     pods.client(&[0, 1, 2]).put("k", "v").await.unwrap();
-    pods.stop(2).await;
+    pods.members[2].stop().await;
     pods.certify(2, 1);
-    pods.start(2).await;
+    pods.members[2].start().await;
     // The peers dial the pod by its name, and find another pod's certificate.
     let at = pods.peer_port(2);
     let tls = ClientTls { identity: None, ..pods.shelf.client("looker", &pods.authority, None) };
@@ -163,20 +164,20 @@ async fn a_pod_with_another_pods_certificate_is_no_member_until_it_has_its_own()
     for number in 0..50 {
         client.put(format!("k{number}"), "v").await.unwrap();
     }
-    is_refused(pods.node(2), "peer", "not_trusted", 0).await;
-    assert!(!pods.node(2).health().ready, "{:?}", pods.node(2).health());
+    is_refused(pods.members[2].node(), "peer", "not_trusted", 0).await;
+    assert!(!pods.members[2].node().health().ready, "{:?}", pods.members[2].node().health());
     until("the others say why it does not answer", async || says(&pods, 0, &["s-2.peers", "certificate"]))
         .await;
     // The member loads the right certificate without a restart.
     pods.certify(2, 2);
-    pods.ready(2).await;
+    pods.members[2].ready().await;
     assert_eq!(pods.client(&[2]).get("k49").await.unwrap().unwrap().value, "v");
-    pods.stop_all().await;
+    pods.members.stop_all().await;
 }
 
 /// Returns whether a pod's status names an unreachable peer, with all these words.
 fn says(pods: &Pods, ordinal: usize, words: &[&str]) -> Option<()> {
-    let status = pods.node(ordinal).health().status;
+    let status = pods.members[ordinal].node().health().status;
     let lines = status["unreached"].as_array()?;
     let has_all = |line: &str| words.iter().all(|word| line.contains(word));
     lines.iter().any(|line| line.as_str().is_some_and(has_all)).then_some(())
@@ -185,26 +186,26 @@ fn says(pods: &Pods, ordinal: usize, words: &[&str]) -> Option<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_with_a_certificate_of_another_authority_says_why_it_is_not_ready() {
     let mut pods = Pods::running().await;
-    pods.stop(2).await;
+    pods.members[2].stop().await;
     let name = pods.name(2);
     let hosts: &[&str] = &[&name];
     let wanted = Wanted { common_name: "s-2", hosts, ..Wanted::default() };
     pods.shelf.keep("pod-2", &Authority::new("another authority").sign(&wanted));
-    pods.start(2).await;
+    pods.members[2].start().await;
     until("it says why", async || says(&pods, 2, &["s-0.peers", "does not take the certificate"])).await;
     until("so do the others", async || says(&pods, 0, &["s-2.peers", "UnknownIssuer"])).await;
-    assert!(!pods.node(2).health().ready, "{:?}", pods.node(2).health());
+    assert!(!pods.members[2].node().health().ready, "{:?}", pods.members[2].node().health());
     pods.client(&[0, 1]).put("k", "v").await.unwrap();
     pods.certify(2, 2);
-    pods.ready(2).await;
+    pods.members[2].ready().await;
     let answer = async || says(&pods, 0, &["s-2.peers"]).is_none().then_some(());
     until("nothing is wrong any more", answer).await;
-    pods.stop_all().await;
+    pods.members.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_change_their_authority_while_they_serve() {
-    let pods = Pods::running().await;
+    let mut pods = Pods::running().await;
     let client = pods.client(&[0, 1, 2]);
     client.put("k", "v").await.unwrap();
     let next = Authority::new("the next authority");
@@ -226,11 +227,10 @@ async fn members_change_their_authority_while_they_serve() {
         .await;
     }
     // New connections must use the new certificates on both sides.
-    let mut pods = pods;
-    pods.stop(1).await;
+    pods.members[1].stop().await;
     pods.shelf.put("ca.crt", &next.pem);
-    pods.start(1).await;
-    pods.ready(1).await;
+    pods.members[1].start().await;
+    pods.members[1].ready().await;
     client.put("k", "x").await.unwrap();
-    pods.stop_all().await;
+    pods.members.stop_all().await;
 }

@@ -11,7 +11,7 @@ use setstone::transport::tls::{Identity, Tls};
 use setstone::{Config, Node};
 use tokio::net::TcpStream;
 
-use super::shelf::Shelf;
+use crate::support::shelf::Shelf;
 use crate::support::started;
 
 /// An authority, and the certificate of a member's client port, for `localhost` and its address.

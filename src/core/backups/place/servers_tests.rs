@@ -1,19 +1,11 @@
 //! Small objects and folders in real object stores. `tests/cli/backups.rs` tests the commands with them.
 
-#[path = "../../../../tests/cli/store_servers.rs"]
-#[allow(clippy::pedantic)] // As in the other test that has this file.
-mod store_servers;
-
 use bytes::Bytes;
-use store_servers::{Cloud, ObjectStore};
+use harness::object_store::{Cloud, ObjectStore};
 
 use super::tests::{content, holds_folders, place, save, with_variables};
 use super::{Places, Remedy};
 use crate::core::limits;
-
-fn free_address() -> String {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
 
 fn places(store: &ObjectStore, more: &[(&str, &str)]) -> Places {
     let variables = store.cloud.variables(&store.address);

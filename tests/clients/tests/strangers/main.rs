@@ -14,8 +14,6 @@
 //! ```
 
 mod attacks;
-#[path = "../world/mod.rs"]
-mod world;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -23,9 +21,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use etcd_client::Client;
-use harness::Dice;
+use harness::cluster::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use harness::usage::resident;
-use world::cluster::Cluster;
+use harness::{Cluster, Dice};
+use setstone_clients::start_cluster;
 
 /// Number of strangers, the sources of hostile traffic, at a time.
 const STRANGERS: u64 = 12;
@@ -65,7 +64,7 @@ fn a_long_visit() {
 fn visit(time: Duration, slower: Option<f64>) {
     let seed = variable("STRANGERS_SEED", 1);
     println!("seed {seed}, {time:?}");
-    let mut cluster = Cluster::start("strangers");
+    let mut cluster = start_cluster();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let endpoints: Vec<String> = cluster.endpoints().split(',').map(str::to_owned).collect();
     let others = || runtime.spawn(others(endpoints.clone(), BEFORE));
@@ -74,7 +73,8 @@ fn visit(time: Duration, slower: Option<f64>) {
     let sizes_before = sizes(&cluster);
     println!("before: {before}; memory and descriptors {sizes_before:?}");
 
-    let ports = cluster.ports();
+    let ports_of = |host| [CLIENT_PORT, PEER_PORT, ADMIN_PORT].map(|port| SocketAddr::new(host, port));
+    let ports: Vec<_> = cluster.iter().flat_map(|member| ports_of(member.client.ip())).collect();
     let stop = Arc::new(AtomicBool::new(false));
     let counts: Arc<Vec<AtomicU64>> = Arc::new(attacks::NAMES.iter().map(|_| AtomicU64::new(0)).collect());
     let strangers: Vec<_> = (0..STRANGERS)
@@ -90,7 +90,7 @@ fn visit(time: Duration, slower: Option<f64>) {
         runtime.block_on(forget(&endpoints[0]));
         println!("during: {now}; memory and descriptors {:?}", sizes(&cluster));
         during.push(now);
-        assert!(cluster.all_run(), "a member ended");
+        cluster.iter_mut().for_each(|member| member.process().assert_runs());
     }
     stop.store(true, Ordering::SeqCst);
     let sent: u64 = strangers.into_iter().map(|thread| thread.join().unwrap()).sum();

@@ -1,7 +1,5 @@
 //! Object stores on loopback: servers with the protocols of Amazon and Azure. There is none for Google's:
 //! fake-gcs-server 1.56 takes no uploads in parts, and does not find objects whose names are escaped.
-//!
-//! The unit tests of `backups::place` and the life in `tests/cluster` use this file too.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -9,16 +7,18 @@ use std::process::Command;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use chrono::DateTime;
-use harness::blocking::block_on;
-use harness::{Process, web};
 
-use super::free_address;
+use crate::blocking::block_on;
+use crate::command::without_variables;
+use crate::ports::free_address;
+use crate::{Process, web};
 
 /// The protocol of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cloud {
+    /// S3.
     Amazon,
+    /// Azure Blob Storage.
     Azure,
 }
 
@@ -29,11 +29,12 @@ const KEY: &str = "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6t
 /// A server on loopback, with the bucket `backups`. Each protocol needs a program on the `PATH`, which
 /// `.ci/object-stores` builds.
 pub struct ObjectStore {
+    /// Protocol of the server.
     pub cloud: Cloud,
+    /// Address of the server, as `host:port`.
     pub address: String,
     _process: Process,
     /// Has the files of the bucket in `buckets/backups`.
-    #[allow(dead_code)]
     pub directory: tempfile::TempDir,
 }
 
@@ -96,7 +97,7 @@ impl ObjectStore {
         for name in ["buckets/backups", "metadata"] {
             std::fs::create_dir_all(directory.path().join(name)).unwrap();
         }
-        let address = free_address();
+        let address = free_address().to_string();
         let (_, port) = address.rsplit_once(':').unwrap();
         let mut process =
             Process::start(Command::new(cloud.program()).args(cloud.arguments(port, directory.path())));
@@ -108,13 +109,15 @@ impl ObjectStore {
         store
     }
 
+    /// Adds the settings for this server, or for one in front of it, to a command.
+    pub fn settings<'a>(&self, command: &'a mut Command, address: &str) -> &'a mut Command {
+        without_variables(command, &["AWS_", "GOOGLE_", "GCE_", "AZURE_"]);
+        command.envs(self.cloud.variables(address))
+    }
+
     /// Creates the container `backups`, with a signed request.
     fn create_container(&self) {
-        let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
-        let date = DateTime::from_timestamp(since.as_secs().cast_signed(), 0)
-            .unwrap()
-            .format("%a, %d %b %Y %H:%M:%S GMT")
-            .to_string();
+        let date = httpdate::fmt_http_date(std::time::SystemTime::now());
         let signed = format!("x-ms-date:{date}\nx-ms-version:2021-08-06\n/{ACCOUNT}/{ACCOUNT}/backups");
         let signed = format!("PUT{}{signed}\nrestype:container", "\n".repeat(12));
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &BASE64_STANDARD.decode(KEY).unwrap());

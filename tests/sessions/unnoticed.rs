@@ -1,18 +1,19 @@
 //! Clients without retries run through planned operations of members with etcd's command line.
 //!
-//! `SETSTONE_BIN` names the binary. `tests/cluster/unnoticed.rs` of the workspace covers pods.
-
-mod world;
+//! `tests/cluster/unnoticed.rs` covers pods.
 
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use etcd_client::{Client, Txn, TxnOp};
 use harness::bystander::{self, Bystander};
 use harness::command::{command, etcd_directory, succeeds};
-use world::balancer::Balancer;
-use world::cluster::{Cluster, store};
-use world::{languages, session};
+use harness::{Cluster, Signal};
+use setstone::proto::etcdserverpb::kv_client::KvClient;
+use setstone::proto::etcdserverpb::request_op::Request;
+use setstone::proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
+
+use super::balancer::Balancer;
+use super::{languages, session, store, support};
 
 /// Number of rolling restarts in a comparison.
 const ROUNDS: usize = 2;
@@ -25,17 +26,15 @@ struct Site {
 
 impl Site {
     /// Starts a cluster with enough keys that the start of a member takes a while.
-    async fn start(name: &str, store: Vec<String>, keys: usize) -> Self {
-        let cluster = Cluster::start_with(name, store);
-        let mut client = Client::connect([cluster.members()[0].client_url()], None).await.unwrap();
+    async fn start(store: &[String], keys: usize) -> Self {
+        let cluster = Cluster::on_three_hosts(store);
+        let mut client = KvClient::new(support::channel(cluster[0].client).await);
         for batch in 0..keys / 100 {
-            let puts = (0..100).map(|at| TxnOp::put(format!("bulk/{batch}/{at}"), "", None));
-            client.txn(Txn::new().and_then(Vec::from_iter(puts))).await.unwrap();
+            let put = |at| PutRequest { key: format!("bulk/{batch}/{at}").into(), ..PutRequest::default() };
+            let puts = (0..100).map(|at| RequestOp { request: Some(Request::RequestPut(put(at))) });
+            client.txn(TxnRequest { success: puts.collect(), ..TxnRequest::default() }).await.unwrap();
         }
-        Self {
-            balancer: Balancer::start(cluster.members().iter().map(|member| member.client).collect()),
-            cluster,
-        }
+        Self { balancer: Balancer::start(cluster.iter().map(|member| member.client).collect()), cluster }
     }
 
     /// Returns the arguments of a bystander.
@@ -44,10 +43,12 @@ impl Site {
     }
 
     async fn restart(&mut self, index: usize) {
-        let address = self.cluster.members()[index].client;
+        let address = self.cluster[index].client;
         self.balancer.remove(address);
-        self.cluster.terminate(index).await;
-        self.cluster.restart();
+        let mut process = self.cluster[index].process.take().unwrap();
+        process.signal(Signal::TERM);
+        process.ended().await;
+        self.cluster.start_stopped("new");
         self.balancer.add(address);
     }
 }
@@ -58,24 +59,26 @@ fn etcdctl(endpoints: &str, arguments: &[&str]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "slow and weekly clients: needs etcd, bystander"]
 async fn go_notices_no_planned_operation() {
-    let mut site = Site::start("unnoticed", store(), 5_000).await;
+    let mut site = Site::start(&store(), 5_000).await;
     let mut client = Bystander::start(bystander::go(&[]).args(site.clients())).await;
     for index in 0..3 {
         client.notices_nothing("a restart", async || site.restart(index).await).await;
     }
     let replace = async || {
         let leader = site.cluster.leader();
-        let (member, other) =
-            (&site.cluster.members()[leader], site.cluster.members()[(leader + 1) % 3].client_url());
+        let (member, other) = (&site.cluster[leader], site.cluster[(leader + 1) % 3].client_url());
         let (address, list) = (member.client, etcdctl(&other, &["member", "list"]));
         let (name, peer) = (member.name.clone(), member.peer_url());
         let (id, _) = list.lines().find(|line| line.contains(&peer)).unwrap().split_once(',').unwrap();
         site.balancer.remove(address);
         etcdctl(&other, &["member", "remove", id]);
-        site.cluster.erase_removed(leader).await;
+        // A removed member ends by itself.
+        site.cluster[leader].process.take().unwrap().ended().await;
+        std::fs::remove_dir_all(&site.cluster[leader].data).unwrap();
         etcdctl(&other, &["member", "add", &name, "--peer-urls", &peer]);
-        site.cluster.start_in_state("existing");
+        site.cluster.start_stopped("existing");
         site.balancer.add(address);
     };
     client.notices_nothing("the removal of the leader, and a new member in its place", replace).await;
@@ -92,14 +95,14 @@ fn program(library: &str) -> Command {
     if !matches!(library, "java" | "node") {
         program.arg(library);
     }
-    session::prepare(library, prepare);
+    session::prepare(&format!("{library}-bystander"), prepare);
     program
 }
 
 /// Returns the failures of a library's clients in rolling restarts, by worker and error.
-async fn failures(library: &str, name: &str, store: Vec<String>) -> BTreeMap<String, usize> {
+async fn failures(library: &str, name: &str, store: &[String]) -> BTreeMap<String, usize> {
     let mut program = program(library);
-    let mut site = Site::start(&format!("{library}-{name}"), store, 20_000).await;
+    let mut site = Site::start(store, 20_000).await;
     // Over HTTP/1, a client has only one endpoint.
     program.args(site.clients().iter().take(if library == "etcd3gw" { 1 } else { 2 }));
     let (mut client, mut calls) = (Bystander::start(&mut program).await, 0);
@@ -122,8 +125,8 @@ async fn failures(library: &str, name: &str, store: Vec<String>) -> BTreeMap<Str
 
 /// Prints the failures with both stores. Their number with etcd varies from run to run, so it is no limit.
 async fn notices_no_restart(library: &str) {
-    failures(library, "etcd", vec![etcd_directory().join("etcd").display().to_string()]).await;
-    let mut ours = failures(library, "setstone", store()).await;
+    failures(library, "etcd", &[etcd_directory().join("etcd").display().to_string()]).await;
+    let mut ours = failures(library, "setstone", &store()).await;
     // Node's library sends calls to its hosts in turn, also to one that is down. No server can prevent that.
     ours.retain(|error, _| {
         !(library == "node" && error.starts_with("all/") && error.contains("No connection established"))
@@ -132,26 +135,31 @@ async fn notices_no_restart(library: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "weekly clients: needs etcd, mvn"]
 async fn java_beside_etcd() {
     notices_no_restart("java").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "weekly clients: needs etcd, npm"]
 async fn node_beside_etcd() {
     notices_no_restart("node").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "weekly clients: needs etcd, python3"]
 async fn python_etcd3_beside_etcd() {
     notices_no_restart("etcd3").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "weekly clients: needs etcd, python3"]
 async fn python_aetcd_beside_etcd() {
     notices_no_restart("aetcd").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "weekly clients: needs etcd, python3"]
 async fn python_etcd3gw_beside_etcd() {
     notices_no_restart("etcd3gw").await;
 }

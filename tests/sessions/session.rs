@@ -11,11 +11,11 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use harness::Process;
 use harness::blocking::retry;
 use harness::files::tail;
+use harness::{Cluster, Process};
 
-use super::cluster::{Cluster, is_etcd};
+use super::store;
 
 /// Timeout of a session.
 const DEADLINE: Duration = Duration::from_secs(180);
@@ -24,7 +24,7 @@ const PREPARE: Duration = Duration::from_secs(400);
 
 /// Returns the folder with the programs of a language.
 pub fn folder(language: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(language)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(language)
 }
 
 /// Returns a folder for build results. It is kept, so that a second run downloads nothing.
@@ -35,7 +35,7 @@ pub fn built(name: &str) -> PathBuf {
 }
 
 /// Runs a command, which must succeed. `log` receives its output.
-pub fn run(command: &mut Command, log: &Path, deadline: Duration) {
+fn run(command: &mut Command, log: &Path, deadline: Duration) {
     let file = File::create(log).unwrap();
     // A separate process group, so that its children end with it.
     let mut process = Process::start_with(command.process_group(0), |command| {
@@ -49,6 +49,10 @@ pub fn run(command: &mut Command, log: &Path, deadline: Duration) {
 pub fn prepare(name: &str, commands: Vec<Command>) -> PathBuf {
     let folder = built(&format!("{name}-log"));
     for (number, mut command) in commands.into_iter().enumerate() {
+        // One at a time for each tool, because Maven does not lock its local repository.
+        let tool = Path::new(command.get_program()).file_name().unwrap();
+        let turn = File::create(built("locks").join(tool)).unwrap();
+        turn.lock().unwrap();
         run(&mut command, &folder.join(format!("prepare-{number}.log")), PREPARE);
     }
     folder
@@ -61,7 +65,7 @@ pub fn session(name: &str, prepare: Vec<Command>, mut program: Command) {
     let folder = self::prepare(name, prepare);
     let prepared = begin.elapsed();
     let begin = Instant::now();
-    let cluster = Arc::new(Mutex::new(Cluster::start(name)));
+    let cluster = Arc::new(Mutex::new(Cluster::on_three_hosts(&store())));
     let control = super::control::listen(Arc::clone(&cluster));
     let endpoints = cluster.lock().unwrap().endpoints();
     let started = begin.elapsed();
@@ -74,7 +78,7 @@ pub fn session(name: &str, prepare: Vec<Command>, mut program: Command) {
     let done = text.lines().find_map(|line| line.strip_prefix("done ")).expect("it says that it is done");
     assert_eq!(done.parse(), Ok(held.len()), "{text}");
     assert!(!held.is_empty());
-    let of = if is_etcd() { " (etcd)" } else { "" };
+    let of = if store().len() == 1 { " (etcd)" } else { "" };
     for scenario in held {
         println!("{name}{of}: {scenario} s");
     }

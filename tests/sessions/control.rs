@@ -4,7 +4,7 @@
 //! * `kill-leader`: kills the leader's process; answers its endpoint
 //! * `restart`: starts the stopped members; answers `ok` when all serve
 //! * `leader`: answers the endpoint of the leader
-//! * `another`: prepares another member for the session to add; answers its peer address as `host:port`
+//! * `another`: prepares a fourth member for the session to add; answers its peer address as `host:port`
 //! * `start-added`: starts that member
 //! * `forget`: stops it for good
 
@@ -12,39 +12,38 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 
+use harness::Cluster;
 use harness::mock::Server;
-
-use super::cluster::Cluster;
 
 /// Starts a server for these requests. It answers one at a time, because a session waits for each answer.
 pub fn listen(cluster: Arc<Mutex<Cluster>>) -> Server {
-    Server::start(move |stream| drop(answer(stream, &cluster)))
+    Server::start(move |stream| drop(answer(&stream, &cluster)))
 }
 
-fn answer(stream: TcpStream, cluster: &Mutex<Cluster>) -> std::io::Result<()> {
+fn answer(mut stream: &TcpStream, cluster: &Mutex<Cluster>) -> std::io::Result<()> {
     let mut line = String::new();
-    BufReader::new(&stream).read_line(&mut line)?;
+    BufReader::new(stream).read_line(&mut line)?;
     let mut cluster = cluster.lock().unwrap();
     let text = match line.trim() {
         "kill-leader" => {
             let leader = cluster.kill_leader();
-            cluster.members()[leader].client.to_string()
+            cluster[leader].client.to_string()
         }
         "restart" => {
-            cluster.restart();
+            cluster.start_stopped("new");
             "ok".to_owned()
         }
-        "leader" => cluster.members()[cluster.leader()].client.to_string(),
-        "another" => cluster.another().peer_url().trim_start_matches("http://").to_owned(),
+        "leader" => cluster[cluster.leader()].client.to_string(),
+        "another" => cluster.add("m3").peer_url().trim_start_matches("http://").to_owned(),
         "start-added" => {
-            cluster.start_added();
+            cluster.spawn_stopped("existing");
             "ok".to_owned()
         }
         "forget" => {
-            cluster.forget_last();
+            cluster.pop().unwrap();
             "ok".to_owned()
         }
         other => format!("unknown: {other}"),
     };
-    writeln!(&stream, "{text}")
+    writeln!(stream, "{text}")
 }

@@ -1,42 +1,15 @@
-//! Record of what the load saw.
+//! Record of what the load saw: the history of its calls, and the times for its reports.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use harness::history::{History, Outcome};
+use parking_lot::Mutex;
 use serde::Serialize;
-use setstone::client::KeyValue;
 
 /// Returns this pod's clock in milliseconds.
 pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
-}
-
-/// Outcome of a write.
-#[derive(Clone, Debug)]
-pub enum Outcome {
-    /// The write was acknowledged at this revision, or the increment with this sum.
-    Acknowledged(i64),
-    /// The answer says that the write did not happen.
-    Failed(String),
-    /// The write may have happened.
-    Unknown(String),
-}
-
-/// A write. No two have the same value.
-#[derive(Clone, Debug)]
-pub struct Write {
-    pub key: String,
-    pub value: String,
-    pub outcome: Outcome,
-}
-
-/// Result of a linearizable read.
-pub struct Read {
-    pub key: String,
-    pub revision: i64,
-    pub found: Option<KeyValue>,
 }
 
 /// The end of a call, with or without an answer.
@@ -47,12 +20,9 @@ struct Moment {
 }
 
 #[derive(Default)]
-pub struct History {
-    /// Highest revision or sum of an acknowledged write.
-    pub acknowledged: AtomicI64,
+pub struct Record {
+    pub history: History,
     moments: Mutex<Vec<Moment>>,
-    violations: Mutex<Vec<String>>,
-    reads: Mutex<Vec<Read>>,
     failed_reads: Mutex<Vec<(u64, String)>>,
 }
 
@@ -71,53 +41,28 @@ pub struct Report {
     errors: BTreeMap<String, usize>,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl History {
-    pub fn wrote(&self, asked: u64, outcome: &Outcome) {
+impl Record {
+    /// Notes that a write, which began at the time `asked`, ends now.
+    pub fn write_ended(&self, asked: u64, outcome: &Outcome) {
         let failure = match outcome {
-            Outcome::Acknowledged(revision) => {
-                self.acknowledged.fetch_max(*revision, Ordering::SeqCst);
-                None
-            }
+            Outcome::Acknowledged(_) => None,
             Outcome::Failed(why) => Some((false, why.clone())),
             Outcome::Unknown(why) => Some((true, why.clone())),
         };
-        locked(&self.moments).push(Moment { asked, answered: now(), failure });
-    }
-
-    pub fn read(&self, read: Read) {
-        locked(&self.reads).push(read);
+        self.moments.lock().push(Moment { asked, answered: now(), failure });
     }
 
     pub fn read_failed(&self, why: String) {
-        locked(&self.failed_reads).push((now(), why));
+        self.failed_reads.lock().push((now(), why));
     }
 
-    pub fn violation(&self, what: String) {
-        locked(&self.violations).push(what);
-    }
-
+    /// Returns the violations that the calls have shown by themselves.
     pub fn violations(&self) -> Vec<String> {
-        locked(&self.violations).clone()
-    }
-
-    /// Returns the number of answered linearizable reads.
-    pub fn reads(&self) -> usize {
-        locked(&self.reads).len()
-    }
-
-    /// Returns an evenly spread selection of the reads.
-    pub fn sample(&self, most: usize) -> Vec<(String, i64, Option<KeyValue>)> {
-        let reads = locked(&self.reads);
-        let step = reads.len().div_ceil(most).max(1);
-        reads.iter().step_by(step).map(|read| (read.key.clone(), read.revision, read.found.clone())).collect()
+        self.history.violations().iter().map(ToString::to_string).collect()
     }
 
     pub fn report(&self, since: u64) -> Report {
-        let moments = locked(&self.moments);
+        let moments = self.moments.lock();
         let mut report = Report {
             acknowledged: 0,
             failed: 0,
@@ -145,7 +90,7 @@ impl History {
             }
         }
         report.gap = report.gap.max(now().saturating_sub(last));
-        for (_, why) in locked(&self.failed_reads).iter().filter(|(at, _)| *at >= since) {
+        for (_, why) in self.failed_reads.lock().iter().filter(|(at, _)| *at >= since) {
             report.failed_reads += 1;
             *report.errors.entry(format!("read: {why}")).or_default() += 1;
         }

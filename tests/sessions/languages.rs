@@ -1,4 +1,6 @@
 //! Programs in other languages. Each function returns the commands that prepare a program, and the one that runs it.
+//!
+//! Each program has its own folder for build results, because tests run at the same time.
 
 use std::process::Command;
 
@@ -12,7 +14,7 @@ pub fn command(program: &str, arguments: &[&str], language: &str) -> Command {
 }
 
 pub fn java(class: &str) -> (Vec<Command>, Command) {
-    let target = built("java");
+    let target = built(&format!("java-{class}"));
     let goals = ["--batch-mode", "--quiet", "compile", "dependency:copy-dependencies"];
     let mut build = command("mvn", &goals, "java");
     build.arg(format!("-DbuildDirectory={}", target.display()));
@@ -22,7 +24,7 @@ pub fn java(class: &str) -> (Vec<Command>, Command) {
 }
 
 pub fn node(package: &str, script: &str) -> (Vec<Command>, Command) {
-    let target = built(package);
+    let target = built(&format!("{package}-{script}"));
     let mut copy = command("cp", &["package.json", "package-lock.json", script], package);
     copy.arg(&target);
     let mut install = Command::new("npm");
@@ -32,9 +34,8 @@ pub fn node(package: &str, script: &str) -> (Vec<Command>, Command) {
     (vec![copy, install], run)
 }
 
-/// Each package has a virtual environment.
 pub fn python(package: &str, script: &str) -> (Vec<Command>, Command) {
-    let environment = built(&format!("python-{package}"));
+    let environment = built(&format!("python-{package}-{script}"));
     let mut create = Command::new("python3");
     create.args(["-m", "venv"]).arg(&environment);
     let bin = environment.join("bin");

@@ -1,18 +1,38 @@
 //! Runs sessions of clients in other languages. Each has its own cluster of three, whose leader is killed and
 //! restarted during the session.
 //!
-//! `SETSTONE_BIN` names the binary. A missing language fails its test; to run only some, name them. The test of the web
-//! pages runs only with `--ignored` or `--include-ignored`.
+//! The programs are in `tests/clients`. `SETSTONE_BIN` may name another binary for the members, and
+//! `SETSTONE_STORE=DIR/etcd` runs a session against etcd itself.
+//!
+//! * `session.rs`: one program and its cluster, with a deadline
+//! * `control.rs`: the requests of a session, over TCP
+//! * `languages.rs`: how programs are built and started
+//! * `unnoticed.rs`: clients without retries run through planned operations
+//! * `balancer.rs`: one address for all members
 
-mod world;
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
+
+mod balancer;
+mod control;
+mod languages;
+mod session;
+#[path = "../support/mod.rs"]
+mod support;
+mod unnoticed;
 
 use std::path::PathBuf;
 use std::process::Command;
 
-use world::languages::{self, command};
-use world::session::{built, folder, session};
+use languages::command;
+use session::{built, folder, session};
+
+/// Returns the program of the members under test.
+fn store() -> Vec<String> {
+    harness::etcd::program(support::measured_binary)
+}
 
 #[test]
+#[ignore = "slow and weekly clients: needs etcd"]
 fn etcdctl() {
     let mut run = Command::new("bash");
     run.arg(folder("etcdctl").join("session.sh")).env("ETCD_BIN", harness::command::etcd_directory());
@@ -20,6 +40,7 @@ fn etcdctl() {
 }
 
 #[test]
+#[ignore = "slow and weekly clients: needs go"]
 fn go() {
     let binary = built("go").join("session");
     let mut build = command("go", &["build", "-mod=readonly", "-trimpath", "-o"], "go");
@@ -28,12 +49,14 @@ fn go() {
 }
 
 #[test]
+#[ignore = "weekly clients: needs mvn"]
 fn java() {
     let (prepare, run) = languages::java("Session");
     session("java", prepare, run);
 }
 
 #[test]
+#[ignore = "weekly clients: needs npm"]
 fn node() {
     let (prepare, run) = languages::node("node", "session.js");
     session("node", prepare, run);
@@ -48,7 +71,7 @@ fn chromium() -> Option<PathBuf> {
 }
 
 #[test]
-#[ignore = "slow: needs chromium"]
+#[ignore = "slow and weekly clients: needs npm, chromium"]
 fn browser() {
     let chromium = chromium().expect("Chromium must be on the PATH");
     let (prepare, mut run) = languages::node("browser", "session.js");
@@ -63,21 +86,25 @@ fn python(name: &str) {
 }
 
 #[test]
+#[ignore = "weekly clients: needs python3"]
 fn python_etcd3() {
     python("etcd3");
 }
 
 #[test]
+#[ignore = "weekly clients: needs python3"]
 fn python_aetcd() {
     python("aetcd");
 }
 
 #[test]
+#[ignore = "weekly clients: needs python3"]
 fn python_etcd3gw() {
     python("etcd3gw");
 }
 
 #[test]
+#[ignore = "weekly clients: needs python3"]
 fn patroni() {
     python("patroni");
 }
