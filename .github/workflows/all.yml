@@ -30,6 +30,7 @@ jobs:
           - units properties planted
           - stories
           - simulation sweep
+          - fuzz
           - upgrade
           - release tour in-use soak
           - monitoring large aged lag apiserver

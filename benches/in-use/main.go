@@ -66,7 +66,7 @@ func (s *setup) parse(flags *flag.FlagSet, arguments []string) error {
 // setstoneConfig returns the configuration of a Setstone cluster. The caller's flags come last.
 func (s *setup) setstoneConfig(flags ...string) (clusterConfig, error) {
 	if _, err := os.Stat(s.setstone); err != nil {
-		return clusterConfig{}, fmt.Errorf("%w; run `cargo build --release`, or pass --setstone", err)
+		return clusterConfig{}, fmt.Errorf("%w; run `cargo build -p setstone --release`, or pass --setstone", err)
 	}
 	flags = append(flags, strings.Fields(s.flags)...)
 	return clusterConfig{system: setstoneSystem, binary: s.setstone, flags: flags, parent: s.data}, nil

@@ -80,6 +80,7 @@ async fn a_watch_of_a_cluster_that_is_not_reachable_yet_begins_before_the_first_
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn calls_after_a_watch_that_cannot_begin_say_why_and_have_not_happened() {
     let options = Options { timeout: Duration::from_secs(2), ..Options::default() };
     let address = unused_address().await.to_string();

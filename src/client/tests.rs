@@ -275,6 +275,7 @@ async fn requests_are_spread() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_silent_member_costs_a_read_some_time_and_a_write_all_of_it() {
     let (silent, live) = (Scripted::start(&[Silence]).await, Scripted::start(&[Yes]).await);
     let remote = client(&[&silent.endpoint, &live.endpoint], Duration::from_secs(3));

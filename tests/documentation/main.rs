@@ -179,12 +179,18 @@ fn the_table_of_versions_ends_with_this_version_and_its_level() {
 
 #[test]
 fn every_release_is_in_the_table_and_is_tested() {
-    let commits: BTreeSet<_> = versions().0.into_iter().map(|release| release.commit).collect();
+    let (table, list) = (versions().0, harness::releases::all());
+    let documented: Vec<_> = table.iter().map(|row| (&*row.commit, &*row.number, row.level.0)).collect();
+    let listed: Vec<_> =
+        list.iter().map(|release| (release.commit, release.version, release.level)).collect();
+    assert_eq!(documented, listed, "docs/upgrading.md and tests/releases/list.txt differ");
+
+    let commits: BTreeSet<_> = list.iter().map(|release| release.commit.to_owned()).collect();
     let stores = std::fs::read_dir(root().join("tests/fixtures/releases")).unwrap();
     assert_eq!(commits, stores.map(|store| store.unwrap().file_name().into_string().unwrap()).collect());
-    for file in ["tests/releases/main.rs", "tests/cluster/upgrade.rs", ".ci/all"] {
-        let text = std::fs::read_to_string(root().join(file)).unwrap();
-        assert!(commits.iter().all(|commit| text.contains(commit)), "{file} lacks one of {commits:?}");
+    let programs = std::fs::read_to_string(root().join("tests/releases/main.rs")).unwrap();
+    for commit in commits {
+        assert!(programs.contains(&format!("{commit};")), "tests/releases has no program for {commit}");
     }
 }
 

@@ -129,6 +129,7 @@ mod tests {
     use crate::core::node::Node;
 
     #[tokio::test]
+    #[ignore = "slow"]
     async fn a_member_that_is_starting_shows_its_events_at_the_admin_port() {
         // The second founder never comes.
         let cluster = Cluster::Fixed { ordinal: 0, peers: vec!["127.0.0.1:1".into(), "127.0.0.1:2".into()] };

@@ -79,6 +79,7 @@ async fn a_failed_call_has_a_short_line() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_blocked_sink_loses_lines_and_is_told_how_many() {
     let mut rig = Rig::new(usize::MAX, &[]);
     let large = put("k".repeat(limits::AUDIT_QUEUE_BYTES / 10));

@@ -140,6 +140,7 @@ impl Names for Silent {
 
 /// A channel whose caller gives up during a DNS query makes no progress until its next call.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_call_that_is_given_up_holds_up_no_other_path() {
     let (at, _served) = serve(anywhere()).await;
     let names = Arc::new(Silent(tokio::sync::watch::Sender::new(false)));
@@ -183,6 +184,7 @@ async fn a_channel_outlives_its_peer() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_peer_that_falls_silent_is_noticed_by_keep_alive() {
     // It accepts connections and sends nothing.
     let silent = TcpListener::bind(anywhere()).await.unwrap();

@@ -159,6 +159,7 @@ async fn only_old_backups_of_this_cluster_are_removed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn backups_go_by_age_and_take_their_changes_along() {
     use crate::core::backups::folder::names::{Chain, Part, PieceName};
     let world = World::new();

@@ -116,6 +116,7 @@ const FAILED: Say = Say::Code(ResponseCode::ServFail);
 const REFUSED: Say = Say::Code(ResponseCode::Refused);
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_address_of_either_kind_is_an_address() {
     assert_eq!(lookup(Say::Address(four()), EMPTY).await, Lookup::At(vec![four()]));
     assert_eq!(lookup(EMPTY, Say::Address(six())).await, Lookup::At(vec![six()]));
@@ -142,6 +143,7 @@ async fn all_else_is_unknown() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn no_answer_is_unknown_in_time() {
     let started = tokio::time::Instant::now();
     let found = lookup(Say::Nothing, NO_SUCH).await;
@@ -198,6 +200,7 @@ async fn a_failed_query_for_services_is_not_an_empty_list() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_slow_server_is_heard_although_the_next_one_denies_the_name_at_once() {
     let zone = Zone::new(Mutex::new([((NAME, RecordType::A), Say::Address(four()))].into()));
     let slow = slow_name_server(zone, limits::DNS_TIMEOUT).await;

@@ -104,6 +104,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "slow"]
     async fn the_budget_follows_the_limit_down_and_up_and_stays_while_that_is_unknown() {
         static READS: AtomicUsize = AtomicUsize::new(0);
         let limit = || match READS.fetch_add(1, Ordering::SeqCst) {

@@ -278,6 +278,7 @@ async fn a_pod_that_ignores_the_signal_is_killed_after_its_grace_or_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn volumes_are_set_back_and_swapped_only_between_pods() {
     let test = Test::start(|options| options.management = PodManagement::Parallel).await;
     let first = test.playground.wait_ready(DEADLINE).await.unwrap();

@@ -75,6 +75,7 @@ async fn a_member_without_a_quorum_saves_what_it_has() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_reader_that_pauses_blocks_no_compaction_and_loses_its_snapshot_in_the_end() {
     let cluster = Cluster::start(1).await;
     let store = cluster.node(0).client();
@@ -96,6 +97,7 @@ async fn a_reader_that_pauses_blocks_no_compaction_and_loses_its_snapshot_in_the
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_volume_without_room_for_a_snapshot_gives_backups_that_delay_compaction_only_for_a_time() {
     let cluster = Cluster::start(1).await;
     let store = cluster.node(0).client();

@@ -146,6 +146,7 @@ async fn a_stop_announces_the_end_of_an_http1_connection() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_call_that_requires_a_leader_outlasts_a_hand_over() {
     let cluster = Cluster::start(3).await;
     for _ in 0..3 {

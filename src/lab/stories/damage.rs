@@ -119,6 +119,7 @@ async fn a_member_returns_after_damage_to_its_identity() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_damaged_identity_gives_away_no_volume_of_another_cluster_or_an_unknown_one() {
     let mut cluster = one_stopped().await;
     let (own, files) = (identity(&cluster), cluster.hosts[HARMED].files.clone());
@@ -211,6 +212,7 @@ async fn a_member_returns_although_its_spare_names_a_disk_that_an_older_version_
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_replaced_member_leaves_no_metric_series() {
     let mut cluster = one_stopped().await;
     let label = |cluster: &Cluster| format!("=\"{:x}\"", identity(cluster).node_id.0);

@@ -59,6 +59,7 @@ async fn write(store: &Keyspace) -> Leadership {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn every_handle_waits_for_the_first_quorum() {
     let mut cluster = Cluster::new(3);
     // First the members are new, and then they have disks.

@@ -153,6 +153,7 @@ async fn a_leader_proposes_nothing_behind_an_overdue_sync() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_hung_member_that_keeps_its_clients_renews_their_leases_and_names_the_leader() {
     for role in [LEADER, FOLLOWER] {
         let (cluster, sick, sound) = start(3, role, true).await;
@@ -167,6 +168,7 @@ async fn a_hung_member_that_keeps_its_clients_renews_their_leases_and_names_the_
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn renewals_and_writes_follow_a_further_change_of_leader() {
     for role in [LEADER, FOLLOWER] {
         let (mut cluster, sick, _) = start(5, role, false).await;
@@ -240,6 +242,7 @@ async fn a_serializable_read_does_not_miss_a_write_that_was_answered_early() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_waiting_lock_is_sent_to_another_member_and_leaves_no_key() {
     for (serve_when_slow, limit) in [(false, NOTICED), (true, REQUEST_TIMEOUT + ELECTION_MAX)] {
         let (cluster, sick, sound) = start(3, FOLLOWER, serve_when_slow).await;

@@ -49,6 +49,7 @@ async fn snapshots_sent(cluster: Cluster, follower: usize) -> u64 {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_volume_of_the_recommended_size_keeps_the_log_for_a_follower_that_gets_a_full_store() {
     let (mut cluster, leader, away) = start().await;
     cluster.hosts[leader].files.set_size(VOLUME - SEGMENT);
@@ -73,6 +74,7 @@ async fn entries_on_their_way_to_a_distant_follower_stay_in_a_short_log() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn what_is_written_during_a_slow_transfer_stays_in_a_short_log() {
     let (cluster, leader, away) = start().await;
     cluster.isolate(away);

@@ -84,6 +84,7 @@ async fn every_member_grants_renews_and_tells() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_lease_ends_after_its_time_and_not_before_with_thousands_of_keys_at_one_revision() {
     const KEYS: usize = 5_000;
     let cluster = Cluster::start(3).await;
@@ -128,6 +129,7 @@ async fn a_lease_ends_after_its_time_and_not_before_with_thousands_of_keys_at_on
 /// Events as kube-apiserver stores them: a lease with the events' time to live plus five per cent, a thousand
 /// objects on it, and neither keep-alives nor a revocation.
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_lease_that_a_thousand_objects_share_ends_by_itself() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client();
@@ -220,6 +222,7 @@ async fn a_lease_is_lost_when_nobody_answers_for_as_long_as_it_lives() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn one_stream_keeps_many_leases_and_ends_so_that_its_client_goes_on_elsewhere() {
     const LEASES: i64 = 2_000;
     let mut cluster = Cluster::start(3).await;

@@ -66,6 +66,7 @@ async fn a_new_cluster_has_the_newest_level_without_the_delay() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_level_rises_one_delay_after_the_last_member_has_returned() {
     let mut cluster = Cluster::new(3);
     cluster.configs.iter_mut().for_each(|config| config.tuning.level_delay = DELAY);

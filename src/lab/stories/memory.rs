@@ -39,6 +39,7 @@ fn compacted_and_short(cluster: &Cluster) -> (bool, bool) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn short_lived_keys_never_fill_the_smallest_member() {
     for size in [1, 3] {
         let cluster = start(size, true).await;

@@ -48,6 +48,7 @@ async fn after(cluster: &Cluster, time: Duration) -> (u64, usize) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_leader_stays_by_default_and_if_no_voter_is_preferred_by_both_settings() {
     // A member without the setting looks like one of an older version. The last settings form a cycle.
     for preferred in [["", "", ""], ["c", "c", ""], ["b", "c", "a"]] {
@@ -58,6 +59,7 @@ async fn the_leader_stays_by_default_and_if_no_voter_is_preferred_by_both_settin
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn different_settings_cause_one_hand_over_and_an_event_says_why() {
     let cluster = start(["b", "abc", "c"]).await;
     assert_eq!(after(&cluster, 2 * LATEST).await, (1, 1));
@@ -68,6 +70,7 @@ async fn different_settings_cause_one_hand_over_and_an_event_says_why() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn move_leader_restarts_the_delay_and_no_call_fails_in_the_hand_over() {
     let cluster = start(["c"; 3]).await;
     assert_eq!(after(&cluster, DELAY / 2).await, (0, 0));
@@ -87,6 +90,7 @@ async fn move_leader_restarts_the_delay_and_no_call_fails_in_the_hand_over() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_flapping_member_leads_only_once_it_is_steady_and_its_crash_delays_no_election() {
     let mut cluster = start(["c"; 3]).await;
     for _ in 0..3 {
@@ -114,6 +118,7 @@ async fn a_voter_with_a_hung_disk_is_not_chosen() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_stopping_voter_is_not_chosen() {
     let mut cluster = start(["c"; 3]).await;
     cluster.stop(2).await;

@@ -94,6 +94,7 @@ async fn is_compacted(store: &Embedded, revision: i64) -> bool {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn overwriting_never_fills_the_store_and_recent_history_stays() {
     let cluster = start(1, 4 * MIB, true).await;
     let store = cluster.node(0).client();
@@ -118,6 +119,7 @@ async fn many_writers_of_small_values_never_fill_a_store_in_memory() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn writes_through_a_follower_are_not_refused_across_a_change_of_the_leader() {
     let cluster = start(3, 2 * MIB, true).await;
     let leader = cluster.leader().await;

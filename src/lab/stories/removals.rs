@@ -24,6 +24,7 @@ async fn remove(cluster: &Cluster, id: u64, through: usize) -> Result<usize, ton
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_removed_member_first_answers_every_write_that_it_has_accepted() {
     // Counted from the leader.
     for (leaving, through) in [(1, 0), (1, 1), (0, 0), (0, 1)] {

@@ -32,6 +32,7 @@ async fn put(cluster: &Cluster) -> i64 {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_retention_outlasts_crashes_and_new_volumes_and_is_never_cut_short() {
     for (size, loses_volumes) in [(1, false), (3, true)] {
         let (mut cluster, mut written) = (start(size, AutoCompaction::Periodic(RETENTION)).await, Vec::new());
@@ -71,6 +72,7 @@ async fn neither_the_time_of_day_nor_a_damaged_file_makes_compaction_early() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn compaction_by_revision_and_the_comparison_of_stores_get_their_turns() {
     let interval = limits::AUTO_COMPACTION_REVISION_INTERVAL;
     let mut cluster = start(1, AutoCompaction::Revision(2)).await;
@@ -88,6 +90,7 @@ async fn compaction_by_revision_and_the_comparison_of_stores_get_their_turns() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_scrub_reaches_the_last_pages() {
     let mut cluster = Cluster::start(1).await;
     let life = limits::SCRUB_SAVE_INTERVAL + SECOND;

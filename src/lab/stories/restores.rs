@@ -52,6 +52,7 @@ async fn restore_too_much(cluster: &Cluster, small: usize) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn writes_succeed_beside_a_restore_that_has_taken_the_rest_of_a_segment() {
     let cluster = Cluster::start(1).await;
     restore_too_much(&cluster, 0).await;
@@ -59,6 +60,7 @@ async fn writes_succeed_beside_a_restore_that_has_taken_the_rest_of_a_segment() 
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_restore_that_is_too_large_for_a_follower_fails_and_no_write_does() {
     let cluster = Cluster::start(2).await;
     let follower = 1 - cluster.leader().await;

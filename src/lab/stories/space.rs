@@ -91,6 +91,7 @@ async fn before_the_volume_is_full_writes_are_refused_and_they_go_on_by_themselv
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_leader_disarms_the_alarm_of_a_full_member_that_never_returns() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;

@@ -88,6 +88,7 @@ async fn only_a_pod_that_should_follow_its_set_misses_a_token() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_new_pod_is_not_retired_by_a_leader_that_has_read_an_older_size() {
     let mut cluster = Cluster::start(3).await;
     cluster.stop_all().await;

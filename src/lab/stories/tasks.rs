@@ -67,6 +67,7 @@ fn reports(node: &Node, code: Code, task: Task) -> bool {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_panic_of_any_task_fails_the_member_or_the_check_at_once() {
     for &task in Task::ALL {
         let (_cluster, node) = member_with(task).await;
@@ -86,6 +87,7 @@ async fn the_panic_of_any_task_fails_the_member_or_the_check_at_once() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_duty_that_hangs_fails_the_check_after_its_patience_until_it_continues() {
     let (_cluster, node) = member_with(Task::Backups).await;
     advance(MINUTE / 2).await;
@@ -112,6 +114,7 @@ async fn a_duty_that_hangs_fails_the_check_after_its_patience_until_it_continues
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn no_duty_of_a_sound_cluster_is_late() {
     let mut cluster = Cluster::new(3);
     cluster.configs.iter_mut().skip(1).for_each(with_upkeep);

@@ -227,6 +227,7 @@ async fn live() -> Vec<Threshold> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_answer_as_the_model_does_beyond_every_threshold() {
     let (seeds, mut left): (_, BTreeSet<_>) = (seeds(), Threshold::all().collect());
     for seed in seeds.start..seeds.end + SPARE_SEEDS {

@@ -42,6 +42,7 @@ fn snapshots_on_disk(cluster: &Cluster, member: usize) -> usize {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_repair_finishes_over_broken_connections_while_clients_write() {
     let (mut cluster, leader, harmed) = start().await;
     fill(&cluster, leader).await;
@@ -75,6 +76,7 @@ async fn a_repair_finishes_over_broken_connections_while_clients_write() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_volume_that_is_short_of_room_takes_its_snapshot_from_a_slow_follower() {
     let (mut cluster, leader, slow) = start().await;
     cluster.stop(slow).await;

@@ -133,6 +133,7 @@ async fn changes_of_other_roles_fail_no_login() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_write_that_is_always_overtaken_is_given_up() {
     let scene = Scene::start().await;
     let (results, ()) = join(scene.calls(), scene.add_roles(limits::REQUEST_TIMEOUT + 10 * WAY)).await;

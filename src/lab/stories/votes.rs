@@ -45,6 +45,7 @@ async fn exchanges(cluster: &Cluster) -> Vec<String> {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_demoted_member_returns_with_its_old_membership_in_a_cold_start() {
     let mut cluster = start(["a", "b", "c", "a"]).await;
     let begin = Instant::now();
@@ -71,6 +72,7 @@ async fn a_demoted_member_returns_with_its_old_membership_in_a_cold_start() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_rollout_moves_a_vote_only_if_a_zone_changes() {
     let mut cluster = start(["a", "b", "b", "a"]).await;
     for member in (0..4).rev() {
@@ -92,6 +94,7 @@ async fn a_rollout_moves_a_vote_only_if_a_zone_changes() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_spare_with_a_hung_disk_gets_no_vote_until_it_is_well() {
     let mut cluster = start(["a", "b", "c", "a"]).await;
     cluster.stall_disk(3);
@@ -105,6 +108,7 @@ async fn a_spare_with_a_hung_disk_gets_no_vote_until_it_is_well() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn no_call_fails_while_a_leader_gives_its_vote_to_a_lower_ordinal() {
     let mut cluster = start(["a"; 4]).await;
     cluster.crash(0).await;

@@ -69,7 +69,7 @@ pub(crate) fn run_seed<T: Send + 'static>(seed: u64, story: fn() -> LocalBoxFutu
     thread.spawn(move || sender.send(run_here(seed, story)).is_ok()).unwrap();
     result.recv_timeout(HANG).unwrap_or_else(|error| {
         let what = if error == RecvTimeoutError::Timeout { "hangs" } else { "has failed" };
-        panic!("the story {what}; repeat it with: STORY_SEEDS={seed} cargo test --lib {name}")
+        panic!("the story {what}; repeat it with: STORY_SEEDS={seed} cargo test --lib -- --include-ignored {name}")
     })
 }
 

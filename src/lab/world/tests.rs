@@ -41,7 +41,9 @@ fn a_seed_repeats_its_story_and_another_seed_does_not() {
 }
 
 #[test]
-#[should_panic(expected = "STORY_SEEDS=7 cargo test --lib lab::world::tests::a_real_socket_fails")]
+#[should_panic(
+    expected = "STORY_SEEDS=7 cargo test --lib -- --include-ignored lab::world::tests::a_real_socket_fails"
+)]
 fn a_real_socket_fails_a_story_and_the_failure_names_the_seed() {
     run_seed(7, || Box::pin(async { drop(tokio::net::TcpListener::bind("127.0.0.1:0").await) }));
 }

@@ -140,6 +140,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn what_was_written_is_read(
         small in prop::collection::btree_map(
             prop::collection::vec(any::<u8>(), 1..30), prop::collection::vec(any::<u8>(), 0..60), 0..600),

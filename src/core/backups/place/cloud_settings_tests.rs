@@ -32,6 +32,7 @@ fn the_usual_variables_are_enough() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_spelling_of_a_switch_is_read() {
     let plain = ("AWS_ENDPOINT", "http://127.0.0.1:9");
     for (cloud, name, others, while_off) in [

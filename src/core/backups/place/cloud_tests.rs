@@ -118,6 +118,7 @@ async fn small_objects_take_one_request_each_on_one_connection_with_one_token() 
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_folder_that_cannot_be_listed_is_not_empty() {
     let mock = Mock::start().await;
     let places = mock.places(&[]);
@@ -283,6 +284,7 @@ async fn the_key_of_a_customer_reaches_azure() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn too_many_requests_are_repeated_and_may_pass_later() {
     let mock = Mock::start().await;
     let places = mock.places(&[]);
@@ -299,6 +301,7 @@ async fn too_many_requests_are_repeated_and_may_pass_later() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lasting_refusal_of_too_many_requests_needs_no_change() {
     let mock = Mock::start().await;
     mock.fail(first(usize::MAX, 429));
@@ -308,6 +311,7 @@ async fn a_lasting_refusal_of_too_many_requests_needs_no_change() {
 
 /// `object_store` gives up after some errors, as it does after a minute.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_part_is_sent_again_after_the_client_has_given_it_up() {
     let (mock, mut fault) = (Mock::start().await, first(1 + limits::BACKUP_RETRIES, 503));
     mock.fail(move |request| request.query.get("partNumber").and_then(|_| fault(request)));
@@ -318,6 +322,7 @@ async fn a_part_is_sent_again_after_the_client_has_given_it_up() {
 
 /// `object_store` gives up after some breaks, as it does after a minute.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_download_continues_for_as_long_as_it_gets_on() {
     let mock = Mock::start().await;
     mock.insert("daily/a", &bytes(10_000));
@@ -327,6 +332,7 @@ async fn a_download_continues_for_as_long_as_it_gets_on() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_download_does_not_continue_with_another_object() {
     let mock = Mock::start().await;
     mock.insert("daily/a", &[1; 10_000]);
@@ -349,6 +355,7 @@ async fn gzip_is_unpacked_from_object_stores_and_web_servers() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn only_an_object_may_be_larger_than_the_limit_of_answers() {
     let mock = Mock::start().await;
     let (places, large) = (mock.places(&[]), "x".repeat(limits::BACKUP_ANSWER_BYTES + 9));

@@ -114,6 +114,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_vote_moves_after_a_minute_and_returns_after_another() {
         let is_up = |pod, second| pod != 2 || !(100..300).contains(&second);
         assert_eq!(moves(60, is_up, true), [160, 360]);

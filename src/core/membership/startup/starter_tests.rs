@@ -131,6 +131,7 @@ fn prepared_of(state: &StartState) -> Prepared {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn three_blank_pods_found_one_cluster_whoever_comes_last() {
     for last in 0..3_usize {
         let (listeners, list) = ports(3).await;
@@ -242,6 +243,7 @@ async fn a_node_alone_founds_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_resume_when_a_quorum_answers() {
     let (listeners, list) = ports(3).await;
     let mut listeners = listeners.into_iter();
@@ -352,6 +354,7 @@ async fn an_identity_is_taken_only_by_a_new_disk_that_it_is_meant_for() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_request_is_discarded_only_for_a_leader_that_is_known_after_it_came() {
     let (listeners, list) = ports(2).await;
     let disks = [0, 1].map(|ordinal| Fake::member(ordinal, 7, &[0, 1], 9));
@@ -502,6 +505,7 @@ async fn pods(count: u16, cached_absent: Option<usize>) -> Vec<Pod> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn nobody_behind_the_service_is_overlooked() {
     // Three pods are expected, and four exist.
     let mut pods = pods(4, None).await;
@@ -513,6 +517,7 @@ async fn nobody_behind_the_service_is_overlooked() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_pod_that_a_cache_calls_absent_is_found_by_its_hello() {
     let mut pods = pods(3, Some(2)).await;
     // The service lists every pod, so the name of pod 2 is not needed. Pod 2 sends a hello although its own

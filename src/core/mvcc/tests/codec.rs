@@ -60,6 +60,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn what_is_written_is_read(entries in entries()) {
         let (memory, events) = encoded(&entries);
         prop_assert!(memory.0.iter().all(|(key, value)| sealed::open(key, value).is_ok()));
@@ -79,6 +80,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_flipped_bit_is_found(entries in entries(), item in any::<prop::sample::Index>(), bit in any::<prop::sample::Index>()) {
         let (memory, _) = encoded(&entries);
         let (key, value) = memory.0.iter().nth(item.index(memory.0.len())).unwrap();

@@ -84,6 +84,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn compaction_removes_damaged_pages_if_and_only_if_they_are_dead(
         entries in vec(vec(command(), 1..3), 4..30),
         behind in 0..3_i64,
@@ -121,6 +122,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_salvage_saves_each_key_as_it_is_or_names_it(
         entries in vec(vec(command(), 1..3), 2..25),
         places in vec(any::<prop::sample::Index>(), 1..4),

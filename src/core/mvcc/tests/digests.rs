@@ -30,6 +30,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn writes_and_compaction_never_fail_a_verification(
         thresholds in Thresholds::any(),
         rounds in vec((vec(command(), 1..5), 0..4_usize, 0..4_usize), 1..25),

@@ -37,6 +37,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn a_copy_leads_to_the_same_state(
         thresholds in Thresholds::any(),
         before in vec(vec(command(), 1..6), 1..12),

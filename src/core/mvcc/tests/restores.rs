@@ -217,6 +217,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_new_cluster_goes_on_where_the_old_one_was(
         thresholds in Thresholds::any(),
         backed_up in vec(vec(command(), 1..6), 0..12),

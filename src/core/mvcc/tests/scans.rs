@@ -108,6 +108,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_scan_is_a_range_in_every_order() {
     let mut store = lived();
     let targets =

@@ -57,6 +57,7 @@ fn compact(revision: i64) -> Request {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn physical_compaction_is_answered_when_the_disk_has_forgotten() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;

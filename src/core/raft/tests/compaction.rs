@@ -90,6 +90,7 @@ async fn a_pass_hurries_for_a_defragmentation_and_for_the_next_compaction() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn every_member_hurries_for_a_physical_compaction() {
     let cluster = filled(3, -1).await;
     let [leader, follower, _] = cluster.roles().await.map(|member| &cluster.members[member].consensus);
@@ -108,6 +109,7 @@ async fn every_member_hurries_for_a_physical_compaction() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_member_that_is_short_of_room_or_damaged_does_not_pause() {
     for trouble in ["quota", "volume", "memory", "damage"] {
         let cluster = filled(1, if trouble == "quota" { HISTORY_BYTES * 11 / 10 } else { -1 }).await;

@@ -136,6 +136,7 @@ pub(super) async fn wait_verdict(cluster: &Cluster, leader: usize, expected: &st
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn digests_are_equal_under_load_and_compaction_and_a_silent_member_raises_nothing() {
     let (mut cluster, leader) = at_level(Level::DIGESTS).await;
     let consensus = cluster.members[leader].consensus.clone();

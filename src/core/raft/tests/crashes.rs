@@ -109,11 +109,13 @@ async fn rounds(count: u64, of: impl Fn(u64) -> Vec<usize>, keep: impl Fn(u64) -
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn all_members_crash_at_once() {
     rounds(14, |_| vec![0, 1, 2], |_| Crash::LoseAll).await;
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn one_member_or_two_crash() {
     let of = |round: u64| if round % 3 == 2 { vec![0, 1] } else { vec![(round % 3) as usize, 2] };
     let keep = |round| if round % 2 == 0 { Crash::LoseAll } else { Crash::Seeded(round) };

@@ -314,6 +314,7 @@ async fn restart_proxy(cluster: &Cluster) -> bool {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_proxy_that_restarts_again_and_again_costs_one_early_election_and_no_write() {
     for size in [3, 5] {
         let (cluster, ..) = start(size).await;

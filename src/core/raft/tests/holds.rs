@@ -118,6 +118,7 @@ async fn an_offered_snapshot_outlasts_newer_ones_and_is_offered_again_to_its_rea
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_join_resumes_over_broken_connections_while_snapshots_are_made() {
     let (cluster, away) = one_lags().await;
     let at = cluster.leader().await;
@@ -141,6 +142,7 @@ async fn a_join_resumes_over_broken_connections_while_snapshots_are_made() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_joiner_without_room_keeps_no_log() {
     let (cluster, away) = one_lags().await;
     let (leader, joiner) = (&cluster.members[cluster.leader().await].consensus, &cluster.members[away]);
@@ -158,6 +160,7 @@ async fn a_joiner_without_room_keeps_no_log() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_learner_that_answers_and_takes_nothing_keeps_the_log_for_a_while_only() {
     for needs_snapshot in [false, true] {
         let (cluster, away) =

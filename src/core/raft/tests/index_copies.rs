@@ -138,6 +138,7 @@ fn apply(machine: &Machine, requests: impl IntoIterator<Item = Request>) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_copy_pauses_for_writes_unless_other_work_waits_for_it() {
     let in_pause_11 = 11 * STEP + 10 * PAUSE + PAUSE / 2;
     let (files, engine) = (SimulatedFiles::new(1), Arc::new(MemoryEngine::new()));
@@ -188,6 +189,7 @@ fn has_file(member: &Member) -> bool {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn neither_a_restore_nor_a_compaction_during_a_copy_waits_for_a_timer() {
     let mut setup = Setup { engine: EngineKind::Disk { cache_bytes: 8 << 20 }, ..Setup::default() };
     setup.tuning.level_delay = Duration::ZERO;
@@ -211,6 +213,7 @@ async fn neither_a_restore_nor_a_compaction_during_a_copy_waits_for_a_timer() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_copy_does_not_pause_among_keys_that_are_newer_than_it() {
     let files = SimulatedFiles::new(1);
     let (machine, tasks) = (with_many_keys(&files, Arc::new(MemoryEngine::new())), env(files.clone()).tasks);

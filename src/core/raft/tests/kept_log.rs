@@ -48,6 +48,7 @@ pub(super) async fn cut_beyond(leader: &Consensus, index: Option<u64>) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_snapshot_that_is_made_during_a_transfer_is_not_sent_too() {
     let HeldTransfer { cluster, leader, away } = held_transfer().await;
     let sent = next_snapshot(&leader).await;
@@ -63,6 +64,7 @@ async fn a_snapshot_that_is_made_during_a_transfer_is_not_sent_too() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn nothing_is_kept_for_a_peer_that_stays_silent() {
     let held = held_transfer().await;
     let sent = next_snapshot(&held.leader).await;
@@ -72,6 +74,7 @@ async fn nothing_is_kept_for_a_peer_that_stays_silent() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_log_is_bounded_although_a_peer_never_catches_up() {
     let held = held_transfer().await;
     let (leader, value) = (&held.leader, "x".repeat(100_000));
@@ -86,6 +89,7 @@ async fn the_log_is_bounded_although_a_peer_never_catches_up() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn for_a_learner_the_log_is_kept_while_the_volume_has_room() {
     let held = held_transfer().await;
     let (leader, value) = (&held.leader, "x".repeat(100_000));

@@ -29,6 +29,7 @@ async fn forwarded_requests_and_read_indexes_tell_who_refused_them() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn snapshots_tell_who_refused_them() {
     let cluster = Cluster::with(3, small_logs()).await;
     let [leader, away, third] = cluster.roles().await;

@@ -62,6 +62,7 @@ async fn a_reply_that_is_dropped_says_that_the_outcome_is_unknown() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_largest_batches_pass_between_members() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;

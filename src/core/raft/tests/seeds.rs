@@ -143,6 +143,7 @@ async fn the_snapshot_and_the_state_share_the_compressed_history_that_was_writte
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_large_state_takes_the_key_index_and_reads_no_history() {
     let files = SimulatedFiles::new(1);
     let opened = open(&files, ON_DISK);

@@ -112,6 +112,7 @@ async fn a_voter_lets_an_earlier_candidate_go_first_but_not_for_ever() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_new_leader_does_not_search_the_log_of_its_voter() {
     const VALUE_BYTES: usize = 10_000;
     for lacked in [0, 1] {

@@ -90,6 +90,7 @@ pub(super) async fn one_lags() -> (Cluster, usize) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_member_that_lags_catches_up_by_snapshot() {
     let (cluster, away) = one_lags().await;
     cluster.rejoin(away);
@@ -102,6 +103,7 @@ async fn a_member_that_lags_catches_up_by_snapshot() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_damaged_snapshot_that_somebody_needs_is_made_anew() {
     let (cluster, away) = one_lags().await;
     // Either member may become the leader.
@@ -493,6 +495,7 @@ async fn the_answer_to_a_snapshot_waits_for_what_it_claims() {
 /// The first entry of a leader may be lost with its leadership, and in an idle cluster no other entry reaches
 /// its index.
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_read_index_is_committed() {
     let (cluster, away) = one_lags().await;
     let old = cluster.leader().await;

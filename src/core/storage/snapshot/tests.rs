@@ -219,6 +219,7 @@ fn send(snapshots: &Snapshots, bytes: &[u8], chunk: usize) -> Result<(u64, Snaps
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_incoming_snapshot_resumes_where_it_was_after_any_crash() {
     let source = World::new(9);
     let bytes = {

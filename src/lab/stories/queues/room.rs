@@ -41,6 +41,7 @@ async fn fill(queue: &Queue<String>) -> u32 {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_backlog_that_has_filled_the_store_moves_to_its_next_stage() {
     let cluster = small(1).await;
     let store = cluster.client().keyspace("");
@@ -55,6 +56,7 @@ async fn a_backlog_that_has_filled_the_store_moves_to_its_next_stage() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn history_refuses_no_push_and_live_data_does() {
     let cluster = small(3).await;
     let leader = cluster.leader().await;

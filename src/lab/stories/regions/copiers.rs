@@ -54,6 +54,7 @@ async fn change(source: &Region, number: u64) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn two_followers_bring_every_kind_of_change_through_kills_and_lost_answers() {
     let ((east, mut west), dice) = (pair(1, |_| ()).await, dice());
     for round in 0..8 {
@@ -123,6 +124,7 @@ async fn a_standby_keeps_its_authentication_if_the_source_never_had_any() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_first_load_finishes_although_the_source_keeps_no_history() {
     let (east, west) = pair(1, |_| ()).await;
     east.put("large", harness::noise(1 << 20)).await;
@@ -165,6 +167,7 @@ async fn a_broken_link_costs_no_copy_while_the_source_has_the_changes() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn what_fits_the_source_fits_the_standby() {
     let (east, west) = pair(1, |config| {
         (config.tuning.maintenance.quota_bytes, config.compact_near_quota) = (2 << 20, true);

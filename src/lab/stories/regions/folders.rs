@@ -71,6 +71,7 @@ async fn a_demoted_cluster_returns_from_its_folder_closed_and_follows_without_a_
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn discarded_data_does_not_return_from_the_folder() {
     for folder in folders() {
         let (east, west) = (primary(&["a", "b", "c", "discarded"]).await, folder.start(&[standby]).await);
@@ -86,6 +87,7 @@ async fn discarded_data_does_not_return_from_the_folder() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_new_standby_takes_over_the_folder_of_the_lost_primary() {
     for (folder, is_forced) in
         [true, false].into_iter().flat_map(|is_forced| folders().map(|it| (it, is_forced)))

@@ -27,6 +27,7 @@ async fn switched() -> (Region, Region) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_primary_reports_a_standby_that_stays_out_of_reach() {
     for (primary, standby) in [pair(1, |_| ()).await, switched().await] {
         standby.link(|link| link.reach = Reach::Refused);
@@ -52,6 +53,7 @@ async fn a_primary_reports_a_standby_that_stays_out_of_reach() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_rollout_of_the_standby_is_no_problem_of_the_primary() {
     let (primary, mut standby) = (Region::start(1, |_| ()).await, Region::start(3, super::standby).await);
     primary.put("first", "").await;
@@ -85,6 +87,7 @@ async fn a_second_primary_that_refuses_the_copier_is_a_problem() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_standby_of_another_primary_confirms_nothing() {
     let ((primary, _own), (_other, foreign)) = (switched().await, switched().await);
     following(&[(&primary, &foreign)], advance(MINUTE)).await;

@@ -55,6 +55,7 @@ async fn checked(regions: &[&Region], story: impl Future<Output = ()>) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn switchovers_there_and_back_take_three_round_trips_and_copy_nothing() {
     let (east, west) = pair(3, |_| ()).await;
     east.put("large", harness::noise(1 << 20)).await;
@@ -107,6 +108,7 @@ async fn at_each_step(has_followers: bool, disturb: impl AsyncFn(usize, &Region,
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_promotion_that_is_killed_at_any_step_can_be_repeated() {
     for has_followers in [false, true] {
         let kill = async |step, to: &Region, from: &Region| {
@@ -121,6 +123,7 @@ async fn a_promotion_that_is_killed_at_any_step_can_be_repeated() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn an_interrupted_promotion_leaves_one_primary() {
     let interrupt = async |step, to: &Region, from: &Region| {
         let signal = CancellationToken::new();
@@ -159,18 +162,21 @@ async fn with_held_messages(is_of_source: bool, are_answers: bool) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn lost_answers_at_any_step_never_leave_two_primaries() {
     with_held_messages(true, true).await;
     with_held_messages(false, true).await;
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn late_requests_at_any_step_never_leave_two_primaries() {
     with_held_messages(true, false).await;
     with_held_messages(false, false).await;
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn two_commands_promote_one_standby_although_one_is_interrupted() {
     let race = async |step, to: &Region, from: &Region| {
         let signal = CancellationToken::new();
@@ -209,6 +215,7 @@ async fn the_steps_of_an_undone_promotion_have_no_effect_later() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn of_two_standbys_one_opens_and_the_other_follows_it_without_a_copy() {
     let ((east, west), north) = (pair(1, |_| ()).await, Region::start(1, standby).await);
     make_distant(&east);
@@ -269,6 +276,7 @@ async fn a_demoted_cluster_serves_nothing_and_only_a_promotion_opens_it() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_lease_has_its_full_time_after_each_promotion() {
     let (east, west) = pair(1, |config| config.tuning.lease_checkpoint = Some(SECOND)).await;
     east.store().grant(7, 30).await.unwrap();
@@ -359,6 +367,7 @@ async fn pair_with_small_standby(compacts: bool) -> (Region, Region) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_standby_above_its_quota_reports_that_and_demotes_no_source() {
     for compacts in [false, true] {
         let (east, west) = pair_with_small_standby(compacts).await;
@@ -386,6 +395,7 @@ async fn a_standby_above_its_quota_reports_that_and_demotes_no_source() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_demotion_is_undone_if_the_last_changes_fill_the_standby() {
     // The write comes one round trip later each time, until it is too late.
     let mut was_undone = false;
@@ -484,6 +494,7 @@ async fn a_promotion_fails_if_another_command_opens_the_standby_beside_its_sourc
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_full_member_that_the_command_cannot_reach_stops_a_promotion() {
     let (east, mut west) = (Region::start(1, |_| ()).await, Region::start(3, standby).await);
     east.put("large", harness::noise(1_100 << 10)).await;

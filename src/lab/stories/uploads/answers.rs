@@ -51,6 +51,7 @@ async fn uploads_go_on_after_a_write_that_got_no_answer_at_all() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_backup_that_is_completed_after_its_failure_is_no_fork_and_counts() {
     let folder = Folder::new();
     let cluster = folder.found(1, each_minute).await;

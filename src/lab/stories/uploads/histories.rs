@@ -92,6 +92,7 @@ async fn everything(store: &Remote) -> (i64, Vec<KeyValue>) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_restore_to_a_revision_equals_the_store_at_that_revision() {
     let (folder, dice) = (Folder::new(), dice());
     let mut cluster = folder.found(3, |_| ()).await;

@@ -67,6 +67,7 @@ async fn a_plain_folder_becomes_encrypted_without_a_gap() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn after_a_rotation_the_new_key_alone_restores_even_an_idle_cluster() {
     for change in [(|_| ()) as fn(&mut MemberConfig), full_backups_only] {
         let (mut folder, old, new) = (Folder::new(), new_key(), new_key());

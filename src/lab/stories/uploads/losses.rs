@@ -34,6 +34,7 @@ async fn a_cluster_that_returned_empty_names_the_restore_first() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_restore_gets_one_backup_at_once_and_outlives_a_total_loss() {
     let folder = Folder::new();
     let cluster = folder.found(3, full_backups_only).await;

@@ -150,6 +150,7 @@ async fn failed_backups_show_in_status_and_events() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_first_pause_after_a_failed_backup_is_short_and_the_next_one_longer() {
     let (folder, every) = (Folder::new(), 24 * limits::BACKUP_RETRY);
     let configure = |config: &mut MemberConfig| {
@@ -180,6 +181,7 @@ async fn a_failure_ends_when_backups_are_switched_off() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_failure_of_a_start_ends_with_the_outage_although_no_backup_is_due() {
     let folder = Folder::new();
     let mut cluster = folder.found(3, |_| ()).await;

@@ -65,6 +65,7 @@ async fn a_steady_lag_within_the_promise_is_no_problem() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_long_first_backup_is_a_warning_until_it_is_complete() {
     for (changes, code) in [(true, "uploads_fail"), (false, "backups_fail")] {
         let folder = Folder::new();
@@ -82,6 +83,7 @@ async fn a_long_first_backup_is_a_warning_until_it_is_complete() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_long_later_backup_is_no_problem() {
     let folder = Folder::new();
     let cluster = folder.found(1, |config| settings(config).every = EVERY).await;
@@ -91,6 +93,7 @@ async fn a_long_later_backup_is_no_problem() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn followers_report_a_leader_that_uploads_no_changes_to_their_folder() {
     let mistakes: [fn(&mut MemberConfig); 3] = [
         |config| (config.tuning.maintenance.backups, config.keeping.changes) = (None, false),
@@ -120,6 +123,7 @@ async fn hand_over(cluster: &Cluster, to: usize) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_restarted_follower_finds_the_uploads_of_an_idle_leader_after_retention() {
     let folder = Folder::new();
     let mut cluster = folder.found(3, keeps_one_of_each_minute).await;
@@ -184,6 +188,7 @@ async fn old_backups_that_may_not_be_removed_are_only_mentioned() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn refused_writes_do_not_lengthen_the_pause_before_the_next_backup() {
     let (folder, every) = (Folder::new(), 24 * limits::BACKUP_RETRY);
     let cluster = folder.found(1, |config| settings(config).every = every).await;

@@ -50,6 +50,7 @@ async fn the_next_leader_makes_the_backup_that_the_new_chain_lacks() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_chain_outlasts_timeouts_short_refusals_and_refused_uploads() {
     let (short, long) = (limits::PIECE_REFUSED / 2, 3 * limits::PIECE_REFUSED);
     for (is_refused, is_read_only, time) in [(false, false, long), (true, false, short), (true, true, long)] {

@@ -42,6 +42,7 @@ async fn a_backup_that_is_larger_than_the_volume_seeds_it_also_if_it_is_packed()
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn changes_that_are_larger_than_the_volume_seed_it() {
     let folder = Folder::new();
     let lost = folder.found(1, |_| ()).await;

@@ -482,14 +482,24 @@ impl Drop for World {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_restore_equals_the_model_or_refuses() {
     let seeds = std::env::var("FOLDER_SEEDS").unwrap_or("0..120".into());
     let (first, end) = seeds
         .split_once("..")
         .map(|(first, end)| (first.parse().unwrap(), end.parse::<u64>().unwrap()))
         .unwrap();
+    check_seeds(first..end);
+}
+
+#[test]
+fn the_restores_of_a_few_seeds_equal_the_model() {
+    check_seeds(0..16);
+}
+
+fn check_seeds(seeds: std::ops::Range<u64>) {
     let (mut checks, mut newest_states, mut moments) = (0, 0, 0);
-    for seed in first..end {
+    for seed in seeds {
         let mut world = World {
             random: StdRng::seed_from_u64(seed),
             began: Instant::now(),

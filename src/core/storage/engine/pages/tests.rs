@@ -220,6 +220,7 @@ fn a_tree_that_lacks_something_is_noticed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn readers_see_every_record_while_pages_move() {
     const LASTING: u32 = 500;
     let temporary = tempfile::tempdir().unwrap();

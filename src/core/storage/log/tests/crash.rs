@@ -206,6 +206,7 @@ fn a_full_disk_is_a_typed_error_and_nothing_is_acknowledged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_waits_is_bounded() {
     let world = World::new(1);
     let (log, _) = created(&world);

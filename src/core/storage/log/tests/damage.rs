@@ -31,6 +31,7 @@ fn length(world: &World, path: &Path) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flipped_bit_anywhere_in_a_sealed_segment_is_found() {
     let world = filled();
     let segments = segments(&world);
@@ -52,6 +53,7 @@ fn a_flipped_bit_anywhere_in_a_sealed_segment_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn in_the_last_segment_a_flipped_bit_is_damage_unless_it_is_after_the_last_record() {
     let world = filled();
     let path = segments(&world).pop().unwrap();

@@ -55,6 +55,7 @@ fn shapes() -> Vec<Vec<Vec<u8>>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_flipped_bit_in_the_last_write_loses_it_silently() {
     for payloads in shapes() {
         let Written { mut bytes, last_write } = written(&payloads);

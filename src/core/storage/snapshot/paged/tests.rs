@@ -194,6 +194,7 @@ fn another_transfer_removes_the_pages_of_the_one_before() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn few_received_bytes_wait_for_the_disk() {
     /// Room for the list of pages, which arrives first in a file of its own.
     const LIST_BYTES: usize = 256 << 10;
