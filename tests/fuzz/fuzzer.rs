@@ -1,5 +1,7 @@
 //! Runs libFuzzer on the target that `FUZZ_TARGET` names. `src/lab/fuzzing` has the targets.
 #![cfg_attr(feature = "libfuzzer", no_main)]
+// The macro of libFuzzer can write an input to a file.
+#![allow(clippy::disallowed_methods)]
 
 use std::sync::LazyLock;
 

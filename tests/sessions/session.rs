@@ -18,7 +18,7 @@ use harness::{Cluster, Process};
 use super::store;
 
 /// Timeout of a session.
-const DEADLINE: Duration = Duration::from_secs(180);
+const DEADLINE: Duration = Duration::from_mins(3);
 /// Timeout of its preparation, which downloads packages.
 const PREPARE: Duration = Duration::from_secs(400);
 
