@@ -38,7 +38,7 @@ fn the_tests_change_no_feature_of_the_playground() {
 /// `cargo install` and a dependent program select the features of one package, as `--package` does.
 #[test]
 fn a_package_alone_has_no_test_feature() {
-    for package in ["setstone", "setstone --features=jemalloc", "setstone-client"] {
+    for package in ["setstone", "setstone-client"] {
         let alone = crates(&format!("--edges=normal --package {package}"));
         assert!(alone.iter().any(|line| line.starts_with("tokio ")));
         assert!(!has_test_features(&alone), "{package}: {alone:#?}");

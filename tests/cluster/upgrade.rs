@@ -139,7 +139,7 @@ async fn a_rollout_from_the_release_before_can_be_taken_back_too() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs releases"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn rollouts_from_all_other_releases_can_be_taken_back_too() {
     let with_own_test = [releases::last(), releases::last_of_lower_level()];
     for release in releases::all().into_iter().filter(|release| !with_own_test.contains(release)) {
@@ -149,7 +149,7 @@ async fn rollouts_from_all_other_releases_can_be_taken_back_too() {
 
 /// docs/upgrading.md recommends this flag. Its other way, the levels, is checked in each rollout.
 #[test]
-#[ignore = "weekly upgrade: needs releases"]
+#[ignore = "weekly upgrade: needs all releases"]
 fn the_help_tells_the_two_releases_of_one_version_apart() {
     for (level, has_flag) in [(2, false), (3, true)] {
         let programs = Programs::unpack(releases::last_up_to_level(level));
@@ -159,7 +159,7 @@ fn the_help_tells_the_two_releases_of_one_version_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs releases"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn founders_of_two_versions_start_at_the_level_that_both_read() {
     let new = Path::new(SETSTONE);
     let [first, second, third] = [1, 2, 3].map(releases::last_up_to_level);
@@ -182,7 +182,7 @@ async fn founders_of_two_versions_start_at_the_level_that_both_read() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs releases"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn a_mix_with_a_recent_release_survives_faults_under_either_leader() {
     for release in releases::since("0.4.0") {
         survive_faults_beside(release).await;
@@ -190,7 +190,7 @@ async fn a_mix_with_a_recent_release_survives_faults_under_either_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs releases"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn a_mix_with_an_older_openraft_survives_faults_under_either_leader() {
     survive_faults_beside(releases::version("0.3.0")).await;
 }
@@ -334,13 +334,13 @@ fn what_a_release_stored_is_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs releases"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn members_of_the_release_lose_a_vote_gain_it_and_lead_afterwards() {
     move_votes_beside(releases::last()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs releases"]
+#[ignore = "weekly upgrade: needs all releases"]
 async fn members_of_earlier_releases_lose_a_vote_and_gain_it_too() {
     for release in releases::since("0.3.0").into_iter().filter(|release| *release != releases::last()) {
         move_votes_beside(release).await;
