@@ -16,8 +16,12 @@ fn root() -> &'static Path {
 
 /// Returns the crates that a build links, each with its version and its features.
 fn crates(flags: &str) -> BTreeSet<String> {
+    tree(&format!("--edges=no-proc-macro {flags}"))
+}
+
+fn tree(flags: &str) -> BTreeSet<String> {
     let mut tree = Command::new(env!("CARGO"));
-    tree.args(["tree", "--frozen", "--prefix=none", "--edges=no-proc-macro", "--format={p} {f}"]);
+    tree.args(["tree", "--frozen", "--prefix=none", "--format={p} {f}"]);
     let lines = harness::command::succeeds(tree.args(flags.split_whitespace()).current_dir(root()));
     lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
@@ -33,6 +37,15 @@ fn the_tests_change_no_feature_of_the_playground() {
     let built_again: Vec<_> = of_playground.difference(&of_tests).collect();
     assert!(built_again.is_empty(), "name their new features in harness/features: {built_again:#?}");
     assert!(has_test_features(&of_playground));
+}
+
+/// With `lto = "off"`, Cargo gives a crate of a build script other flags once the program links it too. It would then
+/// build our build script again, and so the library.
+#[test]
+fn the_tests_link_no_crate_that_only_build_scripts_and_macros_of_the_playground_use() {
+    let only_for_building = &tree("--edges=normal,build") - &crates("--edges=normal");
+    let built_again = &only_for_building & &crates("--edges=normal,dev");
+    assert!(built_again.is_empty(), "name them in harness/features: {built_again:#?}");
 }
 
 /// `cargo install` and a dependent program select the features of one package, as `--package` does.
