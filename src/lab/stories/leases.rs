@@ -56,6 +56,45 @@ async fn a_late_answer_to_a_renewal_counts() {
 }
 
 #[apply(story!)]
+async fn an_answer_that_took_half_the_time_to_live_is_checked_again() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.others(leader)[0];
+    let client = cluster.connection(follower);
+    let hold = |is_held| cluster.link(follower, leader, PEER_PORTS[0], |link| link.answers.is_held = is_held);
+    for (millis, expected) in [(1_500, 2), (3_000, 0)] {
+        let lease = client.grant(0, 2).await.unwrap().value.id;
+        client.keep_alive(lease).await.unwrap();
+        hold(true);
+        let (answer, ()) = tokio::join!(client.keep_alive(lease), async {
+            advance(Duration::from_millis(millis)).await;
+            hold(false);
+        });
+        assert_eq!(answer.unwrap().value, expected, "after {millis} ms");
+        advance(Duration::from_millis(1_500)).await;
+        assert_eq!(client.keep_alive(lease).await.unwrap().value, expected, "the answer was true");
+    }
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_link_that_is_always_slow_does_not_make_a_follower_ask_twice() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.others(leader)[0];
+    let delay = Duration::from_millis(1_100);
+    cluster.link(follower, leader, PEER_PORTS[0], |link| link.answers.delay = delay);
+    advance(4 * delay).await;
+    let lease = cluster.connection(leader).grant(0, 2).await.unwrap().value.id;
+    let client = cluster.connection(follower);
+    client.keep_alive(lease).await.unwrap();
+    let begin = Instant::now();
+    assert_eq!(client.keep_alive(lease).await.unwrap().value, 2);
+    assert_took(begin, delay..=delay + MOMENT);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
 async fn every_member_grants_renews_and_tells() {
     let cluster = Cluster::start(3).await;
     let (members, leader) = ([0, 1, 2].map(|member| cluster.connection(member)), cluster.leader().await);

@@ -70,13 +70,21 @@ impl Consensus {
         question: LeaseQuestion,
     ) -> Result<Lifetime, Error> {
         let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
+        let mut slack = self.inner.liveness.slack();
         loop {
             let leader = self.route().leader();
+            let asked = Instant::now();
             let attempt = match leader {
                 Some(leader) => self.ask_lease_at(leader, question, deadline).await,
                 None => Err(Error::NoLeader),
             };
+            let is_forwarded_renewal = question.renew && leader != Some(self.inner.mine.node);
             match attempt {
+                Ok(lifetime) if is_forwarded_renewal && is_stale(lifetime, asked.elapsed(), slack) => {
+                    // If the next answer is late too, the leader is slow, and a third one would be no better.
+                    slack = Duration::MAX;
+                    continue;
+                }
                 // The question may be asked twice: to renew a lease twice is the same as once.
                 Err(Error::NoLeader | Error::OutcomeUnknown(_) | Error::TimedOut) => {}
                 result => return result,
@@ -213,6 +221,14 @@ impl Consensus {
         };
         self.machine().with_state(|state| leases.iter().filter_map(|lease| describe(state, *lease)).collect())
     }
+}
+
+/// Returns whether a renewal's answer has taken so long that the lease may expire before the client renews it again. The
+/// client counts the time to live from the arrival of the answer. `slack` allows for slow ground, but never for an answer
+/// about a lease that may have expired already.
+fn is_stale(lifetime: Lifetime, took: Duration, slack: Duration) -> bool {
+    let ttl = Duration::from_secs(lifetime.ttl.try_into().unwrap_or(0));
+    !ttl.is_zero() && took > (ttl / 2).saturating_add(slack).min(ttl)
 }
 
 fn exists(state: &State, (id, granted): (i64, Granted)) -> bool {
