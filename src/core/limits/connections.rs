@@ -4,6 +4,9 @@ use std::time::Duration;
 
 /// Time for which a stopping port keeps an idle HTTP/1 connection, so that one more response can announce its end.
 pub(crate) const HTTP1_NOTICE: Duration = Duration::from_secs(1);
+/// Time for which a starting member keeps a connection without settings. gRPC for Go gives up after the same time, but
+/// gRPC for Node would wait for ever.
+pub(crate) const SETTINGS_WAIT: Duration = Duration::from_secs(20);
 /// Age from which a connection ends when the cluster's role refuses a call. It limits how often a client reconnects.
 pub(crate) const RECONNECT_AGE: Duration = Duration::from_secs(2);
 /// Number of election steps without a leader during which calls that require one still wait.

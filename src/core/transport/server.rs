@@ -333,7 +333,8 @@ async fn connection<S>(
 
 impl Shared {
     /// Returns the protocol of a new connection and the client's certificate, or `None` if the connection is
-    /// refused. An HTTP/2 client that has sent no request waits here until the member has started.
+    /// refused. An HTTP/2 client that has sent no request waits here until the member has started, but at most
+    /// [`limits::SETTINGS_WAIT`].
     async fn identify(
         &self,
         stream: Box<dyn Stream>,
@@ -354,7 +355,8 @@ impl Shared {
         let (protocol, mut stream) = first.ok()?;
         if protocol == Protocol::Http2 {
             let started = &self.clients.phases.started;
-            started.run_until_cancelled(stream.wait_for_request()).await.transpose().ok()?;
+            let may_be_served = started.run_until_cancelled(stream.wait_for_request());
+            tokio::time::timeout(limits::SETTINGS_WAIT, may_be_served).await.ok()?.transpose().ok()?;
         }
         Some((protocol, stream, certificate))
     }

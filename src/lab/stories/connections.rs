@@ -60,7 +60,7 @@ async fn a_starting_member_sends_settings_only_to_a_client_that_has_sent_a_reque
     let mut cluster = Cluster::new(2);
     cluster.launch(0).await;
     let (mut waiting, leaving) = (greet(&cluster).await, greet(&cluster).await);
-    assert!(timeout(3 * limits::CONNECTION_HEADER_TIMEOUT, waiting.read_u8()).await.is_err());
+    assert!(timeout(limits::SETTINGS_WAIT / 2, waiting.read_u8()).await.is_err());
     drop(leaving);
     advance(SECOND).await;
     assert_eq!(cluster.node(0).metrics().client_connections.get(), 1);
@@ -77,6 +77,17 @@ async fn a_starting_member_sends_settings_only_to_a_client_that_has_sent_a_reque
         .read_u8()
         .await
         .expect("a member that has lost its quorum still serves local reads");
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_start_that_does_not_end_closes_a_connection_after_20_seconds() {
+    let mut cluster = Cluster::new(2);
+    cluster.launch(0).await;
+    let mut waiting = greet(&cluster).await;
+    let begin = Instant::now();
+    timeout(60 * SECOND, waiting.read_u8()).await.expect("the connection is closed").unwrap_err();
+    assert_took(begin, 20 * SECOND..=20 * SECOND + MOMENT);
     cluster.shutdown().await;
 }
 
