@@ -83,11 +83,12 @@ impl Seed {
         quota: i64,
     ) -> Arc<Self> {
         let settings = config.seeding;
+        let own_folder = config.tuning.maintenance.backups.as_ref().map(|backups| backups.to.clone());
         Arc::new(Self {
             progress: Mutex::new(Progress::Fetching),
             place,
             settings: Seeding { wanted: settings.wanted.fixed(env.clock.unix_millis()), ..settings },
-            places: places(config, env),
+            places: places(config, env).with_own_folder(own_folder),
             key_file: config.seed_key_file.clone().or_else(|| config.backup_key_file.clone()),
             spool: Spool { files: env.files.clone(), directory },
             env: env.clone(),

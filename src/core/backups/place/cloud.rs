@@ -182,17 +182,20 @@ impl Access<'_> {
         Err(self.place.error(Remedy::Change, reason))
     }
 
-    /// Returns whether no object has exactly this name.
-    pub(super) async fn is_folder(&self) -> Result<bool, PlaceError> {
+    /// Returns whether the name is that of a folder. `is_known` says that the caller writes into a folder of this name.
+    pub(super) async fn is_folder(&self, is_known: bool) -> Result<bool, PlaceError> {
         if self.location.is_written_as_folder() {
             return Ok(true);
         }
         let object = self.location.object(self.place)?;
         // A download that is dropped at once. HEAD would be a further demand on the server, and its errors have no text.
         match self.bucket.store(self.place)?.get_opts(&object, cloud_http::download()).await {
-            Ok(_) => Ok(false),
+            Ok(found) if found.meta.size > 0 => Ok(false),
+            // SeaweedFS sends an empty object for the name of a folder.
+            Ok(_) => Ok(is_known || self.list("").await? != Listing::default()),
             Err(object_store::Error::NotFound { .. }) => Ok(true),
             // A policy for `FOLDER/*` does not cover the name `FOLDER`.
+            Err(object_store::Error::PermissionDenied { .. }) if is_known => Ok(true),
             Err(error @ object_store::Error::PermissionDenied { .. }) => {
                 let mut refusal = self.failed(&error);
                 match self.list("").await {

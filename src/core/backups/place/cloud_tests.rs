@@ -165,6 +165,34 @@ async fn a_refused_name_is_a_folder_only_if_it_has_content() {
 }
 
 #[tokio::test]
+async fn an_empty_object_is_a_folder_only_if_objects_lie_below_it() {
+    let mock = Mock::start().await;
+    let (places, folder) = (mock.places(&[]), place("s3://backups/daily"));
+    mock.insert("daily", b"");
+    assert_eq!(places.is_folder(&folder).await, Ok(false));
+    mock.insert("daily/a", b"");
+    assert_eq!(places.is_folder(&folder).await, Ok(true));
+    mock.fail(|request| (!request.query.is_empty()).then(|| error(403, "AccessDenied", "No")));
+    assert!(places.is_folder(&folder).await.is_err(), "a failed list is no empty one");
+    mock.insert("daily", b"a backup");
+    assert_eq!(places.is_folder(&folder).await, Ok(false), "a file needs no right to list");
+}
+
+#[tokio::test]
+async fn the_folder_of_a_member_is_one_unless_an_object_with_content_has_its_name() {
+    let mock = Mock::start().await;
+    let places = mock.places(&[]).with_own_folder(Some(place("s3://backups/daily/").with_encryption(true)));
+    let (own, other) = (place("s3://backups/daily"), place("s3://backups/dayly"));
+    for (content, is_folder) in [(&b"a backup"[..], false), (b"", true)] {
+        mock.insert("daily", content);
+        assert_eq!(places.is_folder(&own).await, Ok(is_folder));
+    }
+    mock.fail(|request| request.query.is_empty().then(|| error(403, "AccessDenied", "No")));
+    assert_eq!(places.is_folder(&own).await, Ok(true));
+    assert!(places.is_folder(&other).await.is_err());
+}
+
+#[tokio::test]
 async fn a_failed_removal_of_a_folder_leaves_its_first_names() {
     let mock = Mock::start().await;
     for name in 0..8 {

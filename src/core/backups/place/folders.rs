@@ -33,8 +33,14 @@ impl Places {
         }
     }
 
+    /// Returns this access for a member that makes its backups to `folder`.
+    pub(crate) fn with_own_folder(self, folder: Option<Place>) -> Self {
+        Self { own_folder: folder, ..self }
+    }
+
     /// Returns whether a place is a folder: a directory, or a name in an object store that ends with `/` or that no
-    /// object has. A path that does not exist is no folder.
+    /// object has. So is an empty or refused name, if objects lie below it or it is that of [`Places::with_own_folder`].
+    /// A path that does not exist is no folder.
     pub(crate) async fn is_folder(&self, place: &Place) -> Result<bool, PlaceError> {
         match &place.0 {
             Kind::Standard => Ok(false),
@@ -45,7 +51,11 @@ impl Places {
             #[cfg(feature = "clouds")]
             Kind::Web(_) => Ok(false),
             #[cfg(feature = "clouds")]
-            Kind::Cloud(location) => location.open(&self.buckets, place).is_folder().await,
+            Kind::Cloud(location) => {
+                // The same folder may be written with a slash or without, and with `age+` or without.
+                let is_own = self.own_folder.as_ref().is_some_and(|own| own.join("").0 == place.join("").0);
+                location.open(&self.buckets, place).is_folder(is_own).await
+            }
         }
     }
 

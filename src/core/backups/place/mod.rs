@@ -288,6 +288,9 @@ pub struct Places {
     files: Arc<dyn Files>,
     tasks: Arc<dyn Tasks>,
     key_file: Option<Arc<encryption::KeyFile>>,
+    #[cfg_attr(not(feature = "clouds"), allow(dead_code))]
+    // Only an object store leaves in doubt what a name is.
+    own_folder: Option<Place>,
     #[cfg(feature = "clouds")]
     buckets: Arc<bucket::Buckets>,
 }
@@ -308,6 +311,7 @@ impl Places {
             files,
             tasks,
             key_file: None,
+            own_folder: None,
             #[cfg(feature = "clouds")]
             buckets: Arc::default(),
         }
