@@ -51,11 +51,10 @@ fn save_encrypts_when_it_is_asked_to() {
         (&[&file, "--encrypt"], true),
         (&[&file, "--backup-key-file", &keys], true),
     ] {
-        succeeds(
-            setstone(&["snapshot", "save", "--endpoints", &member.endpoint])
-                .args(arguments)
-                .env(VARIABLE, &keys),
-        );
+        let saved = run(setstone(&["snapshot", "save", "--endpoints", &member.endpoint])
+            .args(arguments)
+            .env(VARIABLE, &keys));
+        assert_eq!((code(&saved), stderr(&saved).contains("plain text")), (0, !encrypts), "{saved:?}");
         assert_eq!(is_encrypted(&file), encrypts, "{arguments:?}");
     }
     write(&member, "put color red");

@@ -132,6 +132,11 @@ pub(in crate::cli) async fn run(
             let (places, place) = (keys.places(), place.with_encryption(encrypts));
             places.check_keys(&place).await?;
             let mut messages = std::io::stderr();
+            if !encrypts && keys.file().is_some() {
+                let warning = "warning: this backup is plain text, although SETSTONE_BACKUP_KEY_FILE is set; add --encrypt";
+                // A closed standard error must not cost the backup.
+                writeln!(messages, "{warning}").ok();
+            }
             let out = messages_beside(&place, out, &mut messages)?;
             match data_dir {
                 Some(root) => offline::save(&root, salvage, &places, &place, global, out).await,

@@ -24,9 +24,14 @@ pub(in crate::cli) struct KeyOption {
 impl KeyOption {
     /// Returns the access to backups with these keys.
     pub(in crate::cli) fn places(&self) -> Places {
+        Places::real().with_key_file(self.file())
+    }
+
+    /// Returns the key file that the flag or the variable names.
+    pub(in crate::cli) fn file(&self) -> Option<PathBuf> {
         // Not through clap: a member's pod has the variable, and only the flag makes `save` encrypt.
         let variable = || std::env::var_os("SETSTONE_BACKUP_KEY_FILE").filter(|path| !path.is_empty());
-        Places::real().with_key_file(self.backup_key_file.clone().or_else(|| variable().map(Into::into)))
+        self.backup_key_file.clone().or_else(|| variable().map(Into::into))
     }
 }
 

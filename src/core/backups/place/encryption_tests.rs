@@ -79,6 +79,7 @@ async fn a_wrong_key_is_no_damage_and_no_message_shows_a_key() {
         (classic(), "older backups need the old key"),
         (post_quantum(), "older backups need the old key"),
         (String::new(), "it has no key"),
+        (format!("# created: today # public key: age1qnznf43 {key}"), "line breaks are missing"),
         (format!("{key}\n{}", &key[..60]), "line 2 is no private key"),
         ("age1qnznf43".into(), "only a public key"),
         (too_many.join("\n"), "limit of 16 keys"),

@@ -65,7 +65,9 @@ impl Keys {
                 return Err(format!("it has more than the limit of {} keys", limits::BACKUP_KEYS));
             }
         }
-        if keys.is_empty() {
+        if keys.is_empty() && text.contains("AGE-SECRET-KEY-") {
+            Err("its key stands in a comment, probably because its line breaks are missing; put the key on a line of its own".into())
+        } else if keys.is_empty() {
             Err("it has no key; create one with `age-keygen`".into())
         } else {
             Ok(Self(keys))
