@@ -49,7 +49,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for file in CLIENT.iter().chain(&SERVER).chain(&["proto/released"]) {
         println!("cargo:rerun-if-changed={file}");
     }
-    pack_relocations();
     write_descriptors()?;
 
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
@@ -113,14 +112,4 @@ fn write_descriptors() -> Result<(), Box<dyn std::error::Error>> {
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("client_descriptors.bin"), compiler.encode_file_descriptor_set())?;
     Ok(())
-}
-
-/// A static binary brings its relocations along, a thirtieth of it; packed they take next to nothing. Its own glibc, 2.36 or newer, reads them.
-fn pack_relocations() {
-    let is = |name: &str, value: &str| {
-        std::env::var(name).unwrap_or_default().split(',').any(|feature| feature == value)
-    };
-    if is("CARGO_CFG_TARGET_ENV", "gnu") && is("CARGO_CFG_TARGET_FEATURE", "crt-static") {
-        println!("cargo:rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
-    }
 }

@@ -19,6 +19,7 @@ mod chart_values;
 mod kinds;
 mod monitoring;
 mod names;
+mod packages;
 mod platform;
 
 use std::collections::{BTreeMap, BTreeSet};
