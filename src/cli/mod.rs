@@ -1,8 +1,8 @@
 //! The command line: one file per subcommand.
 //!
-//! Scripts rely on exit codes ([`exit::Exit`]) and on the output of `--json`; tables are for people. Commands
-//! know neither the wire protocol nor the store: client commands call [`crate::client`], and `serve` builds a
-//! [`crate::config::Config`] and starts a node.
+//! Scripts rely on exit codes ([`exit::Exit`]) and on the output of `--json`; tables are for people. Client
+//! commands call [`crate::client`], and `serve` builds a [`crate::config::Config`] and starts a node. Commands that read
+//! data directories or backups, or print etcd's messages, also use the core's `storage`, `raft` and `proto`.
 //!
 //! The modules from bottom to top. Each uses only those before it, and each folder's `mod.rs` lists its files.
 //!
