@@ -110,6 +110,74 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{alertname="SetstoneNoLeader", job="s"}', value: 1}]
 
+  - name: one of two regions in a job has no leader, and in other jobs only single members have none
+    interval: 1m
+    input_series:
+      - {series: 'setstone_build_info{job="both", instance="east"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="both", instance="east"}', values: 1x9}
+      - {series: 'setstone_cluster_id{job="both", instance="east", cluster_id="e"}', values: 1x9}
+      - {series: 'setstone_build_info{job="both", instance="west"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="both", instance="west"}', values: 0x9}
+      - {series: 'setstone_cluster_id{job="both", instance="west", cluster_id="w"}', values: 1x9}
+      - {series: 'setstone_build_info{job="cut-off", instance="0"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="cut-off", instance="0"}', values: 1x9}
+      - {series: 'setstone_cluster_id{job="cut-off", instance="0", cluster_id="c"}', values: 1x9}
+      - {series: 'setstone_build_info{job="cut-off", instance="1"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="cut-off", instance="1"}', values: 0x9}
+      - {series: 'setstone_cluster_id{job="cut-off", instance="1", cluster_id="c"}', values: 1x9}
+      - {series: 'setstone_build_info{job="new-pod", instance="0"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="new-pod", instance="0"}', values: 1x9}
+      - {series: 'setstone_cluster_id{job="new-pod", instance="0", cluster_id="n"}', values: 1x9}
+      - {series: 'setstone_build_info{job="new-pod", instance="1"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="new-pod", instance="1"}', values: 0x9}
+      - {series: 'setstone_build_info{job="recovered", instance="0"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="recovered", instance="0"}', values: 1x9}
+      - {series: 'setstone_cluster_id{job="recovered", instance="0", cluster_id="r"}', values: 1x9}
+      - {series: 'setstone_cluster_id{job="recovered", instance="0", cluster_id="o"}', values: 0x9}
+      - {series: 'setstone_build_info{job="recovered", instance="1"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="recovered", instance="1"}', values: 0x9}
+      - {series: 'setstone_cluster_id{job="recovered", instance="1", cluster_id="o"}', values: 1x9}
+      - {series: 'setstone_build_info{job="rollout", instance="0"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="rollout", instance="0"}', values: 1x9}
+      - {series: 'setstone_build_info{job="rollout", instance="1"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="rollout", instance="1"}', values: 0x9}
+      - {series: 'setstone_cluster_id{job="rollout", instance="1", cluster_id="u"}', values: 1x9}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SetstoneNoLeader", alertstate="firing", job="both", severity="critical"}', value: 1}
+
+  - name: a standby lags beside its primary in one job, and in another a cut-off member has missed a promotion
+    interval: 1m
+    input_series:
+      - {series: 'setstone_follows{job="both", instance="east"}', values: 0x9}
+      - {series: 'etcd_server_has_leader{job="both", instance="east"}', values: 1x9}
+      - {series: 'setstone_standby_lag_seconds{job="both", instance="east"}', values: 0x9}
+      - {series: 'setstone_follows{job="both", instance="west"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="both", instance="west"}', values: 1x9}
+      - {series: 'setstone_standby_lag_seconds{job="both", instance="west"}', values: 40+60x9}
+      - {series: 'setstone_follows{job="promoted", instance="0"}', values: 0x9}
+      - {series: 'etcd_server_has_leader{job="promoted", instance="0"}', values: 1x9}
+      - {series: 'setstone_standby_lag_seconds{job="promoted", instance="0"}', values: 0x9}
+      - {series: 'setstone_follows{job="promoted", instance="1"}', values: 1x9}
+      - {series: 'etcd_server_has_leader{job="promoted", instance="1"}', values: 0x9}
+      - {series: 'setstone_standby_lag_seconds{job="promoted", instance="1"}', values: 40+60x9}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="SetstoneStandbyLags", job="both"}', value: 1}]
+
+  - name: a promotion is killed
+    interval: 1m
+    input_series:
+      - {series: 'setstone_problems{job="s", instance="0", code="no_primary", severity="critical"}', values: 0 1x30}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 2m, exp_samples: []}
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="SetstoneNoPrimary", severity="critical"}', value: 1}]
+
   - name: a majority of the volumes is lost
     interval: 1m
     input_series:

@@ -10,6 +10,7 @@
 //! * `store`: operations on keys and leases
 //! * `peers`: traffic between members
 //! * `cluster`: members, and what the leader waits for
+//! * `lineage`: the id of the cluster, and those that it has replaced
 //! * `member_labels`: the ids of members in labels
 //! * `refused`: refused connections and requests
 //! * `process`: what the operating system counts
@@ -30,6 +31,7 @@ mod damage;
 #[cfg(test)]
 mod documentation_tests;
 mod isolation;
+mod lineage;
 mod member_labels;
 mod peers;
 mod plain;
@@ -87,6 +89,8 @@ pub struct Metrics {
     leader_waits: Arc<[Gauge]>,
     peers: Peers,
     pub(crate) certificates: certificates::Certificates,
+    /// The ids of the cluster.
+    pub(crate) lineage: Arc<lineage::LineageMetrics>,
     /// The problems in the status.
     pub(crate) problems: Arc<problems::ProblemMetrics>,
     pub(crate) changes: changes::ChangeMetrics,
@@ -309,11 +313,14 @@ impl Metrics {
         r.0.register_collector(Box::new(process::Process));
         let problems = Arc::<problems::ProblemMetrics>::default();
         r.0.register_collector(Box::new(problems.clone()));
+        let lineage = Arc::<lineage::LineageMetrics>::default();
+        r.0.register_collector(Box::new(lineage.clone()));
         let certificates = certificates::Certificates::default();
         r.0.register_collector(Box::new(certificates.clone()));
         Self {
             calls,
             certificates,
+            lineage,
             problems,
             cluster,
             survival,

@@ -43,13 +43,21 @@ parts! {
         pub times: Option<Timing>,
         pub alarms: Vec<String>,
         pub members: Vec<ListedMember>,
-        /// `None` if every desired pod is a member, or if no size is desired.
+        /// `None` if every desired pod and every added member has joined.
         pub missing_members: Option<MissingMembers>,
         pub location: Location,
         /// Zones that should lead, by this member's settings.
         pub preferred_leader_zones: Vec<String>,
         /// `None` before this member has asked the others.
         pub survival: Option<Survival>,
+        /// The peers that this member has asked in its last survey. Empty before version 0.7.0.
+        pub links: Vec<Link>,
+        /// What follows from the `links` of all members that have answered it.
+        pub broken_links: Vec<BrokenLink>,
+        /// The other voters that answer this member. Empty unless it leads.
+        pub followers: Vec<Follower>,
+        /// Names of the voters that have lacked a committed entry for a minute, and do not catch up.
+        pub lagging_voters: Vec<String>,
         pub backup_failures: Vec<String>,
         /// Why the level of the cluster does not rise.
         pub level_held_back: Option<String>,
@@ -204,10 +212,40 @@ parts! {
         pub seconds: u64,
     }
 
-    /// Desired pods that are not members.
+    /// The way to a peer.
+    #[derive(Copy, Eq)]
+    pub struct Link {
+        pub ordinal: u16,
+        /// Whether the peer has answered.
+        pub reached: bool,
+    }
+
+    /// A member that gets no answer from a peer that runs.
+    pub struct BrokenLink {
+        /// Name of the member that asks.
+        pub from: String,
+        /// Name of the peer.
+        pub to: String,
+        /// Time for which the link has been broken.
+        pub seconds: u64,
+    }
+
+    /// What a leader knows of another voter.
+    pub struct Follower {
+        /// Its node id.
+        pub id: String,
+        /// Index of the last entry that it is known to have.
+        pub matched_index: u64,
+        /// Whether the transfer of a snapshot to it advances.
+        pub receives_snapshot: bool,
+    }
+
+    /// Desired pods, or members that were added by hand, that have not joined.
     pub struct MissingMembers {
         pub count: usize,
         pub first_ordinal: u16,
+        /// Whether they were added by hand.
+        pub added_by_hand: bool,
         /// Time for which no pod has been joining.
         pub seconds: u64,
     }
@@ -243,6 +281,8 @@ parts! {
         /// What the disk is, such as `a member`.
         pub is: String,
         pub cluster: String,
+        /// Ids of the clusters that recoveries have replaced by this one.
+        pub replaced_clusters: Vec<String>,
         pub node: String,
         pub boot: u64,
         pub state_bytes: u64,

@@ -43,6 +43,36 @@ fn a_switchover_asks_nothing_and_its_dry_run_changes_nothing() {
 }
 
 #[test]
+fn the_probe_gives_one_verdict_for_all_methods_of_load_balancers() {
+    let (east, west) = pair();
+    let ask =
+        |member: &Member, line: &str| block_on(harness::web::ask(member.process.client, line, "")).status;
+    for method in ["GET", "HEAD", "OPTIONS"] {
+        let probe = format!("{method} /primary");
+        assert_eq!([ask(&east, &probe), ask(&west, &probe)], [200, 503], "{method}");
+        assert_eq!(ask(&west, &format!("{probe}/")), 404, "{method}");
+    }
+    let others = ["POST /primary", "HEAD /readyz", "OPTIONS /readyz"];
+    assert_eq!(others.map(|line| ask(&west, line)), [405, 405, 200]);
+}
+
+#[test]
+fn a_drill_leaves_a_named_source_open_and_refuses_a_primary() {
+    let (east, west) = pair();
+    let drill = |at: &Member, source: &Member, flags: &str| {
+        run(command(at, None, &format!("promote --drill{flags}")).env("SETSTONE_FROM", &source.endpoint))
+    };
+    assert_fails(&drill(&east, &west, " --yes"), 1, "is a primary");
+    assert_fails(&drill(&west, &east, ""), 2, "Confirm it with --yes");
+    assert_eq!(json(&drill(&west, &east, " --dry-run --json"))["last_revision"], 3);
+    assert_fails(&west.run(&["put", "early", "1"]), 1, "follows another one");
+    assert!(stdout(&drill(&west, &east, " --yes")).contains("its revision has jumped"));
+    west.must("put drill 1");
+    east.must("put real 1");
+    assert_fails(&drill(&west, &east, " --yes"), 1, "is a primary");
+}
+
+#[test]
 fn force_and_the_way_back_say_what_they_give_up() {
     let (east, west) = pair();
     east.must("put missed 3");

@@ -16,10 +16,23 @@ groups:
           summary: No pod of {{ $labels.job }} answers.
           description: "`kubectl describe pods` says why. The alert ends a day after the last answer; silence it if the cluster was paused or removed."
       - alert: SetstoneNoLeader
+        # The second part finds a cluster without a leader beside a sound one in the same job. A recovered cluster also
+        # counts for the id that it has replaced. A member before 0.7.0 exports no id, so its leader counts for all.
         expr: |
           max by (namespace, job) (
             etcd_server_has_leader and on (namespace, job, instance) setstone_build_info
           ) == 0
+          or 0 * max by (namespace, job) (
+            setstone_cluster_id == 1
+              unless on (namespace, job, cluster_id) (
+                setstone_cluster_id and on (namespace, job, instance) etcd_server_has_leader == 1
+              )
+              unless on (namespace, job) (
+                etcd_server_has_leader == 1
+                  and on (namespace, job, instance) setstone_build_info
+                  unless on (namespace, job, instance) setstone_cluster_id
+              )
+          )
         for: 1m
         labels:
           severity: critical
@@ -57,7 +70,7 @@ groups:
         expr: |
           max by (namespace, job, instance, code) (setstone_problems{
             code!~"no_leader|needs_operator|state_damaged|no_space|corrupt",
-            code!~"backup_unusable|standby_halted|two_primaries|not_serving|member_down",
+            code!~"backup_unusable|standby_halted|two_primaries|no_primary|not_serving|member_down",
             code!~"members_missing|disk_sick|quorum_in_one_location|stateful_set_unreadable|backups_fail",
             code!~"uploads_fail|demoted|standby_lags|certificate_expires|audit_lines_lost",
             severity!="info"
@@ -105,7 +118,7 @@ groups:
           summary: The members are not those that the StatefulSet wants.
           description: |-
             The leader waits, for the reason {{ $labels.reason }} ({{ $value }}): answer and catch_up count members that
-            are silent or lag behind, join pods that are no members yet, leave members whose pods still run. commit and
+            are silent or lag behind, join pods or added members that have not joined, leave members whose pods still run. commit and
             size stand for a change that is not committed, and for a StatefulSet that cannot be read.
       - alert: SetstoneQuorumInOneLocation
         # `member` is empty while a voter restarts. The range bridges that gap, which would start the wait again.
@@ -223,8 +236,15 @@ groups:
           summary: A restore from the folder of backups would fail, or would not give this cluster's newest state.
           description: "`setstone status` in any pod says why. Another cluster, or a copy of this one, may use the same folder."
       - alert: SetstoneStandbyLags
-        # A member that is cut off from the others has old figures.
-        expr: min by (namespace, job) (setstone_standby_lag_seconds) > 30
+        # A member that is cut off from the others has old figures, and may have missed a promotion. The second part
+        # leaves out a primary in the same job, whose lag is 0.
+        expr: |
+          min by (namespace, job) (setstone_standby_lag_seconds) > 30
+          or min by (namespace, job) (
+            setstone_standby_lag_seconds
+              and on (namespace, job, instance) setstone_follows == 1
+              and on (namespace, job, instance) etcd_server_has_leader == 1
+          ) > 30
         for: 2m
         labels:
           severity: warning
@@ -248,6 +268,15 @@ groups:
         annotations:
           summary: After a promotion, both {{ $labels.job }} and the source of its copier accept writes.
           description: Their data diverges, and both can grant the same lock. Run `setstone standby demote` in the copier's pod of the cluster that clients must not use. Before 0.6.0, that is `setstone migrate --demote`.
+      - alert: SetstoneNoPrimary
+        expr: max by (namespace, job) (setstone_problems{code="no_primary"}) > 0
+        # A promotion undoes itself after a minute, unless it is killed.
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A promotion of {{ $labels.job }} was interrupted, and neither cluster accepts writes.
+          description: Run `setstone standby promote` again in the copier's pod of the standby.
       - alert: SetstoneClocksDiffer
         expr: max by (namespace, job) (setstone_clock_difference_seconds) >= 1
         for: 10m

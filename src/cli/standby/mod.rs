@@ -50,11 +50,12 @@ Example:
     Follow(Source),
     /// Make this standby the primary, and close the source
     #[command(after_help = "\
-Without --force, no write is lost. If the command is killed, run it again.
+Without --force or --drill, no write is lost. If the command is killed, run it again.
 
 Examples:
   setstone --endpoints west:2379 standby promote --from east:2379
-  setstone --endpoints west:2379 standby promote --from east:2379 --force --dry-run")]
+  setstone --endpoints west:2379 standby promote --from east:2379 --force --dry-run
+  setstone --endpoints west:2379 standby promote --drill")]
     Promote(Promote),
     /// Close this primary, because the source is a primary too
     #[command(after_help = "\
@@ -96,11 +97,14 @@ fn without_source(argument: Arg) -> Arg {
 #[command(mut_args(without_source))]
 struct Promote {
     /// Client addresses of the source, separated by commas
-    #[arg(long, value_name = "LIST", env = "SETSTONE_FROM", required_unless_present = "force")]
+    #[arg(long, value_name = "LIST", env = "SETSTONE_FROM", required_unless_present_any = ["force", "drill"])]
     from: Option<String>,
     /// If the source is lost, or without --from, give up the writes that this cluster lacks. Fence the source first
     #[arg(long)]
     force: bool,
+    /// Open this standby for a test, and leave the source alone. Ignores --from, and refuses a primary
+    #[arg(long, conflicts_with_all = ["force", "ignore_leases"])]
+    drill: bool,
     #[command(flatten)]
     consent: Consent,
     /// Time for which the source may be closed before the promotion is undone
@@ -136,7 +140,7 @@ pub(super) async fn run(
         Command::Promote(it) => {
             let limit = it.cut_over_timeout.min(limits::MIGRATE_LONGEST_CUT_OVER);
             (
-                it.from.as_deref(),
+                it.from.as_deref().filter(|_| !it.drill),
                 &it.login,
                 CutOver { stops_writes: true, ignores_leases: it.ignore_leases, limit },
             )
@@ -151,6 +155,9 @@ pub(super) async fn run(
 
 async fn execute(command: &Command, old: Option<&Old>, mut actions: Actions) -> Result<Done, Failure> {
     let (consent, loss) = match (command, old) {
+        (Command::Promote(it), _) if it.drill => {
+            (it.consent, losses::of_drill(&mut actions.to).await.map(Some))
+        }
         (Command::Promote(it), _) if it.force => (it.consent, losses::of_force(old, &mut actions.to).await),
         (Command::Reload { consent, .. }, Some(old)) => {
             (*consent, Box::pin(losses::of_reload(old, &mut actions.to)).await.map(Some))
@@ -172,6 +179,11 @@ async fn execute(command: &Command, old: Option<&Old>, mut actions: Actions) -> 
 async fn act(command: &Command, old: Option<&Old>, actions: &mut Actions) -> Result<Done, errors::Failure> {
     match (command, old) {
         (Command::Promote(it), _) if it.consent.dry_run => Ok(Box::pin(actions.check_promotion(old)).await?),
+        (Command::Promote(it), _) if it.drill => {
+            // A switchover may have happened while the question was open.
+            losses::of_drill(&mut actions.to).await?;
+            Box::pin(actions.promote(None, true)).await
+        }
         (Command::Promote(it), _) => Box::pin(actions.promote(old, it.force)).await,
         (Command::Follow(_), Some(old)) => {
             match Box::pin(copier::run(old, &mut actions.to, &actions.progress)).await {}

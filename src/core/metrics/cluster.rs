@@ -39,7 +39,7 @@ pub enum LeaderWait {
     Answer,
     /// `catch_up`: members that answer, and whose log lags behind.
     CatchUp,
-    /// `join`: pods inside the desired range without a member.
+    /// `join`: pods inside the desired range without a member, and added members that have not started.
     Join,
     /// `leave`: members outside the desired range. They leave when their pods stop.
     Leave,

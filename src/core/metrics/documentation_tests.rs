@@ -5,7 +5,7 @@
 use super::certificates::Validity;
 use super::*;
 use crate::core::identity::NodeId;
-use crate::core::status::{LocatedMember, QuorumRisk, Survival};
+use crate::core::status::{DiskStatus, LocatedMember, QuorumRisk, Survival};
 
 /// Returns metrics that each have a series, because only a series shows the labels.
 fn all_in_use() -> Metrics {
@@ -32,6 +32,7 @@ fn all_in_use() -> Metrics {
     metrics.certificates.report("peer", Arc::new(vec![("server", Validity::default())].into()));
     let (locations, risks) = (vec![LocatedMember::default()], vec![QuorumRisk::default()]);
     metrics.survival.set(Some(Survival { locations, risks, ..Survival::default() }));
+    metrics.lineage.set(DiskStatus { cluster: "1".into(), ..DiskStatus::default() });
     metrics
 }
 

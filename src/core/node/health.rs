@@ -1,6 +1,8 @@
 //! Readiness and liveness, with reasons. Collects the facts from which `membership::probes::ready` decides.
 
 mod arrivals;
+mod lags;
+pub(super) mod links;
 mod report;
 
 use std::collections::BTreeMap;
@@ -14,6 +16,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::arrivals::Arrivals;
+use self::lags::Lags;
+use self::links::Breaks;
 use super::disk::LocalDisk;
 use super::leaderless;
 use super::pods::Pods;
@@ -52,6 +56,8 @@ pub(super) struct Health {
     /// The newest survey of the members; empty before the first.
     pub(super) survey: watch::Sender<Survey>,
     arrivals: Mutex<Arrivals>,
+    breaks: Mutex<Breaks>,
+    lags: Mutex<Lags>,
     /// The zone in this member's settings.
     zone: Option<String>,
     preferred_leader_zones: Vec<String>,
@@ -136,6 +142,8 @@ impl Health {
             size,
             survey: watch::Sender::default(),
             arrivals: Mutex::default(),
+            breaks: Mutex::default(),
+            lags: Mutex::default(),
             zone: configured_zone(config),
             preferred_leader_zones: config.preferred_leader_zones.clone(),
             pods,
@@ -158,13 +166,26 @@ impl Health {
         statuses
     }
 
-    /// Compares the members of the newest survey with the desired pods.
+    /// Compares the members of the newest survey with the desired pods, and with those that were added by hand.
     pub(super) fn note_arrivals(&self, membership: &Membership) {
         // A member that does not serve may have an old membership.
         let is_serving = *self.serving.borrow();
         let size = if is_serving { self.size.borrow().clone() } else { Size::default() };
+        let cluster = self.gate.consensus().filter(|_| is_serving).map(|it| it.machine().cluster());
+        let added = cluster.iter().flat_map(|cluster| cluster.added()).map(|(ordinal, _)| ordinal).collect();
         let well = self.survey.borrow().well.clone();
-        self.arrivals.lock().note(&size.desired, &membership.ids(), &well, Instant::now());
+        self.arrivals.lock().note(&size.desired, &added, &membership.ids(), &well, Instant::now());
+    }
+
+    /// Times the broken links of the newest survey, and the lags that the newest leader in `statuses` reports.
+    pub(super) fn note_links(&self, statuses: &BTreeMap<Ordinal, MemberStatus>) {
+        let now = Instant::now();
+        self.breaks.lock().note(&self.survey.borrow().broken_links, now);
+        let leaders = statuses.values().filter(|status| !status.followers.is_empty());
+        match leaders.max_by_key(|status| status.consensus.term) {
+            Some(leader) => self.lags.lock().note(&leader.followers, leader.consensus.committed_index, now),
+            None => self.lags.lock().note(&[], 0, now),
+        }
     }
 
     /// Returns what the cluster survives; `None` before the first survey.

@@ -1,11 +1,12 @@
-//! The task that learns where the members run, and which of them are well (docs/design/scale.md).
+//! The task that learns where the members run, which of them are well (docs/design/scale.md), and which reach
+//! each other (docs/design/links.md).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::health::Health;
+use super::health::{Health, links};
 use crate::core::env::kubernetes::Kubernetes;
 use crate::core::identity::{Membership, NodeId, Ordinal};
 use crate::core::limits;
@@ -13,7 +14,7 @@ use crate::core::membership::Survey;
 use crate::core::metrics::Metrics;
 use crate::core::raft::store::Store as _;
 use crate::core::raft::{Consensus, Gate};
-use crate::core::status::{Location, MemberStatus};
+use crate::core::status::{Link, Location, MemberStatus};
 use crate::core::supervisor::Duty;
 
 /// Task that keeps the survey in [`Health`] up to date.
@@ -29,6 +30,7 @@ impl Drop for Surveyor {
     /// After a panic, no vote may move because of an old survey.
     fn drop(&mut self) {
         self.health.survey.send_replace(Survey::default());
+        self.health.note_links(&BTreeMap::new());
     }
 }
 
@@ -50,13 +52,35 @@ impl Surveyor {
             if pause < limits::SURVEY_INTERVAL || listed_at.elapsed() >= limits::OWNER_INTERVAL_FOLLOWER {
                 (listed, listed_at) = (self.list().await.unwrap_or_default(), Instant::now());
             }
-            self.health.survey.send_modify(|survey| *survey = next(survey, &membership, &statuses, &listed));
+            let own = self.gate.position().member.ordinal();
+            let links = self.links(own, &membership, &statuses);
+            let broken_links = broken_links(own, &links, &statuses);
+            self.health.survey.send_modify(|survey| {
+                *survey = Survey { links, broken_links, ..next(survey, &membership, &statuses, &listed) };
+            });
             self.health.note_arrivals(&membership);
+            self.health.note_links(&statuses);
             self.metrics.survival.set(self.health.survival());
             self.duty.succeeded(pause);
             // Nothing announces that a member has fallen silent or sick.
             sleep(pause).await;
         }
+    }
+
+    /// Returns which peers have answered this member.
+    fn links(
+        &self,
+        own: Ordinal,
+        membership: &Membership,
+        statuses: &BTreeMap<Ordinal, MemberStatus>,
+    ) -> Vec<Link> {
+        // On a narrow link, the request for a status can wait behind entries. Heartbeats have their own connection.
+        let followers = self.gate.consensus().and_then(Consensus::members_seen).unwrap_or_default().answering;
+        let has_answered =
+            |peer| statuses.contains_key(&peer) || followers.iter().any(|id| id.ordinal() == peer);
+        let members: BTreeSet<Ordinal> = membership.ids().iter().map(|id| id.ordinal()).collect();
+        let peers = members.into_iter().filter(|ordinal| *ordinal != own);
+        peers.map(|ordinal| Link { ordinal, reached: has_answered(ordinal) }).collect()
     }
 
     /// Returns where Kubernetes runs the pods; `None` if they cannot be listed.
@@ -65,7 +89,20 @@ impl Surveyor {
     }
 }
 
-/// Returns the survey after `last`. A location is the listed one, and else the member's own; a silent member has its last.
+/// Joins this member's `links` with those of the members that have answered.
+fn broken_links(
+    own: Ordinal,
+    links: &[Link],
+    statuses: &BTreeMap<Ordinal, MemberStatus>,
+) -> BTreeSet<links::Ends> {
+    let mut views: BTreeMap<_, _> =
+        statuses.iter().map(|(ordinal, status)| (*ordinal, &status.links[..])).collect();
+    // This member's status has the links of the survey before.
+    views.insert(own, links);
+    links::broken(&views)
+}
+
+/// Returns the survey after `last`, without links. A location is the listed one, and else the member's own; a silent member has its last.
 fn next(
     last: &Survey,
     membership: &Membership,
@@ -98,6 +135,7 @@ fn next(
         locations: ids.iter().map(|id| locate(id.ordinal())).collect(),
         self_preferred: ids.iter().copied().filter(prefers_itself).collect(),
         well: ids.into_iter().filter(is_well).collect(),
+        ..Survey::default()
     }
 }
 

@@ -18,6 +18,7 @@ const PAIRS: &[(&str, &str)] = &[
     ("backup_unusable", "SetstoneBackupUnusable"),
     ("standby_halted", "SetstoneStandbyHalted"),
     ("two_primaries", "SetstoneTwoPrimaries"),
+    ("no_primary", "SetstoneNoPrimary"),
     ("not_serving", "SetstoneMemberNotReady"),
     ("member_down", "SetstoneLeaderWaits"),
     ("members_missing", "SetstoneLeaderWaits"),

@@ -9,6 +9,8 @@ pub(crate) enum Scope {
     Member,
     /// Every member, as far as it is up to date.
     Cluster,
+    /// Each member that gets the answers which show it. No member may get all of them.
+    Survey,
     /// The command or the page that asks members.
     Caller,
 }
@@ -63,6 +65,9 @@ codes! {
     MemberDown "member_down" Warning Cluster "run `setstone status` at that member, or start it";
     MembersMissing "members_missing" Warning Cluster
         "start them (`kubectl describe pods` says why they wait), or lower the desired size";
+    LinkBroken "link_broken" Warning Survey
+        "check the firewall, DNS, certificates and MTU between the two, before any member restarts";
+    VoterLags "voter_lags" Warning Survey "check its disk, and the MTU and bandwidth between it and the leader";
     DiskSick "disk_sick" Warning Member "check the volume and its node";
     MemoryShort "memory_short" Warning Member
         "give it more memory, or compact the history at the primary (docs/operating.md, \"Memory for keys and history\")";

@@ -1,8 +1,9 @@
-//! Faults that clients do not notice yet: damage, missing members, unusable TLS files or backup keys, and lost audit lines.
+//! Faults that clients do not notice yet: damage, missing members, broken links, unusable TLS files or backup keys, and
+//! lost audit lines.
 
 use super::codes::Code;
 use crate::core::limits;
-use crate::core::status::{MemberStatus, MissingMembers, Problem, UnusableCertificate};
+use crate::core::status::{BrokenLink, MemberStatus, MissingMembers, Problem, UnusableCertificate};
 
 pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
     let (name, mut found) = (&status.name, Vec::new());
@@ -11,12 +12,22 @@ pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
             Code::StateDamaged.at(name, "its data is damaged, and not repaired; its log has the details"),
         );
     }
-    if let Some(MissingMembers { count, first_ordinal, seconds }) = status.missing_members
-        && seconds >= limits::ARRIVAL_PATIENCE.as_secs()
-    {
+    let missing = status.missing_members.as_ref();
+    found.extend(
+        missing.filter(|missing| missing.seconds >= limits::ARRIVAL_PATIENCE.as_secs()).map(of_missing),
+    );
+    for BrokenLink { from, to, seconds } in &status.broken_links {
+        if *seconds >= limits::LINK_PATIENCE.as_secs() {
+            found.push(
+                Code::LinkBroken
+                    .at(from, format!("it cannot reach the peer port of {to}, although both run")),
+            );
+        }
+    }
+    for voter in &status.lagging_voters {
         let text =
-            format!("{count} of the desired pods did not join; the first has the ordinal {first_ordinal}");
-        found.push(Code::MembersMissing.at("", text));
+            "it answers its leader, but has lacked committed writes for a minute, and does not catch up";
+        found.push(Code::VoterLags.at(voter, text));
     }
     for UnusableCertificate { port, error, seconds } in &status.unusable_certificates {
         if *seconds >= limits::ROTATION_PATIENCE.as_secs() {
@@ -40,4 +51,18 @@ pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
         found.push(Code::BackupKeysDiffer.at(name, format!("{peers} cannot decrypt its backups")));
     }
     found
+}
+
+fn of_missing(&MissingMembers { count, first_ordinal, added_by_hand, .. }: &MissingMembers) -> Problem {
+    if added_by_hand {
+        let next_step = "start them, or remove them with `etcdctl member remove`".into();
+        Problem {
+            next_step,
+            ..Code::MembersMissing.at("", format!("{count} of the added members did not join"))
+        }
+    } else {
+        let text =
+            format!("{count} of the desired pods did not join; the first has the ordinal {first_ordinal}");
+        Code::MembersMissing.at("", text)
+    }
 }

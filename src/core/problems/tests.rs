@@ -51,6 +51,9 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("", json!({ "unusableCertificates": [{ "seconds": 29 }], "missingMembers": { "seconds": 59 } })),
         ("certificate_unusable", json!({ "unusableCertificates": [{ "seconds": 30 }] })),
         ("members_missing", json!({ "missingMembers": { "seconds": 60 } })),
+        ("", json!({ "brokenLinks": [{ "seconds": 59 }] })),
+        ("link_broken", json!({ "brokenLinks": [{ "seconds": 60 }] })),
+        ("voter_lags", json!({ "laggingVoters": ["b"] })),
         ("state_damaged", json!({ "disk": { "damaged": true } })),
         ("backup_key_unusable", json!({ "backupKeyError": "" })),
         ("backup_keys_differ", json!({ "backupKeysLackedBy": ["b"] })),
@@ -94,6 +97,16 @@ fn a_member_that_is_cut_off_speaks_only_for_itself() {
     let all = merged(&[&led, &led, &cut_off], vec![Code::NoAnswer.at("c", "")]);
     assert_eq!(codes(&all), "no_leader no_answer member_down level_held_back");
     assert_eq!(all[2].member.as_deref(), Some("d"));
+}
+
+#[test]
+fn the_broken_links_of_all_views_count_once() {
+    let link = |from, to, seconds| json!({ "from": from, "to": to, "seconds": seconds });
+    let one = status(&json!({ "brokenLinks": [link("a", "b", 60)] }));
+    let both = status(
+        &json!({ "name": "c", "serving": false, "brokenLinks": [link("a", "b", 70), link("b", "a", 70)] }),
+    );
+    assert_eq!(codes(&merged(&[&one, &both], Vec::new())), "link_broken link_broken");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What a forced promotion or a reload would give up. Changes nothing.
+//! What a forced promotion, a drill or a reload would give up. Changes nothing.
 
 use serde_json::json;
 use tokio::time::timeout;
@@ -33,6 +33,24 @@ pub(crate) async fn of_force(old: Option<&Old>, to: &mut Target) -> Result<Optio
             last.text()
         ),
     }))
+}
+
+/// Describes what a drill does. Fails at a primary, whose data a drill's test writes would change.
+pub(crate) async fn of_drill(to: &mut Target) -> Result<Done, Error> {
+    if to.state().await?.value.source.is_none() {
+        return Err(Error::Invalid(
+            "the cluster at --endpoints is a primary, or a drill has opened it; nothing was changed. Write no test \
+             data before you know which".into(),
+        ));
+    }
+    let last = Last::of(to).await?;
+    Ok(Done {
+        json: json!({ "last_revision": last.revision, "last_time": last.time }),
+        text: format!(
+            "The cluster has {}. A drill opens it beside its source, and it gets no later write until a reload",
+            last.text()
+        ),
+    })
 }
 
 /// Returns the revision of the source, and what a person must know of it. A wrong password must not look like a lost region.

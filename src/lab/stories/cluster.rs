@@ -48,6 +48,25 @@ impl Cluster {
         Self { world, configs, nodes: (0..size).map(|_| None).collect() }
     }
 
+    /// The same with etcd's kind of member list, to which members are added by hand.
+    pub(crate) fn listed_as_in_etcd(size: u16) -> Self {
+        let mut cluster = Self::new(size);
+        let listed = |config: &MemberConfig| (config.name.clone(), config.listen_peer.to_string());
+        let members: Vec<_> = cluster.configs.iter().map(listed).collect();
+        for member in &mut cluster.configs {
+            member.cluster = config::Cluster::Initial(config::InitialCluster {
+                members: members.clone(),
+                own: member.listen_peer.to_string(),
+                existing: false,
+                token: "t".into(),
+                force_new: false,
+                strict: false,
+                max_learners: 1,
+            });
+        }
+        cluster
+    }
+
     /// Starts members with the default settings, and waits until they serve.
     pub(crate) async fn start(size: u16) -> Self {
         Self::with(size, |_| ()).await

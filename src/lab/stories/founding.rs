@@ -5,7 +5,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Cluster;
-use crate::config::{self, InitialCluster};
 use crate::core::identity::NodeId;
 use crate::core::limits;
 use crate::lab::world::{MOMENT, PEER_PORTS, Reach, advance, apply, assert_took, soon, story, wait_for};
@@ -35,21 +34,8 @@ async fn found_without_the_last(cluster: &mut Cluster) {
 
 #[apply(story!)]
 async fn a_founder_that_is_removed_before_its_first_entry_gives_up_its_disk() {
-    let mut cluster = Cluster::new(3);
     // Only a cluster with etcd's kind of member list removes members on request.
-    let members: Vec<_> =
-        cluster.configs.iter().map(|config| (config.name.clone(), config.listen_peer.to_string())).collect();
-    for member in &mut cluster.configs {
-        member.cluster = config::Cluster::Initial(InitialCluster {
-            members: members.clone(),
-            own: member.listen_peer.to_string(),
-            existing: false,
-            token: "t".into(),
-            force_new: false,
-            strict: false,
-            max_learners: 1,
-        });
-    }
+    let mut cluster = Cluster::listed_as_in_etcd(3);
     found_without_the_last(&mut cluster).await;
     cluster.connection(0).remove_member(NodeId::new(LATE as u16, NodeId::FIRST_INCARNATION)).await.unwrap();
     let begin = Instant::now();

@@ -13,6 +13,7 @@ mod hung_disks;
 mod lagging;
 mod leases;
 mod levels;
+mod links;
 mod locks;
 mod memory;
 mod preferred_zones;

@@ -5,10 +5,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Cluster;
+use super::links::set_reach;
 use crate::client::{Client as _, Kv};
 use crate::core::limits::{ELECTION_MIN, HEARTBEAT, SURVEY_INTERVAL};
 use crate::core::status::MemberStatus;
-use crate::lab::world::{advance, apply, assert_took, story};
+use crate::lab::world::{Reach, advance, apply, assert_took, story};
 
 /// Stands for the ten minutes, whose heartbeats would cost much CPU time.
 const DELAY: Duration = Duration::from_secs(12);
@@ -128,5 +129,16 @@ async fn a_stopping_voter_is_not_chosen() {
     advance(DELAY / 2).await;
     cluster.stop(2).await;
     assert_eq!(term(&cluster), before);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn leadership_does_not_move_to_a_member_that_would_cut_another_off() {
+    let cluster = start(["c"; 3]).await;
+    set_reach(&cluster, 2, 1, Reach::Refused);
+    assert_eq!(after(&cluster, 2 * LATEST).await, (0, 0));
+    set_reach(&cluster, 2, 1, Reach::Open);
+    assert_eq!(after(&cluster, LATEST).await, (1, 2));
     cluster.shutdown().await;
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::Cluster;
+use super::removals::{add_absent, remove};
 use crate::client::{Client as _, Compact, Kv};
 use crate::config::SizeFrom;
 use crate::core::env::Files as _;
@@ -33,6 +34,19 @@ async fn a_desired_member_is_missed_after_a_minute_and_until_it_joins() {
     assert_eq!(codes_after(&cluster, 59 * SECOND).await, "");
     assert_eq!(codes_after(&cluster, 7 * SECOND).await, "members_missing");
     cluster.start_again(1).await;
+    assert_eq!(codes_after(&cluster, 6 * SECOND).await, "");
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_member_that_was_added_by_hand_is_missed_after_a_minute_and_until_it_is_removed() {
+    let mut cluster = Cluster::listed_as_in_etcd(1);
+    cluster.start_all().await;
+    let id = add_absent(&cluster).await;
+    assert_eq!(codes_after(&cluster, 59 * SECOND).await, "");
+    assert_eq!(codes_after(&cluster, 7 * SECOND).await, "members_missing");
+    assert!(cluster.node(0).metrics().encode().contains("setstone_leader_waits{reason=\"join\"} 1"));
+    remove(&cluster, id, 0).await.unwrap();
     assert_eq!(codes_after(&cluster, 6 * SECOND).await, "");
     cluster.shutdown().await;
 }

@@ -11,13 +11,20 @@ use crate::client::Kv;
 use crate::core::limits;
 use crate::core::proto::etcdserverpb::cluster_client::ClusterClient;
 use crate::core::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use crate::core::proto::etcdserverpb::{MemberRemoveRequest, MoveLeaderRequest};
+use crate::core::proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, MoveLeaderRequest};
 use crate::lab::world::{PEER_PORTS, advance, apply, assert_took, story};
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// Adds a member that never starts, and returns its id.
+pub(super) async fn add_absent(cluster: &Cluster) -> u64 {
+    let request = MemberAddRequest { peer_ur_ls: vec!["http://10.9.9.9:2380".into()], is_learner: false };
+    let added = ClusterClient::new(cluster.channel(0)).member_add(request).await;
+    added.unwrap().into_inner().member.unwrap().id
+}
+
 /// Returns the number of members that are left.
-async fn remove(cluster: &Cluster, id: u64, through: usize) -> Result<usize, tonic::Status> {
+pub(super) async fn remove(cluster: &Cluster, id: u64, through: usize) -> Result<usize, tonic::Status> {
     let answer =
         ClusterClient::new(cluster.channel(through)).member_remove(MemberRemoveRequest { id }).await?;
     Ok(answer.into_inner().members.len())
@@ -92,5 +99,17 @@ async fn a_drained_member_that_the_quorum_needs_stays_and_serves_again() {
     cluster.stop(leaving).await;
     cluster.start_again(leaving).await;
     Kv::put(&cluster.connection(leaving), "k", "v").await.unwrap();
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn every_member_reports_the_removal_of_one_that_has_never_started() {
+    let mut cluster = Cluster::listed_as_in_etcd(3);
+    cluster.start_all().await;
+    for through in 0..3 {
+        let id = add_absent(&cluster).await;
+        assert_eq!(remove(&cluster, id, through).await.unwrap(), 3);
+        assert_eq!(remove(&cluster, id, through).await.unwrap_err().code(), tonic::Code::NotFound);
+    }
     cluster.shutdown().await;
 }

@@ -133,8 +133,8 @@ pub(super) async fn answer(
     request: Request<Incoming>,
 ) -> Response<AnswerBody> {
     let allowed = gateway.origins.allowed(request.headers());
-    let mut response = if request.method() == Method::OPTIONS {
-        // As in etcd, every OPTIONS request gets the headers and no body.
+    let mut response = if request.method() == Method::OPTIONS && !plain_http::asks_for_primary(&request) {
+        // As in etcd, an OPTIONS request gets the headers and no body. Its status 200 would pass a probe.
         Response::new(AnswerBody::Plain(Bytes::new()))
     } else if let Some(elsewhere) = redirect::answer(&request) {
         elsewhere

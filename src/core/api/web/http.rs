@@ -66,9 +66,11 @@ pub(in crate::core::api) async fn answer<B>(
     if !known {
         return error(StatusCode::NOT_FOUND, "404 page not found");
     }
-    if request.method() != Method::GET {
+    // HAProxy probes with OPTIONS by default, and other load balancers with HEAD.
+    let allowed = if root == "primary" { "GET, HEAD, OPTIONS" } else { "GET" };
+    if !allowed.split(", ").any(|method| request.method() == method) {
         let mut response = error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
-        response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
+        response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
         return response;
     }
     let response = match (root, port) {
@@ -84,9 +86,15 @@ pub(in crate::core::api) async fn answer<B>(
         (root, PortKind::Admin) => admin_checks(&api.probe.report(), root, check, query),
     };
     response.map(|body| match body {
+        _ if request.method() == Method::HEAD => AnswerBody::Plain(Bytes::new()),
         AnswerBody::Plain(bytes) => AnswerBody::Plain(answers.count(bytes)),
         other => other,
     })
+}
+
+/// Returns whether a request is meant for `/primary`, even if its path has extra slashes.
+pub(in crate::core::api) fn asks_for_primary<B>(request: &Request<B>) -> bool {
+    request.uri().path().trim_matches('/') == "primary"
 }
 
 pub(super) fn plain(status: StatusCode, kind: &'static str, text: impl Into<Bytes>) -> Response<AnswerBody> {
@@ -405,6 +413,7 @@ fn refresh(api: &Context) {
     metrics.follows.set(status.follows.is_some().into());
     metrics.standby.set(status.lag);
     metrics.problems.set(status.problems);
+    metrics.lineage.set(status.disk);
     let mut view = ClusterView {
         id: position.member,
         members: api.store.members().iter().map(|member| (member.id, !member.is_learner)).collect(),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::by_hand;
 use crate::core::identity::{NodeId, OrdinalRange};
 use crate::core::membership::values::facts::Desired;
 use crate::core::membership::values::leading::{Change, Leading};
@@ -117,10 +118,11 @@ pub(in crate::core::membership) fn waits(view: &Leading) -> [(LeaderWait, usize)
     let outside = |id: NodeId| view.desired.excludes(id.ordinal());
     let ordinals: BTreeSet<_> = view.members.iter().map(|id| id.ordinal()).collect();
     let wanted = view.desired.range().into_iter().flat_map(OrdinalRange::ordinals);
+    let missing = wanted.filter(|ordinal| !ordinals.contains(ordinal)).count();
     [
         (LeaderWait::Answer, count(&|id| !answers(id) && !outside(id))),
         (LeaderWait::CatchUp, count(&|id| answers(id) && !view.caught_up.contains(&id))),
-        (LeaderWait::Join, wanted.filter(|ordinal| !ordinals.contains(ordinal)).count()),
+        (LeaderWait::Join, missing + by_hand::unstarted(view).count()),
         (LeaderWait::Leave, count(&outside)),
         (LeaderWait::Commit, usize::from(!view.committed)),
         (LeaderWait::Size, usize::from(matches!(view.desired, Desired::Unknown(_)))),

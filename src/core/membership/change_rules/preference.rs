@@ -2,7 +2,7 @@
 //!
 //! The successor's own setting prefers it, and such a leader stays. So no settings make leadership go round.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -23,6 +23,8 @@ pub(crate) struct LeaderPreference {
     term: u64,
     /// Since when each member has answered, been well and preferred its own zone.
     sound_since: BTreeMap<NodeId, Instant>,
+    /// Members that are known to reach fewer voters than the leader.
+    worse_linked: BTreeSet<NodeId>,
 }
 
 impl LeaderPreference {
@@ -43,6 +45,9 @@ impl LeaderPreference {
         }
         let sound = survey.self_preferred.intersection(&survey.well).filter(|id| view.answering.contains(id));
         self.sound_since = sound.map(|id| (*id, self.sound_since.get(id).copied().unwrap_or(now))).collect();
+        let cut_off = |id| voters_cut_off(view, survey, id);
+        self.worse_linked =
+            view.members.iter().copied().filter(|id| cut_off(*id) > cut_off(view.id)).collect();
     }
 
     /// Returns the hand-over that is due, with the text of its event. The delay then starts again, in case it fails.
@@ -62,6 +67,7 @@ impl LeaderPreference {
         let (to, preferred) = voters
             .intersection(&observed.steady)
             .filter(|id| !observed.on_probation.contains(id) && stays(view, **id))
+            .filter(|id| !self.worse_linked.contains(id))
             .filter(|id| self.sound_since.get(id).is_some_and(|since| now - *since >= self.delay))
             .find_map(|id| Some((*id, zone(*id).filter(|zone| self.zones.contains(zone))?)))?;
         self.sound_since.clear();
@@ -71,6 +77,16 @@ impl LeaderPreference {
         );
         Some((Change::HandOver([to].into()), text))
     }
+}
+
+/// Returns the number of voters that a member is known not to reach, or that do not reach it.
+fn voters_cut_off(view: &Leading, survey: &Survey, member: NodeId) -> usize {
+    let is_broken = |from: NodeId, to: NodeId| survey.broken_links.contains(&(from.ordinal(), to.ordinal()));
+    view.configs
+        .iter()
+        .flatten()
+        .filter(|voter| is_broken(member, **voter) || is_broken(**voter, member))
+        .count()
 }
 
 /// Returns whether no removal or replacement of a member is pending.

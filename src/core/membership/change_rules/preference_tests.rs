@@ -43,6 +43,17 @@ fn ten_minutes_pass_after_each_election_and_each_failed_attempt() {
 }
 
 #[test]
+fn the_leader_stays_only_while_the_successor_reaches_fewer_voters() {
+    for (broken, first) in
+        [(&[(2, 1)][..], 700), (&[(1, 2)], 700), (&[(1, 2), (1, 0)], 600), (&[(2, 3)], 600)]
+    {
+        let change =
+            |seen: &mut Seen, second| seen.survey.broken_links.extend(broken.iter().filter(|_| second < 700));
+        assert_eq!(attempts("c", change)[0], first, "{broken:?}");
+    }
+}
+
+#[test]
 fn both_settings_must_prefer_the_successor_and_a_preferred_leader_stays() {
     for (preferred, moves) in
         [("", false), ("x", false), ("b", false), ("ca", false), ("bc", true), ("xcc", true)]

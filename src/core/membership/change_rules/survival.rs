@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::core::identity::{Member, Membership, NodeId, Ordinal};
-use crate::core::status::{LocatedMember, Location, QuorumRisk, Survival};
+use crate::core::status::{Link, LocatedMember, Location, QuorumRisk, Survival};
 
 /// What a member has learned by asking all members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,6 +15,10 @@ pub(crate) struct Survey {
     pub(crate) self_preferred: BTreeSet<NodeId>,
     /// The public backup keys of each serving member, by its name, unless it has not read its key file.
     pub(crate) backup_keys: BTreeMap<String, Vec<String>>,
+    /// The peers that this member has asked.
+    pub(crate) links: Vec<Link>,
+    /// Pairs of a member and a running peer that it cannot reach, by the views of all members that have answered.
+    pub(crate) broken_links: BTreeSet<(Ordinal, Ordinal)>,
 }
 
 /// What fails as a whole.

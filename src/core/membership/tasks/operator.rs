@@ -56,7 +56,8 @@ pub(in crate::core::membership) async fn step(
         journal.tell_change(&text).await;
         // These changes complete the request. After any other change, the current leader examines the request
         // again.
-        if matches!(change, Change::Demote(_) | Change::Describe(_)) {
+        let removes_unstarted = matches!(wish, Wish::Remove(id) if !view.members.contains(id));
+        if removes_unstarted || matches!(change, Change::Demote(_) | Change::Describe(_)) {
             return Ok(Granted::Done);
         }
     }

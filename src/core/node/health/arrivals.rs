@@ -1,4 +1,4 @@
-//! Which desired pods have not become members, and for how long. Pure.
+//! Which desired pods and added members have not joined, and for how long. Pure.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +14,8 @@ pub(super) struct Arrivals {
     /// The last size that was known. A failed read does not restart the wait.
     desired: OrdinalRange,
     missing: BTreeSet<Ordinal>,
+    /// Whether some of them were added by hand.
+    misses_added: bool,
     /// Pods that were missing, and are members that have not been well yet.
     joining: BTreeSet<Ordinal>,
     /// Start of the wait for the next pod.
@@ -21,10 +23,11 @@ pub(super) struct Arrivals {
 }
 
 impl Arrivals {
-    /// Notes a survey, which has found these members, and some of them `well`.
+    /// Notes a survey, which has found these members, and some of them `well`. `added` were added by hand.
     pub(super) fn note(
         &mut self,
         desired: &Desired,
+        added: &BTreeSet<Ordinal>,
         members: &BTreeSet<NodeId>,
         well: &BTreeSet<NodeId>,
         now: Instant,
@@ -34,7 +37,9 @@ impl Arrivals {
         }
         let [members, well] =
             [members, well].map(|ids| ids.iter().map(|id| id.ordinal()).collect::<BTreeSet<_>>());
-        let missing = self.desired.ordinals().filter(|ordinal| !members.contains(ordinal)).collect();
+        let expected = self.desired.ordinals().chain(added.iter().copied());
+        let missing = expected.filter(|ordinal| !members.contains(ordinal)).collect();
+        self.misses_added = !added.is_subset(&members);
         let arrived = &(&self.missing | &self.joining) & &members;
         // With `OrderedReady`, Kubernetes creates the next pod only when the previous one has caught up.
         if !arrived.is_empty() || self.missing.is_disjoint(&missing) {
@@ -48,6 +53,7 @@ impl Arrivals {
         Some(MissingMembers {
             count: self.missing.len(),
             first_ordinal: *self.missing.first()?,
+            added_by_hand: self.misses_added,
             seconds: now.duration_since(self.since?).as_secs(),
         })
     }
@@ -80,7 +86,7 @@ mod tests {
             (920, pods(0), 3, 3, None),
         ] {
             let now = begin + Duration::from_secs(second);
-            arrivals.note(&desired, &ids(members), &ids(well), now);
+            arrivals.note(&desired, &BTreeSet::new(), &ids(members), &ids(well), now);
             assert_eq!(arrivals.missing(now).map(|it| (it.count, it.seconds)), expected, "at {second} s");
         }
     }

@@ -45,6 +45,10 @@ impl Health {
         let missing_members = self.arrivals.lock().missing(tokio::time::Instant::now());
         let last_stop = self.disk.last_stop();
         let size = self.size.borrow().clone();
+        let members = self.gate.members();
+        let broken_links = self.broken_links(&members);
+        let lagging_voters = self.lagging_voters(&members);
+        let links = self.survey.borrow().links.clone();
         let is_ordered = size.management == PodManagement::OrderedReady;
         problems::added_to(MemberStatus {
             name: self.name.clone(),
@@ -63,10 +67,18 @@ impl Health {
             memory: self.memory_status(),
             standby_full: self.gate.consensus().and_then(crate::core::raft::Consensus::standby_excess),
             times: self.gate.consensus().map(timing),
-            members: self.gate.members().into_iter().map(member).collect(),
+            members: members.into_iter().map(member).collect(),
             location: self.location(position.member.ordinal()),
             preferred_leader_zones: self.preferred_leader_zones.clone(),
             survival: self.survival(),
+            links,
+            broken_links,
+            followers: self
+                .gate
+                .consensus()
+                .map(crate::core::raft::Consensus::progress_of_voters)
+                .unwrap_or_default(),
+            lagging_voters,
             certificates: self.disk.metrics.certificates.status(self.now()),
             duties: self.supervisor.duties(),
             failed_tasks: self.supervisor.failed_tasks(),
@@ -138,6 +150,18 @@ impl Health {
         }
     }
 
+    fn broken_links(&self, members: &[MemberInfo]) -> Vec<status::BrokenLink> {
+        let name = |ordinal| members.iter().rfind(|member| member.id.ordinal() == ordinal).map(name_of);
+        let named =
+            |((from, to), seconds)| Some(status::BrokenLink { from: name(from)?, to: name(to)?, seconds });
+        self.breaks.lock().ages(tokio::time::Instant::now()).filter_map(named).collect()
+    }
+
+    fn lagging_voters(&self, members: &[MemberInfo]) -> Vec<String> {
+        let name = |id: &str| members.iter().find(|member| member.id.to_string() == id).map(name_of);
+        self.lags.lock().stuck().filter_map(name).collect()
+    }
+
     /// Returns the names of the peers that cannot decrypt what is encrypted to these keys.
     fn members_without(&self, keys: &[String]) -> Vec<String> {
         let survey = self.survey.borrow();
@@ -185,6 +209,7 @@ impl Health {
         status::DiskStatus {
             is: if self.disk.is_loading() { "being opened".into() } else { disk.what.to_string() },
             cluster: disk.cluster.to_string(),
+            replaced_clusters: disk.supersedes.iter().map(ToString::to_string).collect(),
             node: disk.node_id.to_string(),
             boot: disk.boot.number,
             state_bytes: self.gate.consensus().map_or(0, |consensus| consensus.machine().file_bytes()),
@@ -198,6 +223,11 @@ impl Health {
             damaged: self.disk.metrics.damage.damaged.get() != 0,
         }
     }
+}
+
+/// Returns the name of a member, or its id if it has published none.
+fn name_of(member: &MemberInfo) -> String {
+    if member.name.is_empty() { member.id.to_string() } else { member.name.clone() }
 }
 
 /// Returns the measurements and timeouts of a member.

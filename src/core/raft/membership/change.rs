@@ -20,6 +20,7 @@ use crate::core::proto::departures::DrainRequest;
 use crate::core::proto::departures::departures_client::DeparturesClient;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::types::{EntryPayload, LogId, Membership, Metrics, PeerNode, TypeConfig, nodes};
+use crate::core::status::Follower;
 use crate::core::supervisor::Task;
 
 /// What the leader knows about the members.
@@ -65,6 +66,23 @@ impl Consensus {
             answering: answering.chain([mine]).collect(),
             caught_up: caught_up.map(|(id, _)| id).chain([mine]).collect(),
         })
+    }
+
+    /// Returns how far each other voter that answers has come. Empty if this member does not lead.
+    pub(crate) fn progress_of_voters(&self) -> Vec<Follower> {
+        let receivers = self.snapshots().advancing_receivers(limits::LINK_PATIENCE);
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let votes = |id: &NodeId| metrics.membership_config.voter_ids().any(|voter| voter == *id);
+        let follower = |id: NodeId| {
+            let matched = metrics.replication.as_ref()?.get(&id)?;
+            Some(Follower {
+                id: id.to_string(),
+                matched_index: matched.map_or(0, |last| last.index),
+                receives_snapshot: receivers.contains(&id),
+            })
+        };
+        self.answering(&metrics).filter(|id| *id != self.id() && votes(id)).filter_map(follower).collect()
     }
 
     /// The peers that have answered this leader within their timeouts.

@@ -238,6 +238,16 @@ impl Store {
         holds.filter_map(|hold| Some((hold.0.peer?, hold.file().id.index + 1))).collect()
     }
 
+    /// Returns those of them whose transfer has advanced within `patience`, plus the time to load the snapshot.
+    pub(in crate::core::raft) fn advancing_receivers(&self, patience: Duration) -> Vec<NodeId> {
+        let patience = patience + slowest_pass(self.bytes());
+        let advances = |hold: &Hold| {
+            let state = hold.0.state.lock();
+            state.ended.is_none() && (state.steps > 0 || state.progressed.elapsed() < patience)
+        };
+        self.holds.all().into_iter().filter(advances).filter_map(|hold| hold.0.peer).collect()
+    }
+
     /// Returns the bytes of the replaced snapshots that share no files. Blocks.
     pub(crate) fn replaced_copies_bytes(&self) -> u64 {
         let replaced = self.holds.replaced.lock().clone();
