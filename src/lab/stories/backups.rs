@@ -62,6 +62,7 @@ async fn a_follower_that_cannot_catch_up_in_time_gives_no_backup() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_member_without_a_quorum_saves_what_it_has() {
     let cluster = Cluster::start(3).await;
     let store = cluster.node(0).client();

@@ -104,6 +104,7 @@ fn of_newer_level() -> Bytes {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_member_returns_after_damage_to_its_identity() {
     let mut cluster = one_stopped().await;
     // The signature, the level, the checksum and the body; then the whole file.

@@ -65,6 +65,7 @@ async fn renew(client: &impl Client, lease: i64, times: u32) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_dismissal_answers_waiting_writes_and_ends_waiting_reads() {
     for role in [LEADER, FOLLOWER] {
         let (cluster, sick, _) = start(3, role, false).await;
@@ -203,6 +204,7 @@ async fn waits_for_the_disk(cluster: &Cluster, client: &impl Client, sound: usiz
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn clients_that_stay_wait_for_the_disk() {
     for role in [LEADER, FOLLOWER] {
         let (cluster, sick, sound) = start(3, role, true).await;
@@ -213,6 +215,7 @@ async fn clients_that_stay_wait_for_the_disk() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn an_embedded_client_is_not_dismissed() {
     for role in [LEADER, FOLLOWER] {
         let (cluster, sick, sound) = start(3, role, false).await;

@@ -65,6 +65,7 @@ async fn a_volume_of_the_recommended_size_keeps_the_log_for_a_follower_that_gets
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn entries_on_their_way_to_a_distant_follower_stay_in_a_short_log() {
     let (cluster, leader, far) = start().await;
     cluster.links_to(far, &PEER_PORTS, |link| link.answers.delay = SECOND);

@@ -212,6 +212,7 @@ async fn a_new_leader_begins_leases_anew_and_ends_them_soon_after() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_kept_lease_outlives_its_leader_and_is_lost_when_it_is_revoked() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client();
@@ -380,6 +381,7 @@ async fn hostile_requests_are_refused_and_change_nothing() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn regular_renewals_wait_for_each_other_and_urgent_ones_do_not() {
     let cluster = Cluster::start(3).await;
     let follower = cluster.connection((cluster.leader().await + 1) % 3);

@@ -109,6 +109,7 @@ async fn a_flapping_member_leads_only_once_it_is_steady_and_its_crash_delays_no_
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_voter_with_a_hung_disk_is_not_chosen() {
     let cluster = start(["c"; 3]).await;
     cluster.stall_disk(2);

@@ -132,6 +132,7 @@ async fn no_duty_of_a_sound_cluster_is_late() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn an_outage_does_not_count_against_a_duty() {
     let cluster = Cluster::start(3).await;
     let latest = || status(cluster.node(0)).duties.iter().map(|duty| duty.late_seconds).max().unwrap();

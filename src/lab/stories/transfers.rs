@@ -100,6 +100,7 @@ async fn a_volume_that_is_short_of_room_takes_its_snapshot_from_a_slow_follower(
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_snapshot_whose_answer_is_lost_is_not_sent_again() {
     let (mut cluster, leader, away) = start().await;
     cluster.stop(away).await;

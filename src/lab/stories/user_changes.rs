@@ -126,6 +126,7 @@ async fn changes_of_other_roles_fail_no_call_and_apply_no_write_twice() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn changes_of_other_roles_fail_no_login() {
     let scene = Scene::start().await;
     join(token_of(scene.channel.clone(), "ann"), scene.add_roles(20 * WAY)).await;

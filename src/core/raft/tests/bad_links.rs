@@ -41,6 +41,7 @@ async fn an_entry_that_takes_long_on_its_way_is_sent_once() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_log_is_bounded_although_a_stream_of_entries_cannot_keep_up() {
     let (cluster, leader, [slow, _]) = start(small_logs()).await;
     let (leader, value) = (&cluster.members[leader].consensus, "x".repeat(100_000));

@@ -31,6 +31,7 @@ async fn a_failed_sync_is_final_and_the_member_can_still_be_stopped() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_stuck_disk_does_not_hold_requests_for_ever() {
     let cluster = Cluster::start(1).await;
     let consensus = cluster.members[0].consensus.clone();

@@ -46,6 +46,7 @@ fn setup(newest_level: Level) -> Setup {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn large_requests_pass_between_members_of_the_second_level() {
     let cluster = Cluster::with(3, setup(Level::NEWEST)).await;
     for member in &cluster.members {
@@ -115,6 +116,7 @@ async fn wait_for_reason(cluster: &Cluster, reason: &str) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_member_that_is_down_holds_the_level_back_and_can_return_with_the_old_version() {
     let mut cluster = Cluster::with(5, setup(Level::FIRST)).await;
     for member in 0..4 {

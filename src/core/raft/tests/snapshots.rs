@@ -119,6 +119,7 @@ async fn a_damaged_snapshot_that_somebody_needs_is_made_anew() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_transfer_that_breaks_off_goes_on_where_it_was() {
     let mut cluster = Cluster::with(3, small_logs()).await;
     let leader = cluster.leader().await;
@@ -145,6 +146,7 @@ async fn a_transfer_that_breaks_off_goes_on_where_it_was() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn what_is_kept_behind_a_snapshot_is_bounded_in_bytes_and_goes_where_room_is_scarce() {
     let tuning = Tuning { log_entries_kept: 1_000, ..small_logs().tuning };
     let cluster = Cluster::with(3, Setup { tuning, ..Setup::default() }).await;

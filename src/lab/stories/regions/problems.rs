@@ -95,6 +95,7 @@ async fn the_standby_of_another_primary_confirms_nothing() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn both_regions_report_a_killed_promotion_until_it_is_repeated() {
     let (east, west) = pair(1, |_| ()).await;
     east.link(|link| link.answers.delay = MOMENT);

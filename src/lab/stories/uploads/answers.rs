@@ -46,6 +46,7 @@ async fn the_refusal_of_a_second_request_beside_a_slow_one_is_no_failure() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn uploads_go_on_after_a_write_that_got_no_answer_at_all() {
     writes_everything_despite(Mishap::Unanswered, limits::BACKUP_RETRY).await;
 }

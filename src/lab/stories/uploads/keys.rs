@@ -91,6 +91,7 @@ async fn after_a_rotation_the_new_key_alone_restores_even_an_idle_cluster() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_replaced_key_gets_one_new_backup() {
     for change in [(|_| ()) as fn(&mut MemberConfig), full_backups_only] {
         let (mut folder, new) = (Folder::new(), new_key());

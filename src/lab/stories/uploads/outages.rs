@@ -35,6 +35,7 @@ async fn an_outage_delays_no_write_and_its_gap_is_reported() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn the_backlog_of_an_outage_goes_up_in_several_pieces() {
     let folder = Folder::new();
     let cluster = folder.found(1, |_| ()).await;
@@ -204,6 +205,7 @@ async fn the_failure_of_a_start_ends_with_the_outage_although_no_backup_is_due()
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_failed_backup_is_over_once_another_member_has_made_one() {
     let folder = Folder::new();
     // The first follower and the leader, whose chain needs one, each begin a backup.

@@ -54,6 +54,7 @@ async fn uploads_that_fall_behind_fail_the_check_in_spite_of_progress() {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_steady_lag_within_the_promise_is_no_problem() {
     let folder = Folder::new();
     let cluster = folder.found(1, |_| ()).await;

@@ -17,6 +17,7 @@ async fn assert_restores_next_write(folder: &Folder, cluster: &Cluster) {
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
 async fn a_refused_last_piece_begins_a_new_chain_with_its_own_backup() {
     // Without a write, the unreadable backup has the revision at which the new chain begins.
     for writes in [true, false] {

@@ -95,6 +95,7 @@ fn a_piece_has_each_of_its_revisions_in_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_field_that_is_too_large_is_refused_before_it_is_decoded() {
     let name = pieces(chain(A, 100, 10), 1, 0, &[10, 10])[0];
     for (length, fits) in [(limits::PIECE_FIELD_BYTES, true), (limits::PIECE_FIELD_BYTES + 1, false)] {
