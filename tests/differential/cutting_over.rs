@@ -78,7 +78,8 @@ fn is_opening(method: &str, request: &[u8]) -> bool {
 
 impl Sides {
     pub async fn start(directory: &Path) -> Self {
-        let (etcd, node) = (Etcd::start_with(directory, &["--bcrypt-cost", "4"]).await, member().await);
+        let etcd = Etcd::start_with(directory, &["--bcrypt-cost", "4"]).await;
+        let node = Box::pin(member()).await;
         let (from, to) = (Proxy::start(etcd.address).await, Proxy::start(node.addresses().client).await);
         let (theirs, ours) = (client(etcd.address, None), client(node.addresses().client, None));
         assert!(accepts_writes(&theirs).await);
