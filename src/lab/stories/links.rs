@@ -13,12 +13,6 @@ use crate::lab::world::{PEER_PORTS, Reach, advance, apply, story};
 /// Time in which a change reaches the survey of one member, and from there those of the others.
 const NEWS: Duration = SURVEY_INTERVAL.saturating_add(SURVEY_TIMEOUT).saturating_mul(3);
 
-pub(super) fn set_reach(cluster: &Cluster, from: usize, to: usize, reach: Reach) {
-    for port in PEER_PORTS {
-        cluster.link(from, to, port, |link| link.reach = reach);
-    }
-}
-
 fn status(cluster: &Cluster, member: usize) -> MemberStatus {
     MemberStatus::of(&cluster.node(member).health().status).unwrap()
 }
@@ -36,7 +30,7 @@ async fn every_member_names_a_link_between_followers_after_a_minute_and_until_it
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let [from, to] = cluster.others(leader).try_into().unwrap();
-    set_reach(&cluster, from, to, Reach::Silent);
+    cluster.set_peer_reach(from, to, Reach::Silent);
     advance(LINK_PATIENCE).await;
     assert_eq!(found(&cluster, &[0, 1, 2], "link_broken"), []);
     advance(NEWS).await;
@@ -45,7 +39,7 @@ async fn every_member_names_a_link_between_followers_after_a_minute_and_until_it
         assert_eq!(problem.member, Some(format!("member-{from}")));
         assert!(problem.text.contains(&format!("member-{to}")), "{problem:?}");
     }
-    set_reach(&cluster, from, to, Reach::Open);
+    cluster.set_peer_reach(from, to, Reach::Open);
     advance(NEWS).await;
     assert_eq!(found(&cluster, &[0, 1, 2], "link_broken"), []);
     cluster.shutdown().await;

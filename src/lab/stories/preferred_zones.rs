@@ -5,7 +5,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Cluster;
-use super::links::set_reach;
 use crate::client::{Client as _, Kv};
 use crate::core::limits::{ELECTION_MIN, HEARTBEAT, SURVEY_INTERVAL};
 use crate::core::status::MemberStatus;
@@ -137,9 +136,9 @@ async fn a_stopping_voter_is_not_chosen() {
 #[ignore = "slow"]
 async fn leadership_does_not_move_to_a_member_that_would_cut_another_off() {
     let cluster = start(["c"; 3]).await;
-    set_reach(&cluster, 2, 1, Reach::Refused);
+    cluster.set_peer_reach(2, 1, Reach::Refused);
     assert_eq!(after(&cluster, 2 * LATEST).await, (0, 0));
-    set_reach(&cluster, 2, 1, Reach::Open);
+    cluster.set_peer_reach(2, 1, Reach::Open);
     assert_eq!(after(&cluster, LATEST).await, (1, 2));
     cluster.shutdown().await;
 }

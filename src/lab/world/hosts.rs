@@ -151,12 +151,17 @@ impl World {
         self.link(from, to, port, |link| link.reach = reach);
     }
 
+    /// Decides whether the connections that one member opens reach the peer ports of another.
+    pub(crate) fn set_peer_reach(&self, from: usize, to: usize, reach: Reach) {
+        for port in PEER_PORTS {
+            self.link(from, to, port, |link| link.reach = reach);
+        }
+    }
+
     fn set_reach(&self, member: usize, reach: Reach) {
         for (from, to) in self.others(member).into_iter().flat_map(|other| [(member, other), (other, member)])
         {
-            for port in PEER_PORTS {
-                self.link(from, to, port, |link| link.reach = reach);
-            }
+            self.set_peer_reach(from, to, reach);
         }
     }
 
