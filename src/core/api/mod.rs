@@ -32,16 +32,15 @@ mod telemetry;
 mod web;
 pub(crate) mod wire;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ::http::{Request, Response, StatusCode, Version};
-use futures::FutureExt as _;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use tokio_util::sync::CancellationToken;
 
+use self::calls::cut_off::{self, is_from_grpc_library};
 use self::calls::permission::CommonName;
 pub(crate) use self::cluster_services::cluster::peer_urls;
 use self::context::{Context, HandOverLeft};
@@ -55,7 +54,7 @@ use self::web::hosts::Hosts;
 use self::web::http::PortKind;
 use self::web::{http, log_level};
 use self::wire::header::Headers;
-use self::wire::method_list::{MethodCounters, Unary};
+use self::wire::method_list::{MethodCounters, Streaming, Unary};
 use self::wire::texts;
 pub use self::wire::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
 pub(crate) use self::wire::watch_encoding::ENCODE as WATCH_ENCODE;
@@ -71,7 +70,7 @@ use crate::core::metrics::{Metrics, RefusedRequest, running};
 use crate::core::raft::store::SharedStore;
 use crate::core::traces::Tracer;
 use crate::core::transport::addresses::{Addresses, Visit};
-use crate::core::transport::dismissal::Dismissal;
+use crate::core::transport::dismissal::{Dismissal, Stage};
 use crate::core::transport::phases::Phases;
 use crate::core::transport::server::{Arrival, Client, Clients, Pings, serve};
 use crate::core::transport::tls::Acceptor;
@@ -294,9 +293,7 @@ impl Api {
                 afterwards,
             };
             let connection = Arc::new(connection);
-            service_fn(move |request| {
-                running::serve(from, Arc::clone(&connection).call(request)).map(Ok::<_, Infallible>)
-            })
+            service_fn(move |request| running::serve(from, Arc::clone(&connection).call(request)))
         };
         let (dismissal, phases, pings) = match kind {
             PortKind::Client => (self.dismissal(), self.context.phases.clone(), self.pings),
@@ -308,59 +305,95 @@ impl Api {
 }
 
 impl Connection {
-    /// Answers one request. gRPC is checked first, because most requests are gRPC.
-    async fn call(self: Arc<Self>, mut request: Request<Incoming>) -> Response<AnswerBody> {
+    /// Answers one request, or resets its stream. gRPC is checked first, because most requests are gRPC.
+    async fn call(
+        self: Arc<Self>,
+        mut request: Request<Incoming>,
+    ) -> Result<Response<AnswerBody>, h2::Error> {
+        let api = &self.api.context;
+        if let Some(refusal) = self.refusal(&request) {
+            return Ok(refusal);
+        }
+        if self.port != PortKind::Client || !grpc::is_grpc(&request) {
+            // Boxed, because these requests are rare and would enlarge the future of every gRPC call.
+            return Ok(Box::pin(self.call_plain(request)).await);
+        }
+        // As in etcd, a certificate identifies the user of gRPC calls only. A JSON call needs a token.
+        if let Some(name) = &self.common_name {
+            request.extensions_mut().insert(name.clone());
+        }
+        let (mut is_repeated, stage) = (is_from_grpc_library(&request), api.dismissal.stage());
+        // A proxy, or grpc-js before 1.13, has not waited for the settings.
+        if is_repeated && !api.store.is_caught_up() {
+            api.wait_for_short_start().await;
+        }
+        let connection = self.answers.visitor().map(|visitor| &visitor.reconnection);
+        if let Some(connection) = connection.filter(|_| stage >= Stage::CutOff)
+            && Streaming::of_path(request.uri().path()) == Some(Streaming::Watch)
+        {
+            is_repeated &= !cut_off::has_no_choice(stage, connection);
+            if is_repeated && stage == Stage::Starved {
+                return Err(Box::pin(cut_off::refuse_stream(connection)).await);
+            }
+        }
+        let response = methods::call(api, &self.answers, request.map(RequestBody::Wire)).await;
+        if let Some(connection) = connection
+            && cut_off::needs_leader(response.headers())
+            && stage.max(api.dismissal.stage()) >= Stage::CutOff
+        {
+            if is_repeated {
+                return Err(Box::pin(cut_off::refuse_stream(connection)).await);
+            }
+            cut_off::end_connection(api, connection);
+        }
+        Ok(response)
+    }
+
+    /// Returns the answer to a request that this member does not take now.
+    fn refusal(&self, request: &Request<Incoming>) -> Option<Response<AnswerBody>> {
         let api = &self.api.context;
         if !self.visit.request() {
             api.metrics.refused(RefusedRequest::Rate);
-            return refuse(&request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS);
+            return Some(refuse(request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS));
         }
         if !self.answers.share().has_memory(Window::Calls) {
             api.metrics.refused(RefusedRequest::Busy);
-            return refuse(&request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS);
+            return Some(refuse(request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS));
         }
-        if self.is_dismissed && needs_the_store(&request) {
-            // Clients know from this error that the call was not carried out.
-            return refuse(&request, StatusCode::SERVICE_UNAVAILABLE, texts::NO_LEADER);
-        }
-        if self.port == PortKind::Client && grpc::is_grpc(&request) {
-            // As in etcd, a certificate identifies the user of gRPC calls only. A JSON call needs a token.
-            if let Some(name) = &self.common_name {
-                request.extensions_mut().insert(name.clone());
-            }
-            if !api.store.is_caught_up() && is_from_grpc_library(&request) {
-                api.wait_for_short_start().await;
-            }
-            methods::call(api, &self.answers, request.map(RequestBody::Wire)).await
-        } else if let Some(refusal) = self.api.hosts.refusal(&request) {
+        // Clients know from this error that the call was not carried out.
+        (self.is_dismissed && needs_the_store(request))
+            .then(|| refuse(request, StatusCode::SERVICE_UNAVAILABLE, texts::NO_LEADER))
+    }
+
+    /// Answers a request that is no gRPC call of a client.
+    async fn call_plain(&self, request: Request<Incoming>) -> Response<AnswerBody> {
+        let api = &self.api.context;
+        if let Some(refusal) = self.api.hosts.refusal(&request) {
             refusal
         } else if let Some(page) = self.api.has_pages.then(|| page::answer(self.port, &request)).flatten() {
             page
         } else if self.port == PortKind::Client {
-            // Boxed, because these requests are rare and would enlarge the future of every gRPC call.
-            Box::pin(self.call_gateway(request)).await
+            self.call_gateway(request).await
         } else if request.uri().path() == log_level::PATH {
-            Box::pin(log_level::answer(api, &self.answers, request, self.is_local)).await
+            log_level::answer(api, &self.answers, request, self.is_local).await
         } else {
-            Box::pin(http::answer(api, self.port, &self.answers, &request)).await
+            http::answer(api, self.port, &self.answers, &request).await
         }
     }
 
     async fn call_gateway(&self, request: Request<Incoming>) -> Response<AnswerBody> {
         let (Api { gateway, context, .. }, is_http1) = (&self.api, request.version() < Version::HTTP_2);
         let mut response = gateway::answer(gateway, context, &self.answers, &self.afterwards, request).await;
-        if let Some(visitor) = self.answers.visitor().filter(|_| is_http1) {
-            visitor.reconnection.announce(&mut response);
+        if let Some(visitor) = self.answers.visitor() {
+            if response.status().is_server_error() {
+                cut_off::end_connection(context, &visitor.reconnection);
+            }
+            if is_http1 {
+                visitor.reconnection.announce(&mut response);
+            }
         }
         response
     }
-}
-
-/// Returns whether a request comes from one of gRPC's own libraries, whose clients do not repeat a refused write. It reaches
-/// a starting member through a proxy, or from grpc-js before 1.13, which does not wait for the server's settings.
-fn is_from_grpc_library<B>(request: &Request<B>) -> bool {
-    let agent = request.headers().get(::http::header::USER_AGENT).and_then(|agent| agent.to_str().ok());
-    agent.is_some_and(|agent| agent.split(' ').any(|product| product.starts_with("grpc-")))
 }
 
 /// Returns whether a request is a call of the API, and not one that describes this member.

@@ -32,7 +32,7 @@ use crate::core::mvcc::{WatchOptions, WatchedKeys};
 use crate::core::raft::partial::whole;
 use crate::core::raft::store::SharedStore;
 use crate::core::transport::Failure;
-use crate::core::transport::dismissal::Dismissal;
+use crate::core::transport::dismissal::{Dismissal, Stage};
 use crate::core::watch::{Create, Hub, Update};
 
 /// Ids of a waiting call's two watchers.
@@ -107,6 +107,8 @@ impl Queues {
             requester,
             audit: self.audit.clone(),
             stopping: self.dismissal.token(),
+            starved: self.dismissal.token_until(Stage::Starved),
+            dismissal: self.dismissal.clone(),
             place,
         };
         self.tasks.spawn(async move {
@@ -140,6 +142,9 @@ struct Waiter {
     audit: Option<Audit>,
     /// Cancelled when the member stops, or dismisses its clients.
     stopping: CancellationToken,
+    /// Also cancelled when the member gets no entries.
+    starved: CancellationToken,
+    dismissal: Dismissal,
     place: Place,
 }
 
@@ -164,7 +169,7 @@ impl Waiter {
         let (created, is_adopted) = (joined.created, joined.found.is_some());
         let result = tokio::select! {
             biased;
-            () = self.stopping.cancelled() => Err(texts::STOPPED.into()),
+            () = self.starved.cancelled() => Err(texts::STOPPED.into()),
             // Resolves only if the caller is gone, so no client sees this error.
             _ = &mut accepted => Err(Failure::new(Code::Cancelled, "context canceled")),
             held = self.wait(&joined, at, value.is_some()) => held,
@@ -305,10 +310,15 @@ impl Waiter {
         audit.log(Action { user, address, method: "Withdraw", result }, &subject);
     }
 
-    /// Deletes the key, with retries for up to [`limits::QUEUE_LEAVE_TIMEOUT`].
+    /// Deletes the key, with retries for up to [`limits::QUEUE_LEAVE_TIMEOUT`]. A member that is cut off does so when it
+    /// returns, because the client may keep the lease alive through another one.
     async fn leave(&self, created: i64) {
-        let deadline = Instant::now() + limits::QUEUE_LEAVE_TIMEOUT;
+        let mut deadline = Instant::now() + limits::QUEUE_LEAVE_TIMEOUT;
         while !self.try_leave(created).await {
+            if self.dismissal.is_cut_off() {
+                self.stopping.run_until_cancelled(self.dismissal.linked()).await;
+                deadline = Instant::now() + limits::QUEUE_LEAVE_TIMEOUT;
+            }
             if self.stopping.is_cancelled() || Instant::now() >= deadline {
                 let key = String::from_utf8_lossy(self.place.key());
                 tracing::warn!(

@@ -9,6 +9,20 @@ pub(crate) const HTTP1_NOTICE: Duration = Duration::from_secs(1);
 pub(crate) const SETTINGS_WAIT: Duration = Duration::from_secs(20);
 /// Age from which a connection ends when the cluster's role refuses a call. It limits how often a client reconnects.
 pub(crate) const RECONNECT_AGE: Duration = Duration::from_secs(2);
+/// Interval at which a member judges its link to and from the leader.
+pub(crate) const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// Time for which that link must stay overdue beside a working leader, without the slack. With the timeout before it, a
+/// session of 10 s has 3 s left to move.
+pub(crate) const SEVERANCE_TIME: Duration = Duration::from_secs(1);
+/// Time without evidence after which a member no longer counts as cut off. It outlasts an election.
+pub(crate) const EVIDENCE_LAPSE: Duration = Duration::from_secs(5);
+/// Time for which a member that is cut off holds back the settings of a new connection. Meanwhile, the client repeats its
+/// refused calls at other members. etcdctl gives up after 2 s.
+pub(crate) const CUT_OFF_SETTINGS_WAIT: Duration = Duration::from_secs(1);
+/// Time after which balancers avoid a member that has turned unready. The manifests' probe needs 2 s.
+pub(crate) const BALANCER_TIME: Duration = Duration::from_secs(4);
+/// Age of a connection up to which a call counts as having waited for it. It covers a round trip of 400 ms.
+pub(crate) const AWAITED_CONNECTION_AGE: Duration = Duration::from_millis(500);
 /// Number of election steps without a leader during which calls that require one still wait.
 pub(crate) const HAND_OVER_STEPS: u32 = 4;
 /// Maximum drain delay before a removal. The manifests' probe needs 2 s, and `etcdctl member remove` gives up after 5 s.

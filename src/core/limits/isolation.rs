@@ -79,7 +79,7 @@ pub(crate) const OVERDUE_SYNC_INTERVAL: Duration = Duration::from_millis(5);
 pub(crate) const SICK_DISK_FACTOR: u32 = 8;
 /// Time for which a disk that was slow, or has hung repeatedly, must be well before its member serves clients again.
 pub(crate) const WELL_DISK_TIME: Duration = Duration::from_secs(10);
-/// Time after a member's return in which a hang counts as repeated.
+/// Time after a member's return in which a hang or a broken link counts as repeated.
 pub(crate) const RELAPSE_TIME: Duration = Duration::from_mins(1);
 /// Time for which a member that has dismissed its clients waits for the first request of an HTTP/2 connection.
 pub(crate) const FIRST_REQUEST_TIME: Duration = Duration::from_millis(200);

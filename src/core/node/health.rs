@@ -30,12 +30,12 @@ use crate::core::membership::probes::ready::{self, Look};
 use crate::core::membership::{
     Action, Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival,
 };
-use crate::core::raft::Gate;
 use crate::core::raft::store::Store;
+use crate::core::raft::{Faults, Gate, Severance};
 use crate::core::status::{self, Location, MemberStatus};
 use crate::core::storage::Log;
 use crate::core::supervisor::Supervisor;
-use crate::core::transport::dismissal::Dismissal;
+use crate::core::transport::dismissal::{Dismissal, Stage};
 
 /// Interval between evaluations of readiness. Changes of the leader and of the start decision trigger
 /// additional ones. Each evaluation wakes an idle member.
@@ -67,6 +67,7 @@ pub(super) struct Health {
     /// Whether clients stay while the disk is sick, but has not hung.
     serves_when_slow: bool,
     dismissal: OnceLock<Dismissal>,
+    cut_off_since: Mutex<Option<Instant>>,
     /// Cancelled when the member becomes unready for good.
     pub(super) draining: CancellationToken,
     inner: Mutex<Inner>,
@@ -154,6 +155,7 @@ impl Health {
             ready,
             serves_when_slow: config.serve_when_slow,
             dismissal: OnceLock::new(),
+            cut_off_since: Mutex::default(),
             draining: CancellationToken::new(),
             inner: Mutex::new(inner),
         }
@@ -286,7 +288,7 @@ impl Health {
                 _ = ticks.tick() => {}
                 Ok(()) = start.changed() => {}
                 () = self.leader_changed(leader) => {}
-                Some(()) = self.sickness_changed() => {}
+                Some(()) = self.fitness_changed() => {}
                 () = cancel.cancelled() => return,
             }
             let before = std::mem::replace(
@@ -328,8 +330,38 @@ impl Health {
         }
     }
 
-    async fn sickness_changed(&self) -> Option<()> {
-        self.gate.consensus()?.watch_sickness().changed().await.ok()
+    async fn fitness_changed(&self) -> Option<()> {
+        let consensus = self.gate.consensus()?;
+        let (mut sickness, mut severance) = (consensus.watch_sickness(), consensus.watch_severance());
+        tokio::select! {
+            changed = sickness.changed() => changed.ok(),
+            changed = severance.changed() => changed.ok(),
+        }
+    }
+
+    /// Tells the ports and the store whether clients must use other members. Returns the severance.
+    fn steer_clients(&self, has_sick_disk: bool, is_quarantined: bool) -> Option<Severance> {
+        // Held to the end, so that an older verdict cannot overtake a newer one.
+        let mut cut_off_since = self.cut_off_since.lock();
+        let severance = self.gate.consensus().and_then(|consensus| *consensus.watch_severance().borrow());
+        *cut_off_since = severance.map(|_| cut_off_since.unwrap_or_else(Instant::now));
+        let stage = match *cut_off_since {
+            None => Stage::Linked,
+            Some(since) if since.elapsed() < limits::BALANCER_TIME => Stage::CutOff,
+            Some(_) if severance == Some(Severance::FromLeader) => Stage::Starved,
+            Some(_) => Stage::Settled,
+        };
+        // The store refuses a call only while the ports send it elsewhere.
+        let faults = Faults { has_sick_disk, is_cut_off: severance.is_some() };
+        if !faults.is_cut_off {
+            self.gate.set_faults(faults);
+        }
+        if let Some(dismissal) = self.dismissal.get() {
+            dismissal.set(has_sick_disk || is_quarantined);
+            dismissal.set_stage(stage);
+        }
+        self.gate.set_faults(faults);
+        severance
     }
 
     /// Describes the disk if the clients must use other members because of it.
@@ -343,13 +375,12 @@ impl Health {
         let start = self.start.borrow().clone();
         let (mut readiness, sickness) = (readiness(&self.gather(&start)), self.reason_to_dismiss());
         let quarantine = self.gate.consensus().and_then(|consensus| consensus.check_quarantine().err());
-        if let Some(dismissal) = self.dismissal.get() {
-            dismissal.set(sickness.is_some() || quarantine.is_some());
-        }
-        self.gate.set_dismissed(sickness.is_some());
-        for (name, detail) in
-            [("disk_sound", sickness), ("store_agrees", quarantine.map(|error| error.to_string()))]
-        {
+        let severance = self.steer_clients(sickness.is_some(), quarantine.is_some());
+        for (name, detail) in [
+            ("disk_sound", sickness),
+            ("store_agrees", quarantine.map(|error| error.to_string())),
+            ("leader_linked", severance.map(|severance| severance.to_string())),
+        ] {
             if let Some(detail) = detail {
                 (readiness.ready, readiness.serving) = (false, false);
                 readiness.clauses.push(ready::Clause { name, holds: false, detail });

@@ -1,4 +1,4 @@
-//! The callers of a member, and which of them wait for its disk when that is sick (`docs/design/isolation.md`).
+//! The callers of a member, and which of them wait for a sick disk or a broken link (`docs/design/isolation.md`).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -17,25 +17,37 @@ pub(super) enum CallerKind {
     Remote,
 }
 
+/// The faults because of which remote clients must use other members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Faults {
+    pub(crate) has_sick_disk: bool,
+    pub(crate) is_cut_off: bool,
+}
+
 /// What consensus knows about the remote clients of its member.
 #[derive(Debug, Default)]
 pub(super) struct RemoteClients {
-    are_dismissed: watch::Sender<bool>,
+    faults: watch::Sender<Faults>,
     /// Index of the last entry whose write was answered early because of a dismissal.
     answered_early: AtomicU64,
 }
 
 impl RemoteClients {
-    pub(super) fn set_dismissed(&self, dismissed: bool) {
-        self.are_dismissed.send_if_modified(|current| std::mem::replace(current, dismissed) != dismissed);
+    pub(super) fn set_faults(&self, faults: Faults) {
+        self.faults.send_if_modified(|current| std::mem::replace(current, faults) != faults);
     }
 
-    /// Waits until `caller` must use another member.
-    pub(super) async fn dismissed(&self, caller: CallerKind) {
+    /// Returns whether `caller` must not send a request to the leader through this member.
+    pub(super) fn is_cut_off(&self, caller: CallerKind) -> bool {
+        caller == CallerKind::Remote && self.faults.borrow().is_cut_off
+    }
+
+    /// Waits until `caller` must use another member, because of a fault for which `counts` holds.
+    pub(super) async fn dismissed(&self, caller: CallerKind, counts: fn(&Faults) -> bool) {
         match caller {
             CallerKind::Member | CallerKind::Embedded => std::future::pending().await,
             // Fails only if the sender is gone, and `self` owns it.
-            CallerKind::Remote => drop(self.are_dismissed.subscribe().wait_for(|dismissed| *dismissed).await),
+            CallerKind::Remote => drop(self.faults.subscribe().wait_for(counts).await),
         }
     }
 

@@ -18,8 +18,9 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::callers::CallerKind;
+use super::callers::{CallerKind, Faults};
 use super::handle::Consensus;
+use super::leadership::link_watch;
 use super::machine::access::AccessState;
 use super::store::backup::Backup;
 use super::store::partial::{Partial, Written};
@@ -75,22 +76,32 @@ impl Gate {
         Self { inner: self.inner.clone(), caller: CallerKind::Remote }
     }
 
-    /// Sets whether remote clients must use other members because of this one's disk. Their calls then do not wait for it.
-    pub(crate) fn set_dismissed(&self, dismissed: bool) {
+    /// Sets why remote clients must use other members. Their calls then wait neither for the disk nor for the leader.
+    pub(crate) fn set_faults(&self, faults: Faults) {
         if let Some(consensus) = self.consensus() {
-            consensus.inner.remote_clients.set_dismissed(dismissed);
+            consensus.inner.remote_clients.set_faults(faults);
         }
     }
 
-    /// Runs a read that may wait for the disk. Fails if its client is dismissed, which can repeat it at another member.
+    /// Runs a read that may wait for the disk or the leader. Fails if its client must repeat it at another member.
     async fn unless_dismissed<T>(&self, read: BoxFuture<'_, Result<T, Error>>) -> Result<T, Error> {
-        let consensus = self.get()?;
+        let consensus = self.linked(self.get()?)?;
         tokio::select! {
             biased;
             result = read => result,
-            () = consensus.inner.remote_clients.dismissed(self.caller) => {
+            () = consensus.inner.remote_clients.dismissed(self.caller, |faults| *faults != Faults::default()) => {
+                self.linked(consensus)?;
                 Err(Error::NotServing(format!("the disk of {} is sick; use another member", consensus.id())))
             }
+        }
+    }
+
+    /// Returns `consensus` for a call that needs the leader.
+    fn linked<'a>(&self, consensus: &'a Consensus) -> Result<&'a Consensus, Error> {
+        if consensus.inner.remote_clients.is_cut_off(self.caller) {
+            Err(Error::NoLeader)
+        } else {
+            Ok(consensus)
         }
     }
 
@@ -112,6 +123,12 @@ impl Gate {
             // Before a client needs it, so that this member can answer local reads if it loses its quorum later.
             let gate = self.clone();
             consensus.spawn(Task::Job, async move { gate.catch_up().await });
+            // A member that starts has its own way to keep clients away.
+            let (started, member) = (self.started(), consensus.clone());
+            consensus.spawn(Task::LinkWatch, async move {
+                started.cancelled().await;
+                link_watch::run(&member).await;
+            });
         }
         self.inner.is_open.send_replace(true);
     }
@@ -175,10 +192,12 @@ impl Store for Gate {
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<Written, Error>> {
         if matches!(request.command, Command::Cluster(_)) {
-            return Box::pin(async move { self.get()?.write_for(self.caller, request, share).await });
+            return Box::pin(async move {
+                self.linked(self.get()?)?.write_for(self.caller, request, share).await
+            });
         }
         Box::pin(async move {
-            let written = self.serving()?.write_for(self.caller, request, share).await;
+            let written = self.linked(self.serving()?)?.write_for(self.caller, request, share).await;
             // The quarantine may have begun meanwhile. The other members may then have another result.
             self.serving().map_err(|error| Error::OutcomeUnknown(error.to_string()))?;
             written
@@ -207,7 +226,7 @@ impl Store for Gate {
         ttl: i64,
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
-        match self.serving() {
+        match self.serving().and_then(|consensus| self.linked(consensus)) {
             Ok(consensus) => Box::pin(consensus.grant_for(self.caller, by, id, ttl, share)),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }

@@ -21,12 +21,13 @@ use super::lease_timers::lease_queue::PendingQuestion;
 use super::machine::Machine;
 use super::messages::boots::{Boots, Sender, WrongMessage};
 use super::peers::connections::{Dial, PeerChannels};
-use super::peers::leader::{CutOff, wait_for_leader};
+use super::peers::leader::{CutOff, Unanswered, wait_for_leader};
 use super::peers::liveness::{Liveness, Times};
 use super::peers::peer_state::PeerState;
 use super::peers::route::Route;
 use super::proposals::forward::{Followers, Forwarded};
 use super::proposals::proposer::{BytesWaiting, Proposals};
+use super::severance::Severance;
 use super::sickness::Sickness;
 use super::snapshot;
 use super::space::room::Room;
@@ -95,6 +96,11 @@ pub(super) struct Inner {
     pub(super) cut_off: CutOff,
     /// The same for large packets.
     pub(super) cut_off_for_large: CutOff,
+    pub(super) unanswered: Unanswered,
+    /// Each heartbeat that this member has not answered yet holds a clone.
+    pub(super) answering_heartbeat: Arc<()>,
+    /// `Some` while this member is cut off from a leader that works without it.
+    pub(super) severance: watch::Sender<Option<Severance>>,
     pub(super) peer_state: PeerState,
     pub(super) newest_level: Level,
     /// Held while a member is admitted, and while the level is raised.
@@ -324,6 +330,16 @@ impl Consensus {
     /// Whether this member cannot open a connection to `leader`.
     pub(crate) fn is_cut_off_from(&self, leader: NodeId) -> bool {
         self.inner.cut_off.is_from(leader) || self.inner.cut_off_for_large.is_from(leader)
+    }
+
+    /// Whether this member has tried to reach `leader` for longer than its timeout.
+    pub(super) fn is_unanswered_by(&self, leader: NodeId) -> bool {
+        self.inner.unanswered.by(leader).is_some_and(|time| time > self.inner.liveness.timeout(leader))
+    }
+
+    /// Follows whether this member is cut off from a leader that works without it.
+    pub(crate) fn watch_severance(&self) -> watch::Receiver<Option<Severance>> {
+        self.inner.severance.subscribe()
     }
 
     /// Returns the round trips and the flush time, and the timeouts in effect.

@@ -34,7 +34,7 @@ use super::machine::access::AccessState;
 use super::membership::levels;
 use super::messages::boots::Sender;
 use super::peers::connections::{Lane, PeerChannels};
-use super::peers::leader::{CutOff, LastContact};
+use super::peers::leader::{CutOff, LastContact, Unanswered};
 use super::peers::liveness::Liveness;
 use super::peers::network::Factory;
 use super::peers::peer_state::{PeerState, RoundTrips};
@@ -215,6 +215,9 @@ impl Consensus {
             liveness,
             cut_off: CutOff::default(),
             cut_off_for_large: CutOff::default(),
+            unanswered: Unanswered::default(),
+            answering_heartbeat: Arc::default(),
+            severance: watch::Sender::new(None),
             peer_state,
             newest_level: parts.newest_level,
             admitting: tokio::sync::Mutex::default(),

@@ -18,9 +18,9 @@
 //! | | `store` | the trait [`store::Store`] |
 //! | | `adapters` | log and state as openraft requires them |
 //! | core | `peers` | connections and messages to peers |
-//! | | `sickness` | whether a member's disk is sick |
+//! | | `sickness`, `severance` | whether a member's disk is sick; whether it is cut off from the leader |
 //! | | `compaction_pace` | when compaction pauses for writes |
-//! | | `callers` | which callers wait for a sick disk |
+//! | | `callers` | which callers wait for a sick disk or a broken link |
 //! | | `space` | whether a write fits on the disk |
 //! | | `proposals` | forwarding and group commit |
 //! | | `lease_timers` | when leases expire |
@@ -62,6 +62,7 @@ mod old_writes;
 mod peers;
 mod proposals;
 pub mod service;
+mod severance;
 mod sickness;
 pub mod snapshot;
 mod space;
@@ -74,6 +75,7 @@ mod writes;
 pub(crate) use crate::core::seams::consensus::founding_level;
 pub(crate) use adapters::log_store;
 pub(crate) use backups::backup_offline;
+pub(crate) use callers::Faults;
 pub(crate) use disk::open::{Damaged, Opening, open};
 pub use disk::open::{OpenError, Opened, Recovered};
 pub use disk::recovery::recovery_entries;
@@ -87,6 +89,7 @@ pub use messages::boots::{self, Sender};
 pub use peers::connections::{Dial, Lane};
 pub use peers::network;
 pub use service::Service;
+pub(crate) use severance::Severance;
 pub(crate) use space::room::{RoomForCopies, Spare};
 pub(crate) use store::{backup, partial};
 pub use types::{PeerNode, peer_node};

@@ -356,6 +356,7 @@ impl Raft for Service {
         Ok(Response::new(ReachResponse {
             unix_millis: consensus.inner.clock.unix_millis(),
             boot: consensus.boot().0,
+            statement: consensus.inner.peer_state.statement.to_wire(),
         }))
     }
 

@@ -72,6 +72,7 @@ tasks! {
     Failover "failover" Vital;
     DiskWatch "disk-watch" Vital;
     LeaderReach "leader-reach" Vital;
+    LinkWatch "link-watch" Vital;
     LargePackets "large-packets" Vital;
     UnfitLeader "unfit-leader" Vital;
     CutOffLeader "cut-off-leader" Vital;

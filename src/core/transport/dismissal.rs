@@ -1,12 +1,28 @@
-//! A member with a sick disk lets its clients go (`docs/design/isolation.md`).
+//! A member lets its clients go: all of them if its disk is sick (`docs/design/isolation.md`), and those that need the
+//! leader if it is cut off (`docs/design/connections.md`).
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::first_bytes::Rewound;
 use crate::core::limits;
+
+/// How far a member that is cut off from its leader has sent its clients away. A stage includes those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    /// It is not cut off.
+    #[default]
+    Linked,
+    /// Calls that need the leader are refused, and renewals end.
+    CutOff,
+    /// Balancers avoid the member by now, so its connections end.
+    Settled,
+    /// It gets no entries, so watches and waits end.
+    Starved,
+}
 
 /// Tells connections and streams when their clients must use another member. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -15,33 +31,77 @@ pub(crate) struct Dismissal(Arc<State>);
 #[derive(Debug, Default)]
 struct State {
     stopping: CancellationToken,
+    stage: watch::Sender<Stage>,
     /// Replaced when a dismissal ends.
-    current: Mutex<CancellationToken>,
+    current: Mutex<Tokens>,
+}
+
+#[derive(Debug, Default)]
+struct Tokens {
+    all: CancellationToken,
+    /// Children of `all`, each for the next beginning of its stage.
+    stages: Vec<(Stage, CancellationToken)>,
+}
+
+impl Tokens {
+    fn new(stopping: &CancellationToken) -> Self {
+        let all = stopping.child_token();
+        let stages = [Stage::CutOff, Stage::Settled, Stage::Starved].map(|stage| (stage, all.child_token()));
+        Self { all, stages: stages.into() }
+    }
 }
 
 impl Dismissal {
     /// Clients are also dismissed, for good, when `stopping` is cancelled.
     pub(crate) fn new(stopping: CancellationToken) -> Self {
-        Self(Arc::new(State { current: Mutex::new(stopping.child_token()), stopping }))
+        Self(Arc::new(State { current: Mutex::new(Tokens::new(&stopping)), stopping, ..State::default() }))
     }
 
     /// Returns a token that is cancelled when the clients of this moment must leave.
     pub(crate) fn token(&self) -> CancellationToken {
-        self.0.current.lock().clone()
+        self.0.current.lock().all.clone()
+    }
+
+    /// The same, and also when the member next enters `stage`.
+    pub(crate) fn token_until(&self, stage: Stage) -> CancellationToken {
+        let current = self.0.current.lock();
+        current.stages.iter().find(|(of, _)| *of == stage).map_or(&current.all, |(_, token)| token).clone()
     }
 
     /// Returns whether the member has dismissed its clients, and is not stopping.
     pub(crate) fn is_active(&self) -> bool {
-        self.0.current.lock().is_cancelled() && !self.0.stopping.is_cancelled()
+        self.0.current.lock().all.is_cancelled() && !self.0.stopping.is_cancelled()
     }
 
     /// Begins or ends a dismissal.
     pub(crate) fn set(&self, is_active: bool) {
         let mut current = self.0.current.lock();
         if is_active {
-            current.cancel();
-        } else if current.is_cancelled() {
-            *current = self.0.stopping.child_token();
+            current.all.cancel();
+        } else if current.all.is_cancelled() {
+            *current = Tokens::new(&self.0.stopping);
+        }
+    }
+
+    pub(crate) fn stage(&self) -> Stage {
+        *self.0.stage.borrow()
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.stage() >= Stage::CutOff
+    }
+
+    /// Waits until the member is not cut off.
+    pub(crate) async fn linked(&self) {
+        // Fails only if the sender is gone, and `self` owns it.
+        drop(self.0.stage.subscribe().wait_for(|stage| *stage == Stage::Linked).await);
+    }
+
+    pub(crate) fn set_stage(&self, stage: Stage) {
+        let Tokens { all, stages } = &mut *self.0.current.lock();
+        let before = self.0.stage.send_replace(stage);
+        for (_, token) in stages.iter_mut().filter(|(of, _)| before < *of && *of <= stage) {
+            std::mem::replace(token, all.child_token()).cancel();
         }
     }
 }
@@ -72,6 +132,27 @@ mod tests {
         stopping.cancel();
         dismissal.set(false);
         assert!(after.is_cancelled() && dismissal.token().is_cancelled() && !dismissal.is_active());
+    }
+
+    #[test]
+    fn a_stage_ends_only_what_has_begun_before_it() {
+        let dismissal = Dismissal::new(CancellationToken::new());
+        let tokens =
+            || [Stage::CutOff, Stage::Settled, Stage::Starved].map(|stage| dismissal.token_until(stage));
+        let ended_by = |change: &dyn Fn()| {
+            let before = tokens();
+            change();
+            before.map(|token| token.is_cancelled())
+        };
+        assert_eq!(ended_by(&|| dismissal.set_stage(Stage::CutOff)), [true, false, false]);
+        assert_eq!(ended_by(&|| dismissal.set_stage(Stage::Starved)), [false, true, true]);
+        for stage in [Stage::Starved, Stage::Settled, Stage::Linked] {
+            assert_eq!(ended_by(&|| dismissal.set_stage(stage)), [false; 3]);
+        }
+        assert!(!dismissal.token().is_cancelled());
+        assert_eq!(ended_by(&|| dismissal.set(true)), [true; 3]);
+        dismissal.set(false);
+        assert_eq!(ended_by(&|| ()), [false; 3]);
     }
 
     #[tokio::test(start_paused = true)]

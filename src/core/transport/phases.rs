@@ -1,5 +1,7 @@
 //! When connections begin and end, so that their clients see no error (`docs/design/connections.md`).
 
+use std::time::Duration;
+
 use http::header::CONNECTION;
 use http::{HeaderValue, Response, StatusCode};
 use tokio::time::Instant;
@@ -27,32 +29,53 @@ impl Default for Phases {
     }
 }
 
+/// The end of an HTTP/2 connection. Each token is cancelled at its step.
+#[derive(Clone, Debug, Default)]
+pub(super) struct GoAway {
+    pub(super) requested: CancellationToken,
+    /// GOAWAY precedes all frames that are queued from now on.
+    pub(super) queued: CancellationToken,
+}
+
 /// Makes the client of one connection connect anew. Its open calls and streams continue.
 #[derive(Debug)]
 pub(crate) struct Reconnection {
     opened: Instant,
-    requested: CancellationToken,
+    go_away: GoAway,
     /// `None` for a connection from the time of the drain. Its client would only return once more.
     draining: Option<CancellationToken>,
 }
 
 impl Reconnection {
-    /// `requested` ends an HTTP/2 connection with GOAWAY.
-    pub(super) fn new(requested: CancellationToken, phases: &Phases) -> Self {
+    pub(super) fn new(go_away: GoAway, phases: &Phases) -> Self {
         let draining = Some(phases.draining.clone()).filter(|draining| !draining.is_cancelled());
-        Self { opened: Instant::now(), requested, draining }
+        Self { opened: Instant::now(), go_away, draining }
     }
 
     /// Requests a new connection, unless this one is new.
     pub(crate) fn request(&self) {
-        if self.opened.elapsed() >= limits::RECONNECT_AGE {
-            self.requested.cancel();
+        if self.age() >= limits::RECONNECT_AGE {
+            self.demand();
         }
+    }
+
+    /// Requests a new connection in any case.
+    pub(crate) fn demand(&self) {
+        self.go_away.requested.cancel();
+    }
+
+    /// Waits until an HTTP/2 client learns of the request before it gets any further frame.
+    pub(crate) async fn announced(&self) {
+        self.go_away.queued.cancelled().await;
+    }
+
+    pub(crate) fn age(&self) -> Duration {
+        self.opened.elapsed()
     }
 
     /// Returns whether the client should use a new connection.
     pub(crate) fn is_requested(&self) -> bool {
-        self.requested.is_cancelled()
+        self.go_away.requested.is_cancelled()
     }
 
     /// Makes an HTTP/1 response the last one of its connection, if the client should reconnect.

@@ -6,7 +6,8 @@
 //! * No more connections are open than [`Port::door`] admits.
 //! * A connection that sends nothing, or stops in the middle of a request, is closed within a deadline.
 //! * A connection that is idle between requests stays open, except over HTTP/1 on the admin port.
-//! * Until the member has started, an HTTP/2 connection gets no settings before its first request.
+//! * Until the member has started, an HTTP/2 connection gets no settings before its first request. While the
+//!   member is cut off, it gets them late.
 
 use std::fmt;
 use std::future::poll_fn;
@@ -32,12 +33,12 @@ use tokio_util::task::TaskTracker;
 use super::addresses::Visit;
 use super::authority::Tolerant;
 use super::calls::{Calls, ConnectionTurn};
-use super::dismissal::{Dismissal, with_first_request};
+use super::dismissal::{Dismissal, Stage, with_first_request};
 use super::door::Door;
 use super::first_bytes::{Protocol, Rewound, protocol_of};
 use super::gathered::Gathered;
 use super::header_timeout::HeaderTimer;
-use super::phases::{Phases, Reconnection};
+use super::phases::{GoAway, Phases, Reconnection};
 use super::tls::{Acceptor, Certificate};
 use super::wrong_protocol::{self, HAS_NO_TLS};
 use super::{Afterwards, Refusal, Refusals};
@@ -298,12 +299,14 @@ async fn connection<S>(
     };
     let Some((protocol, mut stream, certificate)) = first else { return };
     let Clients { budget, dismissal, phases, .. } = &shared.clients;
-    let (dismissed, is_dismissed, share) = (dismissal.token(), dismissal.is_active(), budget.share());
+    let (dismissed, is_dismissed, share) =
+        (dismissal.token_until(Stage::Settled), dismissal.is_active(), budget.share());
     if is_dismissed && protocol == Protocol::Http2 {
         let Some(with_request) = Box::pin(with_first_request(stream)).await else { return };
         stream = with_request;
     }
-    let (afterwards, go_away) = (Afterwards::default(), dismissed.child_token());
+    let (afterwards, go_away) =
+        (Afterwards::default(), GoAway { requested: dismissed.child_token(), ..GoAway::default() });
     let reconnection = Reconnection::new(go_away.clone(), phases);
     let service =
         open(certificate, afterwards.clone(), Client { share: share.clone(), is_dismissed, reconnection });
@@ -357,18 +360,17 @@ impl Shared {
             let started = &self.clients.phases.started;
             let may_be_served = started.run_until_cancelled(stream.wait_for_request());
             tokio::time::timeout(limits::SETTINGS_WAIT, may_be_served).await.ok()?.transpose().ok()?;
+            if self.clients.dismissal.is_cut_off() {
+                let request = tokio::time::timeout(limits::CUT_OFF_SETTINGS_WAIT, stream.wait_for_request());
+                request.await.unwrap_or(Ok(())).ok()?;
+            }
         }
         Some((protocol, stream, certificate))
     }
 }
 
-async fn serve_http2<S>(
-    stream: Rewound,
-    service: S,
-    shared: &Shared,
-    share: Share,
-    go_away: &CancellationToken,
-) where
+async fn serve_http2<S>(stream: Rewound, service: S, shared: &Shared, share: Share, go_away: &GoAway)
+where
     S: HttpService<Incoming> + Send + 'static,
     S::Future: Send + 'static,
     S::Error: Into<BoxError>,
@@ -385,8 +387,13 @@ async fn serve_http2<S>(
         written.pass_on(cx);
         ended
     };
-    let is_over = go_away.run_until_cancelled(shared.stopping.cancelled());
-    drive(connection, shared, is_over, run, http2::Connection::graceful_shutdown).await;
+    let is_over = go_away.requested.run_until_cancelled(shared.stopping.cancelled());
+    let queued = go_away.queued.drop_guard_ref();
+    let finish = |connection: Pin<&mut _>| {
+        http2::Connection::graceful_shutdown(connection);
+        drop(queued);
+    };
+    drive(connection, shared, is_over, run, finish).await;
     tokio::select! {
         () = shared.abort.cancelled() => {}
         () = written.linger() => {}
@@ -407,7 +414,7 @@ where
     let is_over = async {
         dismissed.run_until_cancelled(shared.stopping.cancelled()).await;
         // Only a response can announce the end. An unfit member does not wait for a request that it would fail.
-        if !shared.clients.dismissal.is_active() {
+        if !shared.clients.dismissal.is_active() && !shared.clients.dismissal.is_cut_off() {
             shared.clients.phases.closing.run_until_cancelled(tokio::time::sleep(limits::HTTP1_NOTICE)).await;
         }
     };

@@ -49,9 +49,9 @@ impl LeaderCheck {
         Self { ticks, leaderless: 0 }
     }
 
-    /// Returns when [`limits::LEADERLESS_LOOKS`] checks in a row found no leader. Never returns for a call
-    /// that does not require one. Cancel safe.
-    pub(in crate::core::api) async fn lost(&mut self, api: &Context) {
+    /// Returns when [`limits::LEADERLESS_LOOKS`] checks in a row found no leader, with the failure for the
+    /// call. Never returns for a call that does not require one. Cancel safe.
+    pub(in crate::core::api) async fn lost(&mut self, api: &Context) -> Failure {
         let Some(ticks) = &mut self.ticks else { return std::future::pending().await };
         loop {
             ticks.tick().await;
@@ -60,7 +60,8 @@ impl LeaderCheck {
             } else {
                 self.leaderless += 1;
                 if self.leaderless >= limits::LEADERLESS_LOOKS {
-                    return;
+                    // The others have a leader. etcd's Go client resumes its watchers there, but not after "no leader".
+                    return if api.dismissal.is_cut_off() { texts::STOPPED } else { texts::NO_LEADER }.into();
                 }
             }
         }

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt as _};
+use futures::{FutureExt as _, Stream, StreamExt as _};
 use http::{HeaderMap, Request, Response};
 use http_body::{Body, Frame};
 use prost::Message;
@@ -13,10 +13,12 @@ use tonic::Code;
 
 use super::account::Account;
 use super::leader::{self, LeaderCheck};
-use super::refusals;
+use super::{cut_off, refusals};
 use crate::core::api::context::Context;
+use crate::core::api::wire::method_list::Streaming;
 use crate::core::api::wire::texts;
 use crate::core::metrics::{Call, MethodMetrics};
+use crate::core::transport::dismissal::Stage;
 use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, grpc, status};
 
@@ -24,7 +26,7 @@ use crate::core::transport::{AnswerBody, Failure, grpc, status};
 type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Failure>> + Send>>;
 
 /// Receives the request and streams what `answer` makes of it. The stream also ends when the member stops
-/// or dismisses its clients, and, if the client requires a leader, when none was known for some time.
+/// or dismisses its clients, if it follows changes and the member gets none, and, if the client requires a leader, when none was known for some time.
 pub(in crate::core::api) async fn call<M, B, S>(
     api: &Arc<Context>,
     answers: &Answers,
@@ -41,6 +43,10 @@ where
 {
     let requires_leader = leader::is_required(request.headers());
     let counted = metrics.start();
+    let dismissed = match Streaming::of_path(request.uri().path()) {
+        Some(Streaming::RangeStream) => api.dismissal.token(),
+        _ => api.dismissal.token_until(Stage::Starved),
+    };
     let messages: Messages =
         match grpc::receive(request.into_body(), &api.inbound, Some(answers.share())).await {
             Ok((message, size)) => {
@@ -51,21 +57,28 @@ where
             }
             Err(failure) => Box::pin(futures::stream::iter([Err(failure)])),
         };
-    let stream = ServerStream {
+    let mut stream = ServerStream {
         api: Arc::clone(api),
         counted,
         account,
         uncounted_calls: 1,
         messages,
         leader: LeaderCheck::new(requires_leader),
-        dismissed: api.dismissal.token(),
+        dismissed,
         has_ended: false,
     };
+    // A call can move to another member only before its headers. One that needs the leader fails without a wait here.
+    let first = api.dismissal.is_cut_off().then(|| stream.next_frame().now_or_never()).flatten().flatten();
+    if first.as_ref().and_then(Frame::trailers_ref).is_some_and(cut_off::needs_leader) {
+        return grpc::failure(&texts::NO_LEADER.into());
+    }
     let frames = futures::stream::unfold(stream, |mut stream| async move {
         let frame = stream.next_frame().await?;
         Some((Ok::<_, tonic::Status>(frame), stream))
     });
-    grpc::stream(tonic::body::Body::new(http_body_util::StreamBody::new(frames)))
+    grpc::stream(tonic::body::Body::new(http_body_util::StreamBody::new(
+        futures::stream::iter(first.map(Ok)).chain(frames),
+    )))
 }
 
 /// One call.
@@ -92,7 +105,7 @@ impl ServerStream {
             biased;
             // First, because a call that always has something to send must end too.
             () = dismissed.cancelled() => Some(Err(texts::STOPPED.into())),
-            () = leader.lost(api) => Some(Err(texts::NO_LEADER.into())),
+            failure = leader.lost(api) => Some(Err(failure)),
             message = messages.next() => message,
         };
         let sent = message.iter().flatten().map(Bytes::len).sum();

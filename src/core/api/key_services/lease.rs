@@ -31,6 +31,7 @@ use crate::core::mvcc::old_conditions::{self, NOTES};
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::store::LeaseQuestion;
 use crate::core::transport::body::until;
+use crate::core::transport::dismissal::Stage;
 use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc};
 
@@ -145,15 +146,20 @@ pub(in crate::core::api) async fn keep_alive(
     caller: Caller,
     request: http::Request<RequestBody>,
 ) -> http::Response<AnswerBody> {
+    // Taken first, so that the stream also ends if the member is cut off right after the check.
+    let dismissed = api.dismissal.token_until(Stage::CutOff).cancelled_owned();
+    if api.dismissal.is_cut_off() {
+        return grpc::failure(&texts::NO_LEADER.into());
+    }
     let requires_leader = leader::is_required(request.headers());
     let codec = tonic_prost::ProstCodec::<pb::LeaseKeepAliveResponse, pb::LeaseKeepAliveRequest>::default();
     let mut grpc = tonic::server::Grpc::new(codec).accept_compressed(CompressionEncoding::Gzip);
     let caller = Arc::new(caller);
     let counted = Some(api.counters.keep_alive.start());
     let mut response = grpc.streaming(KeepAlive { api: Arc::clone(api), caller, counted }, request).await;
-    let (dismissed, api) = (api.dismissal.token().cancelled_owned(), Arc::clone(api));
     if requires_leader {
-        let leaderless = async move { LeaderCheck::new(true).lost(&api).await };
+        let api = Arc::clone(api);
+        let leaderless = async move { drop(LeaderCheck::new(true).lost(&api).await) };
         response = response.map(|body| until(body, leaderless, texts::NO_LEADER.into()));
     }
     response.map(|body| AnswerBody::Stream(until(body, dismissed, texts::STOPPED.into())))

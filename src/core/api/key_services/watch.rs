@@ -25,6 +25,7 @@ use crate::core::mvcc::auth::By;
 use crate::core::mvcc::{WatchOptions, WatchedKeys};
 use crate::core::proto::etcdserverpb as pb;
 use crate::core::raft::access::AccessState;
+use crate::core::transport::dismissal::Stage;
 use crate::core::transport::messages::Messages;
 use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, RequestBody, grpc, status};
@@ -62,7 +63,7 @@ pub(in crate::core::api) fn watch(
         requests: Some(Messages::new(request.into_body())),
         sending: None,
         response: None,
-        dismissed: api.dismissal.token(),
+        dismissed: api.dismissal.token_until(Stage::Starved),
         leader: LeaderCheck::new(requires_leader),
         has_ended: false,
     };
@@ -89,7 +90,7 @@ struct WatchCall {
     sending: Option<Sending>,
     /// A response without events that is ready to be sent.
     response: Option<Bytes>,
-    /// Cancelled when the member stops, or dismisses its clients.
+    /// Cancelled when the member stops, dismisses its clients, or gets no entries.
     dismissed: CancellationToken,
     leader: LeaderCheck,
     has_ended: bool,
@@ -100,7 +101,7 @@ enum Next {
     Request(Result<Option<pb::WatchRequest>, Failure>),
     Update(Result<Update, ReadFailure>),
     AuthChanged,
-    Leaderless,
+    Leaderless(Failure),
     Stopping,
 }
 
@@ -148,8 +149,7 @@ impl WatchCall {
                     self.respond(update);
                     continue;
                 }
-                Next::Request(Err(failure)) => failure,
-                Next::Leaderless => texts::NO_LEADER.into(),
+                Next::Request(Err(failure)) | Next::Leaderless(failure) => failure,
                 Next::Update(Err(_)) => {
                     role_rules::demoted(&self.api).unwrap_or_else(|| texts::STOPPED.into())
                 }
@@ -194,7 +194,7 @@ impl WatchCall {
                     Err(failure) => Next::Request(Err(failure)),
                 },
                 update = session.next() => Next::Update(update),
-                () = leader.lost(api) => Next::Leaderless,
+                failure = leader.lost(api) => Next::Leaderless(failure),
                 () = dismissed.cancelled() => Next::Stopping,
             }
         };

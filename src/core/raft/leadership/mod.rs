@@ -6,10 +6,12 @@
 //! * `reach`: hands over when the followers cannot reach the leader
 //! * `stall`: hands over when the leader commits nothing
 //! * `disk_watch`: notices a sick disk
+//! * `link_watch`: notices that this member is cut off from the leader
 
 pub(super) mod disk_watch;
 pub(super) mod failover;
 pub(super) mod hand_over;
+pub(super) mod link_watch;
 pub(super) mod reach;
 pub(super) mod stall;
 pub(super) mod timers;

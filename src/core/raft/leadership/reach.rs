@@ -45,10 +45,19 @@ pub(in crate::core::raft) async fn watch_leader(consensus: Consensus) {
     let reach = |leader| in_two_attempts(limits::PEER_ANSWER_TIMEOUT, move || peers.reach(leader, delays));
     loop {
         ticks.tick().await;
-        let unreached = match leader_to_check(&consensus) {
-            Some(leader) if reach(leader).await => None,
-            leader => leader,
-        };
+        let mut unreached = None;
+        if let Some(leader) = leader_to_check(&consensus) {
+            consensus.inner.unanswered.ask(leader);
+            tokio::select! {
+                biased;
+                is_reached = reach(leader) => unreached = (!is_reached).then_some(leader),
+                // An attempt to reach a former leader must not delay the first one to its successor.
+                true = consensus.wait_for_leader_change(Some(leader)) => ticks.reset_immediately(),
+            }
+        }
+        if unreached.is_none() {
+            consensus.inner.unanswered.clear();
+        }
         consensus.inner.cut_off.set(unreached);
     }
 }

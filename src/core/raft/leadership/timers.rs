@@ -16,6 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior, sleep};
 use crate::core::identity::NodeId;
 use crate::core::raft::handle::Consensus;
 use crate::core::raft::peers::majority::is_majority;
+use crate::core::raft::peers::statement;
 use crate::core::raft::types::{self, TypeConfig};
 
 /// Time for one follower to be elected on a fast network, before the next one tries.
@@ -40,6 +41,7 @@ pub(in crate::core::raft) async fn send_heartbeats(consensus: Consensus, interva
         }
         let is_quiet = is_quiet(had_quorum.elapsed(), longest);
         consensus.inner.peer_state.is_quiet.store(is_quiet, Ordering::Relaxed);
+        consensus.inner.peer_state.statement.note(consensus.id(), consensus.spared_members());
         if consensus.raft().trigger().heartbeat().await.is_err() {
             return;
         }
@@ -115,6 +117,17 @@ fn turn(voters: impl Iterator<Item = NodeId>, mine: NodeId, leader: Option<NodeI
 }
 
 impl Consensus {
+    /// Returns the members without which a majority answers this leader, and reaches it.
+    fn spared_members(&self) -> Vec<NodeId> {
+        let (metrics, inner) = (self.raft().metrics(), &self.inner);
+        let now = metrics.borrow_watched();
+        let peers = || now.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != self.id());
+        let supports =
+            |id: &NodeId| inner.liveness.answers(&now, *id) && !inner.peer_state.unanswered.has(*id);
+        let supporters: Vec<_> = peers().filter(supports).chain([self.id()]).collect();
+        statement::spared(now.membership_config.get_joint_config(), peers(), &supporters)
+    }
+
     /// Returns the time until this member campaigns if it hears nothing; `None` if it does not. The voters take turns,
     /// because those that start at the same time split the votes.
     pub(in crate::core::raft) fn until_campaign(&self) -> Option<Duration> {

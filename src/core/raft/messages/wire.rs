@@ -63,7 +63,7 @@ pub(crate) fn append_to_wire(
                 payload: codec::encode_payload(&entry.payload),
             })
             .collect(),
-        is_notice: false,
+        ..peer::AppendRequest::default()
     }
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn appended_to_wire(appended: &Appended) -> peer::AppendResponse {
         }),
         Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
     };
-    peer::AppendResponse { outcome: Some(outcome), boot: 0, boot_random: 0, cut_off: false }
+    peer::AppendResponse { outcome: Some(outcome), ..peer::AppendResponse::default() }
 }
 
 /// Decodes the answer to an append. `prev` is the entry before the first one of the request.

@@ -178,6 +178,13 @@ impl PeerChannels {
         is_answer(&measured(member, delays, call).await)
     }
 
+    /// Returns the last statement of a leader that a member knows; `None` if it does not tell.
+    pub(in crate::core::raft) async fn statement(&self, member: NodeId) -> Option<peer::Statement> {
+        let (mut client, envelope) = self.connect(member, Lane::Heartbeat).ok()?;
+        let call = client.reach(peer::ReachRequest { envelope: Some(envelope) });
+        tokio::time::timeout(limits::PEER_ANSWER_TIMEOUT, call).await.ok()?.ok()?.into_inner().statement
+    }
+
     /// Finds out what runs at the address of a leader.
     pub(in crate::core::raft) async fn probe(&self, leader: LeaderProcess) -> Probe {
         let Ok((mut client, envelope)) = self.connect(leader.id, Lane::Heartbeat) else {

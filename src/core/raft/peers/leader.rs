@@ -53,6 +53,27 @@ impl CutOff {
     }
 }
 
+/// The leader that has not answered this follower's last attempts to reach it, and when the first of them began.
+#[derive(Debug, Default)]
+pub(crate) struct Unanswered(Mutex<Option<(NodeId, Instant)>>);
+
+impl Unanswered {
+    /// Notes the beginning of an attempt.
+    pub(crate) fn ask(&self, leader: NodeId) {
+        let mut first = self.0.lock();
+        *first = first.filter(|(asked, _)| *asked == leader).or(Some((leader, Instant::now())));
+    }
+
+    pub(crate) fn clear(&self) {
+        *self.0.lock() = None;
+    }
+
+    /// Returns for how long `leader` has not answered.
+    pub(crate) fn by(&self, leader: NodeId) -> Option<Duration> {
+        self.0.lock().filter(|(asked, _)| *asked == leader).map(|(_, since)| since.elapsed())
+    }
+}
+
 /// Waits until `holds` is true for the current leader. Returns false if consensus has ended before.
 pub(in crate::core::raft) async fn wait_for_leader(
     raft: &Raft,

@@ -10,6 +10,7 @@
 //! * `evidence`: whether the leader's process has ended
 //! * `route`: the leader that gets the requests of clients
 //! * `liveness`: whether leader and peers are alive, by timeouts that follow measurements
+//! * `statement`: the members without which a leader has a majority
 //! * `majority`: whether some members are a majority of the voters
 
 pub(super) mod commits;
@@ -23,3 +24,4 @@ pub mod network;
 pub(super) mod peer_state;
 mod pipeline;
 pub(super) mod route;
+pub(super) mod statement;

@@ -225,7 +225,8 @@ impl Peer {
         request: AppendEntriesRequest<TypeConfig>,
         deadline: Duration,
     ) -> Result<Appended, RpcError> {
-        let message = wire::append_to_wire(self.envelope(), &request);
+        let spared = self.state.statement.made_by(self.mine.node);
+        let message = peer::AppendRequest { spared, ..wire::append_to_wire(self.envelope(), &request) };
         self.metrics.traffic.sent.inc_by(message.encoded_len() as u64);
         let call = std::mem::take(&mut self.heartbeats).ask(|| Some(self.channel.clone()), message);
         let sent = Instant::now();
@@ -237,6 +238,7 @@ impl Peer {
         self.metrics.traffic.received.inc_by(response.encoded_len() as u64);
         self.check_boot(response.boot, response.boot_random)?;
         self.state.complaints.note(self.target, response.cut_off);
+        self.state.unanswered.note(self.target, response.is_unanswered);
         wire::appended_from_wire(response, request.prev_log_id).map_err(|error| unreachable(&error))
     }
 

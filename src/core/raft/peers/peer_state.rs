@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::evidence::Evidence;
+use super::statement::LastStatement;
 use crate::core::identity::{NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::raft::messages::peer_levels::PeerLevels;
@@ -39,6 +40,10 @@ pub(crate) struct PeerState {
     pub(crate) awaited: AwaitedEntry,
     /// Followers that cannot reach this leader.
     pub(crate) complaints: Complaints,
+    /// Followers that have waited for one timeout to reach it.
+    pub(crate) unanswered: Complaints,
+    /// The members without which the leader has a majority.
+    pub(crate) statement: LastStatement,
     /// Refusals to take over leadership.
     pub(crate) refusals: Refusals,
     /// The highest level that each peer reads.
@@ -225,6 +230,10 @@ impl Complaints {
         self.0.send_if_modified(|complaints| {
             if cut_off { complaints.insert(follower) } else { complaints.remove(&follower) }
         });
+    }
+
+    pub(crate) fn has(&self, follower: NodeId) -> bool {
+        self.0.borrow().contains(&follower)
     }
 
     /// Follows the set of these followers.

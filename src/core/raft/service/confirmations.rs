@@ -55,15 +55,20 @@ impl Service {
         let from = message.envelope.map_or(0, |envelope| envelope.from);
         let traffic = consensus.metrics().peer_traffic(from);
         traffic.received.inc_by(message.encoded_len() as u64);
-        let cut_off = consensus.is_cut_off_from(NodeId(from));
+        let leader = NodeId(from);
+        let (cut_off, is_unanswered) =
+            (consensus.is_cut_off_from(leader), consensus.is_unanswered_by(leader));
+        let spared = message.spared.iter().copied().map(NodeId).collect();
+        let _answering = consensus.inner.answering_heartbeat.clone();
         let request = wire::append_from_wire(message).map_err(|error| malformed(&error))?;
         let response = take_heartbeat(consensus, request).await?;
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             consensus.note_leader();
+            consensus.inner.peer_state.statement.note(leader, spared);
         }
         let answer = wire::appended_to_wire(&response);
         let (boot, boot_random) = consensus.boot();
-        let answer = AppendResponse { boot, boot_random, cut_off, ..answer };
+        let answer = AppendResponse { boot, boot_random, cut_off, is_unanswered, ..answer };
         traffic.sent.inc_by(answer.encoded_len() as u64);
         Ok(answer)
     }

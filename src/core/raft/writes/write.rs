@@ -240,7 +240,7 @@ impl Consensus {
         tokio::select! {
             biased;
             _ = tokio::time::timeout_at(deadline, wait_applied(machine, index)) => {}
-            () = clients.dismissed(caller) => clients.note_early_answer(index),
+            () = clients.dismissed(caller, |faults| faults.has_sick_disk) => clients.note_early_answer(index),
             true = is_sick, if is_grant => {}
         }
     }
