@@ -49,13 +49,28 @@ impl Cluster {
     /// Starts three members as on three machines: each has its own address, and etcd's usual ports. They log
     /// only warnings.
     pub fn on_three_hosts(program: &[impl AsRef<str>]) -> Self {
+        let mut cluster = Self::three_hosts(program);
+        cluster.start_stopped("new");
+        cluster
+    }
+
+    /// The same with members that a [`crate::firewall::Firewall`] tells apart by their index.
+    pub fn behind_firewalls(program: &[impl AsRef<str>]) -> Self {
+        let mut cluster = Self::three_hosts(program);
+        for (index, member) in cluster.iter_mut().enumerate() {
+            member.program.splice(..0, crate::firewall::as_member(index));
+        }
+        cluster.start_stopped("new");
+        cluster
+    }
+
+    fn three_hosts(program: &[impl AsRef<str>]) -> Self {
         let mut cluster = Self::new(program, &[]);
         cluster.program.push("--log-level=warn".into());
         cluster.network = Some(Network::reserve());
         for name in ["m0", "m1", "m2"] {
             cluster.add(name);
         }
-        cluster.start_stopped("new");
         cluster
     }
 

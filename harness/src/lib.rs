@@ -14,6 +14,7 @@ mod dice;
 pub mod disasters;
 pub mod etcd;
 pub mod files;
+pub mod firewall;
 pub mod frames;
 pub mod history;
 mod member;

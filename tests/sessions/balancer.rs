@@ -28,6 +28,16 @@ impl Balancer {
         self.backends.lock().unwrap().retain(|other| *other != backend);
     }
 
+    /// Adds or removes a backend. The last one stays.
+    pub fn set_ready(&self, backend: SocketAddr, is_ready: bool) {
+        let mut backends = self.backends.lock().unwrap();
+        if is_ready && !backends.contains(&backend) {
+            backends.push(backend);
+        } else if !is_ready && backends.len() > 1 {
+            backends.retain(|other| *other != backend);
+        }
+    }
+
     pub fn add(&self, backend: SocketAddr) {
         self.backends.lock().unwrap().push(backend);
     }

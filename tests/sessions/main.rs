@@ -8,6 +8,7 @@
 //! * `control.rs`: the requests of a session, over TCP
 //! * `languages.rs`: how programs are built and started
 //! * `unnoticed.rs`: clients without retries run through planned operations
+//! * `links.rs`: the same clients beside a broken link between members
 //! * `balancer.rs`: one address for all members
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
@@ -15,6 +16,7 @@
 mod balancer;
 mod control;
 mod languages;
+mod links;
 mod session;
 #[path = "../support/mod.rs"]
 mod support;

@@ -86,7 +86,7 @@ async fn go_notices_no_planned_operation() {
 }
 
 /// Prepares the bystander of a library, and returns its command.
-fn program(library: &str) -> Command {
+pub fn program(library: &str) -> Command {
     let (prepare, mut program) = match library {
         "java" => languages::java("Bystander"),
         "node" => languages::node("node", "bystander.js"),

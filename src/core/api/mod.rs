@@ -54,7 +54,7 @@ use self::web::hosts::Hosts;
 use self::web::http::PortKind;
 use self::web::{http, log_level};
 use self::wire::header::Headers;
-use self::wire::method_list::{MethodCounters, Streaming, Unary};
+use self::wire::method_list::{MethodCounters, Unary};
 use self::wire::texts;
 pub use self::wire::version::{CLUSTER_VERSION, SERVER_VERSION, STORAGE_VERSION};
 pub(crate) use self::wire::watch_encoding::ENCODE as WATCH_ENCODE;
@@ -70,7 +70,7 @@ use crate::core::metrics::{Metrics, RefusedRequest, running};
 use crate::core::raft::store::SharedStore;
 use crate::core::traces::Tracer;
 use crate::core::transport::addresses::{Addresses, Visit};
-use crate::core::transport::dismissal::{Dismissal, Stage};
+use crate::core::transport::dismissal::Dismissal;
 use crate::core::transport::phases::Phases;
 use crate::core::transport::server::{Arrival, Client, Clients, Pings, serve};
 use crate::core::transport::tls::Acceptor;
@@ -322,31 +322,22 @@ impl Connection {
         if let Some(name) = &self.common_name {
             request.extensions_mut().insert(name.clone());
         }
-        let (mut is_repeated, stage) = (is_from_grpc_library(&request), api.dismissal.stage());
+        let is_library = is_from_grpc_library(&request);
         // A proxy, or grpc-js before 1.13, has not waited for the settings.
-        if is_repeated && !api.store.is_caught_up() {
+        if is_library && !api.store.is_caught_up() {
             api.wait_for_short_start().await;
         }
         let connection = self.answers.visitor().map(|visitor| &visitor.reconnection);
-        if let Some(connection) = connection.filter(|_| stage >= Stage::CutOff)
-            && Streaming::of_path(request.uri().path()) == Some(Streaming::Watch)
-        {
-            is_repeated &= !cut_off::has_no_choice(stage, connection);
-            if is_repeated && stage == Stage::Starved {
-                return Err(Box::pin(cut_off::refuse_stream(connection)).await);
-            }
+        let mut steering = cut_off::Steering::new(api, connection, is_library);
+        if !steering.admits(request.uri().path()) {
+            return Err(Box::pin(steering.refuse_stream()).await);
         }
-        let response = methods::call(api, &self.answers, request.map(RequestBody::Wire)).await;
-        if let Some(connection) = connection
-            && cut_off::needs_leader(response.headers())
-            && stage.max(api.dismissal.stage()) >= Stage::CutOff
+        if let Some(response) =
+            steering.answer(methods::call(api, &self.answers, request.map(RequestBody::Wire)).await)
         {
-            if is_repeated {
-                return Err(Box::pin(cut_off::refuse_stream(connection)).await);
-            }
-            cut_off::end_connection(api, connection);
+            return Ok(response);
         }
-        Ok(response)
+        Err(Box::pin(steering.refuse_stream()).await)
     }
 
     /// Returns the answer to a request that this member does not take now.

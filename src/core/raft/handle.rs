@@ -332,9 +332,12 @@ impl Consensus {
         self.inner.cut_off.is_from(leader) || self.inner.cut_off_for_large.is_from(leader)
     }
 
-    /// Whether this member has tried to reach `leader` for longer than its timeout.
+    /// Whether this member has tried to reach `leader` for longer than a timeout. The slack is that of all voters, because
+    /// a new leader is not measured yet.
     pub(super) fn is_unanswered_by(&self, leader: NodeId) -> bool {
-        self.inner.unanswered.by(leader).is_some_and(|time| time > self.inner.liveness.timeout(leader))
+        let Liveness { election_max, .. } = *self.inner.liveness;
+        let is_overdue = |time| time > election_max && time > election_max + self.inner.liveness.slack();
+        self.inner.unanswered.by(leader).is_some_and(is_overdue)
     }
 
     /// Follows whether this member is cut off from a leader that works without it.

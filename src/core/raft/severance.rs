@@ -60,9 +60,10 @@ impl Judge {
     /// Returns the next verdict. After [`Severance::Behind`], the caller catches up.
     pub(in crate::core::raft) fn next(&mut self, check: Check, now: Instant) -> Option<Severance> {
         let Check { hears_leader, reaches_leader, is_spared, slack } = check;
-        let (patience, works) = (limits::SEVERANCE_TIME + slack, hears_leader && reaches_leader);
-        let is_unheard = self.unheard.next(is_spared && !hears_leader) > patience;
-        let is_unreached = self.unreached.next(is_spared && !reaches_leader) > patience;
+        let works = hears_leader && reaches_leader;
+        // The timeout may have passed during an election, and the new leader must still connect.
+        let is_unheard = self.unheard.next(is_spared && !hears_leader) > limits::SEVERANCE_TIME + slack;
+        let is_unreached = self.unreached.next(is_spared && !reaches_leader) > limits::SEVERANCE_TIME;
         let is_needed = self.needed.next(works && !is_spared) > limits::SEVERANCE_TIME;
         let has_lapsed = self.without_evidence.next(!is_spared) > limits::EVIDENCE_LAPSE + slack;
         if is_unheard || is_unreached {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
+
 use super::fault::Fault;
 use super::history::{Action, Outcome};
 use super::plan::Plan;
@@ -36,7 +38,7 @@ fn choose(seed: u64) -> (u16, Fault, Vec<u16>) {
     let pod = if dice.chance(70) { 0 } else { dice.below(u64::from(size)) as u16 };
     let (other, time) = ((pod + 1) % size, LASTS);
     let pods = if size == 5 && dice.chance(50) { vec![pod, other] } else { vec![pod] };
-    let fault = match dice.below(if size == 5 { 16 } else { 13 }) {
+    let fault = match dice.below(16) {
         0..=2 => Fault::StuckDisk { pod, time },
         3 => Fault::SlowDisk { pod, latency: dice.within(200, 5_000), time },
         4 => Fault::PowerLoss { pods: pods.clone(), down: time },
@@ -87,7 +89,28 @@ pub(super) async fn witness(shared: &Shared, place: &Pod) {
     // On slow ground a call may reach its deadline before the next leader serves.
     let must_know = is_clean && allowance(shared) < limits::REQUEST_TIMEOUT / 2;
     let writers = sound.iter().map(|member| write(shared, place, *member, must_know, shared.plan.heal));
-    futures::future::join(futures::future::join_all(writers), renew(shared, place, &sound)).await;
+    let is_link = matches!(fault, Fault::Cut { .. } | Fault::OneWay { .. } | Fault::Stall { .. });
+    let ends = faulty.iter().filter(|_| is_link).map(|pod| holds_no_write(shared, place, usize::from(*pod)));
+    futures::future::join3(join_all(writers), join_all(ends), renew(shared, place, &sound)).await;
+}
+
+/// Checks that a member at a broken link takes a write or refuses it at once, in the second half of the fault.
+async fn holds_no_write(shared: &Shared, place: &Pod, member: usize) {
+    let mut caller = Caller::new(&format!("end{member}"), shared.clone(), place, 2 * limits::REQUEST_TIMEOUT);
+    let settled = shared.ground.moment(BEGIN + LASTS / 2);
+    tokio::time::sleep(Duration::from_millis(settled.saturating_sub(shared.now.millis()))).await;
+    for number in 0.. {
+        let begin = shared.now.millis();
+        if begin >= shared.plan.heal {
+            return shared.count("members that held no write at a broken link");
+        }
+        caller.call(member, Action::Put("k0".into(), format!("end{member}.{number}").into())).await;
+        let time = Duration::from_millis(shared.now.millis() - begin);
+        if time > limits::REQUEST_TIMEOUT / 2 + allowance(shared) {
+            return shared.complain(format!("UNAVAILABLE: member {member} held a write for {time:?}"));
+        }
+        tokio::time::sleep(Duration::from_millis(PAUSE)).await;
+    }
 }
 
 /// Returns what slow ground adds to the time without service.

@@ -11,6 +11,7 @@ use crate::config::{self, AuthConfig, Config, Data, MemberConfig};
 use crate::core::env::simulated_files::Crash;
 use crate::core::limits;
 use crate::core::node::Node;
+use crate::core::status::MemberStatus;
 use crate::lab::world::{Host, PATIENCE, PEER_PORTS, World, dice};
 
 const CLIENT_PORT: u16 = 2379;
@@ -137,6 +138,10 @@ impl Cluster {
 
     pub(crate) fn node(&self, member: usize) -> &Node {
         self.nodes[member].as_ref().expect("the member runs")
+    }
+
+    pub(crate) fn status(&self, member: usize) -> MemberStatus {
+        MemberStatus::of(&self.node(member).health().status).unwrap()
     }
 
     /// Waits until exactly one member says that it leads, and returns it.

@@ -18,19 +18,19 @@ use crate::lab::world::{MOMENT, advance, apply, assert_took, story};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-async fn connect(cluster: &Cluster, member: usize) -> Box<dyn Stream> {
+pub(super) async fn connect(cluster: &Cluster, member: usize) -> Box<dyn Stream> {
     cluster.outside.env().network.connect(cluster.address(member)).await.unwrap()
 }
 
 /// Connects as Go's client does, which sends nothing more until it has the server's settings.
-async fn greet(cluster: &Cluster) -> Box<dyn Stream> {
-    let mut stream = connect(cluster, 0).await;
+pub(super) async fn greet(cluster: &Cluster, member: usize) -> Box<dyn Stream> {
+    let mut stream = connect(cluster, member).await;
     stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
     stream
 }
 
 /// Makes a JSON call. Returns its status, and whether the response announces the end of the connection.
-async fn post(stream: &mut Box<dyn Stream>, method: &str) -> (u16, bool) {
+pub(super) async fn post(stream: &mut Box<dyn Stream>, method: &str) -> (u16, bool) {
     let request =
         format!("POST /v3/kv/{method} HTTP/1.1\r\nhost: a\r\ncontent-length: 14\r\n\r\n{{\"key\":\"aw==\"}}");
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -59,7 +59,7 @@ pub(super) async fn member_id(cluster: &Cluster, member: usize) -> u64 {
 async fn a_starting_member_sends_settings_only_to_a_client_that_has_sent_a_request() {
     let mut cluster = Cluster::new(2);
     cluster.launch(0).await;
-    let (mut waiting, leaving) = (greet(&cluster).await, greet(&cluster).await);
+    let (mut waiting, leaving) = (greet(&cluster, 0).await, greet(&cluster, 0).await);
     assert!(timeout(limits::SETTINGS_WAIT / 2, waiting.read_u8()).await.is_err());
     drop(leaving);
     advance(SECOND).await;
@@ -72,7 +72,7 @@ async fn a_starting_member_sends_settings_only_to_a_client_that_has_sent_a_reque
     drop(waiting);
     cluster.crash(1).await;
     advance(10 * SECOND).await;
-    greet(&cluster)
+    greet(&cluster, 0)
         .await
         .read_u8()
         .await
@@ -84,7 +84,7 @@ async fn a_starting_member_sends_settings_only_to_a_client_that_has_sent_a_reque
 async fn a_start_that_does_not_end_closes_a_connection_after_20_seconds() {
     let mut cluster = Cluster::new(2);
     cluster.launch(0).await;
-    let mut waiting = greet(&cluster).await;
+    let mut waiting = greet(&cluster, 0).await;
     let begin = Instant::now();
     timeout(60 * SECOND, waiting.read_u8()).await.expect("the connection is closed").unwrap_err();
     assert_took(begin, 20 * SECOND..=20 * SECOND + MOMENT);
@@ -95,7 +95,7 @@ async fn a_start_that_does_not_end_closes_a_connection_after_20_seconds() {
 async fn a_connection_that_waits_for_the_start_does_not_delay_a_stop() {
     let mut cluster = Cluster::new(2);
     cluster.launch(0).await;
-    let mut waiting = greet(&cluster).await;
+    let mut waiting = greet(&cluster, 0).await;
     advance(SECOND).await;
     let begin = Instant::now();
     cluster.stop(0).await;

@@ -7,19 +7,15 @@ use crate::client::Kv;
 use crate::core::env::simulated::noise;
 use crate::core::limits::{LINK_PATIENCE, SURVEY_INTERVAL, SURVEY_TIMEOUT};
 use crate::core::problems;
-use crate::core::status::{MemberStatus, Problem};
+use crate::core::status::Problem;
 use crate::lab::world::{PEER_PORTS, Reach, advance, apply, story};
 
 /// Time in which a change reaches the survey of one member, and from there those of the others.
 const NEWS: Duration = SURVEY_INTERVAL.saturating_add(SURVEY_TIMEOUT).saturating_mul(3);
 
-fn status(cluster: &Cluster, member: usize) -> MemberStatus {
-    MemberStatus::of(&cluster.node(member).health().status).unwrap()
-}
-
 /// Returns the problems with this code that a check of these members shows.
 fn found(cluster: &Cluster, members: &[usize], code: &str) -> Vec<Problem> {
-    let statuses: Vec<_> = members.iter().map(|member| status(cluster, *member)).collect();
+    let statuses: Vec<_> = members.iter().map(|member| cluster.status(*member)).collect();
     let all = problems::merged(&statuses.iter().collect::<Vec<_>>(), Vec::new());
     all.into_iter().filter(|problem| problem.code == code).collect()
 }
@@ -93,7 +89,7 @@ async fn a_member_that_is_down_or_takes_long_for_a_snapshot_is_no_broken_link_an
     cluster.links_to(away, &PEER_PORTS, |link| link.requests.bytes_per_second = Some(64 << 10));
     cluster.launch(away).await;
     stays_quiet(&cluster).await;
-    assert!(status(&cluster, leader).followers.iter().any(|follower| follower.receives_snapshot));
+    assert!(cluster.status(leader).followers.iter().any(|follower| follower.receives_snapshot));
     cluster.shutdown().await;
 }
 
@@ -108,7 +104,7 @@ async fn entries_that_fill_a_narrow_link_do_not_break_it() {
         Kv::put(&cluster.node(leader).client(), "k", noise(number, 60 << 10)).await.unwrap();
     }
     advance(LINK_PATIENCE + NEWS).await;
-    let applied = |member| status(&cluster, member).consensus.applied_index;
+    let applied = |member| cluster.status(member).consensus.applied_index;
     assert!(applied(far) < applied(leader));
     for code in ["link_broken", "voter_lags"] {
         assert_eq!(found(&cluster, &[0, 1, 2], code), []);

@@ -6,7 +6,6 @@ use super::Cluster;
 use crate::client::{Client as _, Compact, Kv};
 use crate::core::limits;
 use crate::core::problems::Code;
-use crate::core::status::MemberStatus;
 use crate::lab::world::{MOMENT, advance, apply, story};
 
 /// Starts members of which the last has room for about 200 keys.
@@ -34,7 +33,7 @@ async fn create(cluster: &Cluster, rounds: std::ops::Range<usize>, deletes: bool
 
 /// Returns whether the last member has compacted, and whether it reports the problem.
 fn compacted_and_short(cluster: &Cluster) -> (bool, bool) {
-    let status = MemberStatus::of(&cluster.node(cluster.configs.len() - 1).health().status).unwrap();
+    let status = cluster.status(cluster.configs.len() - 1);
     (status.consensus.compacted_revision > 0, status.problems.iter().any(|one| Code::MemoryShort.is(one)))
 }
 

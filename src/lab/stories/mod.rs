@@ -3,6 +3,7 @@
 mod backups;
 mod cluster;
 mod connections;
+mod cut_off;
 mod damage;
 mod deadlines;
 mod disks;

@@ -7,7 +7,6 @@ use tokio::time::Instant;
 use super::Cluster;
 use crate::client::{Client as _, Kv};
 use crate::core::limits::{ELECTION_MIN, HEARTBEAT, SURVEY_INTERVAL};
-use crate::core::status::MemberStatus;
 use crate::lab::world::{Reach, advance, apply, assert_took, story};
 
 /// Stands for the ten minutes, whose heartbeats would cost much CPU time.
@@ -37,7 +36,7 @@ async fn move_leader(cluster: &Cluster, to: usize) {
 }
 
 fn term(cluster: &Cluster) -> u64 {
-    MemberStatus::of(&cluster.node(0).health().status).unwrap().consensus.term
+    cluster.status(0).consensus.term
 }
 
 /// Lets time pass. Returns the number of elections in it, and the leader.

@@ -10,7 +10,7 @@ use crate::config::SizeFrom;
 use crate::core::env::Files as _;
 use crate::core::env::simulated::noise;
 use crate::core::limits;
-use crate::core::status::{MemberStatus, Severity};
+use crate::core::status::Severity;
 use crate::lab::world::{advance, apply, story};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -18,7 +18,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Returns the codes of the first member's problems above `info` after some time.
 async fn codes_after(cluster: &Cluster, time: Duration) -> String {
     advance(time).await;
-    let problems = MemberStatus::of(&cluster.node(0).health().status).unwrap().problems;
+    let problems = cluster.status(0).problems;
     let failing = problems.into_iter().filter(|problem| problem.severity > Severity::Info);
     failing.map(|problem| problem.code).collect::<Vec<_>>().join(" ")
 }

@@ -8,7 +8,6 @@ use tokio::time::Instant;
 use super::Cluster;
 use crate::client::{Client as _, Kv};
 use crate::core::limits::ELECTION_MIN;
-use crate::core::status::MemberStatus;
 use crate::lab::world::{advance, apply, assert_took, story};
 
 const MOVE_AFTER: Duration = Duration::from_secs(6);
@@ -24,13 +23,9 @@ async fn start(zones: [&str; 4]) -> Cluster {
     cluster
 }
 
-fn status(cluster: &Cluster, member: usize) -> MemberStatus {
-    MemberStatus::of(&cluster.node(member).health().status).unwrap()
-}
-
 async fn voters_are(cluster: &Cluster, asked: usize, expected: [usize; 3]) {
     let voters =
-        || status(cluster, asked).members.into_iter().enumerate().filter(|(_, member)| !member.learner);
+        || cluster.status(asked).members.into_iter().enumerate().filter(|(_, member)| !member.learner);
     until("other voters", async || voters().map(|(at, _)| at).eq(expected).then_some(())).await;
 }
 
@@ -63,7 +58,7 @@ async fn a_demoted_member_returns_with_its_old_membership_in_a_cold_start() {
     cluster.launch(2).await;
     cluster.launch(1).await;
     advance(MOVE_AFTER).await;
-    assert_eq!([1, 2].map(|member| status(&cluster, member).consensus.leader), [None, None]);
+    assert_eq!([1, 2].map(|member| cluster.status(member).consensus.leader), [None, None]);
     cluster.start_again(3).await;
     cluster.serves(2).await;
     assert_eq!(Kv::get(&cluster.connection(2), "k").await.unwrap().unwrap().value, "with two of four");
@@ -85,7 +80,7 @@ async fn a_rollout_moves_a_vote_only_if_a_zone_changes() {
     cluster.configs[3].zone = Some("c".into());
     cluster.start_again(3).await;
     voters_are(&cluster, 0, [0, 1, 3]).await;
-    until("a zone may fail", async || (status(&cluster, 2).survival?.zones == Some(1)).then_some(())).await;
+    until("a zone may fail", async || (cluster.status(2).survival?.zones == Some(1)).then_some(())).await;
     assert_eq!(
         exchanges(&cluster).await,
         ["3#1 votes in place of 2#1, which is a spare now: one zone had 2 votes"]
@@ -121,7 +116,7 @@ async fn no_call_fails_while_a_leader_gives_its_vote_to_a_lower_ordinal() {
     cluster.start_again(0).await;
     let calls = async |member| {
         let store = cluster.connection(member);
-        while !status(&cluster, member).members[3].learner {
+        while !cluster.status(member).members[3].learner {
             let begin = Instant::now();
             Kv::put(&store, "k", "v").await.unwrap();
             Kv::get(&store, "k").await.unwrap();

@@ -26,7 +26,7 @@ pub fn explains(round: &Round, code: &str) -> bool {
 
 fn causes(event: Event, restart: RestartBy, code: &str) -> bool {
     let harms_bucket = matches!(event, BucketOutage | SlowBucket);
-    let harms_members = matches!(event, FullVolume | LostDisk | LostZone)
+    let harms_members = matches!(event, FullVolume | LostDisk | LostZone | BrokenLink)
         || event == Restart && restart != RestartBy::Rollout;
     match code {
         "task_failed" | "backup_key_unusable" => false,

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use harness::cluster::PEER_PORT;
 use harness::disasters::blocks;
+use harness::firewall::Firewall;
 use harness::{Dice, metrics};
 use setstone::client::{Kv as _, Refusal};
 use setstone::identity::Ordinal;
@@ -106,6 +108,7 @@ async fn strike(life: &Life, site: &Site, event: Event, length: Duration, dice: 
             insist("the zone returns", async || site.operate(&set("up")).await).await;
             site.awaits_members.set(false);
         }
+        Event::BrokenLink => break_links(site, length, dice).await,
         Event::BucketOutage => site.bucket.fail(length, dice.chance(50)).await,
         Event::SlowBucket => slow_bucket(life, site, length).await,
         Event::LinkOutage => {
@@ -114,6 +117,24 @@ async fn strike(life: &Life, site: &Site, event: Event, length: Duration, dice: 
                 .await;
         }
     }
+}
+
+/// Drops the connections into a pod, out of it, or between it and the next one. A new pod has a new address, and escapes.
+async fn break_links(site: &Site, length: Duration, dice: &mut Dice) {
+    let (pod, form) = (dice.below(PODS.into()) as Ordinal, dice.one_of(&["into", "out of", "beside"]));
+    say(format!("the links {form} pod {pod} break"));
+    let (status, ends) = (site.world.playground.status(), [pod, (pod + 1) % PODS]);
+    let links = (0..MOST_PODS).flat_map(|from| (0..MOST_PODS).map(move |to| (from, to)));
+    let dropped = links.filter(|(from, to)| match form {
+        _ if from == to => false,
+        "into" => *to == pod,
+        "out of" => *from == pod,
+        _ => ends.contains(from) && ends.contains(to),
+    });
+    let rule =
+        |(from, to): (Ordinal, Ordinal)| Some((from.into(), (status.pod(to)?.address?, PEER_PORT).into()));
+    let _firewall = Firewall::dropping(dropped.filter_map(rule));
+    pass(length).await;
 }
 
 /// Makes the uploads slower than the writes. Unless another event may stop those, that lasts until every member reports it.

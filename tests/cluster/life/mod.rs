@@ -203,7 +203,7 @@ impl Life {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[ignore = "weekly life: needs root, releases, object stores, bystander"]
+#[ignore = "weekly life: needs root, nft, releases, object stores, bystander"]
 async fn a_long_life_keeps_the_promises_of_the_manual() {
     let (seed, begin) = (number("LIFE_SEED", 0), Instant::now());
     let end = begin + Duration::from_mins(number("LIFE_MINUTES", 25));

@@ -22,6 +22,7 @@ pub enum Event {
     BucketOutage,
     SlowBucket,
     LinkOutage,
+    BrokenLink,
     Encrypt,
     RotateKey,
 }
@@ -29,7 +30,7 @@ pub enum Event {
 use Event::*;
 
 /// The events that are drawn. The others happen once in a life.
-const ALL: [Event; 15] = [
+const ALL: [Event; 16] = [
     Restore,
     Recover,
     Switchover,
@@ -45,6 +46,7 @@ const ALL: [Event; 15] = [
     BucketOutage,
     SlowBucket,
     LinkOutage,
+    BrokenLink,
 ];
 
 /// The planned events within one cluster. The restart is last, so that the upkeep's memory does not raise the first
@@ -164,12 +166,12 @@ impl fmt::Display for Coverage {
 #[test]
 fn major_pairs_come_first_and_none_repeats_before_all_are_covered() {
     let (mut dice, mut record) = (Dice(1), String::new());
-    for drawn in 0..105 {
+    for drawn in 0..120 {
         let coverage = Coverage::of(&record);
         let pair =
             std::iter::repeat_with(|| coverage.draw(&mut dice)).find(|events| events.len() == 2).unwrap();
-        assert_eq!(pair[0].is_major(), drawn < 50);
+        assert_eq!(pair[0].is_major(), drawn < 54);
         record += &(name(&pair) + "\n");
     }
-    assert!(Coverage::of(&record).to_string().starts_with("105 pairs are covered"));
+    assert!(Coverage::of(&record).to_string().starts_with("120 pairs are covered"));
 }

@@ -12,7 +12,7 @@ use harness::command::{command, run_async, said};
 use harness::disasters::blocks;
 use harness::object_store::{Cloud, ObjectStore};
 use harness::status::MemberStatus;
-use harness::{Process, Volume};
+use harness::{Process, Volume, firewall};
 use setstone::client::{Credentials, Options, Remote};
 use setstone::identity::Ordinal;
 use setstone::playground::PodManagement;
@@ -171,7 +171,8 @@ impl Site {
         let (new, mut old) = (Vec::from_iter(pods.clone().map(|pod| (pod, Volume::new(VOLUME)))), Vec::new());
         for (pod, volume) in new {
             let (under, data) = (volume.under().join(" "), volume.inside());
-            let script = format!("exec {under} --wd=. {} --data-dir {}", serve(), data.display());
+            let member = firewall::as_member(pod.into()).join(" ");
+            let script = format!("exec {under} --wd=. {member} {} --data-dir {}", serve(), data.display());
             fs::write(self.folder.join("next"), script).unwrap();
             fs::rename(self.folder.join("next"), self.folder.join(format!("setstone-{pod}.sh"))).unwrap();
             old.push(self.volumes.borrow_mut().insert(pod, Rc::new(volume)));

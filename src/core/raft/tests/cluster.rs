@@ -270,7 +270,7 @@ async fn messages_for_others_and_impossible_ones_change_nothing() {
         prev: None,
         leader_commit: None,
         entries,
-        is_notice: false,
+        ..peer::AppendRequest::default()
     };
     let higher = vote(term + 10, true);
     // The refusal of a message for another member names the member that refuses, because the sender's address

@@ -1,6 +1,6 @@
 // The bystander is an application that never repeats a call. It uses etcd's Go client with its default settings.
 //
-// Usage: bystander [-user NAME:PASSWORD] [-tls FOLDER] NAME=ENDPOINT,… …
+// Usage: bystander [-user NAME:PASSWORD] [-tls FOLDER] [-session SECONDS] NAME=ENDPOINT,… …
 //
 // Each argument is a client, with one worker for each kind of call. harness/src/bystander.rs describes the output.
 package main
@@ -22,12 +22,11 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-const (
-	// Deadline of a step. It only catches a hang.
-	patience = 45 * time.Second
-	// Renewals are a third of it apart, so a slow machine has 13 s for each.
-	sessionSeconds = 20
-)
+// Deadline of a step. It only catches a hang.
+const patience = 45 * time.Second
+
+// Renewals are a third of the TTL apart, so by default a slow machine has 13 s for each.
+var sessionSeconds = flag.Int("session", 20, "TTL of sessions")
 
 var kinds = []struct {
 	name  string
@@ -40,6 +39,7 @@ var kinds = []struct {
 	// A hand-over takes only milliseconds.
 	{"require-leader", 10 * time.Millisecond, (*worker).requireLeader},
 	{"lock", 200 * time.Millisecond, (*worker).lock},
+	{"session", 200 * time.Millisecond, (*worker).keepSession},
 	{"watch", 200 * time.Millisecond, (*worker).watch},
 	{"connect", 200 * time.Millisecond, (*worker).connect},
 }
@@ -132,7 +132,7 @@ func (w *worker) lock(ctx context.Context) (err error) {
 		}
 	}()
 	if w.session == nil {
-		if w.session, err = concurrency.NewSession(w.client, concurrency.WithTTL(sessionSeconds)); err != nil {
+		if w.session, err = concurrency.NewSession(w.client, concurrency.WithTTL(*sessionSeconds)); err != nil {
 			return err
 		}
 		// Under one name, it would wait for the lease of an earlier session.
@@ -152,6 +152,21 @@ func (w *worker) lock(ctx context.Context) (err error) {
 		return errors.New("the lock is lost")
 	}
 	return errors.Join(w.mutex.Unlock(ctx), w.mutex.Lock(ctx))
+}
+
+// keepSession checks that a session lasts. The worker of the lock gives its own up after any failed call.
+func (w *worker) keepSession(context.Context) (err error) {
+	if w.session == nil {
+		w.session, err = concurrency.NewSession(w.client, concurrency.WithTTL(*sessionSeconds))
+		return err
+	}
+	select {
+	case <-w.session.Done():
+		w.session = nil
+		return errors.New("the session is lost")
+	default:
+		return nil
+	}
 }
 
 // watch writes, and expects exactly that event from a lasting watch. The watch requires a leader, as those of
