@@ -104,6 +104,16 @@ fn the_calls_and_bytes_of_ls_follow_its_entries() {
     }
 }
 
+/// etcd counts the remaining keys for each call, so a call for each folder would take quadratic time.
+#[test]
+fn ls_passes_many_small_folders_in_a_call() {
+    let member = filled(&lines((0..20_000).map(|n| format!("p/{:04}/{n}", n / 20)), "v"));
+    let expected: Vec<_> = (0..1_000).map(|folder| format!("p/{folder:04}/")).collect();
+    assert!(member.must("ls p/").lines().eq(&expected));
+    let calls = member.process.metric(&harness::metrics::started("KV", "Range"));
+    assert!(calls <= 200.0, "{calls}");
+}
+
 #[test]
 fn permission_for_the_prefix_is_enough() {
     let member = start(&[]);

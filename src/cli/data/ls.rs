@@ -19,6 +19,9 @@ use crate::client::{Client as _, Consistency, KeyValue, Range, prefix_end};
 const KEYS_PER_ENTRY: i64 = 16;
 /// Maximum number of keys in a page. With keys of 100 bytes, it has about 0.5 MiB.
 const PAGE_KEYS: i64 = 4_096;
+/// Number of pages that the remaining keys fill, among small folders. etcd counts all remaining keys for each call,
+/// which costs about as much as sending this fraction of them.
+const PAGES_OF_REST: i64 = 32;
 
 /// List one level of keys, like the files and folders of a directory
 #[derive(Args, Clone, Debug)]
@@ -79,6 +82,15 @@ impl Level {
     }
 }
 
+/// Returns the smallest limit for the next page, after `listed` entries that cover `passed` keys. If each call passes a
+/// share of the `remaining` keys, etcd does not count them again for every small folder. A large folder is such a share
+/// by itself.
+fn smallest_page(listed: i64, passed: i64, remaining: i64) -> i64 {
+    let share = PAGE_KEYS.min(remaining / PAGES_OF_REST);
+    let folders_are_small = passed < share.saturating_mul(listed);
+    if folders_are_small { share } else { 0 }
+}
+
 pub(in crate::cli) async fn run(
     arguments: &Arguments,
     global: &Global,
@@ -97,12 +109,16 @@ pub(in crate::cli) async fn run(
     let mut range =
         Range { keys_only: true, limit: KEYS_PER_ENTRY, ..prefix_read::range(&level.prefix, arguments.rev) };
     let mut listed = 0;
+    let mut all_keys = None;
     loop {
         let answer = client.get(range.clone(), Consistency::Linearizable).await;
         let answer = answer.map_err(|error| prefix_read::failure(error, range.revision, listed))?;
         if range.revision == 0 {
             range.revision = answer.header.revision;
         }
+        let remaining = answer.value.count;
+        let passed = all_keys.get_or_insert(remaining).saturating_sub(remaining);
+        let smallest = smallest_page(listed, passed, remaining);
         let (entries, mut text) = (level.entries(&answer.value.kvs), Vec::new());
         for entry in &entries {
             if json {
@@ -118,8 +134,9 @@ pub(in crate::cli) async fn run(
         }
         out.write_all(&text)?;
         working.count("listing the keys", listed);
-        let Some(next) = level.next_page(&entries).filter(|_| answer.value.more) else { break };
-        (range.key, range.limit) = next;
+        let Some((key, limit)) = level.next_page(&entries).filter(|_| answer.value.more) else { break };
+        range.key = key;
+        range.limit = limit.max(smallest);
     }
     working.end();
     if json {
