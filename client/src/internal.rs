@@ -50,7 +50,7 @@ pub mod wire {
 /// For the ports of a member, and its connections to peers and object stores.
 pub mod tls {
     pub use crate::transport::tls::certificate::{allows, first_certificate};
-    pub use crate::transport::tls::http::http_client;
+    pub use crate::transport::tls::http::{CaBundle, http_client, http_client_with};
     pub use crate::transport::tls::keyring::{
         CertifiedKey, Configurations, Contents, Keyring, Now, Recipe, Servers, certified_key, client,
         shown_key, trust, unusable,

@@ -376,7 +376,10 @@ fn run(cli: Cli, out: &mut dyn Write) -> Result<Exit, Failure> {
         Command::Elect(arguments) => wait(elect::run(&arguments, global, out)),
         Command::Alarm(arguments) => wait(alarm::run(&arguments, global, out)),
         Command::Defrag(arguments) => wait(defrag::run(&arguments, global, out)),
-        Command::Snapshot(arguments) => wait(snapshot::run(arguments, global, out)),
+        Command::Snapshot(arguments) => {
+            backups::store_warnings::print();
+            wait(snapshot::run(arguments, global, out))
+        }
         Command::Standby(arguments) => wait(standby::run(&arguments, global, out)),
         Command::Migrate(arguments) => wait(migrate::run(&arguments, global, out)),
         Command::Auth(arguments) => wait(auth::run(&arguments, global, out)),

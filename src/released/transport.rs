@@ -117,10 +117,10 @@ pub mod status {
 }
 
 pub mod tls {
-    #[cfg(feature = "clouds")]
-    pub use crate::core::transport::tls::http_client;
     pub use crate::core::transport::tls::{
         Acceptor, Allowed, Certificate, ClientTls, Connector, Identity, KeyPair, Material, Protocol, Refusal,
         Secured, Tls, TlsError, Version, is_name_mismatch, says_certificate_is_refused,
     };
+    #[cfg(feature = "clouds")]
+    pub use setstone_client::internal::tls::http_client;
 }

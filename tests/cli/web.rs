@@ -1,4 +1,4 @@
-//! Backups on a web server with TLS, whose connections break.
+//! Backups on a web server with TLS, whose connections break, and the CAs for a bucket.
 
 use std::sync::Arc;
 
@@ -107,4 +107,32 @@ fn a_backup_comes_from_a_web_server_whose_connections_break() {
         parts.len() >= 3 && parts.iter().all(|request| request.contains("if-range: \"v1\"")),
         "{requests:?}"
     );
+}
+
+#[test]
+fn the_ca_bundle_of_aws_is_trusted_beside_the_system() {
+    let (web, other) = (Web::start(Vec::new(), &[]), Web::start(Vec::new(), &[]));
+    let (right, wrong) = (web.trusted.path(), other.trusted.path());
+    let empty = tempfile::NamedTempFile::new().unwrap();
+    let list = |system: &Path, bundle: &Path| {
+        let mut list = setstone(&["snapshot", "list", "s3://backups/production/"]);
+        harness::command::without_variables(&mut list, &["AWS_", "SSL_CERT_"]);
+        list.envs([("AWS_ENDPOINT", &*web.url), ("AWS_SKIP_SIGNATURE", "true"), ("NO_PROXY", "localhost")]);
+        stderr(&run(list.env("SSL_CERT_FILE", system).env("AWS_CA_BUNDLE", bundle))).to_owned()
+    };
+    // The server has no bucket, and says so to a client that trusts it.
+    let (reached, warning) = ("there is no such bucket", "AWS_CA_BUNDLE is not used");
+    for (system, bundle) in [(wrong, right), (empty.path(), right), (right, wrong)] {
+        let said = list(system, bundle);
+        assert!(said.contains(reached) && !said.contains(warning), "{said}");
+    }
+    for unusable in [Path::new("/none/ca.crt"), empty.path()] {
+        let said = list(right, unusable);
+        assert!(said.contains(reached) && said.contains(unusable.to_str().unwrap()), "{said}");
+        assert_eq!(said.matches(warning).count(), 1, "{said}");
+    }
+    let said = list(right, Path::new("-----BEGIN PRIVATE KEY-----\nsecret"));
+    assert!(said.contains(warning) && !said.contains("KEY-----"), "{said}");
+    let said = list(wrong, wrong);
+    assert!(said.contains("certificate") && !said.contains(reached), "{said}");
 }

@@ -3,9 +3,32 @@
 use std::sync::Arc;
 
 use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
 
-use super::trust::Trust;
-use super::{provider, roots, verifiers};
+use super::trust::{Trust, Trusted};
+use super::{pem, provider, roots, verifiers};
+
+/// Authorities that a client trusts beside those of the operating system.
+#[derive(Debug, Default)]
+pub struct CaBundle(Vec<CertificateDer<'static>>);
+
+impl CaBundle {
+    /// Reads a file of PEM or DER. It may be a copy of a system's list, so unusable certificates are skipped.
+    ///
+    /// # Errors
+    /// If the file has no usable certificate.
+    pub fn parse(file: &[u8]) -> Result<Self, String> {
+        let bundle = Self(pem::certificates(file)?);
+        if bundle.usable().next().is_none() {
+            return Err("none of its certificates can be used as a CA".into());
+        }
+        Ok(bundle)
+    }
+
+    fn usable(&self) -> impl Iterator<Item = Trusted> {
+        self.0.iter().filter_map(|der| Trusted::new(der.clone()).ok())
+    }
+}
 
 /// Returns a configuration for HTTP/1.1 that trusts the operating system's authorities. Blocks while it reads
 /// them.
@@ -13,10 +36,19 @@ use super::{provider, roots, verifiers};
 /// # Errors
 /// If there are no authorities. A client that may also speak plain HTTP does not need them.
 pub fn http_client(needs_authorities: bool) -> Result<ClientConfig, String> {
-    let authorities = match roots::system() {
-        Err(reason) if needs_authorities => return Err(reason),
+    http_client_with(needs_authorities, &CaBundle::default())
+}
+
+/// Like [`http_client`], but also trusts the authorities of a bundle.
+///
+/// # Errors
+/// If authorities are needed, and neither the operating system nor the bundle has any.
+pub fn http_client_with(needs_authorities: bool, bundle: &CaBundle) -> Result<ClientConfig, String> {
+    let mut authorities = match roots::system() {
+        Err(reason) if needs_authorities && bundle.0.is_empty() => return Err(reason),
         found => found.unwrap_or_default(),
     };
+    authorities.extend(bundle.usable());
     let provider = Arc::new(provider());
     let trust = Trust::new(authorities, Vec::new(), provider.signature_verification_algorithms);
     let mut config = ClientConfig::builder_with_provider(provider)

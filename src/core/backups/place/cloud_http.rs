@@ -15,6 +15,7 @@ use object_store::{GetOptions, PutMultipartOptions};
 
 use super::web;
 use crate::core::limits;
+use crate::core::transport::tls::CaBundle;
 
 /// Marks a request whose answer is read as a stream. `object_store` holds all other answers in memory.
 #[derive(Clone, Debug)]
@@ -55,8 +56,8 @@ fn repeats_part(failure: RetryFailure, attempts: usize, elapsed: Duration) -> bo
 }
 
 /// Creates a client that limits the size and the time of answers, and refuses what only looks like the list of a folder.
-pub(super) fn client(allows_http: bool) -> Result<HttpClient, String> {
-    let client = web::builder(allows_http)?.build().map_err(|error| web::causes(&error))?;
+pub(super) fn client(allows_http: bool, bundle: &CaBundle) -> Result<HttpClient, String> {
+    let client = web::builder(allows_http, bundle)?.build().map_err(|error| web::causes(&error))?;
     Ok(HttpClient::new(Checked(client)))
 }
 

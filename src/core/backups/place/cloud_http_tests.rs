@@ -12,7 +12,7 @@ async fn send(bytes: usize) -> (JoinHandle<Result<HttpResponse, HttpError>>, Tcp
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let request = http::Request::put(format!("http://{}/", listener.local_addr().unwrap()));
     let request: HttpRequest = request.extension(Streamed).body(vec![0_u8; bytes].into()).unwrap();
-    let client = client(true).unwrap();
+    let client = client(true, &CaBundle::default()).unwrap();
     let answer = tokio::spawn(async move { client.execute(request).await });
     let (mut server, mut head) = (listener.accept().await.unwrap().0, Vec::new());
     while !head.ends_with(b"\r\n\r\n") {

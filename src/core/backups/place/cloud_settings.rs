@@ -21,6 +21,7 @@ use crate::core::env::Files as _;
 use crate::core::env::real_files::{RealFiles, read_input, shown_key_path};
 use crate::core::error::without_quotation;
 use crate::core::limits;
+use crate::core::transport::tls::CaBundle;
 
 /// A cloud with object storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,9 +100,23 @@ fn check_files(paths: impl IntoIterator<Item = Option<String>>) -> Result<(), St
     Ok(())
 }
 
+/// Returns the authorities that `AWS_CA_BUNDLE` names. The variable may be meant for other tools, so the system's
+/// authorities still serve if its file is unusable.
+fn amazon_bundle(variables: &Variables) -> CaBundle {
+    let Some((_, path)) = variables.iter().find(|(name, _)| name == "AWS_CA_BUNDLE") else {
+        return CaBundle::default();
+    };
+    let file = read_input(path.as_ref(), limits::TLS_FILE_BYTES).map_err(|error| error.to_string());
+    file.and_then(|file| CaBundle::parse(&file)).unwrap_or_else(|reason| {
+        let path = shown_key_path(path.as_ref());
+        tracing::warn!("AWS_CA_BUNDLE is not used, so only the system's CAs are trusted: {path}: {reason}");
+        CaBundle::default()
+    })
+}
+
 /// Makes the connections for `object_store`.
-#[derive(Debug)]
-struct Connector;
+#[derive(Debug, Default)]
+struct Connector(CaBundle);
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
@@ -109,7 +124,7 @@ impl HttpConnector for Connector {
             "the variable that ends with _ALLOW_HTTP",
             options.get_config_value(&ClientConfigKey::AllowHttp),
         )
-        .and_then(cloud_http::client)
+        .and_then(|allows_http| cloud_http::client(allows_http, &self.0))
         .map_err(|reason| object_store::Error::Generic { store: "HTTP", source: reason.into() })
     }
 }
@@ -261,7 +276,8 @@ pub(super) fn amazon(
                 .into(),
         );
     }
-    let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(Connector);
+    let connector = Connector(amazon_bundle(variables));
+    let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(connector);
     Ok(Arc::new(builder.build().map_err(|error| web::causes(&error))?))
 }
 
@@ -297,7 +313,8 @@ fn google(variables: &Variables, bucket: &str) -> Result<Arc<dyn Store>, String>
         let empty_token = StaticCredentialProvider::new(GcpCredential { bearer: String::new() });
         builder = builder.with_credentials(Arc::new(empty_token));
     }
-    let builder = builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(Connector);
+    let builder =
+        builder.with_bucket_name(bucket).with_retry(retries()).with_http_connector(Connector::default());
     // The parsers of JSON and PEM quote what they cannot read.
     Ok(Arc::new(builder.build().map_err(|error| without_quotation(&web::causes(&error)).to_owned())?))
 }
@@ -326,7 +343,10 @@ fn azure(variables: &Variables, container: &str) -> Result<Arc<dyn Store>, Strin
                     give the pod a workload identity. To use the identity of the machine, set AZURE_MSI_ENDPOINT"
             .into());
     }
-    let builder = builder.with_container_name(container).with_retry(retries()).with_http_connector(Connector);
+    let builder = builder
+        .with_container_name(container)
+        .with_retry(retries())
+        .with_http_connector(Connector::default());
     Ok(Arc::new(builder.build().map_err(|error| web::causes(&error))?))
 }
 

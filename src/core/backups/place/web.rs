@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 
 use super::{ByteStream, Place, PlaceError, Remedy};
 use crate::core::limits;
-use crate::core::transport::tls;
+use crate::core::transport::tls::{self, CaBundle};
 
 /// Checks that a text is the URL of a file.
 pub(super) fn check(url: &str) -> Result<(), String> {
@@ -30,16 +30,17 @@ pub(super) fn without_secrets(url: &str) -> String {
 }
 
 /// Prepares an HTTP client, which waits for answers without a limit. It uses the proxy that `HTTPS_PROXY` and `NO_PROXY` select.
-pub(super) fn builder(allows_http: bool) -> Result<reqwest::ClientBuilder, String> {
+pub(super) fn builder(allows_http: bool, bundle: &CaBundle) -> Result<reqwest::ClientBuilder, String> {
     Ok(reqwest::Client::builder()
-        .tls_backend_preconfigured(tls::http_client(!allows_http)?)
+        .tls_backend_preconfigured(tls::http_client_with(!allows_http, bundle)?)
         .https_only(!allows_http)
         .connect_timeout(limits::BACKUP_CONNECT_TIMEOUT)
         .user_agent(concat!("setstone/", env!("CARGO_PKG_VERSION"))))
 }
 
 fn client(allows_http: bool) -> Result<reqwest::Client, String> {
-    builder(allows_http)?.read_timeout(limits::BACKUP_SILENCE).build().map_err(|error| causes(&error))
+    let builder = builder(allows_http, &CaBundle::default())?;
+    builder.read_timeout(limits::BACKUP_SILENCE).build().map_err(|error| causes(&error))
 }
 
 /// Returns the text of an error with its causes. The error itself often says only that a request failed.

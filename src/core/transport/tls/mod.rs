@@ -36,7 +36,7 @@ pub use protocol::{Protocol, Version};
 pub(crate) use rustls::pki_types::pem::{PemObject, SectionKind};
 pub use setstone_client::client::{Connector, TlsError};
 #[cfg(feature = "clouds")]
-pub use setstone_client::internal::tls::http_client;
+pub(crate) use setstone_client::internal::tls::{CaBundle, http_client_with};
 pub use setstone_client::internal::tls::{Certificate, is_name_mismatch, says_certificate_is_refused};
 pub use settings::{Allowed, ClientTls, Identity, KeyPair, Tls};
 
