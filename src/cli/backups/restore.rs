@@ -65,13 +65,27 @@ pub(in crate::cli) struct Arguments {
     /// Replace the content without a question
     #[arg(long)]
     yes: bool,
+    /// Flags of `etcdutl snapshot restore`, which get advice instead of the parser's guess
+    #[arg(long, hide = true, aliases = ETCDUTL_FLAGS)]
+    data_dir: Vec<std::ffi::OsString>,
 }
+
+/// The flags that usually come with `--data-dir`.
+const ETCDUTL_FLAGS: [&str; 4] =
+    ["name", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
 
 pub(in crate::cli) async fn run(
     arguments: &Arguments,
     global: &Global,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
+    if !arguments.data_dir.is_empty() {
+        return Err(Failure::usage(
+            "this command restores into a running cluster, and writes no data directory. To start a new cluster from \
+             a backup, run `setstone serve --seed BACKUP`. For `setstone etcd` or etcd, `etcdutl snapshot restore` \
+             writes a data directory",
+        ));
+    }
     let Arguments { overwrite, dry_run, yes, .. } = *arguments;
     let prefix = arguments.prefix.clone().map(|prefix| prefix.into_encoded_bytes().into());
     let wish = prefix.map(|prefix| Wish { prefix, overwrite, dry_run, yes });
