@@ -7,10 +7,12 @@ use std::process::Command;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use serde_json::json;
+use tempfile::TempPath;
 
-use crate::blocking::block_on;
+use crate::blocking::{block_on, until};
 use crate::command::without_variables;
-use crate::ports::free_address;
+use crate::ports::{free_address, free_addresses};
 use crate::{Process, web};
 
 /// The protocol of a store.
@@ -26,15 +28,20 @@ pub enum Cloud {
 const ACCOUNT: &str = "devstoreaccount1";
 const KEY: &str = "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw==";
 
-/// A server on loopback, with the bucket `backups`. Each protocol needs a program on the `PATH`, which
-/// `.ci/object-stores` builds.
+/// Access key with which SeaweedFS grants only the manual's rights for `s3://backups/production`.
+pub const NARROW_KEY: &str = "narrow";
+
+/// A server on loopback, with the bucket `backups`. Each server needs a program on the `PATH`, which `.ci/tests`
+/// provides.
 pub struct ObjectStore {
     /// Protocol of the server.
     pub cloud: Cloud,
     /// Address of the server, as `host:port`.
     pub address: String,
     _process: Process,
-    /// Has the files of the bucket in `buckets/backups`.
+    /// Sockets that the server leaves outside of its directory.
+    _sockets: Vec<TempPath>,
+    /// The server's files. `versitygw` has those of the bucket in `buckets/backups`.
     pub directory: tempfile::TempDir,
 }
 
@@ -102,11 +109,47 @@ impl ObjectStore {
         let mut process =
             Process::start(Command::new(cloud.program()).args(cloud.arguments(port, directory.path())));
         block_on(process.until("it listens", |_| TcpStream::connect(&address).is_ok()));
-        let store = Self { cloud, address, _process: process, directory };
+        let store = Self { cloud, address, _process: process, _sockets: Vec::new(), directory };
         if cloud == Cloud::Azure {
             store.create_container();
         }
         store
+    }
+
+    /// Starts SeaweedFS, which has the protocol of Amazon.
+    pub fn seaweedfs() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("users.json"), seaweedfs_users()).unwrap();
+        let (plain, grpc) = (free_addresses::<4>(), free_addresses::<4>());
+        let [_, _, filer, s3] = plain;
+        let flags = "server -s3 -dir=. -s3.config=users.json -master.telemetry=false -master.peers=none \
+                     -master.volumeSizeLimitMB=256 -volume.max=32 -volume.minFreeSpace=64MiB -s3.port.iceberg=0 \
+                     -filer.localSocket=filer.sock -s3.localSocket=s3.sock";
+        let mut weed = Command::new("weed");
+        // The server would make an administrator of the user's credentials.
+        without_variables(&mut weed, &["AWS_", "WEED_"]);
+        weed.current_dir(&directory).args(flags.split_whitespace()).arg(format!("-ip={}", s3.ip()));
+        let mut sockets = Vec::new();
+        for (part, (plain, grpc)) in ["master", "volume", "filer", "s3"].iter().zip(plain.iter().zip(grpc)) {
+            weed.arg(format!("-{part}.port={}", plain.port()));
+            weed.arg(format!("-{part}.port.grpc={}", grpc.port()));
+            let socket = format!("/tmp/seaweedfs-{part}-grpc-{}.sock", grpc.port());
+            sockets.push(TempPath::try_from_path(socket).unwrap());
+        }
+        let mut process = Process::start(&mut weed);
+        block_on(process.until("it listens", |_| TcpStream::connect(s3).is_ok()));
+        // A bucket is a directory of the filer, which takes requests without a signature.
+        until("the bucket is created", || {
+            let answer = block_on(web::try_ask(filer, web::request("POST /buckets/backups/", &[], "")));
+            answer.ok().filter(|answer| answer.status == 201)
+        });
+        Self {
+            cloud: Cloud::Amazon,
+            address: s3.to_string(),
+            _process: process,
+            _sockets: sockets,
+            directory,
+        }
     }
 
     /// Adds the settings for this server, or for one in front of it, to a command.
@@ -133,4 +176,15 @@ impl ObjectStore {
         let answer = block_on(web::try_ask(self.address.parse().unwrap(), put)).unwrap();
         assert_eq!(answer.status, 201, "{answer:?}");
     }
+}
+
+/// Returns the identities of `weed`. None is an administrator, whose uploads would create a missing bucket.
+fn seaweedfs_users() -> String {
+    let page = include_str!("../../docs/backup-places.md");
+    let narrow = page.lines().find(|line| line.starts_with("[\"Read:")).expect("the page lists the actions");
+    let narrow: serde_json::Value = serde_json::from_str(narrow).unwrap();
+    let users = [("key", json!(["Read", "Write", "List"])), (NARROW_KEY, narrow)].map(|(key, actions)| {
+        json!({"name": key, "credentials": [{"accessKey": key, "secretKey": "secret-secret"}], "actions": actions})
+    });
+    json!({"identities": users}).to_string()
 }

@@ -1,6 +1,7 @@
 //! Backups to files, to standard output and to object stores, by command and by the members themselves.
 
 mod offline;
+mod total_loss;
 
 use harness::object_store::{Cloud, ObjectStore};
 use harness::ports::free_addresses;
@@ -42,6 +43,19 @@ fn a_backup_goes_to_a_file_or_to_standard_output() {
 }
 
 #[test]
+fn the_flags_of_etcdutl_lead_to_the_commands_that_write_a_data_directory() {
+    for line in [
+        "snapshot restore a.db --data-dir new",
+        "etcdctl snapshot restore a.db --name a --initial-cluster a=http://a:2380 --data-dir=new",
+    ] {
+        let refused = output(&line.split(' ').collect::<Vec<_>>());
+        let said = stderr(&refused);
+        assert!(!refused.status.success() && !said.contains("--at"), "{said}");
+        assert!(said.contains("serve --seed") && said.contains("etcdutl snapshot restore"), "{said}");
+    }
+}
+
+#[test]
 fn a_member_without_a_quorum_gives_its_backup_with_a_warning() {
     let folder = tempfile::tempdir().unwrap();
     let [last, others @ ..] = start_cluster::<3>(folder.path(), &free_addresses::<3>());
@@ -66,41 +80,49 @@ fn value(key: u32) -> Vec<u8> {
 #[test]
 #[ignore = "weekly stores: needs object stores"]
 fn a_backup_goes_to_amazon_and_back() {
-    goes_there_and_back(Cloud::Amazon);
+    goes_there_and_back(&ObjectStore::start(Cloud::Amazon), "there is no such bucket");
+}
+
+#[test]
+#[ignore = "weekly stores: needs seaweedfs"]
+fn a_backup_goes_to_seaweedfs_and_back() {
+    // An upload creates its bucket, which only an administrator may do.
+    goes_there_and_back(&ObjectStore::seaweedfs(), "the credentials do not permit this");
 }
 
 #[test]
 #[ignore = "weekly stores: needs object stores"]
 fn a_backup_goes_to_azure_and_back() {
-    goes_there_and_back(Cloud::Azure);
+    goes_there_and_back(&ObjectStore::start(Cloud::Azure), "there is no such bucket");
 }
 
 /// Saves a store in several parts, lists, verifies and restores it, and starts another cluster from it.
-fn goes_there_and_back(cloud: Cloud) {
-    let store = ObjectStore::start(cloud);
+/// `without_bucket` is the error of an upload to a missing bucket.
+fn goes_there_and_back(store: &ObjectStore, without_bucket: &str) {
+    let cloud = store.cloud;
     let member = Member::start(&["--memory", "--level-delay", "0s"]);
     for key in 0..15 {
         let mut put = setstone(&["put", &format!("k{key}"), "-", "--endpoints", &member.endpoint]);
         assert_eq!(code(&run_with_input(&mut put, value(key))), 0);
     }
     let saved = cloud.place("backups/by-hand/a.db");
-    let save = |to: &str| run_at(&store, &["snapshot", "save", to, "--endpoints", &member.endpoint]);
+    let save = |to: &str| run_at(store, &["snapshot", "save", to, "--endpoints", &member.endpoint]);
     for _ in 0..2 {
         let saved = save(&saved);
         assert_eq!(code(&saved), 0, "{}", stderr(&saved));
-        assert_eq!(objects(&store, "by-hand"), ["a.db"]);
+        assert_eq!(objects(store, "by-hand"), ["a.db"]);
     }
     for (place, said) in [
-        (cloud.place("missing/a.db"), "there is no such bucket"),
+        (cloud.place("missing/a.db"), without_bucket),
         (cloud.place("backups"), "add the name of the backup"),
     ] {
         let failed = save(&place);
         assert_fails(&failed, 1, said);
         assert!(stderr(&failed).contains(&place), "{}", stderr(&failed));
     }
-    refuses_strangers(&store);
-    breaks_while_writing(&store, &member);
-    comes_back(&store, &member, &saved);
+    refuses_strangers(store);
+    breaks_while_writing(store, &member);
+    comes_back(store, &member, &saved);
 }
 
 fn refuses_strangers(store: &ObjectStore) {

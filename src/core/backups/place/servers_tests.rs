@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use harness::object_store::{Cloud, ObjectStore};
 
-use super::tests::{content, holds_folders, place, save, with_variables};
+use super::tests::{content, folders_after_removal, holds_folders, place, save, with_variables};
 use super::{Places, Remedy};
 use crate::core::limits;
 
@@ -14,8 +14,12 @@ fn places(store: &ObjectStore, more: &[(&str, &str)]) -> Places {
 }
 
 async fn has_folders(store: &ObjectStore) {
+    holds_folders(&places(store, &[]), &place(&store.cloud.place("backups/daily"))).await;
+    refuses_a_missing_bucket(store).await;
+}
+
+async fn refuses_a_missing_bucket(store: &ObjectStore) {
     let places = places(store, &[]);
-    holds_folders(&places, &place(&store.cloud.place("backups/daily"))).await;
     let missing = place(&store.cloud.place("missing/daily"));
     assert_eq!(places.list(&missing).await.unwrap_err().remedy, Remedy::Change);
     assert_eq!(places.contents(&missing).await.unwrap_err().remedy, Remedy::Change);
@@ -27,8 +31,25 @@ async fn has_folders(store: &ObjectStore) {
 async fn amazon_has_folders_with_several_pages_and_takes_checksums() {
     let store = ObjectStore::start(Cloud::Amazon);
     has_folders(&store).await;
+    has_pages_and_takes_checksums(&store).await;
+}
+
+#[tokio::test]
+#[ignore = "weekly stores: needs seaweedfs"]
+async fn seaweedfs_has_folders_with_several_pages_and_takes_checksums() {
+    let store = ObjectStore::seaweedfs();
+    let (places, folder) = (places(&store, &[]), place("s3://backups/daily"));
+    // The server lists an emptied folder until its cleanup comes by.
+    let listed = folders_after_removal(&places, &folder).await;
+    assert!(listed == ["b", "b-c", "c"] || listed == ["b-c", "c"], "{listed:?}");
+    assert_eq!(places.list(&folder.join("a/b")).await.unwrap(), []);
+    refuses_a_missing_bucket(&store).await;
+    has_pages_and_takes_checksums(&store).await;
+}
+
+async fn has_pages_and_takes_checksums(store: &ObjectStore) {
     let (places, chain) =
-        (places(&store, &[("AWS_CHECKSUM_ALGORITHM", "sha256")]), place("s3://backups/chain"));
+        (places(store, &[("AWS_CHECKSUM_ALGORITHM", "sha256")]), place("s3://backups/chain"));
     for number in 0..1_010 {
         places.put(&chain.join(&format!("{number:04}")), Bytes::from_static(b"x")).await.unwrap();
     }

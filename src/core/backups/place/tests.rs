@@ -101,6 +101,11 @@ impl OnDisk {
 
 /// Checks what every kind of folder must do. `folder` has no files yet.
 pub(super) async fn holds_folders(places: &Places, folder: &Place) {
+    assert_eq!(folders_after_removal(places, folder).await, ["b-c", "c"]);
+}
+
+/// Fills and checks the subfolders `b`, `b-c` and `c`, removes `b`, and returns those that are still listed.
+pub(super) async fn folders_after_removal(places: &Places, folder: &Place) -> Vec<String> {
     let names = |found: Result<Vec<Found>, PlaceError>| -> Vec<String> {
         found.unwrap().into_iter().map(|found| found.name).collect()
     };
@@ -134,7 +139,7 @@ pub(super) async fn holds_folders(places: &Places, folder: &Place) {
         places.remove_folder(removed).await.unwrap();
     }
     assert_eq!(places.list(&folder.join("a")).await.unwrap(), []);
-    assert_eq!(places.contents(&folder.join("a")).await.unwrap().folders, ["b-c", "c"]);
+    places.contents(&folder.join("a")).await.unwrap().folders
 }
 
 #[tokio::test]
