@@ -9,7 +9,9 @@
     missing_docs
 )]
 
+mod alone;
 mod member;
+mod password;
 mod quarantine;
 mod restarts;
 
@@ -22,10 +24,12 @@ fn every_section_has_a_test() {
     let tested = [
         "A full or slow store",
         "A lost majority",
+        "A lost root password",
         "A member that differs",
         "A total loss",
         "A wrong delete",
         "Before it happens",
+        "Members that started alone",
         "Volumes from different moments",
     ];
     assert_eq!(sections().into_keys().collect::<Vec<_>>(), tested);

@@ -30,7 +30,8 @@ impl Publisher {
             tracing::warn!(
                 listed,
                 configured = self.own.peer_address,
-                "the cluster lists another peer address for this member than its flags; `member update` changes the list"
+                "the cluster lists another peer address for this member than its flags. If the member has moved, run \
+                 `member update`. If `member list` lacks its peers, see docs/disasters.md, \"Members that started alone\""
             );
         }
         loop {
