@@ -3,11 +3,14 @@
 # `docker build -t setstone:dev .`
 # or for both architectures, each without emulation, with
 # `docker buildx build --platform linux/amd64,linux/arm64 -t setstone:dev .`
+# It needs BuildKit. docs/installing.md has the time and the memory that it takes.
 # `packages/publish` replaces the stage `build` with the files of the archives.
 FROM --platform=$BUILDPLATFORM rust:1.95 AS build
 ARG TARGETARCH
 # The version that `setstone --version` prints. Without it, that of Cargo.toml.
 ARG SETSTONE_VERSION
+# `release` builds sooner and with less memory, but the program is slower.
+ARG BUILD_PROFILE=dist
 WORKDIR /setstone
 COPY . .
 RUN case ${TARGETARCH:-$(dpkg --print-architecture)} in amd64) arch=x86_64 ;; arm64) arch=aarch64 ;; esac \
