@@ -50,7 +50,8 @@ updateStrategy: {}
 # Time for which a pod must be ready before a rollout, or an ordered start, continues with the next one. With
 # OrderedReady, keep it well below 60: a pod whose disk knows no other voter waits only that long for the next pod.
 # If clients list the pods' names instead of the Service, use Parallel and 30, so that their DNS keeps up with a rollout.
-# With Parallel, Kubernetes before 1.34 ignores it in a rollout.
+# With Parallel, Kubernetes before 1.34 ignores it in a rollout, and 1.37 replaces at once all pods that have been ready
+# for less time when a rollout begins.
 minReadySeconds: 0
 terminationGracePeriodSeconds: 30
 
