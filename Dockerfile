@@ -9,7 +9,7 @@ FROM --platform=$BUILDPLATFORM rust:1.95 AS build
 ARG TARGETARCH
 # The version that `setstone --version` prints. Without it, that of Cargo.toml.
 ARG SETSTONE_VERSION
-# `release` builds sooner and with less memory, but the program is slower.
+# `quick` builds sooner and with less memory, but the program is slower.
 ARG BUILD_PROFILE=dist
 WORKDIR /setstone
 COPY . .

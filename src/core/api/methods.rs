@@ -13,7 +13,7 @@ use tower::Service;
 
 use super::calls::account::{Account, Accounted};
 use super::calls::permission::Caller;
-use super::calls::{leader, permission, refusals, role_rules, server_streaming};
+use super::calls::{cut_off, leader, permission, refusals, role_rules, server_streaming};
 use super::cluster_services::health::HealthService;
 use super::cluster_services::{alarm, auth, cluster, maintenance, restore, snapshot, standby};
 use super::context::Context;
@@ -103,15 +103,17 @@ pub(super) async fn call(
         _ => None,
     };
     let survey = if method == Unary::Status { survey_wait(request.headers()) } else { None };
+    let was_cut_off = api.dismissal.is_cut_off();
     let answered = call_unary(api, answers, method, &caller, request.into_body());
     let answered = match limit {
         None => answered.await,
         // Boxed, because it holds the future twice.
         limit => Box::pin(deadline::within(limit, answered)).await,
     };
-    if answered.is_err() {
+    let answered = answered.map_err(|failure| {
         caller.identify(api);
-    }
+        if was_cut_off { failure } else { cut_off::failure_of_older_call(api, method, failure) }
+    });
     accounted.ends(answered.as_ref());
     let (response, code) = match answered {
         Ok(answer) => {

@@ -19,6 +19,10 @@ pub(crate) const EVIDENCE_LAPSE: Duration = Duration::from_secs(5);
 /// Time for which a member that is cut off holds back the settings of a new connection. Meanwhile, the client repeats its
 /// refused calls at other members. etcdctl gives up after 2 s.
 pub(crate) const CUT_OFF_SETTINGS_WAIT: Duration = Duration::from_secs(1);
+/// The same while it has serializable readers, whose deadlines may be short.
+pub(crate) const READER_SETTINGS_WAIT: Duration = Duration::from_millis(200);
+/// Time for which a serializable read counts for that.
+pub(crate) const READER_MEMORY: Duration = Duration::from_secs(10);
 /// Time after which balancers avoid a member that has turned unready. The manifests' probe needs 2 s.
 pub(crate) const BALANCER_TIME: Duration = Duration::from_secs(4);
 /// Age of a connection up to which a call counts as having waited for it. It covers a round trip of 400 ms.

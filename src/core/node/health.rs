@@ -347,6 +347,7 @@ impl Health {
         *cut_off_since = severance.map(|_| cut_off_since.unwrap_or_else(Instant::now));
         let stage = match *cut_off_since {
             None => Stage::Linked,
+            Some(_) if matches!(severance, Some(Severance::Behind | Severance::OnProbation)) => Stage::Mended,
             Some(since) if since.elapsed() < limits::BALANCER_TIME => Stage::CutOff,
             Some(_) if severance == Some(Severance::FromLeader) => Stage::Starved,
             Some(_) => Stage::Settled,

@@ -2,9 +2,11 @@
 //! leader if it is cut off (`docs/design/connections.md`).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::first_bytes::Rewound;
@@ -16,7 +18,9 @@ pub(crate) enum Stage {
     /// It is not cut off.
     #[default]
     Linked,
-    /// Calls that need the leader are refused, and renewals end.
+    /// Its link works again. Calls that need the leader are still refused, except renewals.
+    Mended,
+    /// Its link is broken, so renewals end too.
     CutOff,
     /// Balancers avoid the member by now, so its connections end.
     Settled,
@@ -32,6 +36,8 @@ pub(crate) struct Dismissal(Arc<State>);
 struct State {
     stopping: CancellationToken,
     stage: watch::Sender<Stage>,
+    /// Time of the last serializable read while the member was cut off.
+    last_reader: Mutex<Option<Instant>>,
     /// Replaced when a dismissal ends.
     current: Mutex<Tokens>,
 }
@@ -88,7 +94,21 @@ impl Dismissal {
     }
 
     pub(crate) fn is_cut_off(&self) -> bool {
-        self.stage() >= Stage::CutOff
+        self.stage() > Stage::Linked
+    }
+
+    /// Notes a serializable read.
+    pub(crate) fn note_reader(&self) {
+        if self.is_cut_off() {
+            *self.0.last_reader.lock() = Some(Instant::now());
+        }
+    }
+
+    /// Returns for how long a member that is cut off holds back the settings of a new connection. A reader that has no
+    /// other member waits that long after each of its refused calls.
+    pub(super) fn settings_wait(&self) -> Duration {
+        let has_readers = self.0.last_reader.lock().is_some_and(|at| at.elapsed() < limits::READER_MEMORY);
+        if has_readers { limits::READER_SETTINGS_WAIT } else { limits::CUT_OFF_SETTINGS_WAIT }
     }
 
     /// Waits until the member is not cut off.

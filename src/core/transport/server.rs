@@ -361,7 +361,8 @@ impl Shared {
             let may_be_served = started.run_until_cancelled(stream.wait_for_request());
             tokio::time::timeout(limits::SETTINGS_WAIT, may_be_served).await.ok()?.transpose().ok()?;
             if self.clients.dismissal.is_cut_off() {
-                let request = tokio::time::timeout(limits::CUT_OFF_SETTINGS_WAIT, stream.wait_for_request());
+                let request =
+                    tokio::time::timeout(self.clients.dismissal.settings_wait(), stream.wait_for_request());
                 request.await.unwrap_or(Ok(())).ok()?;
             }
         }
@@ -414,7 +415,7 @@ where
     let is_over = async {
         dismissed.run_until_cancelled(shared.stopping.cancelled()).await;
         // Only a response can announce the end. An unfit member does not wait for a request that it would fail.
-        if !shared.clients.dismissal.is_active() && !shared.clients.dismissal.is_cut_off() {
+        if !shared.clients.dismissal.is_active() {
             shared.clients.phases.closing.run_until_cancelled(tokio::time::sleep(limits::HTTP1_NOTICE)).await;
         }
     };

@@ -14,9 +14,13 @@ use super::connections::{connect, greet, post};
 use crate::client::{Client, Consistency, Kv};
 use crate::core::env::Stream;
 use crate::core::env::simulated::noise;
-use crate::core::limits::{BALANCER_TIME, CUT_OFF_SETTINGS_WAIT, EVIDENCE_LAPSE, RELAPSE_TIME};
+use crate::core::limits::{
+    BALANCER_TIME, CUT_OFF_SETTINGS_WAIT, EVIDENCE_LAPSE, HTTP1_NOTICE, QUEUE_LEAVE_TIMEOUT,
+    READER_SETTINGS_WAIT, RELAPSE_TIME,
+};
 use crate::core::mvcc::command::Range;
 use crate::core::proto::etcdserverpb as pb;
+use crate::core::proto::etcdserverpb::cluster_client::ClusterClient;
 use crate::core::proto::etcdserverpb::lease_client::LeaseClient;
 use crate::core::proto::etcdserverpb::watch_client::WatchClient;
 use crate::core::proto::v3lockpb::LockRequest;
@@ -90,6 +94,16 @@ async fn watch(cluster: &Cluster, member: usize, has_leader: &'static str) -> St
     let mut events = WatchClient::new(cluster.channel(member)).watch(request).await.unwrap().into_inner();
     assert!(events.message().await.unwrap().unwrap().created);
     events
+}
+
+/// Opens a stream of renewals, and waits for the first answer.
+async fn renewals(cluster: &Cluster, member: usize) -> Streaming<pb::LeaseKeepAliveResponse> {
+    let requests =
+        futures::stream::iter([pb::LeaseKeepAliveRequest { id: 1 }]).chain(futures::stream::pending());
+    let mut answers =
+        LeaseClient::new(cluster.channel(member)).lease_keep_alive(requests).await.unwrap().into_inner();
+    answers.message().await.unwrap();
+    answers
 }
 
 /// How a call of a gRPC library begins.
@@ -204,17 +218,18 @@ async fn a_library_learns_of_the_end_of_its_connection_before_its_call_is_refuse
     advance(NOTICED).await;
     let put = pb::PutRequest { key: "refused".into(), ..Default::default() };
     assert_eq!(call(&mut old, "/etcdserverpb.KV/Put", put).await, Begin::RefusedAfterGoAway);
-    for (method, serializable, expected) in [
-        ("KV/Range", true, Begin::Answered),
-        ("KV/Range", false, Begin::RefusedAfterGoAway),
-        ("KV/RangeStream", true, Begin::Answered),
-        ("KV/RangeStream", false, Begin::RefusedAfterGoAway),
-        ("Lease/LeaseKeepAlive", false, Begin::RefusedAfterGoAway),
-        ("Watch/Watch", false, Begin::Answered),
+    advance(BALANCER_TIME).await;
+    for (method, serializable, wait, expected) in [
+        ("KV/Range", false, CUT_OFF_SETTINGS_WAIT, Begin::RefusedAfterGoAway),
+        ("KV/RangeStream", false, CUT_OFF_SETTINGS_WAIT, Begin::RefusedAfterGoAway),
+        ("Lease/LeaseKeepAlive", false, CUT_OFF_SETTINGS_WAIT, Begin::RefusedAfterGoAway),
+        ("Watch/Watch", false, CUT_OFF_SETTINGS_WAIT, Begin::Answered),
+        ("KV/Range", true, CUT_OFF_SETTINGS_WAIT, Begin::Answered),
+        ("KV/RangeStream", true, READER_SETTINGS_WAIT, Begin::Answered),
     ] {
         let begin = Instant::now();
         let mut new = settings(&cluster, member).await;
-        assert_took(begin, CUT_OFF_SETTINGS_WAIT..=CUT_OFF_SETTINGS_WAIT + MOMENT);
+        assert_took(begin, wait..=wait + MOMENT);
         let range = pb::RangeRequest { key: "k".into(), serializable, ..Default::default() };
         assert_eq!(call(&mut new, &format!("/etcdserverpb.{method}"), range).await, expected, "{method}");
     }
@@ -238,7 +253,10 @@ async fn json_clients_reconnect_and_the_embedded_client_stays() {
     drop_links(&cluster, &members, OUT_OF_FOLLOWER);
     advance(NOTICED).await;
     assert_eq!(post(&mut busy, "put").await, (503, true));
-    timeout(BALANCER_TIME, idle.read_u8()).await.expect("the idle connection is closed").unwrap_err();
+    timeout(BALANCER_TIME + HTTP1_NOTICE, idle.read_u8())
+        .await
+        .expect("the idle connection is closed")
+        .unwrap_err();
     let embedded = cluster.node(member).client();
     let (read, ()) = tokio::join!(Kv::get(&embedded, "k"), async {
         advance(SECOND).await;
@@ -253,11 +271,7 @@ async fn json_clients_reconnect_and_the_embedded_client_stays() {
 async fn renewals_end_at_once_and_watches_stay_while_entries_arrive() {
     let (cluster, members) = start(3).await;
     let member = members[2];
-    let requests =
-        futures::stream::iter([pb::LeaseKeepAliveRequest { id: 1 }]).chain(futures::stream::pending());
-    let mut renewals =
-        LeaseClient::new(cluster.channel(member)).lease_keep_alive(requests).await.unwrap().into_inner();
-    renewals.message().await.unwrap();
+    let mut renewals = renewals(&cluster, member).await;
     let watches = [watch(&cluster, member, "false").await, watch(&cluster, member, "true").await];
     drop_links(&cluster, &members, OUT_OF_FOLLOWER);
     let ended = timeout(NOTICED, renewals.message()).await.unwrap().unwrap_err();
@@ -297,7 +311,7 @@ async fn watches_and_waiting_locks_end_once_without_entries() {
     }
     let mut again = watch(&cluster, member, "false").await;
     Kv::put(&sound, "k", "").await.unwrap();
-    assert!(timeout(2 * crate::core::limits::QUEUE_LEAVE_TIMEOUT, again.message()).await.is_err());
+    assert!(timeout(2 * QUEUE_LEAVE_TIMEOUT, again.message()).await.is_err());
     drop_links(&cluster, &members, NONE);
     assert_eq!(again.message().await.unwrap().unwrap().events.len(), 1);
     returns(&cluster, member).await;
@@ -313,8 +327,6 @@ async fn a_second_fault_costs_a_sound_minute_unless_the_member_is_needed() {
     let (mut cluster, members) = start(3).await;
     let member = members[2];
     let fault = async |cluster: &Cluster| {
-        // An answer that has waited for the link lengthens the timeouts for a while.
-        advance(5 * SECOND).await;
         drop_links(cluster, &members, OUT_OF_FOLLOWER);
         advance(NOTICED).await;
         assert!(is_cut_off(cluster, member));
@@ -330,6 +342,8 @@ async fn a_second_fault_costs_a_sound_minute_unless_the_member_is_needed() {
     }
     let mended = fault(&cluster).await;
     advance(10 * SECOND).await;
+    Kv::put(&cluster.connection(member), "k", "").await.unwrap_err();
+    drop(renewals(&cluster, member).await);
     cluster.crash(members[1]).await;
     returns(&cluster, member).await;
     assert_took(mended, 10 * SECOND..=13 * SECOND);
@@ -405,5 +419,40 @@ async fn a_start_behind_a_broken_link_is_no_severance() {
     cluster.launch(members[2]).await;
     drop_links(&cluster, &members, BOTH_WAYS);
     assert_eq!(cut_off_within(&cluster, &members, 10 * SECOND).await, [0; 0]);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_change_that_was_applied_is_not_reported_as_refused() {
+    let mut cluster = Cluster::listed_as_in_etcd(3);
+    cluster.start_all().await;
+    advance(10 * SECOND).await;
+    let leader = cluster.leader().await;
+    let member = cluster.others(leader)[0];
+    cluster.set_peer_reach(leader, member, Reach::Silent);
+    let request = pb::MemberAddRequest { peer_ur_ls: vec!["http://10.9.9.9:2380".into()], is_learner: true };
+    let failed = ClusterClient::new(cluster.channel(member)).member_add(request).await.unwrap_err();
+    assert_eq!(cluster.status(leader).members.len(), 4);
+    assert_eq!(failed.message(), "etcdserver: request timed out");
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn the_link_is_judged_also_while_the_member_catches_up() {
+    let (cluster, members) = start(3).await;
+    let (leader, member) = (members[0], members[2]);
+    let says = |text| cluster.node(member).health().clauses.iter().any(|clause| clause.detail.contains(text));
+    drop_links(&cluster, &members, BOTH_WAYS);
+    Kv::put(&cluster.connection(leader), "k", noise(0, 4_000)).await.unwrap();
+    advance(10 * SECOND).await;
+    cluster.links_to(member, &PEER_PORTS, |link| link.requests.largest_packet = Some(1_400));
+    drop_links(&cluster, &members, NONE);
+    advance(10 * SECOND).await;
+    assert!(says("has not caught up"));
+    drop_links(&cluster, &members, BOTH_WAYS);
+    advance(NOTICED).await;
+    assert!(says("does not hear the leader"));
     cluster.shutdown().await;
 }

@@ -3,12 +3,12 @@
 use http::{HeaderMap, Request, Response};
 
 use crate::core::api::context::Context;
-use crate::core::api::wire::method_list::Streaming;
+use crate::core::api::wire::method_list::{Group, Streaming, Unary};
 use crate::core::api::wire::texts;
 use crate::core::limits;
 use crate::core::transport::dismissal::Stage;
 use crate::core::transport::phases::Reconnection;
-use crate::core::transport::{AnswerBody, status};
+use crate::core::transport::{AnswerBody, Failure, status};
 
 /// Returns whether a request comes from one of gRPC's own libraries. Their clients repeat no write after an error, but the
 /// libraries repeat a call whose stream was refused.
@@ -20,6 +20,15 @@ pub(in crate::core::api) fn is_from_grpc_library<B>(request: &Request<B>) -> boo
 /// Returns whether headers or trailers end a call with "no leader", after which any client may repeat it.
 pub(in crate::core::api) fn needs_leader(headers: &HeaderMap) -> bool {
     headers.get(status::MESSAGE).is_some_and(|text| text == texts::NO_LEADER.text)
+}
+
+/// Returns the failure of a call that has begun before the member was cut off. Its change may be applied, and only a read
+/// after it has failed. A call for keys has one step, and a repeated lock or campaign adopts its key.
+pub(in crate::core::api) fn failure_of_older_call(api: &Context, method: Unary, failure: Failure) -> Failure {
+    let may_repeat =
+        matches!(method.group(), Group::Keys(_)) || matches!(method, Unary::Lock | Unary::Campaign);
+    let is_misleading = !may_repeat && failure.text == texts::NO_LEADER.text && api.dismissal.is_cut_off();
+    if is_misleading { texts::TIMED_OUT.into() } else { failure }
 }
 
 /// Decides whether one gRPC call is sent to another member.
@@ -57,7 +66,7 @@ impl<'a> Steering<'a> {
         &self,
         response: Response<AnswerBody>,
     ) -> Option<Response<AnswerBody>> {
-        let was_cut_off = || self.stage >= Stage::CutOff || self.api.dismissal.is_cut_off();
+        let was_cut_off = || self.stage > Stage::Linked || self.api.dismissal.is_cut_off();
         match self.connection.filter(|_| needs_leader(response.headers()) && was_cut_off()) {
             Some(_) if self.is_repeated => return None,
             Some(connection) => end_connection(self.api, connection),
@@ -82,6 +91,6 @@ pub(in crate::core::api) fn end_connection(api: &Context, connection: &Reconnect
     match api.dismissal.stage() {
         Stage::Linked => {}
         Stage::CutOff => connection.demand(),
-        Stage::Settled | Stage::Starved => connection.request(),
+        Stage::Mended | Stage::Settled | Stage::Starved => connection.request(),
     }
 }

@@ -37,7 +37,7 @@ pub(in crate::core::api) async fn range(
     }
     let range = convert::range(request)?;
     caller.account.note_keys(audit::Operation::Get, &range.key, &range.range_end);
-    if !serializable || api.store.lacks_answered_write() {
+    if needs_barrier(api, serializable) {
         api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     }
     let may_read = |state: &State, by: By<'_>| state.auth().may_read(by, &range.key, &range.range_end);
@@ -54,6 +54,14 @@ pub(in crate::core::api) async fn range(
     };
     permit.confirm(api, caller, may_read)?;
     answer
+}
+
+/// Returns whether a read needs a read index. Notes one that can do without the leader.
+pub(super) fn needs_barrier(api: &Context, serializable: bool) -> bool {
+    if serializable {
+        api.dismissal.note_reader();
+    }
+    !serializable || api.store.lacks_answered_write()
 }
 
 async fn read(api: &Context, caller: &Caller, answers: &Answers, range: &Range) -> Result<Answer, Failure> {
@@ -127,7 +135,7 @@ async fn read_txn(
     txn: &Txn,
     serializable: bool,
 ) -> Result<Answer, Failure> {
-    if !serializable || api.store.lacks_answered_write() {
+    if needs_barrier(api, serializable) {
         api.store.barrier().await.map_err(|error| texts::failure(&error))?;
     }
     let may_run = |state: &State, by: By<'_>| state.may_run_txn(by, txn);

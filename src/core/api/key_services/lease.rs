@@ -148,7 +148,7 @@ pub(in crate::core::api) async fn keep_alive(
 ) -> http::Response<AnswerBody> {
     // Taken first, so that the stream also ends if the member is cut off right after the check.
     let dismissed = api.dismissal.token_until(Stage::CutOff).cancelled_owned();
-    if api.dismissal.is_cut_off() {
+    if api.dismissal.stage() >= Stage::CutOff {
         return grpc::failure(&texts::NO_LEADER.into());
     }
     let requires_leader = leader::is_required(request.headers());

@@ -12,6 +12,7 @@ use futures::Stream;
 use prost::Message as _;
 use tonic::Code;
 
+use super::kv;
 use crate::core::api::calls::permission::{self, Caller};
 use crate::core::api::context::Context;
 use crate::core::api::wire::{convert, texts};
@@ -73,7 +74,7 @@ impl RestOfRange {
         range.revision = range.revision.max(0);
         let wanted = if range.limit > 0 { range.limit } else { i64::MAX };
         range.limit = limits::RANGE_PART_FIRST_PAIRS.min(wanted);
-        if !serializable || api.store.lacks_answered_write() {
+        if kv::needs_barrier(&api, serializable) {
             api.store.barrier().await.map_err(|error| texts::failure(&error))?;
         }
         let may_read =

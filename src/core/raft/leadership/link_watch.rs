@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use futures::future::OptionFuture;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -20,9 +21,20 @@ pub(in crate::core::raft) async fn run(consensus: &Consensus) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut asked, mut answers) = (BTreeSet::new(), FuturesUnordered::new());
     let (mut judge, mut passed_on) = (Judge::default(), None);
+    let mut catching_up = None;
     loop {
         tokio::select! {
             biased;
+            Some(barrier) = OptionFuture::from(catching_up.as_mut()) => {
+                catching_up = None;
+                if Result::is_ok(&barrier) {
+                    judge.caught_up(Instant::now());
+                    // An answer that has waited for the link would delay the verdict on the next fault.
+                    consensus.inner.liveness.delays.clear();
+                    consensus.note_severance(None);
+                }
+                continue;
+            }
             Some((voter, spared_at)) = answers.next() => {
                 asked.remove(&voter);
                 passed_on = passed_on.max(spared_at);
@@ -37,10 +49,8 @@ pub(in crate::core::raft) async fn run(consensus: &Consensus) {
         }
         let verdict = judge.next(check, Instant::now());
         consensus.note_severance(verdict);
-        if verdict == Some(Severance::Behind) && consensus.read_barrier().await.is_ok() {
-            judge.caught_up(Instant::now());
-            consensus.note_severance(None);
-        }
+        catching_up = (verdict == Some(Severance::Behind))
+            .then(|| catching_up.take().unwrap_or_else(|| Box::pin(consensus.read_barrier())));
     }
 }
 

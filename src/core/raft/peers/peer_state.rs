@@ -207,6 +207,11 @@ impl Delays {
         self.0.lock().insert(peer.ordinal(), (delay, Instant::now()));
     }
 
+    /// Forgets all answers.
+    pub(crate) fn clear(&self) {
+        self.0.lock().clear();
+    }
+
     /// Returns the delay of a peer; zero without a recent answer.
     pub(crate) fn of(&self, peer: NodeId) -> Duration {
         let last = self.0.lock().get(&peer.ordinal()).copied();
