@@ -92,7 +92,7 @@ parts! {
         pub backup_key_error: Option<String>,
         /// Whether its key file no longer has any of the `backup_keys`.
         pub backup_key_file_replaced: bool,
-        /// Names of the serving members that have none of the `backup_keys`.
+        /// Names of the serving members that use none of those `backup_keys` which the key file still has.
         pub backup_keys_lacked_by: Vec<String>,
         /// What the folder of backups has that this member lacks, while there is no leader.
         pub folder_note: Option<String>,

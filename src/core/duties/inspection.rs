@@ -186,8 +186,8 @@ impl Tenure<'_> {
         Ok(Some(verdict))
     }
 
-    /// Asks for a full backup unless each of this member's keys alone restores the newest state. Returns why the keys
-    /// together do not.
+    /// Asks for a full backup unless each key that this member uses, and still has in its file, alone restores the newest
+    /// state. Returns why all its keys together do not.
     async fn check_keys(&self, own: Branch, catalog: &mut Catalog) -> Result<Option<String>, PlaceError> {
         let (folder, encrypts) = (&self.member.folder, self.member.folder.place.is_encrypted());
         let uploads = |catalog: &Catalog| Line::whole(&Lineage::new(catalog), own)?.one_upload_per_writer();
@@ -197,7 +197,9 @@ impl Tenure<'_> {
             names.truncate(1);
         }
         let (mut checked, mut renews) = (self.standing.lock().key_checks.clone(), false);
-        checked.retain(|name, _| names.contains(name));
+        let keys = folder.places.key_names_in_file();
+        let has_same_keys = self.standing.lock().checked_keys == keys;
+        checked.retain(|name, _| has_same_keys && names.contains(name));
         for name in names {
             let Entry::Vacant(entry) = checked.entry(name) else { continue };
             let has_all = match folder.has_all_keys(entry.key()).await {
@@ -209,12 +211,14 @@ impl Tenure<'_> {
             renews |= has_all != Ok(encrypts);
             entry.insert(has_all.err());
         }
-        if renews {
+        // With new keys, this tenure is about to end. A backup before the next one would still need its pieces.
+        if renews && !self.has_other_keys() {
             tracing::info!("the newest uploads have other keys than this member; making a full backup");
             self.member.progress.unbased.renew();
         }
         let failure = checked.values().flatten().next().cloned();
-        self.standing.lock().key_checks = checked;
+        let mut standing = self.standing.lock();
+        (standing.key_checks, standing.checked_keys) = (checked, keys);
         Ok(failure)
     }
 }

@@ -68,6 +68,8 @@ pub(super) struct Standing {
     pub(super) must_mend: bool,
     /// The uploads whose keys were checked, each with the reason if it cannot be decrypted.
     pub(super) key_checks: BTreeMap<String, Option<String>>,
+    /// The keys for which those were checked.
+    pub(super) checked_keys: Vec<String>,
 }
 
 /// Whether a restore would give the newest upload.
@@ -96,6 +98,7 @@ pub(super) async fn run(member: Uploading) {
                 is_first_of_term: last_term.replace(term) != Some(term),
                 began,
                 start,
+                keys: OnceLock::new(),
                 standing: Mutex::default(),
                 hold: Mutex::default(),
             }
@@ -127,6 +130,8 @@ pub(super) struct Tenure<'a> {
     pub(super) began: Instant,
     /// Revision after which the changes belong to this tenure.
     start: OnceLock<i64>,
+    /// The keys with which it has begun to upload.
+    keys: OnceLock<Option<Vec<String>>>,
     pub(super) standing: Mutex<Standing>,
     /// Keeps compaction from removing the changes that come next.
     pub(super) hold: Mutex<Option<View>>,
@@ -137,6 +142,7 @@ impl Tenure<'_> {
     async fn run(&self) {
         let work = async {
             let (own, found) = self.retry(|| self.take_over()).await;
+            self.keys.get_or_init(|| self.member.folder.places.key_names());
             *self.member.progress.own.lock() = Some((own, self.term));
             tokio::select! {
                 () = self.upload(own, found), if self.member.world.keeping.changes => {}
@@ -227,7 +233,14 @@ impl Tenure<'_> {
             return !self.member.leads(self.term);
         }
         let leads_again = leader == Some(self.member.consensus.id()) && term != self.term;
-        !self.member.uploads() || leads_again && !self.member.progress.is_stopping.load(Ordering::Relaxed)
+        let needs_timeline = leads_again || self.member.leads(self.term) && self.has_other_keys();
+        !self.member.uploads() || needs_timeline && !self.member.progress.is_stopping.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the member has taken new keys. A restore skips the pieces with the old ones only if they belong to
+    /// an earlier timeline.
+    pub(super) fn has_other_keys(&self) -> bool {
+        self.keys.get().is_some_and(|keys| *keys != self.member.folder.places.key_names())
     }
 
     /// Keeps the metrics current, until the tenure is over.

@@ -78,7 +78,7 @@ codes! {
     BackupsFail "backups_fail" Warning Cluster "check the folder of --backup-to, and the member's access to it";
     UploadsFail "uploads_fail" Warning Cluster "check the folder of --backup-to, and the leader's access to it";
     BackupKeysDiffer "backup_keys_differ" Warning Member
-        "finish the rollout, or restart all members with the same key file (docs/encryption.md)";
+        "finish the rollout, or give all members the same key file (docs/encryption.md)";
     RetentionIgnored "retention_ignored" Warning Cluster "correct --backup-keep-for";
     Demoted "demoted" Warning Cluster
         "run `setstone standby follow --from PRIMARY` at this cluster. If the promotion was interrupted, repeat it";

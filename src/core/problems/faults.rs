@@ -48,7 +48,8 @@ pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
     }
     if !status.backup_keys_lacked_by.is_empty() {
         let peers = status.backup_keys_lacked_by.join(", ");
-        found.push(Code::BackupKeysDiffer.at(name, format!("{peers} cannot decrypt its backups")));
+        found
+            .push(Code::BackupKeysDiffer.at(name, format!("its key file has no key in common with {peers}")));
     }
     found
 }

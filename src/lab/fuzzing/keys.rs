@@ -33,7 +33,7 @@ pub(super) fn key_file(bytes: &[u8]) {
     // It refuses a mix of classic and post-quantum keys.
     let Ok(encrypting) = keys.encrypt() else { return };
     let Ok(sealed) = encrypting.finish(CONTENT) else { panic!("the keys do not encrypt") };
-    assert!(keys.each_decrypts(&sealed), "a key alone does not decrypt");
+    assert!(keys.each_decrypts(&keys.names(), &sealed), "a key alone does not decrypt");
     assert_eq!(decrypt(&keys, &sealed).ok().flatten().as_deref(), Some(CONTENT));
 }
 

@@ -123,7 +123,8 @@ impl Folder {
         Box::pin(self.places.decrypted(&place, self.download(&place).await?)).await
     }
 
-    /// Returns whether an upload is encrypted to every key. Fails if it is encrypted to none.
+    /// Returns whether an upload is encrypted to every key that is in use and in the key file. Fails if no key
+    /// decrypts it.
     pub(crate) async fn has_all_keys(&self, name: &str) -> Result<bool, ReadError> {
         let place = self.place.join(name);
         Box::pin(self.places.has_all_keys(&place, self.download(&place).await?)).await

@@ -5,7 +5,6 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -26,16 +25,40 @@ pub(super) const SIGNATURE: &[u8] = b"age-encryption.org/";
 /// Start of the last line of its header.
 const HEADER_END: &[u8] = b"\n--- ";
 
-/// A file of keys. It is read until it is usable once, so all files of one writer have the same keys.
+/// A file of keys. It is read until it is usable once. After that, only [`Places::compare_key_file`] changes the keys.
 pub(super) struct KeyFile {
     /// People also give the key itself here, so no message shows it as it is.
     path: PathBuf,
     /// Whether keys are usable only if they can encrypt.
     must_encrypt: bool,
-    keys: OnceCell<Arc<Keys>>,
+    in_use: OnceCell<Mutex<InUse>>,
     last_error: Mutex<Option<String>>,
-    /// Whether the file has lost all of those keys since.
-    is_replaced: AtomicBool,
+}
+
+/// The keys of a process.
+#[derive(Clone)]
+struct InUse {
+    keys: Arc<Keys>,
+    /// Names of those that the file had when it was last usable. There is at least one.
+    in_file: Vec<String>,
+    /// Whether the file was missing or invalid at the last look.
+    is_file_unusable: bool,
+}
+
+impl InUse {
+    fn new(keys: Arc<Keys>) -> Self {
+        Self { in_file: keys.names(), keys, is_file_unusable: false }
+    }
+
+    /// Returns the keys after a look at the file. They change only if it has other keys, and none that is in use.
+    fn after_look(&self, file: Option<&Keys>) -> Self {
+        let Some(file) = file else { return Self { is_file_unusable: true, ..self.clone() } };
+        let (used, found) = (self.keys.names(), file.names());
+        let has_used_key = found.iter().any(|name| used.contains(name));
+        let keys = if has_used_key { self.keys.clone() } else { Arc::new(self.keys.with(file)) };
+        let in_file = keys.names().into_iter().filter(|name| found.contains(name)).collect();
+        Self { keys, in_file, is_file_unusable: false }
+    }
 }
 
 impl fmt::Debug for KeyFile {
@@ -80,43 +103,60 @@ impl Places {
     }
 
     fn with_keys(self, path: Option<PathBuf>, must_encrypt: bool) -> Self {
-        let (keys, last_error, is_replaced) = Default::default();
-        let key_file =
-            path.map(|path| Arc::new(KeyFile { path, must_encrypt, keys, last_error, is_replaced }));
+        let (in_use, last_error) = Default::default();
+        let key_file = path.map(|path| Arc::new(KeyFile { path, must_encrypt, in_use, last_error }));
         Self { key_file, ..self }
     }
 
     /// Returns the public keys, which are empty until the file was read; `None` without a key file.
     pub(crate) fn key_names(&self) -> Option<Vec<String>> {
-        Some(self.key_file.as_ref()?.keys.get().map(|keys| keys.names()).unwrap_or_default())
+        self.key_file.as_ref().map(|_| self.in_use().map(|in_use| in_use.keys.names()).unwrap_or_default())
+    }
+
+    /// Returns those of [`Places::key_names`] that the file still has. A restore would have only these.
+    pub(crate) fn key_names_in_file(&self) -> Vec<String> {
+        self.in_use().map(|in_use| in_use.in_file).unwrap_or_default()
+    }
+
+    fn in_use(&self) -> Option<InUse> {
+        Some(self.key_file.as_ref()?.in_use.get()?.lock().clone())
     }
 
     /// Returns why the key file was unusable at the last attempt.
     pub(crate) fn key_error(&self) -> Option<String> {
-        self.key_file.as_ref().filter(|file| !file.keys.initialized())?.last_error.lock().clone()
+        self.key_file.as_ref().filter(|file| !file.in_use.initialized())?.last_error.lock().clone()
     }
 
-    /// Looks whether the file still has a key that is in use. Otherwise no seed could read the uploads.
+    /// Reads the file again, and adds its keys if it has lost all that are in use. Otherwise no seed could read the
+    /// uploads.
     pub(crate) async fn compare_key_file(&self) {
-        let Some((file, used)) =
-            self.key_file.as_ref().and_then(|file| Some((file, file.keys.get()?.names())))
-        else {
-            return;
-        };
-        let found = file.read(self).await.map(|keys| keys.names()).unwrap_or_default();
-        file.is_replaced.store(!found.iter().any(|name| used.contains(name)), Ordering::Relaxed);
+        let Some(file) = &self.key_file else { return };
+        let Some(in_use) = file.in_use.get() else { return };
+        let found = file.read(self).await.ok();
+        let mut in_use = in_use.lock();
+        let next = in_use.after_look(found.as_deref());
+        if !Arc::ptr_eq(&next.keys, &in_use.keys) {
+            let keys = next.keys.names().join(",");
+            tracing::info!(
+                keys,
+                "the key file has none of the keys in use; encrypting to its keys from now on"
+            );
+        }
+        *in_use = next;
     }
 
-    /// Returns the result of the last such look.
+    /// Returns whether the last such look has found no usable key.
     pub(crate) fn is_key_file_replaced(&self) -> bool {
-        self.key_file.as_ref().is_some_and(|file| file.is_replaced.load(Ordering::Relaxed))
+        self.in_use().is_some_and(|in_use| in_use.is_file_unusable)
     }
 
     async fn keys(&self) -> Result<Arc<Keys>, String> {
         let file =
             self.key_file.as_ref().ok_or("no key was given; name a key file with --backup-key-file")?;
-        let keys = file.keys.get_or_try_init(|| file.read(self)).await;
-        keys.cloned().inspect_err(|why| *file.last_error.lock() = Some(why.clone()))
+        let read = || async { file.read(self).await.map(|keys| Mutex::new(InUse::new(keys))) };
+        let in_use = file.in_use.get_or_try_init(read).await;
+        let in_use = in_use.inspect_err(|why| *file.last_error.lock() = Some(why.clone()))?;
+        Ok(in_use.lock().keys.clone())
     }
 
     /// Begins to encrypt a file for a place; `None` if that is a plain one.
@@ -162,7 +202,8 @@ impl Places {
         Ok(Decoding { source, input, decoder, failure: "it was cut or changed".into() }.run(self, place))
     }
 
-    /// Returns whether a file is encrypted to every key. Fails if it is encrypted to none. It reads only the header.
+    /// Returns whether a file is encrypted to each of [`Places::key_names_in_file`]. Fails if no key decrypts it. It reads
+    /// only the header.
     pub(crate) async fn has_all_keys(
         &self,
         place: &Place,
@@ -170,8 +211,8 @@ impl Places {
     ) -> Result<bool, ReadError> {
         let (Some(start), _) = header(place, file.err_into().boxed()).await? else { return Ok(false) };
         self.decrypt(place, io::Cursor::new(start.clone())).await?;
-        let keys = self.keys().await;
-        Ok(self.blocking(place, move || Ok(keys.is_ok_and(|keys| keys.each_decrypts(&start)))).await?)
+        let Some(InUse { keys, in_file, .. }) = self.in_use() else { return Ok(false) };
+        Ok(self.blocking(place, move || Ok(keys.each_decrypts(&in_file, &start))).await?)
     }
 
     async fn decrypt(

@@ -126,3 +126,38 @@ async fn nothing_plain_reaches_an_encrypted_place() {
     member.check_keys(&to).await.unwrap_err();
     assert!(member.key_error().unwrap().contains("use one kind"));
 }
+
+/// Returns a member's access that has read these keys.
+async fn member_with(disk: &OnDisk, keys: &str) -> Places {
+    disk.write("keys", keys.as_bytes());
+    let member = Places::real().with_upload_key_file(Some(disk.path("keys")));
+    member.keys().await.unwrap();
+    member
+}
+
+#[tokio::test]
+async fn a_member_takes_the_keys_of_a_file_that_has_lost_all_in_use() {
+    let (old, new, other_kind) = (classic(), classic(), post_quantum());
+    let (old_file, content) = (encrypt(&old, &backup(9)).await, backup(9));
+    let names = |keys: &[&str]| Keys::parse(keys.join("\n").as_bytes()).unwrap().names();
+    for (file, in_use, is_replaced) in [
+        (Some(new.clone()), names(&[&new, &old]), false),
+        (Some(other_kind.clone()), names(&[&other_kind]), false),
+        (Some(format!("{old}\n{new}")), names(&[&old]), false),
+        (Some(format!("{new}\n{other_kind}")), names(&[&old]), true),
+        (Some(format!("{new}\na password")), names(&[&old]), true),
+        (Some(String::new()), names(&[&old]), true),
+        (None, names(&[&old]), true),
+    ] {
+        let disk = OnDisk::new();
+        let member = member_with(&disk, &old).await;
+        match file {
+            Some(file) => drop(disk.write("keys", file.as_bytes())),
+            None => std::fs::remove_file(disk.path("keys")).unwrap(),
+        }
+        member.compare_key_file().await;
+        assert_eq!((member.key_names().unwrap(), member.is_key_file_replaced()), (in_use, is_replaced));
+        let read = member.fetch_content(&disk.write("backup", &old_file), &disk.spool()).await;
+        assert_eq!(whole(&read.unwrap()), content);
+    }
+}

@@ -19,6 +19,7 @@ struct Key {
     identity: Box<dyn Identity + Send + Sync>,
     recipient: Box<dyn Recipient + Send + Sync>,
     name: String,
+    is_post_quantum: bool,
 }
 
 impl Key {
@@ -26,7 +27,8 @@ impl Key {
         if let Ok(identity) = line.parse::<x25519::Identity>() {
             return Some(Self::new(identity.to_public(), identity));
         }
-        line.parse::<pq::Identity>().ok().map(|identity| Self::new(identity.to_public(), identity))
+        let identity = line.parse::<pq::Identity>().ok()?;
+        Some(Self { is_post_quantum: true, ..Self::new(identity.to_public(), identity) })
     }
 
     fn new(
@@ -34,12 +36,16 @@ impl Key {
         identity: impl Identity + Send + Sync + 'static,
     ) -> Self {
         let name = recipient.to_string().chars().take(NAME_CHARACTERS).collect();
-        Self { identity: Box::new(identity), recipient: Box::new(recipient), name }
+        Self { identity: Box::new(identity), recipient: Box::new(recipient), name, is_post_quantum: false }
     }
 }
 
 /// One or more private keys.
-pub(crate) struct Keys(Vec<Key>);
+pub(crate) struct Keys {
+    used: Vec<Arc<Key>>,
+    /// Keys that only decrypt, because they did not fit beside their successors. A leader needs them to continue a chain.
+    retired: Vec<Arc<Key>>,
+}
 
 impl Keys {
     /// Parses what `age-keygen` writes, or several such files in a row.
@@ -70,18 +76,29 @@ impl Keys {
         } else if keys.is_empty() {
             Err("it has no key; create one with `age-keygen`".into())
         } else {
-            Ok(Self(keys))
+            Ok(Self { used: keys.into_iter().map(Arc::new).collect(), retired: Vec::new() })
         }
     }
 
-    /// Returns the public keys.
+    /// Returns these keys together with `newer` ones. If age or the limit does not allow that, these only decrypt.
+    pub(super) fn with(&self, newer: &Self) -> Self {
+        let both = [&newer.used[..], &self.used].concat();
+        let is_one_kind = both.array_windows().all(|[one, next]| one.is_post_quantum == next.is_post_quantum);
+        if is_one_kind && both.len() <= limits::BACKUP_KEYS {
+            Self { used: both, retired: self.retired.clone() }
+        } else {
+            Self { used: newer.used.clone(), retired: self.used.clone() }
+        }
+    }
+
+    /// Returns the public keys to which files are encrypted.
     pub(crate) fn names(&self) -> Vec<String> {
-        self.0.iter().map(|key| key.name.clone()).collect()
+        self.used.iter().map(|key| key.name.clone()).collect()
     }
 
     /// Begins a file that each of the keys decrypts.
     pub(crate) fn encrypt(&self) -> io::Result<Encrypting> {
-        let recipients = self.0.iter().map(|key| &*key.recipient as &dyn Recipient);
+        let recipients = self.used.iter().map(|key| &*key.recipient as &dyn Recipient);
         let encryptor = Encryptor::with_recipients(recipients).map_err(|_| {
             io::Error::other("age cannot encrypt to post-quantum and classic keys at once; use one kind")
         })?;
@@ -94,16 +111,18 @@ impl Keys {
         &self,
         file: impl Read + Send + 'static,
     ) -> io::Result<Option<Box<dyn Read + Send>>> {
-        Ok(open(file, &self.0)?.map(|content| Box::new(content) as _))
+        let keys = [&self.used[..], &self.retired].concat();
+        Ok(open(file, &keys)?.map(|content| Box::new(content) as _))
     }
 
-    /// Returns whether each key alone decrypts a file with this start.
-    pub(crate) fn each_decrypts(&self, start: &[u8]) -> bool {
-        self.0.chunks(1).all(|key| matches!(open(start, key), Ok(Some(_))))
+    /// Returns whether each of the named keys alone decrypts a file with this start.
+    pub(crate) fn each_decrypts(&self, names: &[String], start: &[u8]) -> bool {
+        let mut named = self.used.iter().filter(|key| names.contains(&key.name));
+        named.all(|key| matches!(open(start, std::slice::from_ref(key)), Ok(Some(_))))
     }
 }
 
-fn open<R: Read>(file: R, keys: &[Key]) -> io::Result<Option<impl Read + use<R>>> {
+fn open<R: Read>(file: R, keys: &[Arc<Key>]) -> io::Result<Option<impl Read + use<R>>> {
     let identities = keys.iter().map(|key| &*key.identity as &dyn Identity);
     match Decryptor::new_buffered(BufReader::new(file)).and_then(|header| header.decrypt(identities)) {
         Ok(content) => Ok(Some(content)),

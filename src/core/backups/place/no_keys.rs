@@ -9,6 +9,10 @@ impl Keys {
         Err(super::WITHOUT_ENCRYPTION.into())
     }
 
+    pub(super) fn with(&self, _: &Self) -> Self {
+        match *self {}
+    }
+
     pub(super) fn names(&self) -> Vec<String> {
         match *self {}
     }
@@ -21,7 +25,7 @@ impl Keys {
         match *self {}
     }
 
-    pub(super) fn each_decrypts(&self, _: &[u8]) -> bool {
+    pub(super) fn each_decrypts(&self, _: &[String], _: &[u8]) -> bool {
         match *self {}
     }
 }

@@ -132,7 +132,7 @@ impl Health {
             backup_failures: failures.chain(folder_note.clone()).collect(),
             failing_uploads: conditions.failing_uploads(),
             backup_removal_error: self.disk.metrics.changes.removal_error.lock().clone(),
-            backup_keys_lacked_by: self.members_without(backup_keys.as_deref().unwrap_or_default()),
+            backup_keys_lacked_by: self.members_without(&self.places.key_names_in_file()),
             backup_keys,
             backup_key_file_replaced: self.places.is_key_file_replaced(),
             backup_key_error: self.places.key_error(),

@@ -134,6 +134,53 @@ async fn members_without_a_common_key_are_a_problem() {
     shows(&cluster, &["backup_keys_differ"], limits::BACKUP_REST_MAX + SECOND).await;
 }
 
+/// Time within which a leader has taken the keys of its changed file, and made a full backup for them.
+const TAKE_KEYS: Duration = limits::BACKUP_REST_MAX.saturating_add(AUDIT);
+
+#[apply(story!)]
+async fn a_corrected_key_file_alone_restores_an_idle_cluster_without_a_restart() {
+    // The second file leaves no room for the key in use.
+    for count in [1, limits::BACKUP_KEYS] {
+        let (mut folder, wrong) = (Folder::new(), new_key());
+        let cluster = folder.found_encrypted(1, &wrong, |_| ()).await;
+        put(&cluster, "a", "1").await;
+        let lease = cluster.client().grant(0, 900).await.unwrap().value.id;
+        advance(UPLOAD).await;
+        let right: Vec<String> = (0..count).map(|_| new_key()).collect();
+        write_keys(&cluster.hosts[0], &[&right.join("\n")]);
+        advance(TAKE_KEYS).await;
+        folder.use_key(&right[0]);
+        let newest = folder.newest().await;
+        assert_eq!((newest.value("a"), newest.leases[0].id), (&b"1"[..], lease));
+        folder.reaches(put(&cluster, "a", "2").await, UPLOAD).await;
+        assert_eq!(folder.newest().await.value("a"), b"2");
+        assert_eq!((codes(&cluster), metric(&cluster, 0, "gaps_total")), ([].into(), 0));
+        assert_eq!(folder.sizes(".snapshot").len(), 2);
+        folder.use_key(&wrong);
+        assert_eq!(folder.fetch(Wanted::default()).await.is_ok(), count == 1);
+        cluster.shutdown().await;
+    }
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_leader_with_a_former_key_accepts_the_backups_of_restarted_followers() {
+    let (mut folder, right) = (Folder::new(), new_key());
+    let often = |config: &mut MemberConfig| settings(config).every = 120 * SECOND;
+    let mut cluster = folder.found_encrypted(3, &new_key(), often).await;
+    cluster.hosts.iter().for_each(|host| write_keys(host, &[&right]));
+    advance(TAKE_KEYS).await;
+    let leader = cluster.leader().await;
+    for follower in (0..3).filter(|member| *member != leader) {
+        restart_with(&mut cluster, follower, &[&right]).await;
+    }
+    let before = folder.sizes(".snapshot").len();
+    advance(120 * SECOND + AUDIT).await;
+    assert_eq!((folder.sizes(".snapshot").len(), codes(&cluster)), (before + 1, [].into()));
+    folder.use_key(&right);
+    folder.newest().await;
+}
+
 #[apply(story!)]
 async fn a_seed_waits_for_its_key_and_founds_no_empty_cluster() {
     let (mut folder, key) = (Folder::new(), new_key());
