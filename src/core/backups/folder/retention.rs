@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::audit::{Expected, Verdict, audit};
 use super::catalog::{Catalog, Undecided};
-use super::line::Line;
+use super::line::{Base, Line};
 use super::lineage::Lineage;
 use super::names::Part;
 use super::notes::{Branch, Note};
@@ -64,24 +64,57 @@ pub(crate) fn old_backups(
     Ok(Some(names.drain(kept..).rev().collect()))
 }
 
-/// Returns the parts of this history that continue none of its backups, oldest first.
+/// Returns the parts of this history that none of its backups needs, oldest first.
 pub(crate) fn old_parts(catalog: &Catalog, own: Branch) -> Result<Vec<Part>, Undecided> {
     let line = Line::whole(&Lineage::new(catalog), own)?;
     // A chain that is newer than the backups is about to get its own.
     let Some(newest) = line.bases.last().and_then(|base| base.chain) else { return Ok(Vec::new()) };
     let mut old = Vec::new();
     for (index, steps) in line.chains.iter().enumerate().take(newest + 1) {
-        let oldest = line.bases.iter().find(|base| base.chain == Some(index));
-        let needed =
-            oldest.and_then(|base| line.steps_after(base).first()).map_or(u64::MAX, |step| step.part.number);
-        let chain = steps.first().map(|step| step.part.chain);
-        let parts = catalog.parts.iter().filter(|part| Some(part.chain) == chain && part.number < needed);
+        let Some(last) = steps.last().map(|step| step.part) else { continue };
+        let needed = first_needed_in_chain(&line, index)?;
+        let is_unneeded = |part: &Part| match needed {
+            Some(first) => *part < first,
+            // In the newest chain, a leader may be writing the first piece of a later part.
+            None => index < newest || *part <= last,
+        };
+        let parts = catalog.parts.iter().filter(|part| part.chain == last.chain && is_unneeded(part));
         // What a timeline has after a fork belongs to another history.
         old.extend(parts.filter(|part| {
             line.timelines.get(&part.branch().timeline).is_some_and(|last| end_of(catalog, part) <= *last)
         }));
     }
     Ok(old)
+}
+
+/// Returns the first part of a chain that any backup needs.
+fn first_needed_in_chain(line: &Line<'_>, chain: usize) -> Result<Option<Part>, Undecided> {
+    let mut first = None::<Part>;
+    for base in line.bases.iter().filter(|base| base.chain == Some(chain)) {
+        // This saves the lists of later parts: the backups are in the order of their revisions.
+        if first.zip(line.steps_after(base).first()).is_some_and(|(first, step)| first <= step.part) {
+            break;
+        }
+        first = first.into_iter().chain(first_needed(line, base)?).min();
+    }
+    Ok(first)
+}
+
+/// Returns the first part that a restore from this backup reads, or may read after further uploads.
+fn first_needed(line: &Line<'_>, base: &Base) -> Result<Option<Part>, Undecided> {
+    let stretch = line.stretch(base, base.name.revision)?;
+    if let Some(piece) = stretch.needed().first() {
+        return Ok(Some(piece.part));
+    }
+    let steps = line.steps_after(base);
+    let ended_before_backup = |part: Part| {
+        let was_succeeded = part.term < base.label.timeline;
+        was_succeeded && part.revision < base.name.revision && stretch.stranded.is_none()
+    };
+    Ok(match steps {
+        [last] if ended_before_backup(last.part) => None,
+        _ => steps.first().map(|step| step.part),
+    })
 }
 
 /// Returns the last revision in a part.

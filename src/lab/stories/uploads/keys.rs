@@ -182,6 +182,25 @@ async fn a_leader_with_a_former_key_accepts_the_backups_of_restarted_followers()
 }
 
 #[apply(story!)]
+async fn retention_removes_the_plain_changes_of_an_idle_cluster() {
+    let (mut folder, key) = (Folder::new(), new_key());
+    let mut cluster =
+        folder.found(1, |config| (settings(config).keep, settings(config).every) = (1, 60 * SECOND)).await;
+    let lease = cluster.client().grant(0, 900).await.unwrap().value.id;
+    folder.reaches(put(&cluster, "a", "plain").await, UPLOAD).await;
+    let plain = folder.direct.catalog().await.unwrap().parts;
+    restart_with(&mut cluster, 0, &[&key]).await;
+    advance(AUDIT).await;
+    assert!(folder.direct.catalog().await.unwrap().parts.starts_with(&plain), "the plain backup needs them");
+    advance(60 * SECOND).await;
+    assert!(folder.direct.catalog().await.unwrap().parts.iter().all(|part| !plain.contains(part)));
+    folder.use_key(&key);
+    let newest = folder.newest().await;
+    assert_eq!((newest.value("a"), newest.leases[0].id), (&b"plain"[..], lease));
+    assert_eq!(codes(&cluster), [].into());
+}
+
+#[apply(story!)]
 async fn a_seed_waits_for_its_key_and_founds_no_empty_cluster() {
     let (mut folder, key) = (Folder::new(), new_key());
     let lost = folder.found_encrypted(1, &key, |_| ()).await;

@@ -10,15 +10,15 @@ use super::super::{Expected, Verdict, audit};
 use super::*;
 use crate::core::mvcc::timeline::{GENERATION, Timeline};
 
-const FIRST: u64 = GENERATION + 1;
+pub(super) const FIRST: u64 = GENERATION + 1;
 const COPY: u64 = 2 * GENERATION + 7;
 const HOUR: u64 = 3_600;
 
-fn timeline(id: u64, parent: u64, start: i64) -> Note {
+pub(super) fn timeline(id: u64, parent: u64, start: i64) -> Note {
     Note::Timeline(Timeline { cluster: A, id, parent, start, fork: start, ..Timeline::default() })
 }
 
-fn label(name: Name, timeline: u64) -> Note {
+pub(super) fn label(name: Name, timeline: u64) -> Note {
     Note::Label(name, Label { timeline, index: name.revision as u64, follows: 0 })
 }
 

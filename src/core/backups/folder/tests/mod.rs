@@ -3,6 +3,7 @@
 mod histories;
 mod model;
 mod pieces;
+mod removals;
 
 use super::at::{At, Only, Wanted};
 use super::catalog::{Catalog, Undecided};

@@ -309,6 +309,7 @@ impl World {
         let mut removed: Vec<Keys> =
             backups.iter().map(|name| self.bucket.backups.remove(name).unwrap()).collect();
         let notes = self.bucket.decide(|catalog| old_notes(catalog, own)).unwrap();
+        let before = self.reads_of_backups();
         for part in self.bucket.decide(|catalog| old_parts(catalog, own)).unwrap() {
             removed.extend(
                 self.bucket
@@ -317,12 +318,23 @@ impl World {
                     .filter_map(|piece| self.bucket.pieces.remove(piece).unwrap().0.pop()),
             );
         }
+        assert_eq!(self.reads_of_backups(), before, "a restore needs a part that was removed");
         assert!(notes.iter().all(|note| self.bucket.notes.remove(&note.to_string())));
         assert!(
             removed.iter().all(|keys| self.descends(site.head().1, *keys)),
             "another history was removed"
         );
         assert!(matches!(self.verdict(site), Verdict::Sound { .. }), "retention has removed too much");
+    }
+
+    /// Returns the uploads that a restore reads for the revision of each backup, and for the newest state.
+    fn reads_of_backups(&self) -> Vec<Option<(Name, Vec<PieceName>)>> {
+        let revisions = self.bucket.backups.keys().map(|name| Some(At::Revision(name.revision)));
+        let read = |at| {
+            let (_, choice) = self.bucket.restore(at, START + self.passed).ok()?;
+            Some((choice.stretch.backup, choice.stretch.needed().to_vec()))
+        };
+        revisions.chain([None]).map(read).collect()
     }
 
     fn set_clock(&mut self, site: &mut Site) {
