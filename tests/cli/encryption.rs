@@ -2,6 +2,7 @@
 
 use age::secrecy::ExposeSecret as _;
 use harness::command::{etcd_directory, succeeds};
+use harness::mock::{Server, read_request, write_head};
 
 use super::changes::{Folder, write};
 use super::*;
@@ -81,6 +82,75 @@ fn an_encrypted_folder_is_listed_without_its_key_and_seeds_a_cluster_with_plain_
     plain.reaches(write(&copy, "put color red"));
     assert!(zstd::decode_all(std::fs::File::open(full_backup(&plain)).unwrap()).is_ok());
     copy.must(&format!("snapshot status {} --compare", plain.path));
+}
+
+/// Objects of a folder with their contents. The store refuses to send those without one.
+const OBJECTS: [(&str, Option<&str>); 7] = [
+    ("setstone-000000000000000a-20260131T060000Z-r1-m0.snapshot", Some("plain")),
+    ("setstone-000000000000000a-20260131T070000Z-r2-m0.snapshot", Some("age-encryption.org/v1")),
+    ("setstone-000000000000000a-20260131T080000Z-r3-m0.snapshot", None),
+    ("t1-n0-r1.changes/000000000000-20260131T060000.000Z-r1-r1.piece", Some("plain")),
+    ("t1-n0-r1.changes/000000000001-20260131T063000.000Z-r1-r2.piece", None),
+    ("t2-n2-r2.changes/000000000002-20260131T070000.000Z-r2-r3.piece", Some("age-encryption.org/v1")),
+    ("t3-n3-r3.changes/000000000003-20260131T080000.000Z-r3-r4.piece", None),
+];
+
+/// Answers a request of S3 for [`OBJECTS`], which are in the bucket `b`.
+fn answer(target: &str) -> (&'static str, String) {
+    let chain = |name: &str| {
+        if name.contains('/') { "setstone-000000000000000a-20260131T060000.000Z-r1-" } else { "" }
+    };
+    let objects = OBJECTS.map(|(name, content)| (format!("{}{name}", chain(name)), content));
+    if !target.contains("list-type") {
+        let content =
+            objects.iter().find(|(name, _)| target.ends_with(name)).and_then(|(_, content)| *content);
+        return content.map_or(("403 Forbidden", String::new()), |content| ("200 OK", content.into()));
+    }
+    let file = |name| {
+        format!(
+            "<Contents><Key>{name}</Key><Size>9</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>"
+        )
+    };
+    let is_top = !target.contains(".changes");
+    let mut entries: Vec<String> = objects
+        .iter()
+        .filter_map(|(name, _)| match name.split_once('/') {
+            Some((part, _)) if is_top => {
+                Some(format!("<CommonPrefixes><Prefix>{part}/</Prefix></CommonPrefixes>"))
+            }
+            Some((part, _)) => target.contains(part).then(|| file(name)),
+            None => is_top.then(|| file(name)),
+        })
+        .collect();
+    entries.dedup();
+    ("200 OK", format!("<ListBucketResult>{}</ListBucketResult>", entries.concat()))
+}
+
+#[test]
+fn a_list_shows_what_is_plain_and_what_it_may_not_read() {
+    let store = Server::start(|mut stream| {
+        let Ok(request) = read_request(&mut stream) else { return };
+        let (status, body) = answer(request.split(' ').nth(1).unwrap());
+        let headers = ["etag: 0", "last-modified: Thu, 01 Jan 2026 00:00:00 GMT"];
+        let _ = write_head(&mut stream, status, &headers, body.len())
+            .and_then(|()| stream.write_all(body.as_bytes()));
+    });
+    let list = |more: &[&str]| {
+        let mut command = setstone(&["snapshot", "list", "s3://b"]);
+        command.env_clear().env("AWS_ENDPOINT", format!("http://{}", store.address));
+        run(command.args(more).envs([("AWS_ALLOW_HTTP", "true"), ("AWS_SKIP_SIGNATURE", "true")]))
+    };
+    let document = json(&list(&["--json"]));
+    for kind in ["backups", "changes"] {
+        let forms: Vec<_> = document[kind].as_array().unwrap().iter().map(|row| &row["form"]).collect();
+        assert_eq!(forms, ["plain", "encrypted", "unknown"], "{document}");
+    }
+    let listed = list(&[]);
+    assert!(code(&listed) == 0 && stderr(&listed).contains("it is unknown whether"), "{listed:?}");
+    let table = stdout(&listed).split_whitespace().collect::<Vec<_>>().join(" ");
+    for row in ["1 plain", "3 unknown", "plain 1 2026-01-31T06:00:00Z 2026-01-31T06:30:00Z"] {
+        assert!(table.contains(row), "{table}");
+    }
 }
 
 #[test]

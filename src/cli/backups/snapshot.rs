@@ -1,6 +1,7 @@
 //! `setstone snapshot`: saves a snapshot of one member's store; lists, verifies and restores saved ones.
 
 mod check;
+mod forms;
 mod list;
 mod offline;
 
@@ -101,7 +102,7 @@ enum Command {
         #[command(flatten)]
         keys: KeyOption,
     },
-    /// List the backups in a folder, and the times that can be restored
+    /// List the backups in a folder, whether they are encrypted, and the times that can be restored
     List {
         /// A directory, s3://BUCKET/FOLDER, gs://BUCKET/FOLDER or az://CONTAINER/FOLDER
         #[arg(value_name = "WHERE")]

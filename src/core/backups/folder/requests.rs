@@ -130,6 +130,11 @@ impl Folder {
         Box::pin(self.places.has_all_keys(&place, self.download(&place).await?)).await
     }
 
+    /// Returns whether an upload is encrypted, by its first bytes.
+    pub(crate) async fn is_encrypted(&self, name: &str) -> Result<bool, PlaceError> {
+        Places::is_encrypted(self.download(&self.place.join(name)).await?).await
+    }
+
     /// Fails if uploads must be encrypted, and the keys are missing.
     pub(crate) async fn check_keys(&self) -> Result<(), PlaceError> {
         self.places.check_keys(&self.place).await

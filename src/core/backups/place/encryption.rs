@@ -202,6 +202,11 @@ impl Places {
         Ok(Decoding { source, input, decoder, failure: "it was cut or changed".into() }.run(self, place))
     }
 
+    /// Returns whether a file is encrypted. It reads only the first bytes, and needs no key.
+    pub(crate) async fn is_encrypted(file: super::ByteStream) -> Result<bool, PlaceError> {
+        Ok(peek(file.err_into().boxed(), SIGNATURE.len()).await?.0 == SIGNATURE)
+    }
+
     /// Returns whether a file is encrypted to each of [`Places::key_names_in_file`]. Fails if no key decrypts it. It reads
     /// only the header.
     pub(crate) async fn has_all_keys(
