@@ -20,7 +20,7 @@ use crate::client::{Answer, Connection, Credentials, Remote, Watcher};
 pub use crate::env::inputs::{read_input, shown_key_path, shown_password_path};
 use crate::error::Error;
 pub use crate::error::passwords::{
-    has_signature, urls_without_passwords, without_passwords, without_quotation,
+    has_private_key, has_signature, urls_without_passwords, without_passwords, without_quotation,
 };
 use crate::proto::etcdserverpb::downgrade_request::DowngradeAction;
 pub use crate::proto::nested::{Deep, Depth, Nested};

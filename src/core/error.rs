@@ -1,9 +1,9 @@
 //! The error types, and the texts in them.
 
 pub use setstone_client::error::{Error, ErrorKind};
+pub(crate) use setstone_client::internal::{has_private_key, urls_without_passwords, without_passwords};
 #[cfg(feature = "clouds")]
 pub(crate) use setstone_client::internal::{has_signature, without_quotation};
-pub(crate) use setstone_client::internal::{urls_without_passwords, without_passwords};
 
 /// Why a member cannot start, or must end. The variant decides the exit code; the text is only for people.
 ///

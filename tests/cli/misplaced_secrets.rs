@@ -224,6 +224,37 @@ fn the_files_and_passwords_of_client_commands() {
 }
 
 #[test]
+fn a_private_key_as_a_stray_argument() {
+    let (mut scene, [serve, etcd]) = (Scene::new(), members("http"));
+    let key = format!("AGE-SECRET-KEY-1{SECRET}");
+    for secret in [format!("# public key: age1a\n{key}\n"), key, pem()] {
+        for line in [
+            "%",
+            "help %",
+            "etcdctl -- %",
+            "get a b -- %",
+            "get k --prefix=%",
+            "get k --timeout=%",
+            "get k --endpoints=%:no-port",
+            "check -- %",
+            "import -- %",
+            "snapshot status -- %",
+            "snapshot list folder %",
+            "snapshot export folder file --at=%",
+            &format!("{serve} %"),
+            &format!("{serve} --quota-backend-bytes=%"),
+            &format!("{serve} --seed=%"),
+            &format!("{serve} --backup-to=%"),
+            &format!("{etcd} %"),
+            &format!("{etcd} --heartbeat-interval %"),
+        ] {
+            scene.check(line, &secret);
+        }
+    }
+    scene.finish();
+}
+
+#[test]
 fn the_credentials_of_clouds() {
     let mut scene = Scene::new();
     let malformed =

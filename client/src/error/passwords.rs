@@ -3,9 +3,40 @@
 /// Stands for a password, as in Go's `URL.Redacted`.
 const HIDDEN: &str = "xxxxx";
 
-/// Returns a message without the passwords of the URLs in it.
+/// Returns a message without private keys, and without the passwords of the URLs in it.
 pub fn without_passwords(message: &str) -> String {
-    message.split_inclusive(char::is_whitespace).map(urls_without_passwords).collect()
+    without_private_keys(message).split_inclusive(char::is_whitespace).map(urls_without_passwords).collect()
+}
+
+/// Returns whether a text has a private key of age, or one in PEM.
+pub fn has_private_key(text: &str) -> bool {
+    without_private_keys(text) != text
+}
+
+fn without_private_keys(text: &str) -> String {
+    let age_key =
+        |rest: &str| rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '-').unwrap_or(rest.len());
+    let text = hide_after(text, "AGE-SECRET-KEY-", age_key);
+    let mut blocks = text.split("-----BEGIN");
+    let mut shown = blocks.next().unwrap_or_default().to_owned();
+    for block in blocks {
+        // A key that was cut lacks its last line.
+        let (key, rest) = block.split_at(block.find("-----END").unwrap_or(block.len()));
+        shown.extend(["-----BEGIN", &hide_after(key, "PRIVATE KEY-----", str::len), rest]);
+    }
+    shown
+}
+
+/// Hides what follows each `mark`, which may be in either case. `length` returns how many bytes of the rest are secret.
+fn hide_after(mut text: &str, mark: &str, length: impl Fn(&str) -> usize) -> String {
+    let (mut shown, upper) = (String::new(), text.to_ascii_uppercase());
+    while let Some(at) = upper.split_at(upper.len() - text.len()).1.find(mark) {
+        let (start, rest) = text.split_at(at + mark.len());
+        let (secret, rest) = rest.split_at(length(rest));
+        shown.extend([start, if secret.is_empty() { "" } else { HIDDEN }]);
+        text = rest;
+    }
+    shown + text
 }
 
 /// Returns a URL, or a list of them, without passwords and signatures. The URLs may be invalid and may lack their
@@ -57,6 +88,28 @@ fn without_password(rest: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn private_keys_are_hidden_and_nothing_else() {
+        for (text, shown) in [
+            (
+                "ü 'AGE-SECRET-KEY-1AB' or age-secret-key-pq-1cd:2",
+                "ü 'AGE-SECRET-KEY-xxxxx' or age-secret-key-xxxxx:2",
+            ),
+            (
+                "'-----BEGIN EC PRIVATE KEY-----\nMH c+\n-----END EC PRIVATE KEY-----' is",
+                "'-----BEGIN EC PRIVATE KEY-----xxxxx-----END EC PRIVATE KEY-----' is",
+            ),
+            ("-----BEGIN PRIVATE KEY-----\\nMHc…", "-----BEGIN PRIVATE KEY-----xxxxx"),
+        ] {
+            assert_eq!(without_passwords(text), shown);
+        }
+        for text in
+            ["begins with AGE-SECRET-KEY-.", "-----BEGIN CERTIFICATE-----\nMII\n-----END CERTIFICATE-----"]
+        {
+            assert!(!has_private_key(text), "{text}");
+        }
+    }
 
     #[test]
     fn passwords_are_hidden_and_nothing_else() {

@@ -136,6 +136,12 @@ impl FromStr for Place {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        // Logs and the status show places, and a backup would get the key as its name.
+        if crate::core::error::has_private_key(text) {
+            return Err(
+                "this is a private key, not a place; give the path of its file with --backup-key-file".into(),
+            );
+        }
         match text.strip_prefix(ENCRYPTED) {
             None => Ok(Self(Kind::parse(text)?, Form::Plain)),
             Some(path) if !path.contains("://") => {
