@@ -12,7 +12,7 @@ use super::uploads::{Surroundings, Unbased, Uploading, has_reported};
 use crate::config::Backups;
 use crate::core::backups::folder::notes::{Branch, Label, Note};
 use crate::core::backups::folder::retention::{Retention, old_backups, old_notes, old_parts};
-use crate::core::backups::folder::{Catalog, Folder, Line, Lineage};
+use crate::core::backups::folder::{Catalog, Folder, History, Lineage};
 use crate::core::backups::place::name::Name;
 use crate::core::backups::place::{Place, PlaceError, Remedy, Sum};
 use crate::core::error::Error;
@@ -395,11 +395,11 @@ impl<M: Member> Keeper<M> {
         }
         catalog.backups.retain(|name| self.unverified.as_ref().is_none_or(|written| written.name != *name));
         let newest = |catalog: &Catalog| {
-            let line = Line::whole(&Lineage::new(catalog), own)?;
-            if self.unbased.trusts(line.newest_backup()) {
-                self.unbased.end_if(|chain| line.has_backup_for(chain));
+            let history = History::whole(&Lineage::new(catalog), own)?;
+            if self.unbased.trusts(history.newest_backup()) {
+                self.unbased.end_if(|chain| history.has_backup_for(chain));
             }
-            Ok(line.newest_backup())
+            Ok(history.newest_backup())
         };
         let newest = self.folder.decide(&mut catalog, newest).await?;
         if newest != self.schedule.newest() {

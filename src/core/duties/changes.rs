@@ -10,7 +10,7 @@ use super::tenure::{Failure, Found, Tenure};
 use crate::core::backups::folder::names::{PieceName, time};
 use crate::core::backups::folder::notes::Branch;
 use crate::core::backups::folder::piece::{self, Piece};
-use crate::core::backups::folder::{Batch, Catalog, Expected, Line, Lineage, Tip};
+use crate::core::backups::folder::{Batch, Catalog, Expected, History, Lineage, Tip};
 use crate::core::backups::place::{PlaceError, ReadError, Remedy};
 use crate::core::env::run_blocking;
 use crate::core::error::Error;
@@ -99,10 +99,10 @@ impl Tenure<'_> {
         // Without timelines, a chain cannot fork.
         let end = branch.at(if member.has_timelines() { revision } else { i64::MAX });
         let find = |catalog: &Catalog| {
-            let line = Line::new(&Lineage::new(catalog), end)?;
-            Ok(line
+            let history = History::new(&Lineage::new(catalog), end)?;
+            Ok(history
                 .last_piece()
-                .map(|last| (last, line.has_backup_for(&last.part.chain), line.newest_backup())))
+                .map(|last| (last, history.has_backup_for(&last.part.chain), history.newest_backup())))
         };
         let Some((last, is_based, backup)) = member.folder.decide(catalog, find).await? else {
             return Ok(Found::None);

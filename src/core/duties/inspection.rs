@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::tenure::{Restore, Tenure};
 use crate::core::backups::folder::names::{Chain, Part, PieceName};
 use crate::core::backups::folder::notes::Branch;
-use crate::core::backups::folder::{Catalog, Line, Lineage, Verdict, audit};
+use crate::core::backups::folder::{Catalog, History, Lineage, Verdict, audit};
 use crate::core::backups::place::{PlaceError, ReadError};
 use crate::core::limits;
 use crate::core::mvcc::State;
@@ -190,7 +190,8 @@ impl Tenure<'_> {
     /// state. Returns why all its keys together do not.
     async fn check_keys(&self, own: Branch, catalog: &mut Catalog) -> Result<Option<String>, PlaceError> {
         let (folder, encrypts) = (&self.member.folder, self.member.folder.place.is_encrypted());
-        let uploads = |catalog: &Catalog| Line::whole(&Lineage::new(catalog), own)?.one_upload_per_writer();
+        let uploads =
+            |catalog: &Catalog| History::whole(&Lineage::new(catalog), own)?.one_upload_per_writer();
         let mut names = folder.decide(catalog, uploads).await?;
         if !encrypts {
             // A leader without keys continues no encrypted chain, so only the full backup can need one.

@@ -28,7 +28,7 @@ use tokio::time::Instant;
 use super::Cluster;
 use crate::client::{Client as _, Compact, Kv};
 use crate::config::{Backups, MemberConfig, Place};
-use crate::core::backups::folder::{self, At, Reach, Saved, Wanted};
+use crate::core::backups::folder::{self, At, RestorableRange, Saved, Wanted};
 use crate::core::backups::place::Spool;
 use crate::core::backups::{self, Content};
 use crate::core::env::Clock as _;
@@ -153,14 +153,14 @@ impl Folder {
     }
 
     /// Returns what `setstone snapshot list` shows.
-    async fn reachable(&self) -> Vec<Reach> {
+    async fn reachable(&self) -> Vec<RestorableRange> {
         let mut catalog = self.direct.catalog().await.unwrap();
         self.direct.decide(&mut catalog, |catalog| folder::reachable(catalog, now())).await.unwrap().0
     }
 
     /// Waits until a revision can be restored.
     pub(super) async fn reaches(&self, revision: i64, bound: Duration) {
-        let has = |reach: &Reach| (reach.revisions.0..=reach.revisions.1).contains(&revision);
+        let has = |reach: &RestorableRange| (reach.revisions.0..=reach.revisions.1).contains(&revision);
         let look = async || self.reachable().await.iter().any(has).then_some(());
         within(bound, &format!("revision {revision} is uploaded"), look).await;
     }

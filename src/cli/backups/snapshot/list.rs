@@ -10,7 +10,7 @@ use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::printing::output;
 use crate::cli::printing::progress::Working;
-use crate::core::backups::folder::{self, Catalog, Folder, Lineage, Only, Reach};
+use crate::core::backups::folder::{self, Catalog, Folder, Lineage, Only, RestorableRange};
 use crate::core::backups::place::name::Name;
 use crate::core::backups::place::{Found, Place, Places};
 use crate::core::env::Clock as _;
@@ -60,7 +60,7 @@ pub(super) async fn list(folder: &Place, global: &Global, out: &mut dyn Write) -
 fn print_list(
     catalog: &Catalog,
     forms: &Forms,
-    reachable: &[Reach],
+    reachable: &[RestorableRange],
     as_json: bool,
     out: &mut dyn Write,
 ) -> Result<(), Failure> {
@@ -87,7 +87,7 @@ fn print_list(
                 })
             })
             .collect();
-        let reach = |Reach { millis, revisions, cluster, branch }: &Reach| {
+        let reach = |RestorableRange { millis, revisions, cluster, branch }: &RestorableRange| {
             json!({
                 "cluster": cluster.to_string(),
                 "history": branch.map(|branch| branch.to_string()),
@@ -124,7 +124,7 @@ fn print_list(
             || reach.revisions.0 != reach.revisions.1
     }) {
         let mut table = output::table(&["CLUSTER", "REACHABLE FROM", "TO", "REVISIONS"]);
-        for Reach { millis, revisions, cluster, branch } in reachable {
+        for RestorableRange { millis, revisions, cluster, branch } in reachable {
             let [from, to] =
                 millis.map_or(["-".into(), "-".into()], |(from, to)| [from, to].map(folder::names::time));
             let history = branch.map_or(cluster.to_string(), |branch| branch.to_string());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::at::Wanted;
 use super::catalog::{Catalog, Undecided};
 use super::choice::choose;
-use super::line::Line;
+use super::history::History;
 use super::lineage::Lineage;
 use super::names::PieceName;
 use super::notes::Branch;
@@ -41,16 +41,16 @@ pub(crate) enum Verdict {
 /// Asks the code that restores about the history of `own`.
 pub(crate) fn audit(catalog: &Catalog, own: Branch, expected: Expected) -> Result<Verdict, Undecided> {
     let lineage = Lineage::new(catalog);
-    let line = Line::whole(&lineage, own)?;
-    let stretch = match Undecided::caught(line.newest())? {
-        Ok(Some(stretch)) => stretch,
+    let history = History::whole(&lineage, own)?;
+    let path = match Undecided::caught(history.newest())? {
+        Ok(Some(path)) => path,
         Ok(None) => return Ok(Verdict::NoBackup),
         Err(why) => return Ok(Verdict::Broken(why)),
     };
-    let (revision, backup) = (stretch.revision(), stretch.backup.revision);
-    let is_left_out = |piece: PieceName| piece.to >= backup && !stretch.pieces.contains(&piece);
+    let (revision, backup) = (path.revision(), path.backup.revision);
+    let is_left_out = |piece: PieceName| piece.to >= backup && !path.pieces.contains(&piece);
     if revision < expected.revision || expected.piece.is_some_and(is_left_out) {
-        return Ok(Verdict::Broken(format!("its newest uploads are missing. {}", stretch.last_reachable())));
+        return Ok(Verdict::Broken(format!("its newest uploads are missing. {}", path.last_reachable())));
     }
     let choice = match Undecided::caught(choose(&lineage, Wanted::default(), 0))? {
         Ok(choice) => choice,
@@ -59,8 +59,9 @@ pub(crate) fn audit(catalog: &Catalog, own: Branch, expected: Expected) -> Resul
     let (tip, has_own_keys) =
         (choice.tip.branch, lineage.past(own.at(i64::MAX)).contains(lineage.last_change(choice.tip)));
     // The users at the beginning of each timeline that is not in this cluster's history.
-    let copied =
-        lineage.ancestry(choice.tip).take_while(|point| !line.timelines.contains_key(&point.branch.timeline));
+    let copied = lineage
+        .ancestry(choice.tip)
+        .take_while(|point| !history.timelines.contains_key(&point.branch.timeline));
     let users: BTreeSet<u64> =
         copied.filter_map(|point| Some(catalog.timelines.get(&point.branch)?.users)).collect();
     if tip.cluster == own.cluster && has_own_keys && choice.revision >= revision && users.len() <= 1 {

@@ -2,16 +2,16 @@
 
 use super::at::{At, Only, Wanted};
 use super::catalog::{Catalog, Undecided};
-use super::line::{Line, Stretch};
+use super::history::{History, RestorePath};
 use super::lineage::Lineage;
 use super::names::PieceName;
 use super::notes::Point;
-use super::times::{Reach, Times};
+use super::times::{RestorableRange, Times};
 
 /// What is to be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Choice {
-    pub(super) stretch: Stretch,
+    pub(super) path: RestorePath,
     /// Revision of the result. It may be inside the last piece.
     pub(super) revision: i64,
     /// The piece after those, if it may have changes from before the wanted time. Only its content tells.
@@ -20,17 +20,22 @@ pub(super) struct Choice {
     pub(super) tip: Point,
 }
 
-/// Returns a history after those that it has replaced.
-fn lines<'a>(lineage: &Lineage<'a>, tip: Point, only: Option<Only>) -> Result<Vec<Line<'a>>, Undecided> {
+/// Returns the histories of the clusters that this one has replaced, oldest first, and then its own.
+fn histories<'a>(
+    lineage: &Lineage<'a>,
+    tip: Point,
+    only: Option<Only>,
+) -> Result<Vec<History<'a>>, Undecided> {
     let earlier = if only.is_none() { lineage.earlier(tip) } else { Vec::new() };
-    earlier.into_iter().chain([tip]).map(|end| Line::whole(lineage, end.branch)).collect()
+    earlier.into_iter().chain([tip]).map(|end| History::whole(lineage, end.branch)).collect()
 }
 
-/// Returns the history that a restore takes: of those with the same keys, the best one whose newest state is complete.
-fn history(lineage: &Lineage<'_>, only: Option<Only>) -> Result<Point, Undecided> {
+/// Returns the end of the history that a restore takes: of those with the same keys, the best one whose newest state
+/// is complete.
+fn chosen_tip(lineage: &Lineage<'_>, only: Option<Only>) -> Result<Point, Undecided> {
     let tips = lineage.chosen(only).map_err(Undecided::Refused)?;
     for tip in tips.iter().filter(|_| tips.len() > 1) {
-        if let Ok(Some(_)) = Undecided::caught(Line::whole(lineage, tip.branch)?.newest())? {
+        if let Ok(Some(_)) = Undecided::caught(History::whole(lineage, tip.branch)?.newest())? {
             return Ok(*tip);
         }
     }
@@ -40,7 +45,7 @@ fn history(lineage: &Lineage<'_>, only: Option<Only>) -> Result<Point, Undecided
 
 /// Chooses among the uploads of members. No older state takes the place of the wanted one.
 pub(super) fn choose(lineage: &Lineage<'_>, wanted: Wanted, now: u64) -> Result<Choice, Undecided> {
-    let tip = history(lineage, wanted.only)?;
+    let tip = chosen_tip(lineage, wanted.only)?;
     let why = match choose_in(lineage, tip, wanted, now) {
         Err(Undecided::Refused(why)) if wanted.at.is_some() => why,
         chosen => return chosen,
@@ -49,7 +54,7 @@ pub(super) fn choose(lineage: &Lineage<'_>, wanted: Wanted, now: u64) -> Result<
     for Point { branch, .. } in lineage.tips(wanted.only).into_iter().rev().filter(|other| *other != tip) {
         let name = Only { cluster: branch.cluster, timeline: Some(branch.timeline) };
         let named = Wanted { only: Some(name), ..wanted };
-        let found = history(lineage, named.only).and_then(|other| choose_in(lineage, other, named, now));
+        let found = chosen_tip(lineage, named.only).and_then(|other| choose_in(lineage, other, named, now));
         if Undecided::caught(found)?.is_ok() {
             return Err(Undecided::Refused(format!(
                 "{why}. Another history has that state: take it with --from-cluster {name}, or in a seed with --seed-cluster"
@@ -60,41 +65,41 @@ pub(super) fn choose(lineage: &Lineage<'_>, wanted: Wanted, now: u64) -> Result<
 }
 
 fn choose_in(lineage: &Lineage<'_>, tip: Point, wanted: Wanted, now: u64) -> Result<Choice, Undecided> {
-    let whole = |stretch: Stretch, next| Choice { revision: stretch.revision(), stretch, next, tip };
+    let whole = |path: RestorePath, next| Choice { revision: path.revision(), path, next, tip };
     if wanted.at.is_none()
-        && let Some(stretch) = Line::whole(lineage, tip.branch)?.newest()?
+        && let Some(path) = History::whole(lineage, tip.branch)?.newest()?
     {
-        return Ok(whole(stretch, None));
+        return Ok(whole(path, None));
     }
-    let lines = lines(lineage, tip, wanted.only)?;
+    let histories = histories(lineage, tip, wanted.only)?;
     match wanted.at {
         Some(At::Revision(revision)) => {
-            Ok(Choice { revision, ..whole(by_revision(&lines, revision)?, None) })
+            Ok(Choice { revision, ..whole(by_revision(&histories, revision)?, None) })
         }
         Some(at) => {
-            let (stretch, next) = Times::new(&lines, now)?.select(at.millis(now).unwrap_or(now))?;
-            Ok(whole(stretch, next))
+            let (path, next) = Times::new(&histories, now)?.select(at.millis(now).unwrap_or(now))?;
+            Ok(whole(path, next))
         }
         None => {
-            let before = lines.iter().rev().find_map(|line| Some((line, line.bases.last()?)));
-            let before = before.map(|(line, base)| line.stretch(base, i64::MAX)).transpose()?;
-            let before = before.map(|stretch| format!(". {}", stretch.last_reachable())).unwrap_or_default();
+            let before = histories.iter().rev().find_map(|history| Some((history, history.backups.last()?)));
+            let before = before.map(|(history, backup)| history.path(backup, i64::MAX)).transpose()?;
+            let before = before.map(|path| format!(". {}", path.last_reachable())).unwrap_or_default();
             Err(Undecided::Refused(format!("no full backup precedes the changes of {}{before}", tip.branch)))
         }
     }
 }
 
-fn by_revision(lines: &[Line<'_>], revision: i64) -> Result<Stretch, Undecided> {
+fn by_revision(histories: &[History<'_>], revision: i64) -> Result<RestorePath, Undecided> {
     let mut refusal = None;
-    for line in lines.iter().rev() {
-        for base in line.bases_before(revision) {
-            let mut stretch = line.stretch(base, revision)?;
-            if revision <= stretch.revision() {
-                stretch.pieces.retain(|piece| piece.from < revision || piece.to == revision);
-                return Ok(stretch);
+    for history in histories.iter().rev() {
+        for backup in history.backups_before(revision) {
+            let mut path = history.path(backup, revision)?;
+            if revision <= path.revision() {
+                path.pieces.retain(|piece| piece.from < revision || piece.to == revision);
+                return Ok(path);
             }
-            let absent = || format!("it does not have revision {revision}. {}", stretch.last_reachable());
-            refusal.get_or_insert_with(|| stretch.missing().unwrap_or_else(absent));
+            let absent = || format!("it does not have revision {revision}. {}", path.last_reachable());
+            refusal.get_or_insert_with(|| path.missing().unwrap_or_else(absent));
         }
     }
     let early =
@@ -103,20 +108,23 @@ fn by_revision(lines: &[Line<'_>], revision: i64) -> Result<Stretch, Undecided> 
 }
 
 /// Returns what can be restored, by time, and why the newest state cannot be. Needs the pieces of all parts.
-pub(crate) fn reachable(catalog: &Catalog, now: u64) -> Result<(Vec<Reach>, Option<String>), Undecided> {
+pub(crate) fn reachable(
+    catalog: &Catalog,
+    now: u64,
+) -> Result<(Vec<RestorableRange>, Option<String>), Undecided> {
     catalog.require(catalog.parts.iter().copied())?;
     let lineage = Lineage::new(catalog);
     let newest = Undecided::caught(choose(&lineage, Wanted::default(), now))?;
-    let chosen = Undecided::caught(history(&lineage, None))?.ok();
-    let lines = chosen.map_or(Ok(Vec::new()), |tip| lines(&lineage, tip, None))?;
-    let mut found = Times::new(&lines, now)?.reach(0..usize::MAX)?;
+    let chosen = Undecided::caught(chosen_tip(&lineage, None))?.ok();
+    let histories = chosen.map_or(Ok(Vec::new()), |tip| histories(&lineage, tip, None))?;
+    let mut found = Times::new(&histories, now)?.reach(0..usize::MAX)?;
     let past = chosen.map(|tip| lineage.past(tip));
     for tip in lineage.tips(None) {
-        let is_shown = lines.iter().any(|line| line.branch.cluster == tip.branch.cluster)
+        let is_shown = histories.iter().any(|history| history.branch.cluster == tip.branch.cluster)
             && past.as_ref().is_some_and(|past| past.contains(lineage.last_change(tip)));
         if !is_shown {
-            let own = Times::new(&[Line::whole(&lineage, tip.branch)?], now)?.reach(0..usize::MAX)?;
-            found.extend(own.into_iter().map(|reach| Reach { branch: Some(tip.branch), ..reach }));
+            let own = Times::new(&[History::whole(&lineage, tip.branch)?], now)?.reach(0..usize::MAX)?;
+            found.extend(own.into_iter().map(|reach| RestorableRange { branch: Some(tip.branch), ..reach }));
         }
     }
     found.sort_unstable();

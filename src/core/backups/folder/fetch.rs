@@ -8,8 +8,8 @@ use super::at::Wanted;
 use super::catalog::Catalog;
 use super::choice::{Choice, choose};
 use super::decoder::Decoder;
+use super::history::{RestorePath, last_reachable};
 use super::last_changes::LastChanges;
-use super::line::{Stretch, last_reachable};
 use super::lineage::Lineage;
 use super::names::{PieceName, time};
 use super::notes::SavedRole;
@@ -96,28 +96,28 @@ impl Folder {
             self.decide(&mut catalog, |catalog| choose(&Lineage::new(catalog), wanted, now)).await?;
         let millis = self.extend(&mut choice, wanted.at.and_then(|at| at.millis(now))).await?;
         let mut warnings = Vec::from_iter(warning(&catalog, &choice).filter(|_| wanted == Wanted::default()));
-        let latest = millis.max(choice.stretch.backup.millis());
+        let latest = millis.max(choice.path.backup.millis());
         if let Some(other) = other.filter(|file| wanted.at.is_none() && file.modified_millis > latest) {
             warnings.push(format!("{:?} is newer, but no automatic backup; name it to use it", other.name));
         }
         let (highest, noted) = (catalog.highest_reached(), catalog.role_of(choice.tip.branch.cluster));
         drop(catalog);
-        let file = self.fetch_backup(&choice.stretch, spool).await?;
-        choice.stretch.pieces = choice.stretch.needed().to_vec();
+        let file = self.fetch_backup(&choice.path, spool).await?;
+        choice.path.pieces = choice.path.needed().to_vec();
         let later =
-            if choice.stretch.pieces.is_empty() { None } else { Some(self.later(&choice, spool).await?) };
+            if choice.path.pieces.is_empty() { None } else { Some(self.later(&choice, spool).await?) };
         // Below level 5, only the uploads tell the role.
-        let follows = later.as_ref().map_or(choice.stretch.label.follows, |later| later.sum.follows);
+        let follows = later.as_ref().map_or(choice.path.label.follows, |later| later.sum.follows);
         let role = noted.map_or(SavedRole { follows, ..SavedRole::default() }, |note| note.role);
         let origin = Some(Origin { cluster: choice.tip.branch.cluster, millis, highest, role });
         Ok(Saved { later, origin, warnings, ..Saved::of_file(file) })
     }
 
-    /// Fetches the full backup of a stretch, and refuses another one under its name.
-    async fn fetch_backup(&self, stretch: &Stretch, spool: &Spool) -> Result<Fetched, ReadError> {
-        let (name, place) = (stretch.backup, self.at(&stretch.backup));
+    /// Fetches the full backup of a path, and refuses another one under its name.
+    async fn fetch_backup(&self, path: &RestorePath, spool: &Spool) -> Result<Fetched, ReadError> {
+        let (name, place) = (path.backup, self.at(&path.backup));
         let file = self.places.fetch_content(&place, spool).await?;
-        if stretch.label.timeline == 0 {
+        if path.label.timeline == 0 {
             // Without a label, an operator may have chosen the name.
             return Ok(file);
         }
@@ -126,7 +126,7 @@ impl Folder {
         let found = self.places.blocking(&place, move || Ok(etcd::position(&copy, copy.path()).ok())).await?;
         let Some(etcd::Position { cluster, index, revision }) = found else { return Ok(file) };
         // A revision without a change can be missing from the file. The label's index was read before the state.
-        let is_older = revision < name.revision && index < stretch.label.index;
+        let is_older = revision < name.revision && index < path.label.index;
         if is_older || revision > name.revision || ![0, name.cluster.0].contains(&cluster) {
             let why = format!(
                 "the backup is damaged or misnamed: it holds revision {revision} of the cluster {}. Move it out of the folder",
@@ -139,20 +139,19 @@ impl Folder {
 
     /// Adds the changes of the next piece that were made up to a time. Returns the time of the chosen state.
     async fn extend(&self, choice: &mut Choice, until: Option<u64>) -> Result<u64, PlaceError> {
-        let millis = choice.stretch.millis();
+        let millis = choice.path.millis();
         let Some((next, until)) = choice.next.filter(|next| next.to > next.from).zip(until) else {
             return Ok(millis);
         };
         let read = self.read_until(next, until).await;
-        let read = read.map_err(|error| with_reach(error, &choice.stretch.last_reachable()))?;
-        let damaged =
-            |why| refused(&self.at(&next), format!("it {why}. {}", choice.stretch.last_reachable()));
+        let read = read.map_err(|error| with_reach(error, &choice.path.last_reachable()))?;
+        let damaged = |why| refused(&self.at(&next), format!("it {why}. {}", choice.path.last_reachable()));
         read.verify(&next).map_err(damaged)?;
         let Some(moment) = read.moment.filter(|moment| (next.from + 1..=next.to).contains(&moment.revision))
         else {
             return Ok(millis);
         };
-        choice.stretch.pieces.push(next);
+        choice.path.pieces.push(next);
         choice.revision = moment.revision;
         Ok(moment.millis)
     }
@@ -176,7 +175,7 @@ impl Folder {
         scratch: &Scratch,
         last: Arc<LastChanges>,
     ) -> Result<Vec<Portion>, PlaceError> {
-        let (revisions, last, mut pieces) = (last.revisions(), &last, choice.stretch.pieces.clone());
+        let (revisions, last, mut pieces) = (last.revisions(), &last, choice.path.pieces.clone());
         let count_up_to = |end| revisions.partition_point(|revision| *revision <= end);
         pieces.retain(|piece| count_up_to(piece.from) < count_up_to(piece.to));
         let copy = |name| async move {
@@ -193,12 +192,12 @@ impl Folder {
         scratch: &Scratch,
         most: u64,
     ) -> Result<(Sum, Vec<Portion>, LastChanges), PlaceError> {
-        let (first, mut last) = (choice.stretch.backup, LastChanges::default());
+        let (first, mut last) = (choice.path.backup, LastChanges::default());
         let copy = |name| async move {
             (name, self.copy(name, Decoder::keeping(first.revision, choice.revision), scratch, most).await)
         };
         let mut reads =
-            futures::stream::iter(choice.stretch.pieces.clone()).map(copy).buffered(limits::FOLDER_REQUESTS);
+            futures::stream::iter(choice.path.pieces.clone()).map(copy).buffered(limits::FOLDER_REQUESTS);
         let (mut sum, mut portions) = (Sum::new(first.revision, choice.revision), Vec::new());
         let mut before = None::<PieceName>;
         while let Some((name, copied)) = reads.next().await {
@@ -219,7 +218,7 @@ impl Folder {
 
 /// Returns a warning if the newest state is not the one with the highest revision, or the latest backup not the newest.
 fn warning(catalog: &Catalog, choice: &Choice) -> Option<String> {
-    let (backup, revision) = (choice.stretch.backup, choice.revision);
+    let (backup, revision) = (choice.path.backup, choice.revision);
     let highest = catalog.highest(Some(backup.cluster));
     if highest > revision && !catalog.discarded.iter().any(|branch| branch.cluster == backup.cluster) {
         return Some(format!("the newest upload has revision {revision}, but another one has {highest}"));

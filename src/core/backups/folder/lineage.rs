@@ -62,7 +62,7 @@ fn uploaded(catalog: &Catalog) -> BTreeMap<Branch, Uploaded> {
         own.lowest = Some(own.lowest.map_or(point.revision, |lowest| lowest.min(point.revision)));
         (own.highest, own.has_pieces) = (own.highest.max(Some(point.revision)), own.has_pieces || is_piece);
     };
-    // Before the first timeline, revisions may have gone back. The newest chain is the history then, as in `Line`.
+    // Before the first timeline, revisions may have gone back. The newest chain is the history then, as in `History`.
     let early = catalog.parts.iter().filter(|part| part.branch().timeline == 0);
     let newest: BTreeMap<ClusterId, Chain> = early.map(|part| (part.chain.cluster, part.chain)).collect();
     let counts =

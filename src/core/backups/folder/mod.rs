@@ -7,7 +7,7 @@
 //! | `piece`, `decoder` | the format of a piece, and its reading as its bytes arrive |
 //! | `catalog` | what a folder holds |
 //! | `lineage` | which history continues which, and which one a restore takes |
-//! | `line` | the backups and pieces of one history |
+//! | `history` | the backups and pieces of one history |
 //! | `times` | the times that select a state |
 //! | `at`, `choice` | what a user asks for, and the uploads that lead to it |
 //! | `audit`, `retention` | whether a restore gives a cluster's newest upload; what may be removed |
@@ -26,9 +26,9 @@ mod catalog;
 mod choice;
 mod decoder;
 mod fetch;
+mod history;
 mod last_changes;
 mod ledger;
-mod line;
 mod lineage;
 pub(crate) mod names;
 pub(crate) mod notes;
@@ -48,13 +48,13 @@ pub(crate) use backlog::{Backlog, Batch};
 pub(crate) use catalog::Catalog;
 pub(crate) use choice::reachable;
 pub(crate) use fetch::{FetchError, fetch};
+pub(crate) use history::History;
 pub(crate) use ledger::Ledger;
-pub(crate) use line::Line;
 pub(crate) use lineage::Lineage;
 pub(crate) use replay::read_exactly;
 pub(crate) use requests::Folder;
 pub(crate) use saved::Saved;
 #[cfg(feature = "simulation")]
 pub(crate) use saved::existing;
-pub(crate) use times::Reach;
+pub(crate) use times::RestorableRange;
 pub(crate) use tip::Tip;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::audit::{Expected, Verdict, audit};
 use super::catalog::{Catalog, Undecided};
-use super::line::{Base, Line};
+use super::history::{FullBackup, History};
 use super::lineage::Lineage;
 use super::names::Part;
 use super::notes::{Branch, Note};
@@ -57,63 +57,63 @@ pub(crate) fn old_backups(
     ) {
         return Ok(None);
     }
-    let line = Line::whole(&Lineage::new(catalog), own)?;
+    let history = History::whole(&Lineage::new(catalog), own)?;
     let mut names: Vec<Name> =
-        line.bases.iter().rev().map(|base| base.name).skip_while(|name| name != made).collect();
+        history.backups.iter().rev().map(|backup| backup.name).skip_while(|name| name != made).collect();
     let kept = retention.kept(&names.iter().map(|name| name.seconds).collect::<Vec<_>>());
     Ok(Some(names.drain(kept..).rev().collect()))
 }
 
 /// Returns the parts of this history that none of its backups needs, oldest first.
 pub(crate) fn old_parts(catalog: &Catalog, own: Branch) -> Result<Vec<Part>, Undecided> {
-    let line = Line::whole(&Lineage::new(catalog), own)?;
+    let history = History::whole(&Lineage::new(catalog), own)?;
     // A chain that is newer than the backups is about to get its own.
-    let Some(newest) = line.bases.last().and_then(|base| base.chain) else { return Ok(Vec::new()) };
+    let Some(newest) = history.backups.last().and_then(|backup| backup.chain) else { return Ok(Vec::new()) };
     let mut old = Vec::new();
-    for (index, steps) in line.chains.iter().enumerate().take(newest + 1) {
-        let Some(last) = steps.last().map(|step| step.part) else { continue };
-        let needed = first_needed_in_chain(&line, index)?;
+    for (index, parts) in history.chains.iter().enumerate().take(newest + 1) {
+        let Some(last) = parts.last().map(|used| used.part) else { continue };
+        let needed = first_needed_in_chain(&history, index)?;
         let is_unneeded = |part: &Part| match needed {
             Some(first) => *part < first,
             // In the newest chain, a leader may be writing the first piece of a later part.
             None => index < newest || *part <= last,
         };
-        let parts = catalog.parts.iter().filter(|part| part.chain == last.chain && is_unneeded(part));
+        let unneeded = catalog.parts.iter().filter(|part| part.chain == last.chain && is_unneeded(part));
         // What a timeline has after a fork belongs to another history.
-        old.extend(parts.filter(|part| {
-            line.timelines.get(&part.branch().timeline).is_some_and(|last| end_of(catalog, part) <= *last)
+        old.extend(unneeded.filter(|part| {
+            history.timelines.get(&part.branch().timeline).is_some_and(|last| end_of(catalog, part) <= *last)
         }));
     }
     Ok(old)
 }
 
 /// Returns the first part of a chain that any backup needs.
-fn first_needed_in_chain(line: &Line<'_>, chain: usize) -> Result<Option<Part>, Undecided> {
+fn first_needed_in_chain(history: &History<'_>, chain: usize) -> Result<Option<Part>, Undecided> {
     let mut first = None::<Part>;
-    for base in line.bases.iter().filter(|base| base.chain == Some(chain)) {
+    for backup in history.backups.iter().filter(|backup| backup.chain == Some(chain)) {
         // This saves the lists of later parts: the backups are in the order of their revisions.
-        if first.zip(line.steps_after(base).first()).is_some_and(|(first, step)| first <= step.part) {
+        if first.zip(history.parts_after(backup).first()).is_some_and(|(first, used)| first <= used.part) {
             break;
         }
-        first = first.into_iter().chain(first_needed(line, base)?).min();
+        first = first.into_iter().chain(first_needed(history, backup)?).min();
     }
     Ok(first)
 }
 
 /// Returns the first part that a restore from this backup reads, or may read after further uploads.
-fn first_needed(line: &Line<'_>, base: &Base) -> Result<Option<Part>, Undecided> {
-    let stretch = line.stretch(base, base.name.revision)?;
-    if let Some(piece) = stretch.needed().first() {
+fn first_needed(history: &History<'_>, backup: &FullBackup) -> Result<Option<Part>, Undecided> {
+    let path = history.path(backup, backup.name.revision)?;
+    if let Some(piece) = path.needed().first() {
         return Ok(Some(piece.part));
     }
-    let steps = line.steps_after(base);
+    let parts = history.parts_after(backup);
     let ended_before_backup = |part: Part| {
-        let was_succeeded = part.term < base.label.timeline;
-        was_succeeded && part.revision < base.name.revision && stretch.stranded.is_none()
+        let was_succeeded = part.term < backup.label.timeline;
+        was_succeeded && part.revision < backup.name.revision && path.after_gap.is_none()
     };
-    Ok(match steps {
+    Ok(match parts {
         [last] if ended_before_backup(last.part) => None,
-        _ => steps.first().map(|step| step.part),
+        _ => parts.first().map(|used| used.part),
     })
 }
 
@@ -129,21 +129,21 @@ fn end_of(catalog: &Catalog, part: &Part) -> i64 {
 
 /// Returns the notes of this history that no upload needs any more.
 pub(crate) fn old_notes(catalog: &Catalog, own: Branch) -> Result<Vec<Note>, Undecided> {
-    let line = Line::whole(&Lineage::new(catalog), own)?;
-    let Some(newest) = line.bases.last().map(|base| base.label) else { return Ok(Vec::new()) };
+    let history = History::whole(&Lineage::new(catalog), own)?;
+    let Some(newest) = history.backups.last().map(|backup| backup.label) else { return Ok(Vec::new()) };
     // A later label belongs to a backup that is being written.
     let labels = catalog.labels.iter().filter(|(name, label)| {
         name.cluster == own.cluster
-            && line.timelines.contains_key(&label.timeline)
+            && history.timelines.contains_key(&label.timeline)
             && (label.timeline, label.index) < (newest.timeline, newest.index)
             && !catalog.backups.contains(name)
     });
     let used = catalog.uploads().map(|(point, _)| point.branch);
     let used = used
-        .filter(|branch| branch.cluster == own.cluster && line.timelines.contains_key(&branch.timeline))
+        .filter(|branch| branch.cluster == own.cluster && history.timelines.contains_key(&branch.timeline))
         .min();
     let timelines =
-        line.timelines.keys().rev().skip(limits::TIMELINES_KEPT).map(|id| Branch { timeline: *id, ..own });
+        history.timelines.keys().rev().skip(limits::TIMELINES_KEPT).map(|id| Branch { timeline: *id, ..own });
     let timelines =
         timelines.filter(|branch| Some(*branch) < used).filter_map(|branch| catalog.timelines.get(&branch));
     let role = catalog.role_of(own.cluster);

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::catalog::Undecided;
-use super::line::{Base, Line, Step, Stretch};
+use super::history::{FullBackup, History, RestorePath, UsedPart};
 use super::names::{PieceName, time};
 use super::notes::Branch;
 use crate::core::identity::ClusterId;
@@ -16,7 +16,7 @@ const STEP: u64 = limits::CLOCK_STEP.as_millis() as u64;
 
 /// Times and revisions of a cluster that can all be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Reach {
+pub(crate) struct RestorableRange {
     /// `None` if a wrong clock has dated these revisions, so that no time selects them.
     pub(crate) millis: Option<(u64, u64)>,
     pub(crate) revisions: (i64, i64),
@@ -61,52 +61,53 @@ fn windows(all: &[Dated], now: u64) -> Vec<Option<(u64, u64)>> {
 }
 
 /// Parts that one leader has uploaded while its clock ran steadily, and it looked at the store each second.
-struct Span<'a> {
-    line: &'a Line<'a>,
+struct Run<'a> {
+    history: &'a History<'a>,
     chain: usize,
-    steps: &'a [Step],
+    parts: &'a [UsedPart],
     last: PieceName,
     window: Option<(u64, u64)>,
 }
 
-impl Span<'_> {
+impl Run<'_> {
     /// Returns the last piece up to a time, and the one after it.
     fn around(&self, millis: u64) -> Result<Option<(PieceName, Option<PieceName>)>, Undecided> {
-        let (mut steps, mut after) = (self.steps, None);
-        while steps.len() > 1 {
-            let (earlier, later) = steps.split_at(steps.len() / 2);
-            match later.first().map_or(Ok(&[][..]), |step| self.line.pieces(step))?.first() {
-                Some(first) if first.millis <= millis => steps = later,
-                first => (steps, after) = (earlier, first.copied().or(after)),
+        let (mut parts, mut after) = (self.parts, None);
+        while parts.len() > 1 {
+            let (earlier, later) = parts.split_at(parts.len() / 2);
+            match later.first().map_or(Ok(&[][..]), |used| self.history.pieces(used))?.first() {
+                Some(first) if first.millis <= millis => parts = later,
+                first => (parts, after) = (earlier, first.copied().or(after)),
             }
         }
-        let pieces = steps.first().map_or(Ok(&[][..]), |step| self.line.pieces(step))?;
+        let pieces = parts.first().map_or(Ok(&[][..]), |used| self.history.pieces(used))?;
         let found = pieces.iter().enumerate().rfind(|(_, piece)| piece.millis <= millis);
         Ok(found.map(|(at, piece)| (*piece, pieces.get(at + 1).copied().or(after))))
     }
 
     /// Returns the way to the last piece up to a time, and the next piece if that may have changes from before the time.
-    fn select(&self, millis: u64) -> Result<Option<(Stretch, Option<PieceName>)>, Undecided> {
+    fn select(&self, millis: u64) -> Result<Option<(RestorePath, Option<PieceName>)>, Undecided> {
         let Some((piece, next)) = self.around(millis)? else { return Ok(None) };
         let next = next.filter(|_| millis > piece.millis);
         if next.is_some_and(|next| !next.continues(&piece)) {
             return Ok(None);
         }
-        let bases = || {
-            self.line
-                .bases
+        let backups = || {
+            self.history
+                .backups
                 .iter()
-                .filter(|base| base.chain == Some(self.chain) && base.name.revision <= piece.to)
+                .filter(|backup| backup.chain == Some(self.chain) && backup.name.revision <= piece.to)
         };
         // A later backup of the same revision may have later users.
-        let earlier = bases().rfind(|base| base.name.revision < piece.to || base.name.millis() <= millis);
-        for base in [earlier.or_else(|| bases().next()), bases().next_back()].into_iter().flatten() {
-            let mut stretch = self.line.stretch(base, piece.to)?;
-            stretch.pieces.retain(|kept| kept.number <= piece.number);
-            match stretch.pieces.last() {
-                Some(last) if *last == piece => return Ok(Some((stretch, next))),
+        let earlier =
+            backups().rfind(|backup| backup.name.revision < piece.to || backup.name.millis() <= millis);
+        for backup in [earlier.or_else(|| backups().next()), backups().next_back()].into_iter().flatten() {
+            let mut path = self.history.path(backup, piece.to)?;
+            path.pieces.retain(|kept| kept.number <= piece.number);
+            match path.pieces.last() {
+                Some(last) if *last == piece => return Ok(Some((path, next))),
                 // Large changes of one moment are several pieces, of which a later one is missing.
-                Some(last) if last.millis == millis => return Ok(Some((stretch, None))),
+                Some(last) if last.millis == millis => return Ok(Some((path, None))),
                 _ => {}
             }
         }
@@ -116,101 +117,103 @@ impl Span<'_> {
 
 /// The times of a history, and of those that it has replaced.
 pub(super) struct Times<'a> {
-    spans: Vec<Span<'a>>,
+    runs: Vec<Run<'a>>,
     /// All backups in order, each with the times that select it alone.
     backups: Vec<DatedBackup<'a>>,
 }
 
 struct DatedBackup<'a> {
-    line: &'a Line<'a>,
-    base: &'a Base,
+    history: &'a History<'a>,
+    backup: &'a FullBackup,
     window: Option<(u64, u64)>,
 }
 
 impl DatedBackup<'_> {
     /// Returns whether the pieces allow that this was the state at a time. Another member's clock has dated the backup.
     fn agrees_with_pieces(&self, millis: u64) -> Result<bool, Undecided> {
-        let revision = self.base.name.revision;
+        let revision = self.backup.name.revision;
         let contradicts = |piece: &PieceName| {
             piece.to > revision && piece.millis + ACCURACY < millis
                 || piece.from < piece.to && piece.to <= revision && piece.millis > millis + ACCURACY
         };
-        Ok(!self.line.stretch(self.base, revision)?.pieces.iter().any(contradicts))
+        Ok(!self.history.path(self.backup, revision)?.pieces.iter().any(contradicts))
     }
 }
 
 /// Returns the pieces of the first of these parts that has any.
 fn first_filled<'a>(
-    line: &Line<'a>,
-    steps: impl Iterator<Item = &'a Step>,
+    history: &History<'a>,
+    parts: impl Iterator<Item = &'a UsedPart>,
 ) -> Result<&'a [PieceName], Undecided> {
-    steps.map(|step| line.pieces(step)).find(|pieces| !matches!(pieces, Ok([]))).unwrap_or(Ok(&[]))
+    parts.map(|used| history.pieces(used)).find(|pieces| !matches!(pieces, Ok([]))).unwrap_or(Ok(&[]))
 }
 
 impl<'a> Times<'a> {
     /// `lines` are in the order of their descent.
-    pub(super) fn new(lines: &'a [Line<'a>], now: u64) -> Result<Self, Undecided> {
-        let (mut spans, mut dates) = (Vec::<Span<'a>>::new(), Vec::new());
-        for line in lines {
-            let runs = line.chains.iter().enumerate().flat_map(|(chain, steps)| {
-                steps
+    pub(super) fn new(histories: &'a [History<'a>], now: u64) -> Result<Self, Undecided> {
+        let (mut runs, mut dates) = (Vec::<Run<'a>>::new(), Vec::new());
+        for history in histories {
+            let groups = history.chains.iter().enumerate().flat_map(|(chain, parts)| {
+                parts
                     .chunk_by(|before, next| next.part.continues(&before.part))
-                    .map(move |steps| (chain, steps))
+                    .map(move |parts| (chain, parts))
             });
-            line.catalog.require(runs.clone().filter_map(|(_, steps)| Some(steps.first()?.part)))?;
-            for (chain, steps) in runs {
+            history.catalog.require(groups.clone().filter_map(|(_, parts)| Some(parts.first()?.part)))?;
+            for (chain, parts) in groups {
                 let (first, last) = (
-                    first_filled(line, steps.iter())?.first(),
-                    first_filled(line, steps.iter().rev())?.last(),
+                    first_filled(history, parts.iter())?.first(),
+                    first_filled(history, parts.iter().rev())?.last(),
                 );
                 let Some((first, last)) = first.zip(last) else { continue };
-                let is_joined = spans.last().is_some_and(|Span { last: before, .. }| {
+                let is_joined = runs.last().is_some_and(|Run { last: before, .. }| {
                     (before.part.chain.cluster, before.to) == (first.part.chain.cluster, first.from)
                         && (first.from == first.to || first.millis <= before.millis + ACCURACY)
                 });
                 dates.push(Dated { first: first.millis, last: last.millis, is_joined });
-                spans.push(Span { line, chain, steps, last: *last, window: None });
+                runs.push(Run { history, chain, parts, last: *last, window: None });
             }
         }
-        spans.iter_mut().zip(windows(&dates, now)).for_each(|(span, window)| span.window = window);
-        Ok(Self { spans, backups: Self::backups(lines, now) })
+        runs.iter_mut().zip(windows(&dates, now)).for_each(|(run, window)| run.window = window);
+        Ok(Self { runs, backups: Self::backups(histories, now) })
     }
 
-    fn backups(lines: &'a [Line<'a>], now: u64) -> Vec<DatedBackup<'a>> {
-        let all = || lines.iter().flat_map(|line| line.bases.iter().map(move |base| (line, base)));
+    fn backups(histories: &'a [History<'a>], now: u64) -> Vec<DatedBackup<'a>> {
+        let all = || {
+            histories.iter().flat_map(|history| history.backups.iter().map(move |backup| (history, backup)))
+        };
         let mut before = None;
-        let dated = |(line, Base { name, .. }): (&Line<'_>, &Base)| {
+        let dated = |(history, FullBackup { name, .. }): (&History<'_>, &FullBackup)| {
             let state = (name.cluster, name.revision);
-            let is_joined = before.replace(state) == Some(state) && line.chains.is_empty();
+            let is_joined = before.replace(state) == Some(state) && history.chains.is_empty();
             Dated { first: name.millis(), last: name.millis(), is_joined }
         };
         let windows = windows(&all().map(dated).collect::<Vec<_>>(), now);
-        all().zip(windows).map(|((line, base), window)| DatedBackup { line, base, window }).collect()
+        all()
+            .zip(windows)
+            .map(|((history, backup), window)| DatedBackup { history, backup, window })
+            .collect()
     }
 
     /// Returns the way to the state at a time, and a further piece of which some changes may belong to it.
-    pub(super) fn select(&self, millis: u64) -> Result<(Stretch, Option<PieceName>), Undecided> {
+    pub(super) fn select(&self, millis: u64) -> Result<(RestorePath, Option<PieceName>), Undecided> {
         let covers = |window: Option<(u64, u64)>, more| {
             window.is_some_and(|(from, to)| (from..=to + more).contains(&millis))
         };
         let mut after = None;
-        for span in self.spans.iter().rev() {
+        for run in self.runs.iter().rev() {
             // Nothing tells how long the last state of a cluster has lasted.
-            let is_last = after.replace(span.line.branch) != Some(span.line.branch);
-            let more = if is_last && span.window.is_some_and(|(_, to)| to == span.last.millis) {
-                ACCURACY
-            } else {
-                0
-            };
-            if covers(span.window, more)
-                && let Some(found) = span.select(millis)?
+            let is_last = after.replace(run.history.branch) != Some(run.history.branch);
+            let more =
+                if is_last && run.window.is_some_and(|(_, to)| to == run.last.millis) { ACCURACY } else { 0 };
+            if covers(run.window, more)
+                && let Some(found) = run.select(millis)?
             {
                 return Ok(found);
             }
         }
         // The name is up to a second later than the content.
         match self.backups.iter().rfind(|backup| covers(backup.window, ACCURACY - 1_000)) {
-            Some(backup) if backup.agrees_with_pieces(millis)? => Ok((Stretch::of(backup.base), None)),
+            Some(backup) if backup.agrees_with_pieces(millis)? => Ok((RestorePath::of(backup.backup), None)),
             _ => Err(Undecided::Refused(self.nearest(millis)?)),
         }
     }
@@ -219,10 +222,10 @@ impl<'a> Times<'a> {
     fn nearest(&self, millis: u64) -> Result<String, Undecided> {
         let began = |window: Option<(u64, u64)>| window.is_some_and(|(from, _)| from <= millis);
         let mut near = self.backups.iter().rposition(|backup| began(backup.window));
-        if let Some(span) = self.spans.iter().rfind(|span| began(span.window)) {
-            let revision = span.around(millis)?.map_or(span.last.to, |(piece, _)| piece.to);
+        if let Some(run) = self.runs.iter().rfind(|run| began(run.window)) {
+            let revision = run.around(millis)?.map_or(run.last.to, |(piece, _)| piece.to);
             let is_before = |backup: &DatedBackup<'_>| {
-                backup.line.branch == span.line.branch && backup.base.name.revision <= revision
+                backup.history.branch == run.history.branch && backup.backup.name.revision <= revision
             };
             near = near.max(self.backups.iter().rposition(is_before));
         }
@@ -242,22 +245,22 @@ impl<'a> Times<'a> {
     }
 
     /// Returns what can be restored from the backups at these positions, in the order of the history.
-    pub(super) fn reach(&self, positions: std::ops::Range<usize>) -> Result<Vec<Reach>, Undecided> {
-        let spans = self.spans.iter().flat_map(|span| span.steps.iter().map(move |step| (step.part, span)));
-        let (spans, mut found, mut done) = (spans.collect::<BTreeMap<_, _>>(), Vec::new(), None::<PieceName>);
-        for (at, DatedBackup { line, base, window }) in
+    pub(super) fn reach(&self, positions: std::ops::Range<usize>) -> Result<Vec<RestorableRange>, Undecided> {
+        let runs = self.runs.iter().flat_map(|run| run.parts.iter().map(move |used| (used.part, run)));
+        let (runs, mut found, mut done) = (runs.collect::<BTreeMap<_, _>>(), Vec::new(), None::<PieceName>);
+        for (at, DatedBackup { history, backup, window }) in
             self.backups.iter().enumerate().filter(|(at, _)| positions.contains(at))
         {
             let next = self
                 .backups
                 .get(at + 1)
-                .filter(|next| (next.line.branch, next.base.chain) == (line.branch, base.chain));
-            let Stretch { backup, mut pieces, .. } =
-                line.stretch(base, next.map_or(i64::MAX, |next| next.base.name.revision))?;
-            let alone = Reach {
+                .filter(|next| (next.history.branch, next.backup.chain) == (history.branch, backup.chain));
+            let RestorePath { backup: name, mut pieces, .. } =
+                history.path(backup, next.map_or(i64::MAX, |next| next.backup.name.revision))?;
+            let alone = RestorableRange {
                 millis: *window,
-                revisions: (backup.revision, backup.revision),
-                cluster: backup.cluster,
+                revisions: (name.revision, name.revision),
+                cluster: name.cluster,
                 branch: None,
             };
             if pieces.is_empty() {
@@ -266,17 +269,17 @@ impl<'a> Times<'a> {
             pieces.retain(|piece| {
                 done.is_none_or(|done| done.part.chain != piece.part.chain || done.number <= piece.number)
             });
-            for run in
+            for group in
                 pieces.chunk_by(|before, next| next.part == before.part || next.part.continues(&before.part))
             {
-                let Some((first, last)) = run.first().zip(run.last()) else { continue };
-                let millis = spans.get(&first.part).and_then(|span| {
-                    let (from, to) = span.window?;
-                    Some((from.max(first.millis), if *last == span.last { to } else { to.min(last.millis) }))
+                let Some((first, last)) = group.first().zip(group.last()) else { continue };
+                let millis = runs.get(&first.part).and_then(|run| {
+                    let (from, to) = run.window?;
+                    Some((from.max(first.millis), if *last == run.last { to } else { to.min(last.millis) }))
                 });
                 let (millis, revisions) =
-                    (millis.filter(|(from, to)| from <= to), (first.from.max(backup.revision), last.to));
-                join(&mut found, Reach { millis, revisions, ..alone });
+                    (millis.filter(|(from, to)| from <= to), (first.from.max(name.revision), last.to));
+                join(&mut found, RestorableRange { millis, revisions, ..alone });
                 done = Some(*last);
             }
         }
@@ -285,8 +288,8 @@ impl<'a> Times<'a> {
 }
 
 /// Adds what can be restored, and makes it one with the last entry if nothing lies between them.
-fn join(found: &mut Vec<Reach>, next: Reach) {
-    let touches = |last: &&mut Reach| {
+fn join(found: &mut Vec<RestorableRange>, next: RestorableRange) {
+    let touches = |last: &&mut RestorableRange| {
         let in_time = match (last.millis, next.millis) {
             (Some((first, to)), Some((from, _))) => (first.saturating_sub(STEP)..=to).contains(&from),
             (one, other) => one == other,

@@ -71,7 +71,7 @@ fn choice(catalog: &Catalog, at: Option<At>, only: Option<Only>) -> Result<super
 
 /// Returns the revisions of the chosen backup and of the result.
 fn chosen(catalog: &Catalog, at: Option<At>) -> Result<(i64, i64), String> {
-    choice(catalog, at, None).map(|choice| (choice.stretch.backup.revision, choice.revision))
+    choice(catalog, at, None).map(|choice| (choice.path.backup.revision, choice.revision))
 }
 
 #[allow(clippy::unnecessary_wraps)]
@@ -235,13 +235,13 @@ fn a_cluster_hides_another_only_if_it_descends_from_it() {
         "{refusal}"
     );
     let only = choice(&with(&[a, b], &[]), None, Some(Only { cluster: A, timeline: None })).unwrap();
-    assert_eq!((only.stretch.backup, only.tip.branch.cluster), (a, A));
+    assert_eq!((only.path.backup, only.tip.branch.cluster), (a, A));
 
     let line = [descent(B, 1_000, A), descent(C, 2_000, B)];
     assert_eq!(chosen(&with(&[a, b, c], &line), None), Ok((7, 7)));
     assert_eq!(chosen(&with(&[a, c], &line), None), Ok((7, 7)), "the backups between were removed");
     let earlier = choice(&with(&[a, b, c], &line), second(100), None).unwrap();
-    assert_eq!((earlier.stretch.backup, earlier.tip.branch.cluster), (a, C));
+    assert_eq!((earlier.path.backup, earlier.tip.branch.cluster), (a, C));
     assert!(
         chosen(&with(&[a, b, c], &[descent(B, 1_000, A), descent(C, 2_000, A)]), None).is_err(),
         "siblings"

@@ -12,7 +12,7 @@ use super::super::backlog::{Backlog, Sight};
 use super::super::choice::Choice;
 use super::super::notes::{Branch, Label, Note};
 use super::super::retention::{Retention, old_backups, old_notes, old_parts};
-use super::super::{Expected, Line, Tip, Verdict, audit};
+use super::super::{Expected, History, Tip, Verdict, audit};
 use super::*;
 use crate::core::mvcc::timeline::Timeline;
 use crate::core::proto::changes::Moment;
@@ -101,11 +101,11 @@ impl Bucket {
         if let Some((next, At::Time(millis))) = choice.next.zip(at)
             && let Some(moment) = self.pieces[&next].1.iter().rfind(|moment| moment.millis <= millis)
         {
-            choice.stretch.pieces.push(next);
+            choice.path.pieces.push(next);
             choice.revision = moment.revision;
         }
-        let (mut keys, mut revision) = (self.backups[&choice.stretch.backup], choice.stretch.backup.revision);
-        for piece in &choice.stretch.pieces {
+        let (mut keys, mut revision) = (self.backups[&choice.path.backup], choice.path.backup.revision);
+        for piece in &choice.path.pieces {
             let at = |revision: i64| self.pieces[piece].0[(revision - piece.from) as usize];
             assert_eq!(at(revision), keys, "{piece} continues another history");
             revision = piece.to.min(choice.revision);
@@ -220,7 +220,7 @@ impl World {
         let (parent, revision) = (site.branch(), site.head().0);
         let last = self
             .bucket
-            .decide(|catalog| Ok(Line::new(&Lineage::new(catalog), parent.at(revision))?.last_piece()))
+            .decide(|catalog| Ok(History::new(&Lineage::new(catalog), parent.at(revision))?.last_piece()))
             .unwrap();
         let id = Timeline::id_after(parent.timeline, self.random.random());
         let timeline = Timeline {
@@ -332,7 +332,7 @@ impl World {
         let revisions = self.bucket.backups.keys().map(|name| Some(At::Revision(name.revision)));
         let read = |at| {
             let (_, choice) = self.bucket.restore(at, START + self.passed).ok()?;
-            Some((choice.stretch.backup, choice.stretch.needed().to_vec()))
+            Some((choice.path.backup, choice.path.needed().to_vec()))
         };
         revisions.chain([None]).map(read).collect()
     }
@@ -459,7 +459,7 @@ impl World {
                 assert!(!within(0), "{millis} is listed, and refused: {listed:?}");
                 continue;
             };
-            assert!(within(5_000) || choice.stretch.pieces.is_empty(), "{millis} is not listed: {listed:?}");
+            assert!(within(5_000) || choice.path.pieces.is_empty(), "{millis} is not listed: {listed:?}");
             let is_near = |(from, to): &(u64, u64)| (from - 5_000..=to + 5_000).contains(&millis);
             assert!(
                 self.seen[&keys].iter().any(is_near),

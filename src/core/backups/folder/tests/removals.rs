@@ -42,7 +42,7 @@ fn removed(before: &Catalog) -> Vec<u64> {
     for at in (oldest..120).map(second).chain(revisions).chain([None]) {
         let read = |catalog| {
             let chosen = choice(catalog, at, None).ok()?;
-            Some((chosen.stretch.backup, chosen.stretch.needed().to_vec(), chosen.next, chosen.revision))
+            Some((chosen.path.backup, chosen.path.needed().to_vec(), chosen.next, chosen.revision))
         };
         assert_eq!(read(&after), read(before), "{at:?}");
     }

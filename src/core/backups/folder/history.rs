@@ -1,4 +1,8 @@
 //! The full backups and the pieces of one history within its cluster, in order. Pure.
+//!
+//! A [`History`] takes from the catalog what belongs to one timeline and its ancestors: chains, each a list of
+//! [`UsedPart`]s, and [`FullBackup`]s, each with the chain that continues it. A [`RestorePath`] is one of those backups
+//! with the pieces after it. `docs/design/changes.md` defines chains, parts and pieces.
 
 use std::collections::BTreeMap;
 
@@ -9,39 +13,41 @@ use super::notes::{Branch, Label, Point};
 use crate::core::backups::place::name::Name;
 use crate::core::limits;
 
-/// A part, as far as it belongs to the history.
+/// A part, with the bounds of those of its pieces that belong to the history. Its leader may have uploaded more: after it
+/// was deposed, or after its volumes were copied.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
+pub(super) struct UsedPart {
     pub(super) part: Part,
     /// Number of the piece with which the next part begins.
-    end: u64,
+    end_number: u64,
     /// Last revision of its timeline that belongs to the history.
-    last: i64,
+    last_revision: i64,
 }
 
-/// A full backup.
+/// A full backup of the history.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Base {
+pub(super) struct FullBackup {
     pub(super) name: Name,
     pub(super) label: Label,
-    /// Index of the chain that continues it.
+    /// Index in [`History::chains`] of the chain that continues it.
     pub(super) chain: Option<usize>,
 }
 
-/// A full backup, and the pieces that continue it.
+/// The uploads that lead to a state: a full backup, and the pieces that continue it without a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Stretch {
+pub(super) struct RestorePath {
     pub(super) backup: Name,
     pub(super) label: Label,
+    /// From the first piece that reaches the backup's revision. A restore reads only [`RestorePath::needed`].
     pub(super) pieces: Vec<PieceName>,
     /// The next piece of the chain, if one before it is missing.
-    pub(super) stranded: Option<PieceName>,
+    pub(super) after_gap: Option<PieceName>,
 }
 
-impl Stretch {
+impl RestorePath {
     /// Returns a backup without pieces.
-    pub(super) fn of(base: &Base) -> Self {
-        Self { backup: base.name, label: base.label, pieces: Vec::new(), stranded: None }
+    pub(super) fn of(backup: &FullBackup) -> Self {
+        Self { backup: backup.name, label: backup.label, pieces: Vec::new(), after_gap: None }
     }
 
     pub(super) fn revision(&self) -> i64 {
@@ -65,9 +71,9 @@ impl Stretch {
         self.pieces.split_at(self.pieces.array_windows().rposition(takes_over).map_or(0, |at| at + 1)).1
     }
 
-    /// Returns the refusal of anything after the stretch, if a piece is missing there.
+    /// Returns the refusal of anything after the path, if a piece is missing there.
     pub(super) fn missing(&self) -> Option<String> {
-        let next = self.stranded?;
+        let next = self.after_gap?;
         let number = self.pieces.last().map_or(next.number.saturating_sub(1), |last| last.number + 1);
         Some(format!("piece {number:012} is missing before {next}. {}", self.last_reachable()))
     }
@@ -81,31 +87,32 @@ pub(super) fn last_reachable(millis: u64, revision: i64) -> String {
     format!("The last reachable time is {}, at revision {revision}", time(millis))
 }
 
-/// One history.
-pub(crate) struct Line<'a> {
+/// The uploads of one timeline and its ancestors, within their cluster.
+pub(crate) struct History<'a> {
     pub(super) catalog: &'a Catalog,
     pub(super) branch: Branch,
     /// The last revision of each of its timelines.
     pub(super) timelines: BTreeMap<u64, i64>,
-    /// The parts of each chain. None is empty.
-    pub(super) chains: Vec<Vec<Step>>,
-    pub(super) bases: Vec<Base>,
+    /// The parts of each chain, oldest first. No chain is empty.
+    pub(super) chains: Vec<Vec<UsedPart>>,
+    /// Oldest first: by chain, and then by revision.
+    pub(super) backups: Vec<FullBackup>,
 }
 
-impl<'a> Line<'a> {
+impl<'a> History<'a> {
     /// Returns the history that ends at `end`.
     pub(crate) fn new(lineage: &Lineage<'a>, end: Point) -> Result<Self, Undecided> {
         let (catalog, branch) = (lineage.catalog, end.branch);
         let timelines = lineage.ancestry(end).map(|point| (point.branch.timeline, point.revision)).collect();
-        let mut line = Self { catalog, branch, timelines, chains: Vec::new(), bases: Vec::new() };
-        for parts in catalog.parts.chunk_by(|a, b| a.chain == b.chain) {
-            let steps = line.steps(parts)?;
-            line.chains.extend((!steps.is_empty()).then_some(steps));
+        let mut history = Self { catalog, branch, timelines, chains: Vec::new(), backups: Vec::new() };
+        for all in catalog.parts.chunk_by(|a, b| a.chain == b.chain) {
+            let parts = history.order_parts(all)?;
+            history.chains.extend((!parts.is_empty()).then_some(parts));
         }
         // The parts were sorted by chain, which is the order in which one leader has begun them.
-        line.chains.sort_by_key(|steps| steps.last().map(|step| step.part.branch()));
-        line.bases = line.bases();
-        Ok(line)
+        history.chains.sort_by_key(|parts| parts.last().map(|used| used.part.branch()));
+        history.backups = history.order_backups();
+        Ok(history)
     }
 
     /// Returns the history of a branch to its end.
@@ -121,26 +128,30 @@ impl<'a> Line<'a> {
 
     /// Orders the parts of a chain. Like a log of Raft, it is read backwards from the newest leader. That leaves out what
     /// a deposed leader has uploaded late.
-    fn steps(&self, parts: &[Part]) -> Result<Vec<Step>, Undecided> {
-        let step = |part: &Part| {
-            Some(Step { part: *part, end: u64::MAX, last: self.last_of(part.branch(), part.revision)? })
+    fn order_parts(&self, all: &[Part]) -> Result<Vec<UsedPart>, Undecided> {
+        let used = |part: &Part| {
+            Some(UsedPart {
+                part: *part,
+                end_number: u64::MAX,
+                last_revision: self.last_of(part.branch(), part.revision)?,
+            })
         };
-        let (mut rest, mut steps) = (parts.iter().filter_map(step).collect::<Vec<_>>(), Vec::<Step>::new());
+        let (mut rest, mut parts) = (all.iter().filter_map(used).collect::<Vec<_>>(), Vec::<UsedPart>::new());
         while let Some(newest) = rest.pop() {
-            let Some(next) = steps.last().map(|step| step.part) else {
-                steps.extend((!self.pieces(&newest)?.is_empty()).then_some(newest));
+            let Some(next) = parts.last().map(|used| used.part) else {
+                parts.extend((!self.pieces(&newest)?.is_empty()).then_some(newest));
                 continue;
             };
             if newest.part.number >= next.number {
                 continue;
             }
-            let mut found = Step { end: next.number, ..newest };
+            let mut found = UsedPart { end_number: next.number, ..newest };
             if !next.continues(&newest.part) {
-                let is_near = |step: &&Step| {
-                    (1..=limits::PART_PIECES + 1).contains(&next.number.wrapping_sub(step.part.number))
+                let is_near = |used: &&UsedPart| {
+                    (1..=limits::PART_PIECES + 1).contains(&next.number.wrapping_sub(used.part.number))
                 };
                 for rival in [&newest].into_iter().chain(rest.iter().rev()).filter(is_near) {
-                    let rival = Step { end: next.number, ..*rival };
+                    let rival = UsedPart { end_number: next.number, ..*rival };
                     if self
                         .pieces(&rival)?
                         .last()
@@ -150,15 +161,15 @@ impl<'a> Line<'a> {
                         break;
                     }
                 }
-                rest.truncate(rest.partition_point(|step| step.part < found.part));
+                rest.truncate(rest.partition_point(|used| used.part < found.part));
             }
-            steps.push(found);
+            parts.push(found);
         }
-        steps.reverse();
-        Ok(steps)
+        parts.reverse();
+        Ok(parts)
     }
 
-    fn bases(&self) -> Vec<Base> {
+    fn order_backups(&self) -> Vec<FullBackup> {
         let own = || self.catalog.backups.iter().filter(|name| name.cluster == self.branch.cluster);
         let belongs = |name: &&Name| self.last_of(self.catalog.branch_of(name), name.revision).is_some();
         let mut names: Vec<&Name> = own().filter(belongs).collect();
@@ -166,18 +177,18 @@ impl<'a> Line<'a> {
             // They have lost their labels. A restore still compares their last change with the pieces.
             names.extend(own().filter(|name| !self.catalog.labels.contains_key(name)));
         }
-        let base = |name: &Name| {
-            let continues = |steps: &Vec<Step>| {
-                steps.first().is_some_and(|step| self.is_continued(name, &step.part.chain))
+        let backup = |name: &Name| {
+            let continues = |parts: &Vec<UsedPart>| {
+                parts.first().is_some_and(|used| self.is_continued(name, &used.part.chain))
             };
             let label = self.catalog.labels.get(name).copied().unwrap_or_default();
-            Base { name: *name, label, chain: self.chains.iter().rposition(continues) }
+            FullBackup { name: *name, label, chain: self.chains.iter().rposition(continues) }
         };
-        let mut bases: Vec<Base> = names.into_iter().map(base).collect();
-        bases.sort_by_key(|Base { name, label, chain }| {
+        let mut backups: Vec<FullBackup> = names.into_iter().map(backup).collect();
+        backups.sort_by_key(|FullBackup { name, label, chain }| {
             (*chain, name.revision, label.timeline, label.index, *name)
         });
-        bases
+        backups
     }
 
     /// Returns whether a chain can continue a backup. Before the first timeline, revisions may have gone back, and only
@@ -190,22 +201,26 @@ impl<'a> Line<'a> {
 
     /// Returns whether the history has a backup that this chain continues.
     pub(crate) fn has_backup_for(&self, chain: &Chain) -> bool {
-        self.bases.iter().any(|base| self.is_continued(&base.name, chain))
+        self.backups.iter().any(|backup| self.is_continued(&backup.name, chain))
     }
 
     pub(crate) fn newest_backup(&self) -> Option<Name> {
-        self.bases.last().map(|base| base.name)
+        self.backups.last().map(|backup| backup.name)
     }
 
-    pub(super) fn pieces(&self, step: &Step) -> Result<&'a [PieceName], Undecided> {
-        let all = self.catalog.pieces(step.part)?;
-        Ok(all.split_at(all.partition_point(|piece| piece.number < step.end && piece.to <= step.last)).0)
+    pub(super) fn pieces(&self, used: &UsedPart) -> Result<&'a [PieceName], Undecided> {
+        let all = self.catalog.pieces(used.part)?;
+        Ok(all
+            .split_at(
+                all.partition_point(|piece| piece.number < used.end_number && piece.to <= used.last_revision),
+            )
+            .0)
     }
 
     /// Returns the last piece of each chain, the newest chain first.
     fn last_pieces(&self) -> impl Iterator<Item = PieceName> {
         // Ordering the chain has listed them.
-        self.chains.iter().rev().filter_map(|steps| self.pieces(steps.last()?).ok()?.last().copied())
+        self.chains.iter().rev().filter_map(|parts| self.pieces(parts.last()?).ok()?.last().copied())
     }
 
     pub(crate) fn last_piece(&self) -> Option<PieceName> {
@@ -213,63 +228,67 @@ impl<'a> Line<'a> {
     }
 
     /// Returns the parts that continue a backup.
-    pub(super) fn steps_after(&self, base: &Base) -> &[Step] {
-        let steps = base.chain.and_then(|chain| self.chains.get(chain)).map_or(&[][..], Vec::as_slice);
+    pub(super) fn parts_after(&self, backup: &FullBackup) -> &[UsedPart] {
+        let parts = backup.chain.and_then(|chain| self.chains.get(chain)).map_or(&[][..], Vec::as_slice);
         // A piece that ends at the backup's revision may have later leases.
-        steps
-            .split_at(steps.partition_point(|step| step.part.revision < base.name.revision).saturating_sub(1))
+        parts
+            .split_at(
+                parts.partition_point(|used| used.part.revision < backup.name.revision).saturating_sub(1),
+            )
             .1
     }
 
     /// Returns a backup with its pieces, at least up to the revision `until`.
-    pub(super) fn stretch(&self, base: &Base, until: i64) -> Result<Stretch, Undecided> {
-        let (backup, steps) =
-            (base.name, self.steps_after(base).iter().take_while(|step| step.part.revision <= until));
-        self.catalog.require(steps.clone().map(|step| step.part))?;
-        let mut stretch = Stretch::of(base);
-        for step in steps {
-            for piece in self.pieces(step)?.iter().filter(|piece| piece.to >= backup.revision) {
-                if !stretch.pieces.last().map_or(piece.from <= backup.revision, |last| piece.continues(last))
+    pub(super) fn path(&self, backup: &FullBackup, until: i64) -> Result<RestorePath, Undecided> {
+        let parts = self.parts_after(backup).iter().take_while(|used| used.part.revision <= until);
+        self.catalog.require(parts.clone().map(|used| used.part))?;
+        let mut path = RestorePath::of(backup);
+        for used in parts {
+            for piece in self.pieces(used)?.iter().filter(|piece| piece.to >= backup.name.revision) {
+                if !path
+                    .pieces
+                    .last()
+                    .map_or(piece.from <= backup.name.revision, |last| piece.continues(last))
                 {
-                    if piece.from > backup.revision || piece.millis > backup.millis() {
-                        return Ok(Stretch { stranded: Some(*piece), ..stretch });
+                    if piece.from > backup.name.revision || piece.millis > backup.name.millis() {
+                        return Ok(RestorePath { after_gap: Some(*piece), ..path });
                     }
                     // The missing piece had only leases and users, which the backup has too.
-                    stretch.pieces.clear();
+                    path.pieces.clear();
                 }
-                stretch.pieces.push(*piece);
+                path.pieces.push(*piece);
             }
         }
-        Ok(stretch)
+        Ok(path)
     }
 
-    /// Returns the way to the newest state; `None` if the history has no backup.
-    pub(super) fn newest(&self) -> Result<Option<Stretch>, Undecided> {
-        let Some(base) = self.bases.last() else { return Ok(None) };
-        let stretch = self.stretch(base, i64::MAX)?;
-        let later = self.chains.len() - base.chain.map_or(0, |chain| chain + 1);
+    /// Returns the path to the newest state; `None` if the history has no backup.
+    pub(super) fn newest(&self) -> Result<Option<RestorePath>, Undecided> {
+        let Some(backup) = self.backups.last() else { return Ok(None) };
+        let path = self.path(backup, i64::MAX)?;
+        let later = self.chains.len() - backup.chain.map_or(0, |chain| chain + 1);
         // A chain whose first backup was still being written holds no more than the state before it.
-        let unbased = self.last_pieces().take(later).find(|piece| piece.to != stretch.revision());
+        let unbased = self.last_pieces().take(later).find(|piece| piece.to != path.revision());
         let unbased =
-            unbased.map(|piece| format!("no full backup precedes {piece}. {}", stretch.last_reachable()));
-        match stretch.missing().or(unbased) {
+            unbased.map(|piece| format!("no full backup precedes {piece}. {}", path.last_reachable()));
+        match path.missing().or(unbased) {
             Some(why) => Err(Undecided::Refused(why)),
-            None => Ok(Some(stretch)),
+            None => Ok(Some(path)),
         }
     }
 
     /// Returns one upload of each writer that the newest state needs: the backup, and each leader's first piece.
     pub(crate) fn one_upload_per_writer(&self) -> Result<Vec<String>, Undecided> {
-        let Some(stretch) = self.newest()? else { return Ok(Vec::new()) };
-        let firsts = stretch.needed().chunk_by(|a, b| a.part.term == b.part.term).filter_map(<[_]>::first);
-        Ok([stretch.backup.to_string()].into_iter().chain(firsts.map(ToString::to_string)).collect())
+        let Some(path) = self.newest()? else { return Ok(Vec::new()) };
+        let firsts = path.needed().chunk_by(|a, b| a.part.term == b.part.term).filter_map(<[_]>::first);
+        Ok([path.backup.to_string()].into_iter().chain(firsts.map(ToString::to_string)).collect())
     }
 
     /// Returns for each chain the last backup at or before a revision, the newest first.
-    pub(super) fn bases_before(&self, revision: i64) -> Vec<&Base> {
-        let mut found: Vec<&Base> =
-            self.bases.iter().rev().filter(|base| base.name.revision <= revision).collect();
-        found.dedup_by_key(|base| base.chain);
+    pub(super) fn backups_before(&self, revision: i64) -> Vec<&FullBackup> {
+        let mut found: Vec<&FullBackup> =
+            self.backups.iter().rev().filter(|backup| backup.name.revision <= revision).collect();
+        found.dedup_by_key(|backup| backup.chain);
         found
     }
 }
