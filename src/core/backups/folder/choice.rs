@@ -117,14 +117,14 @@ pub(crate) fn reachable(
     let newest = Undecided::caught(choose(&lineage, Wanted::default(), now))?;
     let chosen = Undecided::caught(chosen_tip(&lineage, None))?.ok();
     let histories = chosen.map_or(Ok(Vec::new()), |tip| histories(&lineage, tip, None))?;
-    let mut found = Times::new(&histories, now)?.reach(0..usize::MAX)?;
+    let mut found = Times::new(&histories, now)?.ranges(0..usize::MAX)?;
     let past = chosen.map(|tip| lineage.past(tip));
     for tip in lineage.tips(None) {
         let is_shown = histories.iter().any(|history| history.branch.cluster == tip.branch.cluster)
             && past.as_ref().is_some_and(|past| past.contains(lineage.last_change(tip)));
         if !is_shown {
-            let own = Times::new(&[History::whole(&lineage, tip.branch)?], now)?.reach(0..usize::MAX)?;
-            found.extend(own.into_iter().map(|reach| RestorableRange { branch: Some(tip.branch), ..reach }));
+            let own = Times::new(&[History::whole(&lineage, tip.branch)?], now)?.ranges(0..usize::MAX)?;
+            found.extend(own.into_iter().map(|range| RestorableRange { branch: Some(tip.branch), ..range }));
         }
     }
     found.sort_unstable();

@@ -58,15 +58,16 @@ impl RestorePath {
         self.pieces.last().map_or(self.backup.millis(), |piece| piece.millis)
     }
 
-    /// Returns the pieces that a restore reads. If a leader had taken over before the backup, that has all that earlier
-    /// leaders uploaded. Their pieces may need a key that was given up.
+    /// Returns the pieces that a restore reads. If a leader had taken over before the backup, the backup has all that
+    /// earlier leaders uploaded. Their pieces may need a key that was given up, and retention removes them.
     pub(super) fn needed(&self) -> &[PieceName] {
         let (backup, timeline) = (self.backup, self.label.timeline);
         let takes_over = |[before, first]: &[PieceName; 2]| {
-            before.part.term != first.part.term
-                && first.part.term <= timeline
+            let is_new_leader = before.part.term != first.part.term;
+            let began_before_backup = first.part.term <= timeline
                 && first.from <= backup.revision
-                && first.millis <= backup.millis()
+                && first.millis <= backup.millis();
+            is_new_leader && began_before_backup
         };
         self.pieces.split_at(self.pieces.array_windows().rposition(takes_over).map_or(0, |at| at + 1)).1
     }
@@ -136,37 +137,47 @@ impl<'a> History<'a> {
                 last_revision: self.last_of(part.branch(), part.revision)?,
             })
         };
-        let (mut rest, mut parts) = (all.iter().filter_map(used).collect::<Vec<_>>(), Vec::<UsedPart>::new());
+        let mut rest: Vec<UsedPart> = all.iter().filter_map(used).collect();
+        let mut parts = Vec::<UsedPart>::new();
         while let Some(newest) = rest.pop() {
             let Some(next) = parts.last().map(|used| used.part) else {
                 parts.extend((!self.pieces(&newest)?.is_empty()).then_some(newest));
                 continue;
             };
-            if newest.part.number >= next.number {
+            let is_late = newest.part.number >= next.number;
+            if is_late {
                 continue;
             }
             let mut found = UsedPart { end_number: next.number, ..newest };
             if !next.continues(&newest.part) {
-                let is_near = |used: &&UsedPart| {
-                    (1..=limits::PART_PIECES + 1).contains(&next.number.wrapping_sub(used.part.number))
-                };
-                for rival in [&newest].into_iter().chain(rest.iter().rev()).filter(is_near) {
-                    let rival = UsedPart { end_number: next.number, ..*rival };
-                    if self
-                        .pieces(&rival)?
-                        .last()
-                        .is_some_and(|last| (last.number + 1, last.to) == (next.number, next.revision))
-                    {
-                        found = rival;
-                        break;
-                    }
-                }
+                let candidates = [&newest].into_iter().chain(rest.iter().rev());
+                found = self.predecessor(next, candidates)?.unwrap_or(found);
                 rest.truncate(rest.partition_point(|used| used.part < found.part));
             }
             parts.push(found);
         }
         parts.reverse();
         Ok(parts)
+    }
+
+    /// Returns the first of these parts that has the piece right before `next`. The leader of `next` may not have seen the
+    /// uploads of the leader before it.
+    fn predecessor<'p>(
+        &self,
+        next: Part,
+        candidates: impl Iterator<Item = &'p UsedPart>,
+    ) -> Result<Option<UsedPart>, Undecided> {
+        let is_near = |used: &&UsedPart| {
+            (1..=limits::PART_PIECES + 1).contains(&next.number.wrapping_sub(used.part.number))
+        };
+        let precedes_next = |last: &PieceName| (last.number + 1, last.to) == (next.number, next.revision);
+        for candidate in candidates.filter(is_near) {
+            let candidate = UsedPart { end_number: next.number, ..*candidate };
+            if self.pieces(&candidate)?.last().is_some_and(precedes_next) {
+                return Ok(Some(candidate));
+            }
+        }
+        Ok(None)
     }
 
     fn order_backups(&self) -> Vec<FullBackup> {
@@ -210,11 +221,8 @@ impl<'a> History<'a> {
 
     pub(super) fn pieces(&self, used: &UsedPart) -> Result<&'a [PieceName], Undecided> {
         let all = self.catalog.pieces(used.part)?;
-        Ok(all
-            .split_at(
-                all.partition_point(|piece| piece.number < used.end_number && piece.to <= used.last_revision),
-            )
-            .0)
+        let belongs = |piece: &PieceName| piece.number < used.end_number && piece.to <= used.last_revision;
+        Ok(all.split_at(all.partition_point(belongs)).0)
     }
 
     /// Returns the last piece of each chain, the newest chain first.
@@ -231,11 +239,8 @@ impl<'a> History<'a> {
     pub(super) fn parts_after(&self, backup: &FullBackup) -> &[UsedPart] {
         let parts = backup.chain.and_then(|chain| self.chains.get(chain)).map_or(&[][..], Vec::as_slice);
         // A piece that ends at the backup's revision may have later leases.
-        parts
-            .split_at(
-                parts.partition_point(|used| used.part.revision < backup.name.revision).saturating_sub(1),
-            )
-            .1
+        let begun_before = parts.partition_point(|used| used.part.revision < backup.name.revision);
+        parts.split_at(begun_before.saturating_sub(1)).1
     }
 
     /// Returns a backup with its pieces, at least up to the revision `until`.
@@ -245,12 +250,11 @@ impl<'a> History<'a> {
         let mut path = RestorePath::of(backup);
         for used in parts {
             for piece in self.pieces(used)?.iter().filter(|piece| piece.to >= backup.name.revision) {
-                if !path
-                    .pieces
-                    .last()
-                    .map_or(piece.from <= backup.name.revision, |last| piece.continues(last))
-                {
-                    if piece.from > backup.name.revision || piece.millis > backup.name.millis() {
+                let begins_in_backup = piece.from <= backup.name.revision;
+                let continues = path.pieces.last().map_or(begins_in_backup, |last| piece.continues(last));
+                if !continues {
+                    let backup_covers_gap = begins_in_backup && piece.millis <= backup.name.millis();
+                    if !backup_covers_gap {
                         return Ok(RestorePath { after_gap: Some(*piece), ..path });
                     }
                     // The missing piece had only leases and users, which the backup has too.
@@ -277,7 +281,7 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Returns one upload of each writer that the newest state needs: the backup, and each leader's first piece.
+    /// Returns one upload of each writer that the newest state needs: the backup, and each timeline's first piece.
     pub(crate) fn one_upload_per_writer(&self) -> Result<Vec<String>, Undecided> {
         let Some(path) = self.newest()? else { return Ok(Vec::new()) };
         let firsts = path.needed().chunk_by(|a, b| a.part.term == b.part.term).filter_map(<[_]>::first);

@@ -8,7 +8,7 @@
 //! | `catalog` | what a folder holds |
 //! | `lineage` | which history continues which, and which one a restore takes |
 //! | `history` | the backups and pieces of one history |
-//! | `times` | the times that select a state |
+//! | `windows`, `times` | which times in the names can be trusted; the state that a time selects |
 //! | `at`, `choice` | what a user asks for, and the uploads that lead to it |
 //! | `audit`, `retention` | whether a restore gives a cluster's newest upload; what may be removed |
 //! | `ledger`, `backlog`, `tip` | what goes into the next pieces, and their names |
@@ -41,6 +41,7 @@ mod saved;
 mod tests;
 mod times;
 mod tip;
+mod windows;
 
 pub(crate) use at::{At, Only, Wanted};
 pub(crate) use audit::{Expected, Verdict, audit};
