@@ -332,9 +332,10 @@ impl Connection {
         if !steering.admits(request.uri().path()) {
             return Err(Box::pin(steering.refuse_stream()).await);
         }
-        if let Some(response) =
-            steering.answer(methods::call(api, &self.answers, request.map(RequestBody::Wire)).await)
-        {
+        if let Some(response) = steering.answer(
+            methods::call(api, &self.answers, request.map(RequestBody::Wire)).await,
+            &self.api.context,
+        ) {
             return Ok(response);
         }
         Err(Box::pin(steering.refuse_stream()).await)

@@ -443,16 +443,19 @@ async fn a_change_that_was_applied_is_not_reported_as_refused() {
 async fn the_link_is_judged_also_while_the_member_catches_up() {
     let (cluster, members) = start(3).await;
     let (leader, member) = (members[0], members[2]);
-    let says = |text| cluster.node(member).health().clauses.iter().any(|clause| clause.detail.contains(text));
-    drop_links(&cluster, &members, BOTH_WAYS);
-    Kv::put(&cluster.connection(leader), "k", noise(0, 4_000)).await.unwrap();
-    advance(10 * SECOND).await;
-    cluster.links_to(member, &PEER_PORTS, |link| link.requests.largest_packet = Some(1_400));
-    drop_links(&cluster, &members, NONE);
-    advance(10 * SECOND).await;
-    assert!(says("has not caught up"));
+    let says = |text| {
+        let clauses = cluster.node(member).health().clauses;
+        assert!(clauses.iter().any(|clause| clause.detail.contains(text)), "{clauses:?}");
+    };
     drop_links(&cluster, &members, BOTH_WAYS);
     advance(NOTICED).await;
-    assert!(says("does not hear the leader"));
+    cluster.links_to(member, &PEER_PORTS, |link| link.requests.largest_packet = Some(1_400));
+    Kv::put(&cluster.connection(leader), "k", noise(0, 4_000)).await.unwrap();
+    drop_links(&cluster, &members, NONE);
+    advance(10 * SECOND).await;
+    says("has not caught up");
+    drop_links(&cluster, &members, BOTH_WAYS);
+    advance(NOTICED).await;
+    says("does not hear the leader");
     cluster.shutdown().await;
 }

@@ -33,7 +33,6 @@ pub(in crate::core::api) fn failure_of_older_call(api: &Context, method: Unary, 
 
 /// Decides whether one gRPC call is sent to another member.
 pub(in crate::core::api) struct Steering<'a> {
-    api: &'a Context,
     connection: Option<&'a Reconnection>,
     /// The stage at the beginning of the call.
     stage: Stage,
@@ -43,11 +42,11 @@ pub(in crate::core::api) struct Steering<'a> {
 
 impl<'a> Steering<'a> {
     pub(in crate::core::api) fn new(
-        api: &'a Context,
+        api: &Context,
         connection: Option<&'a Reconnection>,
         is_library: bool,
     ) -> Self {
-        Self { api, connection, stage: api.dismissal.stage(), is_repeated: is_library }
+        Self { connection, stage: api.dismissal.stage(), is_repeated: is_library }
     }
 
     /// Returns whether the call may begin. A watch would be silent at a member that gets no entries.
@@ -65,11 +64,12 @@ impl<'a> Steering<'a> {
     pub(in crate::core::api) fn answer(
         &self,
         response: Response<AnswerBody>,
+        api: &Context,
     ) -> Option<Response<AnswerBody>> {
-        let was_cut_off = || self.stage > Stage::Linked || self.api.dismissal.is_cut_off();
+        let was_cut_off = || self.stage > Stage::Linked || api.dismissal.is_cut_off();
         match self.connection.filter(|_| needs_leader(response.headers()) && was_cut_off()) {
             Some(_) if self.is_repeated => return None,
-            Some(connection) => end_connection(self.api, connection),
+            Some(connection) => end_connection(api, connection),
             None => {}
         }
         Some(response)
