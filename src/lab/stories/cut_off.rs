@@ -333,7 +333,9 @@ async fn a_second_fault_costs_a_sound_minute_unless_the_member_is_needed() {
         drop_links(cluster, &members, NONE);
         Instant::now()
     };
-    for (least, most) in [(Duration::ZERO, 4 * SECOND), (RELAPSE_TIME - SECOND, RELAPSE_TIME + 4 * SECOND)] {
+    for (least, most) in
+        [(Duration::ZERO, 4 * SECOND), (RELAPSE_TIME.saturating_sub(SECOND), RELAPSE_TIME + 4 * SECOND)]
+    {
         let mended = fault(&cluster).await;
         advance(least).await;
         assert!(is_cut_off(&cluster, member));
