@@ -55,7 +55,7 @@ impl InUse {
         let Some(file) = file else { return Self { is_file_unusable: true, ..self.clone() } };
         let (used, found) = (self.keys.names(), file.names());
         let has_used_key = found.iter().any(|name| used.contains(name));
-        let keys = if has_used_key { self.keys.clone() } else { Arc::new(self.keys.with(file)) };
+        let keys = if has_used_key { self.keys.clone() } else { self.keys.with(file) };
         let in_file = keys.names().into_iter().filter(|name| found.contains(name)).collect();
         Self { keys, in_file, is_file_unusable: false }
     }

@@ -81,13 +81,13 @@ impl Keys {
     }
 
     /// Returns these keys together with `newer` ones. If age or the limit does not allow that, these only decrypt.
-    pub(super) fn with(&self, newer: &Self) -> Self {
+    pub(super) fn with(&self, newer: &Self) -> Arc<Self> {
         let both = [&newer.used[..], &self.used].concat();
         let is_one_kind = both.array_windows().all(|[one, next]| one.is_post_quantum == next.is_post_quantum);
         if is_one_kind && both.len() <= limits::BACKUP_KEYS {
-            Self { used: both, retired: self.retired.clone() }
+            Arc::new(Self { used: both, retired: self.retired.clone() })
         } else {
-            Self { used: newer.used.clone(), retired: self.used.clone() }
+            Arc::new(Self { used: newer.used.clone(), retired: self.used.clone() })
         }
     }
 

@@ -1,6 +1,7 @@
 //! Stands in for `keys` without the feature `encryption`: no key file can be read.
 
 use std::io::{self, Read};
+use std::sync::Arc;
 
 pub(super) enum Keys {}
 
@@ -9,7 +10,7 @@ impl Keys {
         Err(super::WITHOUT_ENCRYPTION.into())
     }
 
-    pub(super) fn with(&self, _: &Self) -> Self {
+    pub(super) fn with(&self, _: &Self) -> Arc<Self> {
         match *self {}
     }
 
