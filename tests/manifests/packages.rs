@@ -89,6 +89,7 @@ fn a_build_argument_selects_the_quicker_profile() {
     assert!(stage.any(|line| line == "ARG BUILD_PROFILE=dist"));
     assert!(stage.any(|line| line.contains("$(packages/binary ")));
     assert!(stdout(&build(&[])).ends_with("/dist/setstone\n"));
+    assert!(lines("docs/installing.md").iter().any(|line| line.contains("--build-arg BUILD_PROFILE=quick ")));
     let quick = build(&[("BUILD_PROFILE", "quick")]);
     assert!(stdout(&quick).ends_with("/quick/setstone\n"), "{quick:?}");
     assert_fails(&build(&[("BUILD_PROFILE", "fast")]), 2, "use dist or quick");

@@ -14,8 +14,13 @@ pub fn has_private_key(text: &str) -> bool {
 }
 
 fn without_private_keys(text: &str) -> String {
-    let age_key =
-        |rest: &str| rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '-').unwrap_or(rest.len());
+    let age_key = |rest: &str| {
+        let (word, _) =
+            rest.split_once(|c: char| !c.is_ascii_alphanumeric() && c != '-').unwrap_or((rest, ""));
+        // Bech32 puts a 1 before the data. Without it, the text is a name, such as that of a folder.
+        let data = word.strip_prefix("PQ-").or(word.strip_prefix("pq-")).unwrap_or(word);
+        if data.starts_with('1') && data.len() > 2 { word.len() } else { 0 }
+    };
     let text = hide_after(text, "AGE-SECRET-KEY-", age_key);
     let mut blocks = text.split("-----BEGIN");
     let mut shown = blocks.next().unwrap_or_default().to_owned();
@@ -104,9 +109,12 @@ mod tests {
         ] {
             assert_eq!(without_passwords(text), shown);
         }
-        for text in
-            ["begins with AGE-SECRET-KEY-.", "-----BEGIN CERTIFICATE-----\nMII\n-----END CERTIFICATE-----"]
-        {
+        for text in [
+            "begins with AGE-SECRET-KEY-.",
+            "s3://age-secret-key-backups",
+            "age-secret-key-1/a",
+            "-----BEGIN CERTIFICATE-----\nMII\n-----END CERTIFICATE-----",
+        ] {
             assert!(!has_private_key(text), "{text}");
         }
     }

@@ -68,11 +68,14 @@ pub(in crate::cli) struct Arguments {
     /// Flags of `etcdutl snapshot restore`, which get advice instead of the parser's guess
     #[arg(long, hide = true, aliases = ETCDUTL_FLAGS)]
     data_dir: Vec<std::ffi::OsString>,
+    /// The switches that come with them
+    #[arg(long, hide = true, alias = "mark-compacted", requires = "data_dir", action = clap::ArgAction::Count)]
+    skip_hash_check: u8,
 }
 
 /// The flags that usually come with `--data-dir`.
-const ETCDUTL_FLAGS: [&str; 4] =
-    ["name", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
+const ETCDUTL_FLAGS: [&str; 5] =
+    ["name", "bump-revision", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
 
 pub(in crate::cli) async fn run(
     arguments: &Arguments,

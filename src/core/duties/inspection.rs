@@ -201,9 +201,11 @@ impl Tenure<'_> {
         let keys = folder.places.key_names_in_file();
         let has_same_keys = self.standing.lock().checked_keys == keys;
         checked.retain(|name, _| has_same_keys && names.contains(name));
-        for name in names {
+        for (number, name) in names.into_iter().enumerate() {
             let Entry::Vacant(entry) = checked.entry(name) else { continue };
-            let has_all = match folder.has_all_keys(entry.key()).await {
+            // Without new pieces, a backup replaces the old ones only after a write.
+            let outlasts_backup = number > 0 && !self.member.world.keeping.changes;
+            let has_all = match folder.has_all_keys(entry.key(), outlasts_backup).await {
                 Err(ReadError::Place(error)) if encrypts => return Err(error),
                 // The writer of a plain backup reports if it cannot be read. The next inspection asks again.
                 Err(ReadError::Place(_)) => continue,

@@ -42,9 +42,10 @@ pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
         found.push(Code::BackupKeyUnusable.at(name, format!("it uploads nothing, because {error}")));
     }
     if status.backup_key_file_replaced {
-        found.push(
-            Code::BackupKeysDiffer.at(name, "its key file no longer has the keys to which it encrypts"),
-        );
+        found.push(Code::BackupKeysDiffer.at(
+            name,
+            "its key file is unusable, or lacks the keys to which it encrypts; correct it before a restart",
+        ));
     }
     if !status.backup_keys_lacked_by.is_empty() {
         let peers = status.backup_keys_lacked_by.join(", ");

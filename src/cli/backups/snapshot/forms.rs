@@ -15,7 +15,7 @@ use crate::core::limits;
 pub(super) enum Form {
     Plain,
     Encrypted,
-    /// Its first bytes could not be read.
+    /// Its first bytes could not be read, or are missing.
     Unknown,
 }
 
@@ -58,7 +58,8 @@ impl Forms {
         let mut forms = Self::default();
         while let Some((read, name)) = reads.next().await {
             match read {
-                Ok(is_encrypted) => {
+                Ok(None) => {}
+                Ok(Some(is_encrypted)) => {
                     forms.by_name.insert(name, if is_encrypted { Form::Encrypted } else { Form::Plain });
                 }
                 Err(error) => {

@@ -124,14 +124,14 @@ impl Folder {
     }
 
     /// Returns whether an upload is encrypted to every key that is in use and in the key file. Fails if no key
-    /// decrypts it.
-    pub(crate) async fn has_all_keys(&self, name: &str) -> Result<bool, ReadError> {
+    /// decrypts it, or with `needs_key_of_file` if none of those does.
+    pub(crate) async fn has_all_keys(&self, name: &str, needs_key_of_file: bool) -> Result<bool, ReadError> {
         let place = self.place.join(name);
-        Box::pin(self.places.has_all_keys(&place, self.download(&place).await?)).await
+        Box::pin(self.places.has_all_keys(&place, self.download(&place).await?, needs_key_of_file)).await
     }
 
     /// Returns whether an upload is encrypted, by its first bytes.
-    pub(crate) async fn is_encrypted(&self, name: &str) -> Result<bool, PlaceError> {
+    pub(crate) async fn is_encrypted(&self, name: &str) -> Result<Option<bool>, PlaceError> {
         Places::is_encrypted(self.download(&self.place.join(name)).await?).await
     }
 

@@ -202,22 +202,33 @@ impl Places {
         Ok(Decoding { source, input, decoder, failure: "it was cut or changed".into() }.run(self, place))
     }
 
-    /// Returns whether a file is encrypted. It reads only the first bytes, and needs no key.
-    pub(crate) async fn is_encrypted(file: super::ByteStream) -> Result<bool, PlaceError> {
-        Ok(peek(file.err_into().boxed(), SIGNATURE.len()).await?.0 == SIGNATURE)
+    /// Returns whether a file is encrypted; `None` if it is too short to tell. It reads only the first bytes, and needs no
+    /// key.
+    pub(crate) async fn is_encrypted(file: super::ByteStream) -> Result<Option<bool>, PlaceError> {
+        let (start, _) = peek(file.err_into().boxed(), SIGNATURE.len()).await?;
+        let is_cut = start.len() < SIGNATURE.len() && SIGNATURE.starts_with(&start);
+        Ok((!is_cut).then(|| start == SIGNATURE))
     }
 
-    /// Returns whether a file is encrypted to each of [`Places::key_names_in_file`]. Fails if no key decrypts it. It reads
-    /// only the header.
+    /// Returns whether a file is encrypted to each of [`Places::key_names_in_file`]. Fails if no key decrypts it, or
+    /// with `needs_key_of_file` if none of those does. It reads only the header.
     pub(crate) async fn has_all_keys(
         &self,
         place: &Place,
         file: super::ByteStream,
+        needs_key_of_file: bool,
     ) -> Result<bool, ReadError> {
         let (Some(start), _) = header(place, file.err_into().boxed()).await? else { return Ok(false) };
         self.decrypt(place, io::Cursor::new(start.clone())).await?;
         let Some(InUse { keys, in_file, .. }) = self.in_use() else { return Ok(false) };
-        Ok(self.blocking(place, move || Ok(keys.each_decrypts(&in_file, &start))).await?)
+        let each = move || Ok(in_file.chunks(1).map(|name| keys.each_decrypts(name, &start)).collect());
+        let decrypts: Vec<bool> = self.blocking(place, each).await?;
+        if needs_key_of_file && !decrypts.contains(&true) {
+            let why =
+                "the key file no longer has its key. Write any key, so that the next backup does without it";
+            return Err(ReadError::NoKey(place.error(Remedy::Change, why)));
+        }
+        Ok(!decrypts.contains(&false))
     }
 
     async fn decrypt(

@@ -161,3 +161,25 @@ async fn a_member_takes_the_keys_of_a_file_that_has_lost_all_in_use() {
         assert_eq!(whole(&read.unwrap()), content);
     }
 }
+
+#[tokio::test]
+async fn the_first_keys_still_decrypt_after_two_changes_that_do_not_fit() {
+    let (disk, first) = (OnDisk::new(), classic());
+    let (member, file) = (member_with(&disk, &first).await, encrypt(&first, &backup(9)).await);
+    for key in [post_quantum(), classic()] {
+        disk.write("keys", key.as_bytes());
+        member.compare_key_file().await;
+    }
+    member.fetch_content(&disk.write("backup", &file), &disk.spool()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_file_that_ends_within_the_signature_is_not_called_plain() {
+    let disk = OnDisk::new();
+    for (content, expected) in
+        [(&b""[..], None), (b"age-enc", None), (b"abc", Some(false)), (super::SIGNATURE, Some(true))]
+    {
+        let file = Places::real().read(&disk.write("backup", content)).await.unwrap();
+        assert_eq!(Places::is_encrypted(file).await.unwrap(), expected);
+    }
+}

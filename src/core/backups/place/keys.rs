@@ -40,6 +40,9 @@ impl Key {
     }
 }
 
+/// Maximum number of keys that only decrypt: those of four full files.
+const RETIRED_KEYS: usize = 4 * limits::BACKUP_KEYS;
+
 /// One or more private keys.
 pub(crate) struct Keys {
     used: Vec<Arc<Key>>,
@@ -87,7 +90,8 @@ impl Keys {
         if is_one_kind && both.len() <= limits::BACKUP_KEYS {
             Arc::new(Self { used: both, retired: self.retired.clone() })
         } else {
-            Arc::new(Self { used: newer.used.clone(), retired: self.used.clone() })
+            let retired = self.used.iter().chain(&self.retired).take(RETIRED_KEYS).cloned().collect();
+            Arc::new(Self { used: newer.used.clone(), retired })
         }
     }
 

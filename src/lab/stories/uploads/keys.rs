@@ -254,3 +254,25 @@ async fn without_encryption_a_leader_replaces_an_encrypted_backup() {
     folder.use_key("");
     assert_eq!((folder.newest().await.value("a"), codes(&cluster)), (&b"1"[..], [].into()));
 }
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn old_changes_that_the_new_key_file_does_not_restore_are_a_problem() {
+    let (mut folder, right) = (Folder::new(), new_key());
+    let mut cluster = folder.found_encrypted(1, &new_key(), |_| ()).await;
+    folder.reaches(put(&cluster, "a", "1").await, UPLOAD).await;
+    cluster.stop(0).await;
+    full_backups_only(&mut cluster.configs[0]);
+    settings(&mut cluster.configs[0]).every = 120 * SECOND;
+    cluster.start_again(0).await;
+    advance(AUDIT).await;
+    write_keys(&cluster.hosts[0], &[&right]);
+    advance(TAKE_KEYS + AUDIT).await;
+    folder.use_key(&right);
+    assert!(folder.fetch(Wanted::default()).await.is_err());
+    assert!(codes(&cluster).contains("backup_unusable"));
+    put(&cluster, "a", "2").await;
+    shows(&cluster, &[], 120 * SECOND + 2 * AUDIT).await;
+    assert_eq!(folder.newest().await.value("a"), b"2");
+    cluster.shutdown().await;
+}
