@@ -40,6 +40,28 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
+    /// Returns whether the run begins with changes of unknown time, of which a piece may be missing. All their pieces have
+    /// the time of the look that found them, but only the last one ends with the state at that time.
+    fn has_incomplete_start(&self) -> Result<bool, Undecided> {
+        let first = first_filled(self.history, self.parts.iter())?.first();
+        let Some(first) = first.filter(|first| first.from < first.to) else { return Ok(false) };
+        // If the run's last pieces are missing, only the next run shows it.
+        let parts = self.history.chains.get(self.chain).into_iter().flatten();
+        let mut last = first;
+        for used in parts.skip_while(|used| used.part != first.part) {
+            for piece in self.history.pieces(used)?.iter().filter(|piece| *piece != first) {
+                if !piece.continues(last) {
+                    return Ok(true);
+                }
+                if piece.millis != first.millis {
+                    return Ok(false);
+                }
+                last = piece;
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns the last piece up to a time, and the one after it. It lists only the parts of a bisection.
     fn around(&self, millis: u64) -> Result<Option<(PieceName, Option<PieceName>)>, Undecided> {
         let (mut parts, mut after) = (self.parts, None);
@@ -73,9 +95,11 @@ impl Run<'_> {
         for backup in [preferred, backups().next_back()].into_iter().flatten() {
             let mut path = self.history.path(backup, piece.to)?;
             path.pieces.retain(|kept| kept.number <= piece.number);
-            match path.pieces.last() {
+            let is_own = |last: &&PieceName| self.parts.iter().any(|used| used.part == last.part);
+            match path.pieces.last().filter(is_own) {
                 Some(last) if *last == piece => return Ok(Some((path, next))),
-                // Large changes of one moment are several pieces, of which a later one is missing.
+                // A later piece of this look is missing. Its changes are newer than the look before, so within the
+                // accuracy. That does not hold for changes of unknown time, but the window leaves those out.
                 Some(last) if last.millis == millis => return Ok(Some((path, None))),
                 _ => {}
             }
@@ -155,7 +179,11 @@ impl<'a> Times<'a> {
                 runs.push(Run { history, chain, parts, last: *last, window: None });
             }
         }
-        runs.iter_mut().zip(windows(&claims, now)).for_each(|(run, window)| run.window = window);
+        for ((run, claim), window) in runs.iter_mut().zip(&claims).zip(windows(&claims, now)) {
+            let earliest = claim.times.from + u64::from(run.has_incomplete_start()?);
+            let window = window.map(|window| Window { from: window.from.max(earliest), ..window });
+            run.window = window.filter(|window| !window.is_empty());
+        }
         Ok(runs)
     }
 

@@ -197,6 +197,47 @@ fn a_missing_piece_is_refused_unless_a_backup_follows_it() {
     }
 }
 
+/// Returns the times that `snapshot list` shows.
+fn listed_times(catalog: &Catalog) -> Vec<(u64, u64)> {
+    reachable(catalog, NOW).unwrap().0.iter().filter_map(|range| range.millis).collect()
+}
+
+/// Returns the pieces with other times, in milliseconds.
+fn dated(pieces: Vec<PieceName>, times: &[u64]) -> Vec<PieceName> {
+    pieces.into_iter().zip(times).map(|(piece, &millis)| PieceName { millis, ..piece }).collect()
+}
+
+#[test]
+fn the_time_of_a_backlog_is_refused_if_one_of_its_pieces_is_missing() {
+    let first = chain(A, 100, 10);
+    let old = pieces(first, 1, 0, &[10, 10, 20]);
+    let backlog = dated(pieces(first, 2, 2, &[20, 30, 40, 50]), &[200_000; 3]);
+    let later = PieceName { number: 5, millis: 210_000, from: 50, to: 60, ..backlog[0] };
+    let of_next_leader = |millis| dated(pieces(first, 3, 5, &[50, 60]), &[millis])[0];
+    for next in [later, of_next_leader(210_000), of_next_leader(199_000)] {
+        let folder = |backlog| catalog(&[backup(A, 100, 10)], &[old.clone(), backlog, vec![next]]);
+        assert!(chosen(&folder(backlog.clone()), second(200)).unwrap().1 >= 50);
+        for gone in 0..backlog.len() {
+            let mut left = backlog.clone();
+            let reached = left.remove(gone).from;
+            let broken = folder(left);
+            assert!(chosen(&broken, second(200)).is_err(), "piece {gone} before {next}");
+            assert_eq!(listed_times(&broken), [(100_000, 101_000)]);
+            assert_eq!(chosen(&broken, Some(At::Revision(reached))), Ok((10, reached)));
+        }
+    }
+}
+
+#[test]
+fn changes_of_known_time_are_reachable_up_to_a_missing_piece() {
+    let times = [100_000, 101_000, 101_000, 101_000];
+    let mut left = dated(pieces(chain(A, 100, 10), 1, 0, &[10, 10, 20, 30, 40]), &times);
+    left.remove(2);
+    let broken = catalog(&[backup(A, 100, 10)], &[left]);
+    assert!(chosen(&broken, None).unwrap_err().ends_with(&format!("{}, at revision 20", time(101_000))));
+    assert_eq!(chosen(&broken, second(101)), Ok((10, 20)));
+}
+
 #[test]
 fn changes_without_their_backup_are_never_skipped_silently() {
     let chains = [pieces(chain(A, 100, 10), 1, 0, &[10, 20]), pieces(chain(A, 200, 90), 1, 0, &[90, 90, 95])];
