@@ -312,7 +312,10 @@ impl<'a> Times<'a> {
 fn join(found: &mut Vec<RestorableRange>, next: RestorableRange) {
     let touches = |last: &&mut RestorableRange| {
         let times_touch = match (last.millis, next.millis) {
-            (Some((first, to)), Some((from, _))) => (first.saturating_sub(TOLERANCE)..=to).contains(&from),
+            (Some((first, to)), Some((from, later))) => {
+                // A clock that is slightly behind may date the next range wholly before the last one.
+                (first.saturating_sub(TOLERANCE)..=to).contains(&from) && later >= first
+            }
             (one, other) => one == other,
         };
         let revisions_touch = (last.revisions.0..=last.revisions.1).contains(&next.revisions.0);

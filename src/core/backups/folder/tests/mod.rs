@@ -239,6 +239,19 @@ fn changes_of_known_time_are_reachable_up_to_a_missing_piece() {
 }
 
 #[test]
+fn the_times_between_two_leaders_are_not_listed_if_the_later_clock_is_behind() {
+    let first = chain(A, 100, 10);
+    let all = [
+        pieces(first, 1, 0, &[10, 10]),
+        dated(pieces(first, 2, 1, &[10, 10]), &[99_100]),
+        dated(pieces(first, 3, 2, &[10, 20]), &[200_000]),
+    ];
+    let catalog = catalog(&[backup(A, 100, 10)], &all);
+    assert!(chosen(&catalog, Some(At::Time(99_500))).is_err());
+    assert_eq!(listed_times(&catalog), [(99_100, 99_100), (100_000, 100_000), (200_000, 200_000)]);
+}
+
+#[test]
 fn changes_without_their_backup_are_never_skipped_silently() {
     let chains = [pieces(chain(A, 100, 10), 1, 0, &[10, 20]), pieces(chain(A, 200, 90), 1, 0, &[90, 90, 95])];
     let stranded = catalog(&[backup(A, 100, 10)], &chains);
