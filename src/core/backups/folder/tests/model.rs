@@ -341,6 +341,11 @@ impl World {
         let before = self.clock(site);
         site.ahead =
             [0, 0, 0, 900, -900, 20_000, -20_000, 7_200_000, -7_200_000][self.random.random_range(0..9)];
+        self.record_jump(site, before);
+    }
+
+    /// Records that a site has kept its keys while its clock went from `before` to its present time.
+    fn record_jump(&mut self, site: &Site, before: u64) {
         let after = self.clock(site);
         self.seen.entry(site.head().1).or_default().push((before, after.max(before)));
     }
@@ -405,7 +410,10 @@ impl World {
             77..86 if is_up => self.with(index, Self::inspect),
             86..90 if has_forks => {
                 let Site { cluster, history, timeline, parent, .. } = &self.sites[index];
-                self.sites.push(Site { parent: *parent, ..Site::new(*cluster, history.clone(), *timeline) });
+                let copy = Site { parent: *parent, ..Site::new(*cluster, history.clone(), *timeline) };
+                // The copy has a correct clock. To the folder, it is a new leader whose clock may differ.
+                self.record_jump(&copy, self.clock(&self.sites[index]));
+                self.sites.push(copy);
             }
             90..93 if is_up && has_forks => self.found_heir(),
             93..96 if is_up => {
