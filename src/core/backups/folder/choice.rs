@@ -16,6 +16,9 @@ pub(super) struct Choice {
     pub(super) revision: i64,
     /// The piece after those, if it may have changes from before the wanted time. Only its content tells.
     pub(super) next: Option<PieceName>,
+    /// The piece that a time has selected, if its changes are of unknown time. Only its content tells whether it has the
+    /// last of them.
+    pub(super) untimed: Option<PieceName>,
     /// The end of the chosen history. A cluster that takes the result replaces its cluster.
     pub(super) tip: Point,
 }
@@ -65,7 +68,8 @@ pub(super) fn choose(lineage: &Lineage<'_>, wanted: Wanted, now: u64) -> Result<
 }
 
 fn choose_in(lineage: &Lineage<'_>, tip: Point, wanted: Wanted, now: u64) -> Result<Choice, Undecided> {
-    let whole = |path: RestorePath, next| Choice { revision: path.revision(), path, next, tip };
+    let whole =
+        |path: RestorePath, next| Choice { revision: path.revision(), path, next, untimed: None, tip };
     if wanted.at.is_none()
         && let Some(path) = History::whole(lineage, tip.branch)?.newest()?
     {
@@ -77,8 +81,10 @@ fn choose_in(lineage: &Lineage<'_>, tip: Point, wanted: Wanted, now: u64) -> Res
             Ok(Choice { revision, ..whole(by_revision(&histories, revision)?, None) })
         }
         Some(at) => {
-            let (path, next) = Times::new(&histories, now)?.select(at.millis(now).unwrap_or(now))?;
-            Ok(whole(path, next))
+            let times = Times::new(&histories, now)?;
+            let (path, next) = times.select(at.millis(now).unwrap_or(now))?;
+            let untimed = path.pieces.last().copied().filter(|last| times.is_untimed(last));
+            Ok(Choice { untimed, ..whole(path, next) })
         }
         None => {
             let before = histories.iter().rev().find_map(|history| Some((history, history.backups.last()?)));

@@ -83,6 +83,8 @@ pub(crate) struct Decoder {
     /// If set, these changes are kept instead.
     only: Option<Arc<LastChanges>>,
     pub(super) small: Small,
+    /// Whether the piece has the field `rest`, as only the last one of a batch does.
+    pub(super) ends_batch: bool,
     /// The time whose moment is looked for, and the last moment up to it.
     until: u64,
     pub(super) moment: Option<Moment>,
@@ -180,6 +182,7 @@ impl Decoder {
         if let Some(inner) = within.inner(field) {
             self.take(field.head_bytes, end)?;
             self.open.push((inner, self.end_after(field.body_bytes, end)?));
+            self.ends_batch |= inner == Within::Rest;
             if inner == Within::Users {
                 self.small.users.get_or_insert_default();
             } else if inner == Within::Limits {

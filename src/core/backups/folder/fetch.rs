@@ -162,6 +162,15 @@ impl Folder {
         let mut file = self.places.scratch(spool).await?;
         let most = file.free / limits::FREE_PER_COPIED_CHANGES;
         let (sum, mut portions, last) = self.copy_all(choice, &file, most).await?;
+        if let Some(last) = choice.untimed.filter(|piece| piece.to == choice.revision && !sum.ends_batch) {
+            let why = format!(
+                "it has only some of the changes up to {}, and does not tell when they were made. \
+                 Choose a revision; it ends at revision {}",
+                time(last.millis),
+                last.to
+            );
+            return Err(refused(&self.at(&last), why));
+        }
         if file.length() > most {
             file = self.places.scratch(spool).await?;
             portions = self.copy_last(choice, &file, Arc::new(last)).await?;

@@ -40,6 +40,8 @@ pub(super) struct Sum {
     limits: Option<Vec<Limit>>,
     /// Id of the cluster that the store followed at the last piece; 0 for none.
     pub(super) follows: u64,
+    /// Whether the last piece is the last one of its batch.
+    pub(super) ends_batch: bool,
 }
 
 impl Sum {
@@ -56,6 +58,7 @@ impl Sum {
             users: None,
             limits: None,
             follows: 0,
+            ends_batch: false,
         }
     }
 
@@ -64,6 +67,7 @@ impl Sum {
     pub(super) fn add(&mut self, name: &PieceName, read: Decoder) -> Result<(), String> {
         let Piece { before, after, follows, .. } = read.verify(name)?;
         self.follows = follows;
+        self.ends_batch = read.ends_batch;
         if differ(std::mem::replace(&mut self.after, after), before) {
             return Err("is foreign: it continues another history than the piece before it".into());
         }

@@ -34,17 +34,29 @@ struct Run<'a> {
     /// Index in [`History::chains`].
     chain: usize,
     parts: &'a [UsedPart],
+    first: PieceName,
     last: PieceName,
     /// The times that select one of its pieces.
     window: Option<Window>,
 }
 
 impl Run<'_> {
-    /// Returns whether the run begins with changes of unknown time, of which a piece may be missing. All their pieces have
-    /// the time of the look that found them, but only the last one ends with the state at that time.
+    /// Returns whether a piece has changes of unknown time. They begin a run, and all their pieces have the time of the
+    /// look that found them. Only the last one ends with the state at that time.
+    fn is_untimed(&self, piece: &PieceName) -> bool {
+        self.contains(piece) && self.first.from < self.first.to && piece.millis == self.first.millis
+    }
+
+    fn contains(&self, piece: &PieceName) -> bool {
+        self.parts.iter().any(|used| used.part == piece.part)
+    }
+
+    /// Returns whether the chain has a gap right after a piece with changes of unknown time.
     fn has_incomplete_start(&self) -> Result<bool, Undecided> {
-        let first = first_filled(self.history, self.parts.iter())?.first();
-        let Some(first) = first.filter(|first| first.from < first.to) else { return Ok(false) };
+        let first = &self.first;
+        if !self.is_untimed(first) {
+            return Ok(false);
+        }
         // If the run's last pieces are missing, only the next run shows it.
         let parts = self.history.chains.get(self.chain).into_iter().flatten();
         let mut last = first;
@@ -95,8 +107,7 @@ impl Run<'_> {
         for backup in [preferred, backups().next_back()].into_iter().flatten() {
             let mut path = self.history.path(backup, piece.to)?;
             path.pieces.retain(|kept| kept.number <= piece.number);
-            let is_own = |last: &&PieceName| self.parts.iter().any(|used| used.part == last.part);
-            match path.pieces.last().filter(is_own) {
+            match path.pieces.last().filter(|last| self.contains(last)) {
                 Some(last) if *last == piece => return Ok(Some((path, next))),
                 // A later piece of this look is missing. Its changes are newer than the look before, so within the
                 // accuracy. That does not hold for changes of unknown time, but the window leaves those out.
@@ -176,7 +187,7 @@ impl<'a> Times<'a> {
                     times: Window { from: first.millis, to: last.millis },
                     follows_without_gap,
                 });
-                runs.push(Run { history, chain, parts, last: *last, window: None });
+                runs.push(Run { history, chain, parts, first: *first, last: *last, window: None });
             }
         }
         for ((run, claim), window) in runs.iter_mut().zip(&claims).zip(windows(&claims, now)) {
@@ -228,6 +239,11 @@ impl<'a> Times<'a> {
             Some(timed) if timed.agrees_with_pieces(millis)? => Ok((RestorePath::of(timed.backup), None)),
             _ => Err(Undecided::Refused(self.nearest(millis)?)),
         }
+    }
+
+    /// Returns whether a piece has changes of unknown time.
+    pub(super) fn is_untimed(&self, piece: &PieceName) -> bool {
+        self.runs.iter().any(|run| run.is_untimed(piece))
     }
 
     /// Returns the refusal of a time, with the nearest ones that select a state.

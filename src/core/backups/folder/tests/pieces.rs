@@ -4,9 +4,11 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::super::decoder::Decoder;
+use super::super::fetch::fetch;
 use super::super::piece::{self, Encoder};
 use super::super::replay::Sum;
 use super::*;
+use crate::core::backups::place::{Place, Places, Spool};
 use crate::core::proto::authpb::{Permission, Role};
 use crate::core::proto::content::{Change, Item, Lease, item};
 
@@ -164,5 +166,36 @@ fn a_compressed_portion_holds_only_changes() {
     for frame in [compress(&nested).unwrap(), compress(&large).unwrap(), "no frame".into()] {
         let file = sealed(&name, Piece { compressed: vec![frame], ..Piece::default() });
         assert!(read(&file).verify(&name).unwrap_err().contains("compressed"));
+    }
+}
+
+/// Returns what a restore says about a folder whose last piece has changes of unknown time.
+async fn fetch_backlog(rest: Option<Rest>, at: Option<At>) -> Result<(), String> {
+    let directory = tempfile::tempdir().unwrap();
+    let place: Place = directory.path().to_str().unwrap().parse().unwrap();
+    let places = Places::real();
+    let first = chain(A, 100, 10);
+    let empty = pieces(first, 1, 0, &[10, 10])[0];
+    let backlog = dated(pieces(first, 2, 1, &[10, 11]), &[200_000])[0];
+    let changes = vec![Change { revision: 11, key: "k".into(), ..Change::default() }];
+    for (name, bytes) in [
+        (backup(A, 100, 10).to_string(), "SETSNAP\0".into()),
+        (empty.to_string(), sealed(&empty, Piece::default())),
+        (backlog.to_string(), sealed(&backlog, Piece { changes, rest, ..Piece::default() })),
+    ] {
+        places.put(&place.join(&name), bytes).await.unwrap();
+    }
+    let saved = fetch(&places, &place, Wanted { at, only: None }, NOW, &Spool::temporary()).await;
+    saved.map(drop).map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+async fn the_time_of_a_backlog_is_refused_if_its_upload_has_not_ended() {
+    for at in [second(200), second(203)] {
+        assert_eq!(fetch_backlog(Some(Rest::default()), at).await, Ok(()));
+        assert!(fetch_backlog(None, at).await.unwrap_err().contains("it ends at revision 11"));
+    }
+    for at in [None, second(100), Some(At::Revision(11))] {
+        assert_eq!(fetch_backlog(None, at).await, Ok(()));
     }
 }
