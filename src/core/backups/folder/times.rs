@@ -34,12 +34,46 @@ struct Run<'a> {
     /// Index in [`History::chains`].
     chain: usize,
     parts: &'a [UsedPart],
+    first: PieceName,
     last: PieceName,
     /// The times that select one of its pieces.
     window: Option<Window>,
 }
 
 impl Run<'_> {
+    /// Returns whether a piece has changes of unknown time. They begin a run, and all their pieces have the time of the
+    /// look that found them. Only the last one ends with the state at that time.
+    fn is_untimed(&self, piece: &PieceName) -> bool {
+        self.contains(piece) && self.first.from < self.first.to && piece.millis == self.first.millis
+    }
+
+    fn contains(&self, piece: &PieceName) -> bool {
+        self.parts.iter().any(|used| used.part == piece.part)
+    }
+
+    /// Returns whether the chain has a gap right after a piece with changes of unknown time.
+    fn has_incomplete_start(&self) -> Result<bool, Undecided> {
+        let first = &self.first;
+        if !self.is_untimed(first) {
+            return Ok(false);
+        }
+        // If the run's last pieces are missing, only the next run shows it.
+        let parts = self.history.chains.get(self.chain).into_iter().flatten();
+        let mut last = first;
+        for used in parts.skip_while(|used| used.part != first.part) {
+            for piece in self.history.pieces(used)?.iter().filter(|piece| *piece != first) {
+                if !piece.continues(last) {
+                    return Ok(true);
+                }
+                if piece.millis != first.millis {
+                    return Ok(false);
+                }
+                last = piece;
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns the last piece up to a time, and the one after it. It lists only the parts of a bisection.
     fn around(&self, millis: u64) -> Result<Option<(PieceName, Option<PieceName>)>, Undecided> {
         let (mut parts, mut after) = (self.parts, None);
@@ -73,9 +107,10 @@ impl Run<'_> {
         for backup in [preferred, backups().next_back()].into_iter().flatten() {
             let mut path = self.history.path(backup, piece.to)?;
             path.pieces.retain(|kept| kept.number <= piece.number);
-            match path.pieces.last() {
+            match path.pieces.last().filter(|last| self.contains(last)) {
                 Some(last) if *last == piece => return Ok(Some((path, next))),
-                // Large changes of one moment are several pieces, of which a later one is missing.
+                // A later piece of this look is missing. Its changes are newer than the look before, so within the
+                // accuracy. That does not hold for changes of unknown time, but the window leaves those out.
                 Some(last) if last.millis == millis => return Ok(Some((path, None))),
                 _ => {}
             }
@@ -152,10 +187,14 @@ impl<'a> Times<'a> {
                     times: Window { from: first.millis, to: last.millis },
                     follows_without_gap,
                 });
-                runs.push(Run { history, chain, parts, last: *last, window: None });
+                runs.push(Run { history, chain, parts, first: *first, last: *last, window: None });
             }
         }
-        runs.iter_mut().zip(windows(&claims, now)).for_each(|(run, window)| run.window = window);
+        for ((run, claim), window) in runs.iter_mut().zip(&claims).zip(windows(&claims, now)) {
+            let earliest = claim.times.from + u64::from(run.has_incomplete_start()?);
+            let window = window.map(|window| Window { from: window.from.max(earliest), ..window });
+            run.window = window.filter(|window| !window.is_empty());
+        }
         Ok(runs)
     }
 
@@ -200,6 +239,11 @@ impl<'a> Times<'a> {
             Some(timed) if timed.agrees_with_pieces(millis)? => Ok((RestorePath::of(timed.backup), None)),
             _ => Err(Undecided::Refused(self.nearest(millis)?)),
         }
+    }
+
+    /// Returns whether a piece has changes of unknown time.
+    pub(super) fn is_untimed(&self, piece: &PieceName) -> bool {
+        self.runs.iter().any(|run| run.is_untimed(piece))
     }
 
     /// Returns the refusal of a time, with the nearest ones that select a state.
@@ -284,7 +328,10 @@ impl<'a> Times<'a> {
 fn join(found: &mut Vec<RestorableRange>, next: RestorableRange) {
     let touches = |last: &&mut RestorableRange| {
         let times_touch = match (last.millis, next.millis) {
-            (Some((first, to)), Some((from, _))) => (first.saturating_sub(TOLERANCE)..=to).contains(&from),
+            (Some((first, to)), Some((from, later))) => {
+                // A clock that is slightly behind may date the next range wholly before the last one.
+                (first.saturating_sub(TOLERANCE)..=to).contains(&from) && later >= first
+            }
             (one, other) => one == other,
         };
         let revisions_touch = (last.revisions.0..=last.revisions.1).contains(&next.revisions.0);
