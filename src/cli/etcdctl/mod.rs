@@ -71,7 +71,8 @@ Flags of single commands:
       --max-create-rev --stream
   del --range    txn --interactive    user get --detail    user add|passwd --interactive
 
-`snapshot restore --data-dir` is refused. Use `setstone serve --seed` or etcdutl instead.
+`snapshot restore` refuses --data-dir, --skip-hash-check and the other flags of etcdutl. Use
+`setstone serve --seed` or etcdutl instead.
 
 A variable sets each global flag, such as ETCDCTL_ENDPOINTS. The SETSTONE_ variables come first. A watch
 takes its key from ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END.
