@@ -336,6 +336,7 @@ impl Consensus {
     /// a new leader is not measured yet.
     pub(super) fn is_unanswered_by(&self, leader: NodeId) -> bool {
         let Liveness { election_max, .. } = *self.inner.liveness;
+        // Each heartbeat asks. The first comparison spares most of them the measurement.
         let is_overdue = |time| time > election_max && time > election_max + self.inner.liveness.slack();
         self.inner.unanswered.by(leader).is_some_and(is_overdue)
     }

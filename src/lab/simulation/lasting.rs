@@ -98,6 +98,7 @@ pub(super) async fn witness(shared: &Shared, place: &Pod) {
 async fn holds_no_write(shared: &Shared, place: &Pod, member: usize) {
     let mut caller = Caller::new(&format!("end{member}"), shared.clone(), place, 2 * limits::REQUEST_TIMEOUT);
     let settled = shared.ground.moment(BEGIN + LASTS / 2);
+    // Simulated time: until then, the member may not have noticed the fault.
     tokio::time::sleep(Duration::from_millis(settled.saturating_sub(shared.now.millis()))).await;
     for number in 0.. {
         let begin = shared.now.millis();
@@ -109,6 +110,7 @@ async fn holds_no_write(shared: &Shared, place: &Pod, member: usize) {
         if time > limits::REQUEST_TIMEOUT / 2 + allowance(shared) {
             return shared.complain(format!("UNAVAILABLE: member {member} held a write for {time:?}"));
         }
+        // The interval between writes, in simulated time.
         tokio::time::sleep(Duration::from_millis(PAUSE)).await;
     }
 }

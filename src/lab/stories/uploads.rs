@@ -37,7 +37,6 @@ use crate::core::limits;
 use crate::core::mvcc::KeyValue;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Item, Lease};
-use crate::core::status::MemberStatus;
 use crate::lab::world::{Host, MOMENT, Objects, World, advance, dice};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -234,7 +233,7 @@ async fn lose(mut cluster: Cluster) {
 
 /// Returns what the status of the first member says about backups.
 fn failures(cluster: &Cluster) -> String {
-    MemberStatus::of(&cluster.node(0).health().status).unwrap().backup_failures.join("\n")
+    cluster.status(0).backup_failures.join("\n")
 }
 
 /// Waits until that status has a text, and returns it.

@@ -26,7 +26,8 @@ use crate::core::transport::{AnswerBody, Failure, grpc, status};
 type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Failure>> + Send>>;
 
 /// Receives the request and streams what `answer` makes of it. The stream also ends when the member stops
-/// or dismisses its clients, if it follows changes and the member gets none, and, if the client requires a leader, when none was known for some time.
+/// or dismisses its clients. One that follows changes ends when the member gets no entries, and one that requires a leader
+/// when none was known for some time.
 pub(in crate::core::api) async fn call<M, B, S>(
     api: &Arc<Context>,
     answers: &Answers,

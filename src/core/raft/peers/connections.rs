@@ -180,9 +180,13 @@ impl PeerChannels {
 
     /// Returns the last statement of a leader that a member knows; `None` if it does not tell.
     pub(in crate::core::raft) async fn statement(&self, member: NodeId) -> Option<peer::Statement> {
+        self.answer_to_reach(member, limits::PEER_ANSWER_TIMEOUT).await?.statement
+    }
+
+    async fn answer_to_reach(&self, member: NodeId, limit: Duration) -> Option<peer::ReachResponse> {
         let (mut client, envelope) = self.connect(member, Lane::Heartbeat).ok()?;
         let call = client.reach(peer::ReachRequest { envelope: Some(envelope) });
-        tokio::time::timeout(limits::PEER_ANSWER_TIMEOUT, call).await.ok()?.ok()?.into_inner().statement
+        Some(tokio::time::timeout(limit, call).await.ok()?.ok()?.into_inner())
     }
 
     /// Finds out what runs at the address of a leader.
@@ -202,10 +206,8 @@ impl PeerChannels {
 
     /// Returns the time of day of a member; `None` if it does not tell.
     pub(in crate::core::raft) async fn time_of(&self, member: NodeId) -> Option<u64> {
-        let (mut client, envelope) = self.connect(member, Lane::Heartbeat).ok()?;
-        let call = client.reach(peer::ReachRequest { envelope: Some(envelope) });
-        let answer = tokio::time::timeout(limits::REQUEST_TIMEOUT, call).await.ok()?.ok()?;
-        Some(answer.into_inner().unix_millis).filter(|millis| *millis > 0)
+        let answer = self.answer_to_reach(member, limits::REQUEST_TIMEOUT).await?;
+        Some(answer.unix_millis).filter(|millis| *millis > 0)
     }
 
     /// Whether a large packet reaches a member on the connection of writes, in the time that a write has.

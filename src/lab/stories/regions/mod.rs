@@ -169,7 +169,7 @@ impl Region {
     }
 
     pub(super) fn status(&self) -> MemberStatus {
-        MemberStatus::of(&self.cluster.node(0).health().status).unwrap()
+        self.cluster.status(0)
     }
 
     pub(super) fn problem(&self, code: &str) -> Option<String> {

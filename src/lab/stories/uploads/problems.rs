@@ -10,8 +10,8 @@ const PROMISE: Duration = Duration::from_secs(30);
 const EVERY: Duration = limits::BACKUP_INTERVAL_MIN;
 
 pub(super) fn codes(cluster: &Cluster) -> BTreeSet<String> {
-    let status = |member| MemberStatus::of(&cluster.node(member).health().status).unwrap();
-    (0..cluster.hosts.len()).flat_map(|member| status(member).problems).map(|problem| problem.code).collect()
+    let problems = (0..cluster.hosts.len()).flat_map(|member| cluster.status(member).problems);
+    problems.map(|problem| problem.code).collect()
 }
 
 /// Waits until the members have exactly these problems.
