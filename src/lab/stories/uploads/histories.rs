@@ -47,6 +47,34 @@ async fn a_copy_of_the_volume_yields_until_it_changes_and_then_the_operator_deci
     is_calm(&production, AUDIT).await;
 }
 
+/// Without their notes, the copy's timelines count as children of production's. Only a piece's mark tells them apart.
+#[apply(story!)]
+async fn a_copy_does_not_continue_the_chain_of_production_after_the_folder_was_emptied() {
+    let folder = Folder::new();
+    let production = folder.found(1, |_| ()).await;
+    put(&production, "a", "before").await;
+    let mut copy = folder.prepare(1, |_| ());
+    copy.hosts[0].files.replace(&production.hosts[0].files.copy());
+    for value in ["x", "y", "z"] {
+        copy.start_all().await;
+        folder.reaches(put(&copy, "b", value).await, 2 * UPLOAD).await;
+        copy.stop_all().await;
+    }
+    let revision = put(&production, "a", "production").await;
+    advance(UPLOAD).await;
+    folder.lose("");
+    folder.reaches(revision, AUDIT + BACKUP).await;
+
+    copy.start_all().await;
+    let revision = put(&copy, "b", "copy").await;
+    folder.reaches(revision, 2 * UPLOAD + BACKUP).await;
+    assert!(folder.refusal().await.contains(FORK));
+    let reach = folder.reachable().await.into_iter().find(|reach| reach.revisions.1 == revision);
+    let history: Only = reach.unwrap().branch.unwrap().to_string().parse().unwrap();
+    let restored = folder.export(Wanted { at: None, only: Some(history) }).await;
+    assert_eq!((restored.value("a"), restored.value("b")), (&b"before"[..], &b"copy"[..]));
+}
+
 #[apply(story!)]
 async fn a_quiet_cluster_says_that_another_one_has_become_its_heir() {
     let folder = Folder::new();

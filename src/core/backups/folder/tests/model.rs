@@ -222,13 +222,21 @@ impl World {
             .bucket
             .decide(|catalog| Ok(History::new(&Lineage::new(catalog), parent.at(revision))?.last_piece()))
             .unwrap();
+        // As in `Tenure::find_chain`, the mark of the last piece reveals that it is of another history.
+        let is_foreign = |last: &PieceName| {
+            last.to > site.compacted && self.bucket.pieces[last].0.last() != site.history.get(&last.to)
+        };
+        let (last, fork) = match last {
+            Some(last) if is_foreign(&last) => (None, last.to - 1),
+            last => (last, revision),
+        };
         let id = Timeline::id_after(parent.timeline, self.random.random());
         let timeline = Timeline {
             cluster: site.cluster,
             id,
             parent: parent.timeline,
-            start: revision,
-            fork: revision,
+            start: fork,
+            fork,
             ..Timeline::default()
         };
         (site.timeline, site.has_begun, site.expected) = (Some(timeline), true, Expected::default());
@@ -514,10 +522,11 @@ fn every_restore_equals_the_model_or_refuses() {
 
 #[test]
 fn the_restores_of_a_few_seeds_equal_the_model() {
-    check_seeds(0..16);
+    // In the last one, a copy finds the chain of another copy, after the folder has lost the notes of both.
+    check_seeds((0..16).chain([3855]));
 }
 
-fn check_seeds(seeds: std::ops::Range<u64>) {
+fn check_seeds(seeds: impl Iterator<Item = u64>) {
     let (mut checks, mut newest_states, mut moments) = (0, 0, 0);
     for seed in seeds {
         let mut world = World {
