@@ -54,6 +54,19 @@ async fn deleted_pods_come_back_and_nothing_is_lost() {
     world.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_write_fails_at_a_pod_that_has_not_opened_its_port_yet() {
+    let world = World::with(&[], |options| {
+        // The start takes longer than a client avoids a pod that has refused it.
+        let late = ["-c", r#"sleep 2 && exec "$0" "$@""#, crate::support::SETSTONE];
+        options.arguments.splice(..0, late.map(Into::into));
+        (options.binary, options.probe_period) = ("sh".into(), Duration::from_millis(500));
+    })
+    .await;
+    rolling_restart(&world).await;
+    world.stop().await;
+}
+
 /// Replaces the pods one after another, from the highest ordinal. Clients that retry safe calls do not
 /// notice.
 async fn rolling_restart(world: &World) {

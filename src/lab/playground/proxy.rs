@@ -1,14 +1,16 @@
 //! TCP proxy, which does for the playground what kube-proxy does for a Service. An edge.
 //!
 //! It accepts connections at one address and distributes them over a changing list of backends in turn. A
-//! change of the list affects only new connections. Invariants: without backends, the proxy does not listen,
-//! so connections are refused at once. The number of connections is limited. Called by `driver`.
+//! change of the list affects only new connections. Invariants: without backends, and until one of them has
+//! opened its port, the proxy does not listen. So connections are refused at once, and a client knows that it
+//! has sent nothing. The number of connections is limited. Called by `driver`.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{FutureExt as _, StreamExt as _, stream};
 use tokio::io::copy_bidirectional;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
@@ -22,6 +24,8 @@ use crate::core::limits::PLAYGROUND_PROXY_CONNECTIONS;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Wait after a failed accept or bind, for example when no file descriptor is free.
 const RETRY: Duration = Duration::from_millis(50);
+/// Wait between two looks at backends that have not opened their ports yet.
+const LOOK: Duration = Duration::from_millis(5);
 
 /// Running proxy. Dropping it stops it, and closes all its connections.
 #[derive(Debug)]
@@ -63,6 +67,11 @@ async fn serve(address: SocketAddr, mut backends: watch::Receiver<Vec<SocketAddr
         if backends.wait_for(|list| !list.is_empty()).await.is_err() {
             return;
         }
+        let waiting = backends.borrow().clone();
+        if !any_listens(&waiting).await {
+            tokio::time::sleep(LOOK).await;
+            continue;
+        }
         let listener = match listen(address) {
             Ok(listener) => listener,
             Err(error) => {
@@ -101,6 +110,14 @@ async fn serve(address: SocketAddr, mut backends: watch::Receiver<Vec<SocketAddr
     }
 }
 
+async fn any_listens(backends: &[SocketAddr]) -> bool {
+    stream::iter(backends).any(|backend| connect(*backend).map(|connected| connected.is_ok())).await
+}
+
+async fn connect(backend: SocketAddr) -> io::Result<TcpStream> {
+    tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(backend)).await?
+}
+
 fn next(backends: &[SocketAddr], turn: &mut usize) -> Option<SocketAddr> {
     *turn = turn.wrapping_add(1);
     let at = turn.checked_rem(backends.len())?;
@@ -112,9 +129,7 @@ fn next(backends: &[SocketAddr], turn: &mut usize) -> Option<SocketAddr> {
 async fn forward(mut client: TcpStream, backend: Option<SocketAddr>) -> io::Result<()> {
     let connected = match backend {
         None => Err(io::ErrorKind::ConnectionRefused.into()),
-        Some(backend) => tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(backend))
-            .await
-            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
+        Some(backend) => connect(backend).await,
     };
     let mut server = match connected {
         Ok(server) => server,
@@ -152,10 +167,10 @@ mod tests {
             loop {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 tokio::spawn(async move {
-                    stream.write_all(name.as_bytes()).await.unwrap();
+                    stream.write_all(name.as_bytes()).await?;
                     let mut told = Vec::new();
-                    stream.read_to_end(&mut told).await.unwrap();
-                    stream.write_all(&told).await.unwrap();
+                    stream.read_to_end(&mut told).await?;
+                    stream.write_all(&told).await
                 });
             }
         });
@@ -237,10 +252,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_backend_that_is_not_there_resets_the_client_and_a_dropped_proxy_ends_all() {
-        let dead = free().await;
+    async fn a_backend_that_has_gone_resets_the_client_and_a_dropped_proxy_ends_all() {
+        let (gone, server) = backend("g").await;
         let proxy = Proxy::start(free().await);
-        proxy.set_backends(vec![dead]);
+        proxy.set_backends(vec![gone]);
+        assert_eq!(greeting(&mut connect(proxy.address()).await).await, "g");
+        drop(server);
+        refused(gone).await;
         let mut stream = connect(proxy.address()).await;
         let error = stream.read_u8().await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionReset);
