@@ -1,5 +1,6 @@
 //! Deleted pods (one, all, or by force), sets that sleep and wake up, and an unavailable name server.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use harness::waiting::{DEADLINE, until};
@@ -8,6 +9,7 @@ use setstone::client::{Client, Consistency};
 use setstone::identity::Ordinal;
 use setstone::mvcc::command::Put;
 use setstone::playground::{DnsMode, OrphanStatus, PodManagement, Status, WhenScaled};
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use super::load::Load;
@@ -56,14 +58,29 @@ async fn deleted_pods_come_back_and_nothing_is_lost() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_write_fails_at_a_pod_that_has_not_opened_its_port_yet() {
+    let folder = tempfile::tempdir().unwrap();
+    let hold = folder.path().join("hold");
     let world = World::with(&[], |options| {
-        // The start takes longer than a client avoids a pod that has refused it.
-        let late = ["-c", r#"sleep 2 && exec "$0" "$@""#, crate::support::SETSTONE];
+        // A start takes longer than a client avoids a pod that has refused it, and waits while `hold` exists.
+        let script = r#"sleep 2; while [ -e "$0" ]; do sleep 0.1; done; exec "$@""#;
+        let late = ["-c", script, hold.to_str().unwrap(), crate::support::SETSTONE];
         options.arguments.splice(..0, late.map(Into::into));
         (options.binary, options.probe_period) = ("sh".into(), Duration::from_millis(500));
     })
     .await;
     rolling_restart(&world).await;
+
+    // After a kill, the next container has the same address.
+    std::fs::write(&hold, "").unwrap();
+    world.playground.kill(0).await.unwrap();
+    let address = world.member(0).endpoint().authority();
+    until("pod 0 refuses connections", async || {
+        TcpStream::connect(address).await.err().filter(|error| error.kind() == ErrorKind::ConnectionRefused)
+    })
+    .await;
+    std::fs::remove_file(&hold).unwrap();
+    world.ready().await;
+    world.agreed().await;
     world.stop().await;
 }
 

@@ -129,6 +129,9 @@ impl Driver {
                 if let Some(edges) = self.pods.0.get_mut(&container.pod) {
                     (edges.process, edges.probe, edges.timer) = (None, None, None);
                 }
+                if let Some(proxy) = self.clients.get(&container.pod.ordinal) {
+                    proxy.look_again();
+                }
             }
             for action in self.set.step(event) {
                 tracing::debug!(?action, "playground");

@@ -56,6 +56,11 @@ impl Proxy {
             changed
         });
     }
+
+    /// Makes the proxy check again that a backend listens. A new process may have the address of one that has ended.
+    pub(super) fn look_again(&self) {
+        self.backends.send_modify(|_| ());
+    }
 }
 
 async fn serve(address: SocketAddr, mut backends: watch::Receiver<Vec<SocketAddr>>) {
@@ -67,8 +72,7 @@ async fn serve(address: SocketAddr, mut backends: watch::Receiver<Vec<SocketAddr
         if backends.wait_for(|list| !list.is_empty()).await.is_err() {
             return;
         }
-        let waiting = backends.borrow().clone();
-        if !any_listens(&waiting).await {
+        if !any_listens(&backends).await {
             tokio::time::sleep(LOOK).await;
             continue;
         }
@@ -85,8 +89,8 @@ async fn serve(address: SocketAddr, mut backends: watch::Receiver<Vec<SocketAddr
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
                 changed = backends.changed() => match changed {
-                    Ok(()) if backends.borrow().is_empty() => break,
-                    Ok(()) => continue,
+                    Ok(()) if any_listens(&backends).await => continue,
+                    Ok(()) => break,
                     Err(_) => return,
                 },
             };
@@ -110,8 +114,9 @@ async fn serve(address: SocketAddr, mut backends: watch::Receiver<Vec<SocketAddr
     }
 }
 
-async fn any_listens(backends: &[SocketAddr]) -> bool {
-    stream::iter(backends).any(|backend| connect(*backend).map(|connected| connected.is_ok())).await
+async fn any_listens(backends: &watch::Receiver<Vec<SocketAddr>>) -> bool {
+    let backends = backends.borrow().clone();
+    stream::iter(backends).any(|backend| connect(backend).map(|connected| connected.is_ok())).await
 }
 
 async fn connect(backend: SocketAddr) -> io::Result<TcpStream> {
