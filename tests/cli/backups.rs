@@ -48,6 +48,8 @@ fn the_flags_of_etcdutl_lead_to_the_commands_that_write_a_data_directory() {
         "snapshot restore a.db --data-dir new",
         "etcdctl snapshot restore a.db --name a --initial-cluster a=http://a:2380 --data-dir=new",
         "snapshot restore a.db --data-dir new --skip-hash-check --bump-revision 9 --mark-compacted",
+        "snapshot restore a.db --skip-hash-check=true --data-dir new",
+        "snapshot restore --skip-hash-check a.db",
     ] {
         let refused = output(&line.split(' ').collect::<Vec<_>>());
         let said = stderr(&refused);

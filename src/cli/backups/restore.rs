@@ -69,8 +69,9 @@ pub(in crate::cli) struct Arguments {
     #[arg(long, hide = true, aliases = ETCDUTL_FLAGS)]
     data_dir: Vec<std::ffi::OsString>,
     /// The switches that come with them
-    #[arg(long, hide = true, alias = "mark-compacted", requires = "data_dir", action = clap::ArgAction::Count)]
-    skip_hash_check: u8,
+    #[arg(long, hide = true, alias = "mark-compacted")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    skip_hash_check: Vec<String>,
 }
 
 /// The flags that usually come with `--data-dir`.
@@ -82,7 +83,7 @@ pub(in crate::cli) async fn run(
     global: &Global,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
-    if !arguments.data_dir.is_empty() {
+    if !arguments.data_dir.is_empty() || !arguments.skip_hash_check.is_empty() {
         return Err(Failure::usage(
             "this command restores into a running cluster, and writes no data directory. To start a new cluster from \
              a backup, run `setstone serve --seed BACKUP`. For `setstone etcd` or etcd, `etcdutl snapshot restore` \
