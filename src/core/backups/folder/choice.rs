@@ -19,6 +19,8 @@ pub(super) struct Choice {
     /// The piece that a time has selected, if its changes are of unknown time. Only its content tells whether it has the
     /// last of them.
     pub(super) untimed: Option<PieceName>,
+    /// The full backup that the same time selects if that piece does not.
+    pub(super) instead: Option<RestorePath>,
     /// The end of the chosen history. A cluster that takes the result replaces its cluster.
     pub(super) tip: Point,
 }
@@ -68,8 +70,14 @@ pub(super) fn choose(lineage: &Lineage<'_>, wanted: Wanted, now: u64) -> Result<
 }
 
 fn choose_in(lineage: &Lineage<'_>, tip: Point, wanted: Wanted, now: u64) -> Result<Choice, Undecided> {
-    let whole =
-        |path: RestorePath, next| Choice { revision: path.revision(), path, next, untimed: None, tip };
+    let whole = |path: RestorePath, next| Choice {
+        revision: path.revision(),
+        path,
+        next,
+        untimed: None,
+        instead: None,
+        tip,
+    };
     if wanted.at.is_none()
         && let Some(path) = History::whole(lineage, tip.branch)?.newest()?
     {
@@ -81,10 +89,11 @@ fn choose_in(lineage: &Lineage<'_>, tip: Point, wanted: Wanted, now: u64) -> Res
             Ok(Choice { revision, ..whole(by_revision(&histories, revision)?, None) })
         }
         Some(at) => {
-            let times = Times::new(&histories, now)?;
-            let (path, next) = times.select(at.millis(now).unwrap_or(now))?;
+            let (times, millis) = (Times::new(&histories, now)?, at.millis(now).unwrap_or(now));
+            let (path, next) = times.select(millis)?;
             let untimed = path.pieces.last().copied().filter(|last| times.is_untimed(last));
-            Ok(Choice { untimed, ..whole(path, next) })
+            let instead = if untimed.is_some() { times.select_backup(millis)? } else { None };
+            Ok(Choice { untimed, instead, ..whole(path, next) })
         }
         None => {
             let before = histories.iter().rev().find_map(|history| Some((history, history.backups.last()?)));

@@ -94,7 +94,7 @@ impl Folder {
         }
         let mut choice =
             self.decide(&mut catalog, |catalog| choose(&Lineage::new(catalog), wanted, now)).await?;
-        let millis = self.extend(&mut choice, wanted.at.and_then(|at| at.millis(now))).await?;
+        let mut millis = self.extend(&mut choice, wanted.at.and_then(|at| at.millis(now))).await?;
         let mut warnings = Vec::from_iter(warning(&catalog, &choice).filter(|_| wanted == Wanted::default()));
         let latest = millis.max(choice.path.backup.millis());
         if let Some(other) = other.filter(|file| wanted.at.is_none() && file.modified_millis > latest) {
@@ -102,15 +102,34 @@ impl Folder {
         }
         let (highest, noted) = (catalog.highest_reached(), catalog.role_of(choice.tip.branch.cluster));
         drop(catalog);
-        let file = self.fetch_backup(&choice.path, spool).await?;
+        let mut file = self.fetch_backup(&choice.path, spool).await?;
         choice.path.pieces = choice.path.needed().to_vec();
-        let later =
+        let mut later =
             if choice.path.pieces.is_empty() { None } else { Some(self.later(&choice, spool).await?) };
+        let is_unfinished = later.as_ref().is_some_and(|later| !later.sum.ends_batch);
+        if let Some(last) = choice.untimed.filter(|piece| piece.to == choice.revision && is_unfinished) {
+            choice.path = choice.instead.ok_or_else(|| self.unfinished(&last))?;
+            // The spool may have no room for two backups.
+            drop((file, later));
+            (file, later, millis) =
+                (self.fetch_backup(&choice.path, spool).await?, None, choice.path.millis());
+        }
         // Below level 5, only the uploads tell the role.
         let follows = later.as_ref().map_or(choice.path.label.follows, |later| later.sum.follows);
         let role = noted.map_or(SavedRole { follows, ..SavedRole::default() }, |note| note.role);
         let origin = Some(Origin { cluster: choice.tip.branch.cluster, millis, highest, role });
         Ok(Saved { later, origin, warnings, ..Saved::of_file(file) })
+    }
+
+    /// Returns the refusal of a time whose piece has only some of the changes of unknown time.
+    fn unfinished(&self, last: &PieceName) -> PlaceError {
+        let why = format!(
+            "it has only some of the changes up to {}, and does not tell when they were made. \
+             Choose a revision; it ends at revision {}",
+            time(last.millis),
+            last.to
+        );
+        refused(&self.at(last), why)
     }
 
     /// Fetches the full backup of a path, and refuses another one under its name.
@@ -162,15 +181,6 @@ impl Folder {
         let mut file = self.places.scratch(spool).await?;
         let most = file.free / limits::FREE_PER_COPIED_CHANGES;
         let (sum, mut portions, last) = self.copy_all(choice, &file, most).await?;
-        if let Some(last) = choice.untimed.filter(|piece| piece.to == choice.revision && !sum.ends_batch) {
-            let why = format!(
-                "it has only some of the changes up to {}, and does not tell when they were made. \
-                 Choose a revision; it ends at revision {}",
-                time(last.millis),
-                last.to
-            );
-            return Err(refused(&self.at(&last), why));
-        }
         if file.length() > most {
             file = self.places.scratch(spool).await?;
             portions = self.copy_last(choice, &file, Arc::new(last)).await?;

@@ -231,13 +231,21 @@ impl<'a> Times<'a> {
                 return Ok(found);
             }
         }
+        match self.select_backup(millis)? {
+            Some(path) => Ok((path, None)),
+            None => Err(Undecided::Refused(self.nearest(millis)?)),
+        }
+    }
+
+    /// Returns the full backup that alone is the state at a time.
+    pub(super) fn select_backup(&self, millis: u64) -> Result<Option<RestorePath>, Undecided> {
         // The name is up to a second later than the content.
         let covers = |timed: &&TimedBackup<'_>| {
             timed.window.is_some_and(|window| window.covers(millis, ACCURACY - 1_000))
         };
         match self.backups.iter().rfind(covers) {
-            Some(timed) if timed.agrees_with_pieces(millis)? => Ok((RestorePath::of(timed.backup), None)),
-            _ => Err(Undecided::Refused(self.nearest(millis)?)),
+            Some(timed) if timed.agrees_with_pieces(millis)? => Ok(Some(RestorePath::of(timed.backup))),
+            _ => Ok(None),
         }
     }
 

@@ -169,8 +169,8 @@ fn a_compressed_portion_holds_only_changes() {
     }
 }
 
-/// Returns what a restore says about a folder whose last piece has changes of unknown time.
-async fn fetch_backlog(rest: Option<Rest>, at: Option<At>) -> Result<(), String> {
+/// Returns the time of the state that a restore takes from a folder whose last piece has changes of unknown time.
+async fn fetch_backlog(rest: Option<Rest>, later: Option<Name>, at: Option<At>) -> Result<u64, String> {
     let directory = tempfile::tempdir().unwrap();
     let place: Place = directory.path().to_str().unwrap().parse().unwrap();
     let places = Places::real();
@@ -185,17 +185,28 @@ async fn fetch_backlog(rest: Option<Rest>, at: Option<At>) -> Result<(), String>
     ] {
         places.put(&place.join(&name), bytes).await.unwrap();
     }
+    if let Some(name) = later {
+        places.put(&place.join(&name.to_string()), "SETSNAP\0".into()).await.unwrap();
+    }
     let saved = fetch(&places, &place, Wanted { at, only: None }, NOW, &Spool::temporary()).await;
-    saved.map(drop).map_err(|error| error.to_string())
+    saved.map(|saved| saved.origin.unwrap().millis).map_err(|error| error.to_string())
 }
 
 #[tokio::test]
 async fn the_time_of_a_backlog_is_refused_if_its_upload_has_not_ended() {
     for at in [second(200), second(203)] {
-        assert_eq!(fetch_backlog(Some(Rest::default()), at).await, Ok(()));
-        assert!(fetch_backlog(None, at).await.unwrap_err().contains("it ends at revision 11"));
+        assert_eq!(fetch_backlog(Some(Rest::default()), None, at).await, Ok(200_000));
+        assert!(fetch_backlog(None, None, at).await.unwrap_err().contains("it ends at revision 11"));
     }
     for at in [None, second(100), Some(At::Revision(11))] {
-        assert_eq!(fetch_backlog(None, at).await, Ok(()));
+        fetch_backlog(None, None, at).await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn an_unfinished_backlog_does_not_hide_the_backup_after_it() {
+    let later = Some(backup(A, 201, 15));
+    assert_eq!(fetch_backlog(None, later, second(201)).await, Ok(201_000));
+    assert!(fetch_backlog(None, later, second(200)).await.is_err());
+    assert_eq!(fetch_backlog(Some(Rest::default()), later, second(201)).await, Ok(200_000));
 }
