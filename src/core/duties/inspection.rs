@@ -168,8 +168,9 @@ impl Tenure<'_> {
             return Ok(None);
         }
         let mut verdict = member.folder.decide(&mut catalog, |catalog| audit(catalog, own, expected)).await?;
-        if matches!(verdict, Verdict::Sound { .. }) {
-            verdict = self.check_keys(own, &mut catalog).await?.map_or(verdict, Verdict::Undecryptable);
+        if let Verdict::Sound { revision, .. } = verdict {
+            verdict =
+                self.check_keys(own, revision, &mut catalog).await?.map_or(verdict, Verdict::Undecryptable);
         }
         remembered.open = Lineage::new(&catalog).open_parts();
         if let Verdict::Sound { revision, backup, .. } = verdict {
@@ -187,8 +188,13 @@ impl Tenure<'_> {
     }
 
     /// Asks for a full backup unless each key that this member uses, and still has in its file, alone restores the newest
-    /// state. Returns why all its keys together do not.
-    async fn check_keys(&self, own: Branch, catalog: &mut Catalog) -> Result<Option<String>, PlaceError> {
+    /// state, which has the revision `uploaded`. Returns why all its keys together do not.
+    async fn check_keys(
+        &self,
+        own: Branch,
+        uploaded: i64,
+        catalog: &mut Catalog,
+    ) -> Result<Option<String>, PlaceError> {
         let (folder, encrypts) = (&self.member.folder, self.member.folder.place.is_encrypted());
         let uploads =
             |catalog: &Catalog| History::whole(&Lineage::new(catalog), own)?.one_upload_per_writer();
@@ -201,10 +207,12 @@ impl Tenure<'_> {
         let keys = folder.places.key_names_in_file();
         let has_same_keys = self.standing.lock().checked_keys == keys;
         checked.retain(|name, _| has_same_keys && names.contains(name));
+        // Without new pieces, a backup replaces the old ones only after a write.
+        let has_no_write = self.member.consensus.machine().figures().revision <= uploaded;
+        let pieces_stay = has_no_write && !self.member.world.keeping.changes;
         for (number, name) in names.into_iter().enumerate() {
             let Entry::Vacant(entry) = checked.entry(name) else { continue };
-            // Without new pieces, a backup replaces the old ones only after a write.
-            let outlasts_backup = number > 0 && !self.member.world.keeping.changes;
+            let outlasts_backup = number > 0 && pieces_stay;
             let has_all = match folder.has_all_keys(entry.key(), outlasts_backup).await {
                 Err(ReadError::Place(error)) if encrypts => return Err(error),
                 // The writer of a plain backup reports if it cannot be read. The next inspection asks again.

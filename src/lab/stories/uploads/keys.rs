@@ -276,3 +276,24 @@ async fn old_changes_that_the_new_key_file_does_not_restore_are_a_problem() {
     assert_eq!(folder.newest().await.value("a"), b"2");
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn old_changes_are_no_problem_if_the_backup_for_a_new_key_file_replaces_them() {
+    let (mut folder, right) = (Folder::new(), new_key());
+    let mut cluster = folder.found_encrypted(1, &new_key(), |_| ()).await;
+    folder.reaches(put(&cluster, "a", "1").await, UPLOAD).await;
+    cluster.stop(0).await;
+    full_backups_only(&mut cluster.configs[0]);
+    cluster.start_again(0).await;
+    advance(AUDIT).await;
+    put(&cluster, "a", "2").await;
+    write_keys(&cluster.hosts[0], &[&right]);
+    for _ in 0..(TAKE_KEYS + 2 * AUDIT).as_secs() {
+        advance(SECOND).await;
+        assert!(!codes(&cluster).contains("backup_unusable"));
+    }
+    folder.use_key(&right);
+    assert_eq!(folder.newest().await.value("a"), b"2");
+    cluster.shutdown().await;
+}
