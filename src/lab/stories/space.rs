@@ -9,13 +9,15 @@ use tokio::time::{Instant, timeout};
 use super::Cluster;
 use super::quota::alarm_of;
 use crate::Error;
-use crate::client::{Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Range, Refusal};
+use crate::client::{
+    Alarm, AlarmKind, Client, Compact, Consistency, Embedded, Kv, NodeId, Put, Range, Refusal, Txn, TxnOp,
+};
 use crate::config::{AutoCompaction, Data};
 use crate::core::env::Files as _;
 use crate::core::env::simulated::noise;
 use crate::core::limits::{
-    DISK_ALARM_OF_SILENT, DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR, DISK_RESERVE_BYTES,
-    DISK_SHORT_PATIENCE, ELECTION_MAX,
+    DISK_ALARM_OF_SILENT, DISK_CUT_INTERVAL, DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR, DISK_RESERVE_BYTES,
+    DISK_SHORT_PATIENCE, ELECTION_MAX, SPARE_BYTES,
 };
 use crate::lab::world::{MOMENT, advance, apply, assert_took, story, wait_for};
 
@@ -108,6 +110,48 @@ async fn the_leader_disarms_the_alarm_of_a_full_member_that_never_returns() {
     alarms_become(&store, &[], ELECTION_MAX + 2 * DISK_LOOK_INTERVAL).await;
     Kv::put(&store, "k", "v").await.unwrap();
     cluster.shutdown().await;
+}
+
+/// Starts a member whose snapshot links 96 MiB, of which a compaction must write 72 MiB anew. Returns the revision for that.
+async fn start_with_scattered_deletions() -> (Cluster, i64) {
+    let cluster = Cluster::start(1).await;
+    let store = cluster.node(0).client();
+    let key = |number: u64| format!("k{}/{number}", number % 4);
+    for first in (0..96_000).step_by(100) {
+        let put =
+            |number| Put { key: key(number).into(), value: noise(number, 1_000).into(), ..Put::default() };
+        let success = (first..first + 100).map(put).map(TxnOp::Put).collect();
+        store.txn(Txn { success, ..Txn::default() }).await.unwrap();
+    }
+    Kv::delete_prefix(&store, "k0/").await.unwrap();
+    let revision = Kv::put(&store, "last", "v").await.unwrap();
+    (cluster, revision)
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_compaction_takes_only_the_space_that_the_member_can_spare() {
+    // The first volume has room for a part of the pages at a time, the second one for none.
+    for (free, has_room) in [(90 << 20, true), (40 << 20, false)] {
+        let (cluster, revision) = start_with_scattered_deletions().await;
+        let (store, files) = (cluster.node(0).client(), &cluster.hosts[0].files);
+        let free_now = || files.space(Path::new("/")).unwrap().free;
+        // The member first gives back its log.
+        files.set_free(free);
+        advance(2 * DISK_CUT_INTERVAL).await;
+        files.set_free(free);
+        store.compact(Compact { revision, physical: false }).await.unwrap();
+        for _ in 0..10 * DISK_CUT_INTERVAL.as_secs() {
+            advance(Duration::from_secs(1)).await;
+            assert!(free_now() >= SPARE_BYTES);
+        }
+        assert_eq!(free_now() > free + (20 << 20), has_room, "the deleted values are freed");
+        assert!(Kv::delete(&store, "last").await.unwrap());
+        files.set_free(1 << 40);
+        store.compact(Compact { revision: revision + 1, physical: true }).await.unwrap();
+        assert_eq!(store.get_prefix("k").await.unwrap().len(), 72_000);
+        cluster.shutdown().await;
+    }
 }
 
 #[apply(story!)]
