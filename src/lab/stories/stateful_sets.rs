@@ -1,12 +1,14 @@
 //! A member that cannot read its `StatefulSet` says so, and stays ready.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Cluster;
+use crate::client::Client as _;
 use crate::config::{self, SizeFrom};
 use crate::core::env::kubernetes::{Kubernetes, PodList, SetError, StatefulSet, Volumes};
 use crate::core::env::owner::Traces;
@@ -17,11 +19,12 @@ use crate::core::status::{MemberStatus, UnreadableCause};
 use crate::lab::world::{MOMENT, PATIENCE, advance, apply, story};
 
 /// An API server with a new set of this size, or with the error that the test sets.
-pub(super) struct ApiServer(pub(super) Mutex<Option<SetError>>, pub(super) u16);
+pub(super) struct ApiServer(pub(super) Mutex<Option<SetError>>, pub(super) AtomicU16);
 
 impl Kubernetes for ApiServer {
     fn stateful_set(&self) -> BoxFuture<'_, Result<StatefulSet, SetError>> {
-        let set = StatefulSet { size: self.1, generation: 1, ..StatefulSet::default() };
+        let set =
+            StatefulSet { size: self.1.load(Ordering::Relaxed), generation: 1, ..StatefulSet::default() };
         Box::pin(async { self.0.lock().clone().map_or(Ok(set), Err) })
     }
 
@@ -44,7 +47,7 @@ fn cause(node: &Node) -> Option<UnreadableCause> {
 
 #[apply(story!)]
 async fn a_member_reports_an_unreadable_set_and_stays_ready() {
-    let (mut cluster, api) = (Cluster::new(1), Arc::new(ApiServer(Mutex::default(), 1)));
+    let (mut cluster, api) = (Cluster::new(1), Arc::new(ApiServer(Mutex::default(), AtomicU16::new(1))));
     cluster.configs[0].size_from = SizeFrom::StatefulSet;
     let starting = Node::start_as_pod(cluster.configs[0].clone(), cluster.hosts[0].env(), Some(api.clone()));
     let node = Box::pin(starting).await.unwrap();
@@ -94,7 +97,7 @@ async fn a_new_pod_is_not_retired_by_a_leader_that_has_read_an_older_size() {
     cluster.stop_all().await;
     let start = async |config: &config::MemberConfig, member: usize, size| {
         let config = config::MemberConfig { size_from: SizeFrom::StatefulSet, ..config.clone() };
-        let api = Arc::new(ApiServer(Mutex::default(), size));
+        let api = Arc::new(ApiServer(Mutex::default(), AtomicU16::new(size)));
         Box::pin(Node::start_as_pod(config, cluster.hosts[member].env(), Some(api))).await.unwrap()
     };
     let members = [start(&cluster.configs[0], 0, 2).await, start(&cluster.configs[1], 1, 2).await];
@@ -107,5 +110,30 @@ async fn a_new_pod_is_not_retired_by_a_leader_that_has_read_an_older_size() {
         assert_eq!((pod.health().ready, pod.health().serving), (is_retired, false), "{size} pods");
         pod.shutdown().await;
     }
+    futures::future::join_all(members.iter().map(Node::shutdown)).await;
+}
+
+#[apply(story!)]
+async fn a_new_leader_does_not_return_to_the_size_before_a_scaling() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.stop_all().await;
+    let api = Arc::new(ApiServer(Mutex::default(), AtomicU16::new(3)));
+    let start = async |member: usize| {
+        let config =
+            config::MemberConfig { size_from: SizeFrom::StatefulSet, ..cluster.configs[member].clone() };
+        Box::pin(Node::start_as_pod(config, cluster.hosts[member].env(), Some(api.clone()))).await.unwrap()
+    };
+    let mut members = vec![start(0).await, start(1).await, start(2).await];
+    advance(2 * limits::OWNER_INTERVAL).await;
+    api.1.store(4, Ordering::Relaxed);
+    // The leader reads the size, and then the followers do.
+    advance(3 * limits::OWNER_INTERVAL).await;
+    let status = members[0].client().status().await.unwrap();
+    let leader = usize::from(status.value.leader.unwrap().ordinal());
+    members.remove(leader).shutdown().await;
+    advance(limits::OWNER_INTERVAL_FOLLOWER).await;
+    let events = members[0].client().events().await.unwrap().value;
+    let sizes: Vec<_> = events.iter().filter(|event| event.text.contains("StatefulSet wants")).collect();
+    assert_eq!(sizes.len(), 2, "{sizes:#?}");
     futures::future::join_all(members.iter().map(Node::shutdown)).await;
 }

@@ -43,7 +43,7 @@ async fn member_with(task: Task) -> (Cluster, Node) {
         Task::OldReports => config.tuning.maintenance.backups = None,
         _ => {}
     }
-    let api = Arc::new(ApiServer(Mutex::default(), 1));
+    let api = Arc::new(ApiServer(Mutex::default(), 1.into()));
     let node = Box::pin(Node::start_as_pod(config, host.env(), Some(api))).await.unwrap();
     // These two have ended when the member serves.
     if !matches!(task, Task::Seed | Task::Job) {

@@ -179,11 +179,12 @@ impl SizeKeeper {
     async fn keep(&self, duty: &Duty) {
         let mut failures = Failures::default();
         loop {
+            let recorded = self.local.recorded();
             let size = match &self.source {
                 SizeSource::Fixed => return,
                 // Without a setting no member is outside the range.
                 SizeSource::Setting | SizeSource::NoToken => Size {
-                    desired: self.local.recorded().map_or(Desired::NotUsed, Desired::Known),
+                    desired: recorded.map_or(Desired::NotUsed, Desired::Known),
                     ..self.source.at_start()
                 },
                 SizeSource::StatefulSet(api) => self.read(api.as_ref(), &mut failures).await,
@@ -209,7 +210,7 @@ impl SizeKeeper {
                 changed
             });
             tokio::select! {
-                () = self.pause() => {}
+                () = self.pause(recorded) => {}
                 () = self.hurry.notified() => {}
             }
         }
@@ -232,13 +233,16 @@ impl SizeKeeper {
     }
 
     /// Waits until the next read. A follower waits longer, but reads soon after it loses or becomes the leader.
-    async fn pause(&self) {
+    /// It also does when the leader has replaced the size that was `recorded` at the last read. As the next leader, it
+    /// would otherwise undo that scaling until its first read.
+    async fn pause(&self, recorded: Option<OrdinalRange>) {
         let SizeSource::StatefulSet(_) = self.source else { return sleep(limits::RECONCILE_INTERVAL).await };
         let begin = Instant::now();
         loop {
             sleep(limits::OWNER_INTERVAL).await;
             let follows = is_led(self.local.as_ref()) && self.lead.leading().is_none();
-            if !follows || begin.elapsed() >= limits::OWNER_INTERVAL_FOLLOWER {
+            let is_outdated = self.local.recorded() != recorded;
+            if !follows || is_outdated || begin.elapsed() >= limits::OWNER_INTERVAL_FOLLOWER {
                 return;
             }
         }
