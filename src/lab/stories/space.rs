@@ -118,8 +118,7 @@ async fn start_with_scattered_deletions() -> (Cluster, i64) {
     let store = cluster.node(0).client();
     let key = |number: u64| format!("k{}/{number}", number % 4);
     for first in (0..96_000).step_by(100) {
-        let put =
-            |number| Put { key: key(number).into(), value: noise(number, 1_000).into(), ..Put::default() };
+        let put = |number| Put { key: key(number).into(), value: noise(number, 1_000), ..Put::default() };
         let success = (first..first + 100).map(put).map(TxnOp::Put).collect();
         store.txn(Txn { success, ..Txn::default() }).await.unwrap();
     }
