@@ -12,12 +12,12 @@ use super::handle::Consensus;
 use super::machine::{MachineError, When};
 use super::membership::change::heard_within;
 use super::snapshot;
+use super::space::compaction::CompactionRoom;
 use crate::config::Tuning;
 use crate::core::env::run_blocking;
 use crate::core::identity::{NodeId, is_same_or_older};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
-use crate::core::mvcc::State;
 use crate::core::supervisor::Task;
 
 /// Time between two checks of the log's size.
@@ -32,11 +32,6 @@ const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 const FORMER_PEERS_INTERVAL: Duration = Duration::from_secs(10);
 /// Time until the next attempt after compaction had to wait for a snapshot, or for space.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
-/// Bytes of pages that the engine may still write anew for the steps of compaction that it has buffered: a page for each of
-/// the 8,000 deletions in a batch and an eighth.
-const BUFFERED_REWRITES: u64 = 36 << 20;
-/// The list of pages in a snapshot and the engine's tree together take less than the store divided by this.
-const LISTS_SHARE: u64 = 32;
 
 /// Makes a snapshot when the log after the previous one has outgrown both `log_bytes_before_snapshot` and
 /// what that snapshot has cost. The first counts raw values, so that compression does not prolong a replay. Also replaces a damaged snapshot, one that wastes space,
@@ -203,17 +198,6 @@ impl Consensus {
             && !self.is_short_of_room()
     }
 
-    /// Whether compaction must wait for free space. It writes pages anew, and the snapshot keeps the old ones. So it leaves
-    /// room for the log, and for the next snapshot, with which `duties::space` frees them. A replaced content is removed
-    /// in any case, because that drops whole pages.
-    fn lacks_room_to_compact(&self) -> bool {
-        let figures = self.machine().figures();
-        let needed = figures.stored_bytes.min(BUFFERED_REWRITES) + figures.stored_bytes / LISTS_SHARE;
-        figures.is_compacting()
-            && self.snapshots().files().check_room(needed).is_err()
-            && !self.machine().with_state(State::has_leftovers)
-    }
-
     /// Whether the next snapshot shares files with the state, and so takes next to no space.
     pub(crate) fn links_snapshots(&self) -> bool {
         self.snapshots().links_at(self.level())
@@ -299,6 +283,7 @@ pub(super) async fn compact(consensus: Consensus) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let mut pace = CompactionPace::new(consensus.machine().figures().revision);
+        let mut room = CompactionRoom::default();
         tokio::select! {
             _ = ticks.tick() => {}
             () = consensus.machine().wait_to_compact() => {}
@@ -308,7 +293,7 @@ pub(super) async fn compact(consensus: Consensus) {
         loop {
             consensus.machine().wait_idle().await;
             consensus.machine().engine().wait_for_spare_room().await;
-            if consensus.lacks_room_to_compact() {
+            if !room.prepare_step(&consensus).await {
                 if !is_blocked {
                     tracing::warn!("compaction waits for free space on the volume");
                 }

@@ -112,8 +112,9 @@ async fn the_leader_disarms_the_alarm_of_a_full_member_that_never_returns() {
     cluster.shutdown().await;
 }
 
-/// Starts a member whose snapshot links 96 MiB, of which a compaction must write 72 MiB anew. Returns the revision for that.
-async fn start_with_scattered_deletions() -> (Cluster, i64) {
+/// Starts a member whose snapshot links 96 MiB of values, deletes the keys with a prefix, and leaves `free` bytes on its
+/// volume. Every fourth key begins with `k0`. Returns a request to compact.
+async fn start_nearly_full(deleted: &str, free: u64) -> (Cluster, Compact) {
     let cluster = Cluster::start(1).await;
     let store = cluster.node(0).client();
     let key = |number: u64| format!("k{}/{number}", number % 4);
@@ -122,35 +123,51 @@ async fn start_with_scattered_deletions() -> (Cluster, i64) {
         let success = (first..first + 100).map(put).map(TxnOp::Put).collect();
         store.txn(Txn { success, ..Txn::default() }).await.unwrap();
     }
-    Kv::delete_prefix(&store, "k0/").await.unwrap();
+    Kv::delete_prefix(&store, deleted).await.unwrap();
     let revision = Kv::put(&store, "last", "v").await.unwrap();
-    (cluster, revision)
+    // The member first gives back its log.
+    cluster.hosts[0].files.set_free(90 << 20);
+    advance(2 * DISK_CUT_INTERVAL).await;
+    cluster.hosts[0].files.set_free(free);
+    (cluster, Compact { revision, physical: false })
+}
+
+/// Returns the least and the last free space of two minutes.
+async fn watch_free_space(cluster: &Cluster) -> (u64, u64) {
+    let (mut least, mut last) = (u64::MAX, 0);
+    for _ in 0..1_200 {
+        advance(Duration::from_millis(100)).await;
+        last = cluster.hosts[0].files.space(Path::new("/")).unwrap().free;
+        least = least.min(last);
+    }
+    (least, last)
 }
 
 #[apply(story!)]
 #[ignore = "slow"]
-async fn a_compaction_takes_only_the_space_that_the_member_can_spare() {
-    // The first volume has room for a part of the pages at a time, the second one for none.
-    for (free, has_room) in [(90 << 20, true), (40 << 20, false)] {
-        let (cluster, revision) = start_with_scattered_deletions().await;
-        let (store, files) = (cluster.node(0).client(), &cluster.hosts[0].files);
-        let free_now = || files.space(Path::new("/")).unwrap().free;
-        // The member first gives back its log.
-        files.set_free(free);
-        advance(2 * DISK_CUT_INTERVAL).await;
-        files.set_free(free);
-        store.compact(Compact { revision, physical: false }).await.unwrap();
-        for _ in 0..10 * DISK_CUT_INTERVAL.as_secs() {
-            advance(Duration::from_secs(1)).await;
-            assert!(free_now() >= SPARE_BYTES);
-        }
-        assert_eq!(free_now() > free + (20 << 20), has_room, "the deleted values are freed");
-        assert!(Kv::delete(&store, "last").await.unwrap());
-        files.set_free(1 << 40);
-        store.compact(Compact { revision: revision + 1, physical: true }).await.unwrap();
-        assert_eq!(store.get_prefix("k").await.unwrap().len(), 72_000);
+async fn a_compaction_frees_a_nearly_full_volume_and_leaves_room_for_the_log() {
+    // The first one writes 72 MiB anew. The second one only drops pages.
+    for (deleted, free, freed) in [("k0", 70 << 20, 10 << 20), ("k", 40 << 20, 80 << 20)] {
+        let (cluster, compact) = start_nearly_full(deleted, free).await;
+        cluster.node(0).client().compact(compact).await.unwrap();
+        let (least, last) = watch_free_space(&cluster).await;
+        assert!(least >= SPARE_BYTES && last >= free + freed, "{deleted}: {least}, then {last}");
         cluster.shutdown().await;
     }
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_compaction_waits_while_the_volume_is_full() {
+    let (cluster, compact) = start_nearly_full("k0", 3 << 20).await;
+    let store = cluster.node(0).client();
+    store.compact(compact).await.unwrap();
+    assert!(watch_free_space(&cluster).await.0 > 2 << 20);
+    assert_eq!(store.get_prefix("k1").await.unwrap().len(), 24_000);
+    cluster.hosts[0].files.set_free(1 << 40);
+    let has_compacted = || cluster.node(0).metrics().store.last_compaction.get() > 0;
+    wait_for("the compaction", || has_compacted().then_some(())).await;
+    cluster.shutdown().await;
 }
 
 #[apply(story!)]

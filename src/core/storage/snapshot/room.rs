@@ -39,6 +39,11 @@ impl Snapshots {
         Ok(())
     }
 
+    /// Returns whether the volume has less than an eighth of the space that snapshots leave free.
+    pub(crate) fn is_volume_full(&self) -> bool {
+        self.files.space(&self.directory).is_ok_and(|space| space.free < spare(space.total) / 8)
+    }
+
     /// Returns the bytes of the copies that are being made: transfers, snapshots in one file, and the
     /// successor of a lost disk. What cannot be measured counts as taken for good.
     pub(crate) fn copies_in_progress(&self) -> u64 {

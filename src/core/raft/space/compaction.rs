@@ -1,0 +1,67 @@
+//! The space that physical compaction takes before it frees any.
+//!
+//! Compaction writes anew each page that keeps a record, and the snapshot keeps the old files. So on a volume that is
+//! short of room, compaction has the snapshot replaced whenever it has emptied a file. It goes on if that frees nothing,
+//! because most compactions only drop pages, and may be the operator's only way to make room.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use crate::core::mvcc::State;
+use crate::core::raft::handle::Consensus;
+
+/// Bytes of pages that the engine may still write anew for the steps that it has buffered: a page for each of the 8,000
+/// deletions in a batch and an eighth.
+const BUFFERED_REWRITES: u64 = 36 << 20;
+/// The list of pages in a snapshot and the engine's tree together take less than the store divided by this.
+const LISTS_SHARE: u64 = 32;
+/// Time between two checks whether the old files are gone.
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// Longest wait for that, beside the time to read the store. A reader may hold the old snapshot for longer.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// What one pass of compaction knows about the volume.
+#[derive(Debug, Default)]
+pub(in crate::core::raft) struct CompactionRoom {
+    /// Bytes of emptied files that snapshots still kept after the last step.
+    kept: u64,
+}
+
+impl CompactionRoom {
+    /// Frees what it can if the volume is short of room. Returns false if the volume is full, so that the step would stop
+    /// the member.
+    pub(in crate::core::raft) async fn prepare_step(&mut self, consensus: &Consensus) -> bool {
+        let (figures, files) = (consensus.machine().figures(), consensus.snapshots().files());
+        let lists = figures.stored_bytes / LISTS_SHARE;
+        let has_room = || files.check_room(figures.stored_bytes.min(BUFFERED_REWRITES) + lists).is_ok();
+        // The removal of a replaced content comes first, and drops whole pages.
+        if !figures.is_compacting() || has_room() || consensus.machine().with_state(State::has_leftovers) {
+            return true;
+        }
+        if files.check_room(lists).is_err() {
+            // There is no room for a snapshot.
+            return !files.is_volume_full();
+        }
+        let mut kept = kept_by_snapshots(consensus).await;
+        if kept > self.kept && consensus.make_snapshot().await {
+            let freed = async {
+                while kept > self.kept {
+                    // Nothing announces the removal of a snapshot's files.
+                    sleep(LOOK_INTERVAL).await;
+                    kept = kept_by_snapshots(consensus).await;
+                }
+            };
+            let _ = timeout(PATIENCE + consensus.slowest_pass(), freed).await;
+        }
+        self.kept = kept;
+        true
+    }
+}
+
+async fn kept_by_snapshots(consensus: &Consensus) -> u64 {
+    let snapshots = Arc::clone(consensus.snapshots());
+    // Fails only if the member stops.
+    consensus.blocking(move || snapshots.files().unshared_bytes()).await.unwrap_or(0)
+}
