@@ -18,7 +18,7 @@ const BUFFERED_REWRITES: u64 = 36 << 20;
 /// The list of pages in a snapshot and the engine's tree together take less than the store divided by this.
 const LISTS_SHARE: u64 = 32;
 /// Time between two checks whether the old files are gone.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 /// Longest wait for that, beside the time to read the store. A reader may hold the old snapshot for longer.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -45,16 +45,15 @@ impl CompactionRoom {
             return !files.is_volume_full();
         }
         let mut kept = kept_by_snapshots(consensus).await;
-        if kept > self.kept && consensus.make_snapshot().await {
-            let freed = async {
-                while kept > self.kept {
-                    // Nothing announces the removal of a snapshot's files.
-                    sleep(LOOK_INTERVAL).await;
-                    kept = kept_by_snapshots(consensus).await;
-                }
-            };
-            let _ = timeout(PATIENCE + consensus.slowest_pass(), freed).await;
-        }
+        let freed = async {
+            // openraft ignores a request while it makes a snapshot, and that one may still link the emptied file.
+            while kept > self.kept && consensus.make_snapshot().await {
+                // Nothing announces the removal of a snapshot's files.
+                sleep(LOOK_INTERVAL).await;
+                kept = kept_by_snapshots(consensus).await;
+            }
+        };
+        let _ = timeout(PATIENCE + consensus.slowest_pass(), freed).await;
         self.kept = kept;
         true
     }
