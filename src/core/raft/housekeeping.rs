@@ -8,11 +8,11 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::compaction_pace::{self, CompactionPace};
+use super::compaction_room::CompactionRoom;
 use super::handle::Consensus;
 use super::machine::{MachineError, When};
 use super::membership::change::heard_within;
 use super::snapshot;
-use super::space::compaction::CompactionRoom;
 use crate::config::Tuning;
 use crate::core::env::run_blocking;
 use crate::core::identity::{NodeId, is_same_or_older};

@@ -20,6 +20,7 @@
 //! | core | `peers` | connections and messages to peers |
 //! | | `sickness`, `severance` | whether a member's disk is sick; whether it is cut off from the leader |
 //! | | `compaction_pace` | when compaction pauses for writes |
+//! | | `compaction_room` | what compaction does on a volume that is short of room |
 //! | | `callers` | which callers wait for a sick disk or a broken link |
 //! | | `space` | whether a write fits on the disk |
 //! | | `proposals` | forwarding and group commit |
@@ -44,6 +45,7 @@ mod backups;
 mod callers;
 pub mod codec;
 mod compaction_pace;
+mod compaction_room;
 mod disk;
 mod entry_times;
 pub mod gate;

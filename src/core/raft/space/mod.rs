@@ -2,8 +2,6 @@
 //!
 //! * `room`: free space for requests that make the store grow
 //! * `headroom`: the writes that wait for a compaction near the quota
-//! * `compaction`: the space that physical compaction takes before it frees any
 
-pub(super) mod compaction;
 pub(super) mod headroom;
 pub(super) mod room;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
+use super::handle::Consensus;
 use crate::core::mvcc::State;
-use crate::core::raft::handle::Consensus;
 
 /// Bytes of pages that the engine may still write anew for the steps that it has buffered: a page for each of the 8,000
 /// deletions in a batch and an eighth.
@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What one pass of compaction knows about the volume.
 #[derive(Debug, Default)]
-pub(in crate::core::raft) struct CompactionRoom {
+pub(super) struct CompactionRoom {
     /// Bytes of emptied files that snapshots still kept after the last step.
     kept: u64,
 }
@@ -32,7 +32,7 @@ pub(in crate::core::raft) struct CompactionRoom {
 impl CompactionRoom {
     /// Frees what it can if the volume is short of room. Returns false if the volume is full, so that the step would stop
     /// the member.
-    pub(in crate::core::raft) async fn prepare_step(&mut self, consensus: &Consensus) -> bool {
+    pub(super) async fn prepare_step(&mut self, consensus: &Consensus) -> bool {
         let (figures, files) = (consensus.machine().figures(), consensus.snapshots().files());
         let lists = figures.stored_bytes / LISTS_SHARE;
         let has_room = || files.check_room(figures.stored_bytes.min(BUFFERED_REWRITES) + lists).is_ok();
