@@ -17,15 +17,15 @@ use crate::core::mvcc::State;
 const BUFFERED_REWRITES: u64 = 36 << 20;
 /// The list of pages in a snapshot and the engine's tree together take less than the store divided by this.
 const LISTS_SHARE: u64 = 32;
-/// Time between two checks whether the old files are gone.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
-/// Longest wait for that, beside the time to read the store. A reader may hold the old snapshot for longer.
+/// Time between two checks whether the snapshot is made.
+const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+/// Longest wait for that, beside the time to read the store.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What one pass of compaction knows about the volume.
+/// What compaction knows about the volume.
 #[derive(Debug, Default)]
 pub(super) struct CompactionRoom {
-    /// Bytes of emptied files that snapshots still kept after the last step.
+    /// Bytes of pages that only snapshots had at the last step. Even a new snapshot may have some of its own.
     kept: u64,
 }
 
@@ -44,19 +44,29 @@ impl CompactionRoom {
             // There is no room for a snapshot.
             return !files.is_volume_full();
         }
-        let mut kept = kept_by_snapshots(consensus).await;
-        let freed = async {
-            // openraft ignores a request while it makes a snapshot, and that one may still link the emptied file.
-            while kept > self.kept && consensus.make_snapshot().await {
-                // Nothing announces the removal of a snapshot's files.
-                sleep(LOOK_INTERVAL).await;
-                kept = kept_by_snapshots(consensus).await;
-            }
-        };
-        let _ = timeout(PATIENCE + consensus.slowest_pass(), freed).await;
-        self.kept = kept;
+        let kept = kept_by_snapshots(consensus).await;
+        if kept > std::mem::replace(&mut self.kept, kept) {
+            replace_snapshot(consensus).await;
+            self.kept = kept_by_snapshots(consensus).await;
+        }
         true
     }
+}
+
+/// Waits until a snapshot is made or has failed. A snapshot removes the one before, unless a reader holds that.
+async fn replace_snapshot(consensus: &Consensus) {
+    let made = || consensus.metrics().snapshots_made.get();
+    let before = made();
+    let replaced = async {
+        while consensus.make_snapshot().await {
+            // openraft does not announce a snapshot that has the same last entry as the one before.
+            sleep(LOOK_INTERVAL).await;
+            if made() != before || consensus.snapshots().has_failed() {
+                return;
+            }
+        }
+    };
+    let _ = timeout(PATIENCE + consensus.slowest_pass(), replaced).await;
 }
 
 async fn kept_by_snapshots(consensus: &Consensus) -> u64 {

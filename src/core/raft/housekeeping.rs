@@ -279,11 +279,11 @@ pub(super) async fn trim_cache(consensus: Consensus) {
 /// steps, and earn pauses.
 pub(super) async fn compact(consensus: Consensus) {
     let (duty, mut is_blocked) = (consensus.duty(Task::Compaction), false);
+    let mut room = CompactionRoom::default();
     let mut ticks = tokio::time::interval(COMPACTION_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let mut pace = CompactionPace::new(consensus.machine().figures().revision);
-        let mut room = CompactionRoom::default();
         tokio::select! {
             _ = ticks.tick() => {}
             () = consensus.machine().wait_to_compact() => {}
