@@ -159,10 +159,10 @@ async fn a_compaction_frees_a_nearly_full_volume_and_leaves_room_for_the_log() {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn a_compaction_waits_while_the_volume_is_full() {
-    let (cluster, compact) = start_nearly_full("k0", 3 << 20).await;
+    let (cluster, compact) = start_nearly_full("k0", 400 << 10).await;
     let store = cluster.node(0).client();
     store.compact(compact).await.unwrap();
-    assert!(watch_free_space(&cluster).await.0 > 2 << 20);
+    assert!(watch_free_space(&cluster).await.0 > 300 << 10);
     assert_eq!(store.get_prefix("k1").await.unwrap().len(), 24_000);
     cluster.hosts[0].files.set_free(1 << 40);
     let has_compacted = || cluster.node(0).metrics().store.last_compaction.get() > 0;

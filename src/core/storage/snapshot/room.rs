@@ -39,9 +39,9 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Returns whether the volume has less than an eighth of the space that snapshots leave free.
+    /// Returns whether the volume has less than 512 KiB free, or less if it is small.
     pub(crate) fn is_volume_full(&self) -> bool {
-        self.files.space(&self.directory).is_ok_and(|space| space.free < spare(space.total) / 8)
+        self.files.space(&self.directory).is_ok_and(|space| space.free < spare(space.total) / 64)
     }
 
     /// Returns the bytes of the copies that are being made: transfers, snapshots in one file, and the
