@@ -73,6 +73,7 @@ async fn serve(address: SocketAddr, mut backends: watch::Receiver<Vec<SocketAddr
             return;
         }
         if !any_listens(&backends).await {
+            // Nothing announces that another process has opened its port.
             tokio::time::sleep(LOOK).await;
             continue;
         }

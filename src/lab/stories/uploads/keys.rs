@@ -255,17 +255,23 @@ async fn without_encryption_a_leader_replaces_an_encrypted_backup() {
     assert_eq!((folder.newest().await.value("a"), codes(&cluster)), (&b"1"[..], [].into()));
 }
 
-#[apply(story!)]
-#[ignore = "slow"]
-async fn old_changes_that_the_new_key_file_does_not_restore_are_a_problem() {
-    let (mut folder, right) = (Folder::new(), new_key());
+/// Starts a member that uploads one encrypted change, and restarts it with full backups only.
+async fn turn_changes_off(folder: &mut Folder, change: fn(&mut MemberConfig)) -> Cluster {
     let mut cluster = folder.found_encrypted(1, &new_key(), |_| ()).await;
     folder.reaches(put(&cluster, "a", "1").await, UPLOAD).await;
     cluster.stop(0).await;
     full_backups_only(&mut cluster.configs[0]);
-    settings(&mut cluster.configs[0]).every = 120 * SECOND;
+    change(&mut cluster.configs[0]);
     cluster.start_again(0).await;
     advance(AUDIT).await;
+    cluster
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn old_changes_that_the_new_key_file_does_not_restore_are_a_problem() {
+    let (mut folder, right) = (Folder::new(), new_key());
+    let cluster = turn_changes_off(&mut folder, |config| settings(config).every = 120 * SECOND).await;
     write_keys(&cluster.hosts[0], &[&right]);
     advance(TAKE_KEYS + AUDIT).await;
     folder.use_key(&right);
@@ -281,18 +287,10 @@ async fn old_changes_that_the_new_key_file_does_not_restore_are_a_problem() {
 #[ignore = "slow"]
 async fn old_changes_are_no_problem_if_the_backup_for_a_new_key_file_replaces_them() {
     let (mut folder, right) = (Folder::new(), new_key());
-    let mut cluster = folder.found_encrypted(1, &new_key(), |_| ()).await;
-    folder.reaches(put(&cluster, "a", "1").await, UPLOAD).await;
-    cluster.stop(0).await;
-    full_backups_only(&mut cluster.configs[0]);
-    cluster.start_again(0).await;
-    advance(AUDIT).await;
+    let cluster = turn_changes_off(&mut folder, |_| ()).await;
     put(&cluster, "a", "2").await;
     write_keys(&cluster.hosts[0], &[&right]);
-    for _ in 0..(TAKE_KEYS + 2 * AUDIT).as_secs() {
-        advance(SECOND).await;
-        assert!(!codes(&cluster).contains("backup_unusable"));
-    }
+    shows_at_most(&cluster, &["backup_keys_differ"], TAKE_KEYS + 2 * AUDIT).await;
     folder.use_key(&right);
     assert_eq!(folder.newest().await.value("a"), b"2");
     cluster.shutdown().await;
