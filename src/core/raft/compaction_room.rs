@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::handle::Consensus;
 use crate::core::mvcc::State;
@@ -17,9 +17,7 @@ use crate::core::mvcc::State;
 const BUFFERED_REWRITES: u64 = 36 << 20;
 /// The list of pages in a snapshot and the engine's tree together take less than the store divided by this.
 const LISTS_SHARE: u64 = 32;
-/// Time between two checks whether the snapshot is made.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// Longest wait for that, beside the time to read the store.
+/// Longest wait for a snapshot, beside the time to read the store.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What compaction knows about the volume.
@@ -57,15 +55,8 @@ impl CompactionRoom {
 async fn replace_snapshot(consensus: &Consensus) {
     let made = || consensus.metrics().snapshots_made.get();
     let before = made();
-    let replaced = async {
-        while consensus.make_snapshot().await {
-            // openraft does not announce a snapshot that has the same last entry as the one before.
-            sleep(LOOK_INTERVAL).await;
-            if made() != before || consensus.snapshots().has_failed() {
-                return;
-            }
-        }
-    };
+    let replaced = consensus.make_snapshot_until(|| (made() != before).then_some(()));
+    // Compaction goes on without it. The snapshot logs its own failure.
     let _ = timeout(PATIENCE + consensus.slowest_pass(), replaced).await;
 }
 

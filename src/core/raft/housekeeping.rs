@@ -10,11 +10,12 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::compaction_pace::{self, CompactionPace};
 use super::compaction_room::CompactionRoom;
 use super::handle::Consensus;
-use super::machine::{MachineError, When};
+use super::machine::{MachineError, When, damaged_store};
 use super::membership::change::heard_within;
 use super::snapshot;
 use crate::config::Tuning;
 use crate::core::env::run_blocking;
+use crate::core::error::Error;
 use crate::core::identity::{NodeId, is_same_or_older};
 use crate::core::limits;
 use crate::core::metrics::Metrics;
@@ -22,6 +23,8 @@ use crate::core::supervisor::Task;
 
 /// Time between two checks of the log's size.
 const LOG_SIZE_INTERVAL: Duration = Duration::from_millis(500);
+/// Time between two checks for a snapshot that a caller waits for.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(20);
 /// Time between two checks of the cache of pairs.
 const CACHE_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two checks whether the key index should be copied.
@@ -208,6 +211,38 @@ impl Consensus {
         self.raft().trigger().snapshot().await.is_ok()
     }
 
+    /// Asks for a snapshot until `find` has a result. Returns `None` if the volume has no room for one.
+    ///
+    /// # Errors
+    /// Fails if the state is damaged, or openraft has ended.
+    pub(super) async fn make_snapshot_until<T>(
+        &self,
+        find: impl Fn() -> Option<T>,
+    ) -> Result<Option<T>, Error> {
+        let (store, machine) = (self.snapshots(), self.machine());
+        let failures = store.failures();
+        loop {
+            if machine.is_damaged() {
+                return Err(damaged_store("it waits for a repair"));
+            }
+            if let Some(found) = find() {
+                return Ok(Some(found));
+            }
+            if store.failures() != failures {
+                return if store.lacks_room() {
+                    Ok(None)
+                } else {
+                    Err(damaged_store("a snapshot has met damage; the member's log names it"))
+                };
+            }
+            if !machine.ask_to_unpin() && !self.make_snapshot().await {
+                return Err(Error::Stopped);
+            }
+            // openraft ignores a request while it makes a snapshot, and announces none that ends with the same entry.
+            tokio::time::sleep(SNAPSHOT_INTERVAL).await;
+        }
+    }
+
     /// Cuts the log behind the newest snapshot, including the entries for followers that lag. Those get the
     /// snapshot instead.
     pub(crate) async fn cut_all_of_log(&self) {
@@ -291,14 +326,14 @@ pub(super) async fn compact(consensus: Consensus) {
         let (metrics, started, mut has_removed) = (&consensus.metrics().store, Instant::now(), false);
         let (target, mut has_time) = (consensus.machine().figures().compacted, true);
         loop {
-            consensus.machine().wait_idle().await;
-            consensus.machine().engine().wait_for_spare_room().await;
             if !room.prepare_step(&consensus).await {
                 if !is_blocked {
                     tracing::warn!("compaction waits for free space on the volume");
                 }
                 break;
             }
+            consensus.machine().wait_idle().await;
+            consensus.machine().engine().wait_for_spare_room().await;
             let step = Instant::now();
             match consensus.machine().compaction_step() {
                 Ok(true) => {

@@ -2,7 +2,6 @@
 //! members, and keeps only the space that the state has given up since.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
@@ -19,10 +18,6 @@ use crate::core::raft::store::backup::Backup;
 use crate::core::storage::Snapshots;
 use crate::core::storage::engine::SMALL_STATE;
 use crate::core::storage::snapshot::SnapshotFile;
-
-/// Time between two looks for the snapshot that a backup waits for. openraft ignores a request for one while it makes
-/// another, so the request is repeated.
-const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Consensus {
     /// Makes a backup of the local state for a client.
@@ -83,31 +78,10 @@ impl Consensus {
     /// Holds a snapshot with every entry that this member has applied, and has one made if there is none. Returns
     /// `None` if the volume has no room for it.
     async fn hold_present_state(&self) -> Result<Option<Hold>, Error> {
-        let (store, machine) = (self.snapshots(), self.machine());
         // A reader may have seen an entry that `Machine::applied` does not show yet.
-        let applied = machine.last_readable_index()?;
-        let failures = store.failures();
-        loop {
-            if machine.is_damaged() {
-                return Err(damaged_store("it waits for a repair"));
-            }
-            if let Some(hold) = store.hold_newest_with(limits::SNAPSHOT_STALL)
-                && hold.file().id.index >= applied
-            {
-                return Ok(Some(hold));
-            }
-            if store.failures() != failures {
-                return if store.lacks_room() {
-                    Ok(None)
-                } else {
-                    Err(damaged_store("a snapshot has met damage; the member's log names it"))
-                };
-            }
-            if !machine.ask_to_unpin() && !self.make_snapshot().await {
-                return Err(Error::Stopped);
-            }
-            tokio::time::sleep(SNAPSHOT_INTERVAL).await;
-        }
+        let applied = self.machine().last_readable_index()?;
+        let newest = || self.snapshots().hold_newest_with(limits::SNAPSHOT_STALL);
+        self.make_snapshot_until(|| newest().filter(|hold| hold.file().id.index >= applied)).await
     }
 }
 
