@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::adapters::stop_switch::StopSwitch;
 use super::callers::RemoteClients;
 use super::lease_timers::lease_book::{LeaseBook, Tenure};
 use super::lease_timers::lease_queue::PendingQuestion;
@@ -88,6 +89,7 @@ pub struct Consensus {
 pub(super) struct Inner {
     pub(super) mine: Sender,
     pub(super) raft: Raft,
+    pub(super) state_switch: StopSwitch,
     pub(super) log: Log,
     pub(super) machine: Arc<Machine>,
     pub(super) snapshots: Arc<snapshot::Store>,

@@ -19,6 +19,7 @@ use tokio_util::task::TaskTracker;
 
 use super::adapters::log_store::LogStore;
 use super::adapters::state_machine::{StateMachine, wait_applied};
+use super::adapters::stop_switch::StopSwitch;
 use super::backups::restore;
 use super::callers::{CallerKind, RemoteClients};
 use super::disk::mark_writer;
@@ -107,7 +108,7 @@ async fn start_raft(
     parts: &Parts,
     state: &PeerState,
     times: &EntryTimes,
-) -> Result<(Raft, watch::Sender<()>), StartError> {
+) -> Result<(Raft, watch::Sender<()>, StopSwitch), StartError> {
     let config = Arc::new(raft_config(&parts.mine, &parts.tuning)?);
     parts.machine.access().replays_up_to(parts.log.last().map_or(0, |last| last.index));
     let store =
@@ -115,6 +116,7 @@ async fn start_raft(
     let machine =
         StateMachine::new(parts.machine.clone(), parts.snapshots.clone(), &parts.log, parts.metrics.clone())
             .noting(times.clone());
+    let switch = machine.switch.clone();
     let (store, machine) = consensus::storages(parts.mine.node, store, machine);
     let factory = Factory::new(
         parts.mine,
@@ -125,10 +127,10 @@ async fn start_raft(
         state.clone(),
         parts.metrics.clone(),
     );
-    openraft::Raft::new(parts.mine.node, config, factory, store, machine)
-        .await
-        .map(Raft::new)
-        .map_err(|error| Error::Start(format!("consensus did not start: {error}")).into())
+    let started = openraft::Raft::new(parts.mine.node, config, factory, store, machine).await;
+    let started = started.map_err(|error| Error::Start(format!("consensus did not start: {error}")))?;
+    let (raft, leader_changes) = Raft::new(started);
+    Ok((raft, leader_changes, switch))
 }
 
 /// Makes the queues of requests, and starts the tasks that serve them. Returns the queues of the readers and of
@@ -179,7 +181,7 @@ impl Consensus {
     /// it.
     pub(crate) async fn launch(parts: Parts) -> Result<Self, StartError> {
         let (peer_state, times) = (PeerState::default(), EntryTimes::default());
-        let (raft, leader_changes) = start_raft(&parts, &peer_state, &times).await?;
+        let (raft, leader_changes, state_switch) = start_raft(&parts, &peer_state, &times).await?;
         let (tasks, cancel) = (TaskTracker::new(), CancellationToken::new());
         let peers = PeerChannels::new(
             parts.mine,
@@ -208,6 +210,7 @@ impl Consensus {
         let inner = Inner {
             mine: parts.mine,
             raft,
+            state_switch,
             log: parts.log,
             machine: parts.machine,
             snapshots: parts.snapshots,
@@ -293,7 +296,7 @@ impl Consensus {
         self.write(request, None).await?.whole().await
     }
 
-    /// Stops consensus: first the queues and tasks, then openraft, then the log.
+    /// Stops consensus: first the queues and tasks, then openraft and its changes to the state, then the log.
     pub async fn shutdown(&self) {
         self.cancel_tasks();
         self.inner.machine.own_writes().forget();
@@ -304,6 +307,7 @@ impl Consensus {
             tracing::warn!(%error, "consensus did not stop cleanly");
         }
         self.inner.peer_state.stopped.cancel();
+        self.inner.state_switch.stop().await;
         self.inner.log.close().await;
     }
 }

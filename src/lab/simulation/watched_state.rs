@@ -2,7 +2,7 @@
 
 use std::io;
 
-use futures::{Stream, StreamExt};
+use futures::Stream;
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use prost::Message as _;
@@ -138,7 +138,7 @@ impl RaftStateMachine<TypeConfig> for WatchedState {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        while let Some(item) = entries.next().await {
+        while let Some((item, _applying)) = self.inner.switch.next(&mut entries).await {
             let (entry, responder) = item?;
             let replies = self.apply_entry(entry, responder.is_some()).await?;
             if let (Some(responder), Some(replies)) = (responder, replies) {
@@ -148,12 +148,22 @@ impl RaftStateMachine<TypeConfig> for WatchedState {
         Ok(())
     }
 
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<WatchedBuilder> {
+        Some(WatchedBuilder {
+            node: self.node.0,
+            inner: self.inner.try_create_snapshot_builder(force).await?,
+        })
+    }
+
     async fn get_snapshot_builder(&mut self) -> WatchedBuilder {
         WatchedBuilder { node: self.node.0, inner: self.inner.get_snapshot_builder().await }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
         self.inner.install_snapshot(meta, snapshot.clone()).await?;
+        if self.inner.switch.is_stopped() {
+            return Ok(());
+        }
         if simulated::planted(Bug::InstallHalf) {
             self.install_half(&snapshot)?;
         }

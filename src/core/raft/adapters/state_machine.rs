@@ -6,11 +6,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::Stream;
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use tokio::sync::watch;
 
+use super::stop_switch::StopSwitch;
 use crate::core::error::Error;
 use crate::core::metrics::Metrics;
 use crate::core::raft::entry_times::EntryTimes;
@@ -31,6 +32,7 @@ const SLOW_APPLY: Duration = Duration::from_millis(100);
 pub struct StateMachine {
     pub(crate) machine: Arc<Machine>,
     pub(crate) snapshots: Arc<snapshot::Store>,
+    pub(crate) switch: StopSwitch,
     log: Log,
     /// Index of the last entry that the local log has on disk.
     durable: watch::Receiver<u64>,
@@ -44,6 +46,7 @@ impl StateMachine {
         Self {
             machine,
             snapshots,
+            switch: StopSwitch::default(),
             log: log.clone(),
             durable: log.durable(),
             metrics,
@@ -110,7 +113,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        while let Some(item) = entries.next().await {
+        while let Some((item, _applying)) = self.switch.next(&mut entries).await {
             let (entry, responder) = item?;
             let replies = self.apply_entry(&entry, responder.is_some()).await?;
             if let Some(responder) = responder {
@@ -120,12 +123,19 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
+    async fn try_create_snapshot_builder(&mut self, _force: bool) -> Option<Builder> {
+        // The stop may have ended an installation in its middle.
+        if self.switch.is_stopped() { None } else { Some(self.get_snapshot_builder().await) }
+    }
+
     async fn get_snapshot_builder(&mut self) -> Builder {
         Builder::new(self.machine.pin(), self.snapshots.clone())
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
-        self.snapshots.install(&self.machine, meta, snapshot).await
+        let installed = self.snapshots.install(&self.machine, meta, snapshot).await;
+        // A stop does not wait for it. The close of the engine ends it, and the next start repeats it.
+        if self.switch.is_stopped() { Ok(()) } else { installed }
     }
 
     async fn get_current_snapshot(

@@ -35,5 +35,7 @@ mod round_trips;
 mod seeds;
 mod slow_ground;
 mod snapshots;
+#[cfg(feature = "cli")]
+mod stops;
 mod suite;
 mod timelines_tests;
