@@ -21,21 +21,41 @@ const LISTS_SHARE: u64 = 32;
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What compaction knows about the volume.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct CompactionRoom {
-    /// Bytes of pages that only snapshots had at the last step. Even a new snapshot may have some of its own.
+    /// A reader loses its snapshot only if that frees more than this number of bytes.
+    least_released: u64,
+    /// Bytes of pages that only snapshots had at the last step on a short volume. Even a new snapshot may have some.
     kept: u64,
+    is_waiting: bool,
 }
 
 impl CompactionRoom {
+    pub(super) fn new(least_released: u64) -> Self {
+        Self { least_released, kept: 0, is_waiting: false }
+    }
+
     /// Frees what it can if the volume is short of room. Returns false if the volume is full, so that the step would stop
     /// the member.
     pub(super) async fn prepare_step(&mut self, consensus: &Consensus) -> bool {
+        let may_step = self.make_room(consensus).await;
+        if !may_step && !self.is_waiting {
+            tracing::warn!("compaction waits for free space on the volume");
+        }
+        self.is_waiting = !may_step;
+        may_step
+    }
+
+    async fn make_room(&mut self, consensus: &Consensus) -> bool {
         let (figures, files) = (consensus.machine().figures(), consensus.snapshots().files());
+        if !figures.is_compacting() {
+            return true;
+        }
         let lists = figures.stored_bytes / LISTS_SHARE;
-        let has_room = || files.check_room(figures.stored_bytes.min(BUFFERED_REWRITES) + lists).is_ok();
+        let has_room = files.check_room(figures.stored_bytes.min(BUFFERED_REWRITES) + lists).is_ok();
         // The removal of a replaced content comes first, and drops whole pages.
-        if !figures.is_compacting() || has_room() || consensus.machine().with_state(State::has_leftovers) {
+        if has_room || consensus.machine().with_state(State::has_leftovers) {
+            self.kept = 0;
             return true;
         }
         if files.check_room(lists).is_err() {
@@ -45,6 +65,7 @@ impl CompactionRoom {
         let kept = kept_by_snapshots(consensus).await;
         if kept > std::mem::replace(&mut self.kept, kept) {
             replace_snapshot(consensus).await;
+            consensus.snapshots().release_for_room(self.least_released).await;
             self.kept = kept_by_snapshots(consensus).await;
         }
         true

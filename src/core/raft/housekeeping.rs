@@ -311,10 +311,10 @@ pub(super) async fn trim_cache(consensus: Consensus) {
 }
 
 /// Removes compacted records and replaced contents from the engine in bounded steps. Writes can run between two
-/// steps, and earn pauses.
-pub(super) async fn compact(consensus: Consensus) {
+/// steps, and earn pauses. `segment` is the size of one file of the log.
+pub(super) async fn compact(consensus: Consensus, segment: u64) {
     let (duty, mut is_blocked) = (consensus.duty(Task::Compaction), false);
-    let mut room = CompactionRoom::default();
+    let mut room = CompactionRoom::new(segment);
     let mut ticks = tokio::time::interval(COMPACTION_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -327,9 +327,6 @@ pub(super) async fn compact(consensus: Consensus) {
         let (target, mut has_time) = (consensus.machine().figures().compacted, true);
         loop {
             if !room.prepare_step(&consensus).await {
-                if !is_blocked {
-                    tracing::warn!("compaction waits for free space on the volume");
-                }
                 break;
             }
             consensus.machine().wait_idle().await;

@@ -108,15 +108,16 @@ async fn start_raft(
     parts: &Parts,
     state: &PeerState,
     times: &EntryTimes,
-) -> Result<(Raft, watch::Sender<()>, StopSwitch), StartError> {
+    switch: &StopSwitch,
+) -> Result<(Raft, watch::Sender<()>), StartError> {
     let config = Arc::new(raft_config(&parts.mine, &parts.tuning)?);
     parts.machine.access().replays_up_to(parts.log.last().map_or(0, |last| last.index));
     let store =
         LogStore::new(parts.log.clone(), parts.committed).noting(times.clone(), state.appended.clone());
     let machine =
         StateMachine::new(parts.machine.clone(), parts.snapshots.clone(), &parts.log, parts.metrics.clone())
-            .noting(times.clone());
-    let switch = machine.switch.clone();
+            .noting(times.clone())
+            .stopped_by(switch.clone());
     let (store, machine) = consensus::storages(parts.mine.node, store, machine);
     let factory = Factory::new(
         parts.mine,
@@ -127,10 +128,10 @@ async fn start_raft(
         state.clone(),
         parts.metrics.clone(),
     );
-    let started = openraft::Raft::new(parts.mine.node, config, factory, store, machine).await;
-    let started = started.map_err(|error| Error::Start(format!("consensus did not start: {error}")))?;
-    let (raft, leader_changes) = Raft::new(started);
-    Ok((raft, leader_changes, switch))
+    openraft::Raft::new(parts.mine.node, config, factory, store, machine)
+        .await
+        .map(Raft::new)
+        .map_err(|error| Error::Start(format!("consensus did not start: {error}")).into())
 }
 
 /// Makes the queues of requests, and starts the tasks that serve them. Returns the queues of the readers and of
@@ -181,7 +182,8 @@ impl Consensus {
     /// it.
     pub(crate) async fn launch(parts: Parts) -> Result<Self, StartError> {
         let (peer_state, times) = (PeerState::default(), EntryTimes::default());
-        let (raft, leader_changes, state_switch) = start_raft(&parts, &peer_state, &times).await?;
+        let state_switch = StopSwitch::default();
+        let (raft, leader_changes) = start_raft(&parts, &peer_state, &times, &state_switch).await?;
         let (tasks, cancel) = (TaskTracker::new(), CancellationToken::new());
         let peers = PeerChannels::new(
             parts.mine,
@@ -262,7 +264,7 @@ impl Consensus {
             self.inner.peers.commits.clone().pass_on(self.raft().clone(), self.log().clone()),
         );
         self.spawn(Task::Snapshots, housekeeping::watch_log_size(self.clone(), tuning.clone()));
-        self.spawn(Task::Compaction, housekeeping::compact(self.clone()));
+        self.spawn(Task::Compaction, housekeeping::compact(self.clone(), tuning.log_segment_bytes));
         self.spawn(Task::Cache, housekeeping::trim_cache(self.clone()));
         self.spawn(Task::FormerPeers, housekeeping::forget_former_peers(self.clone()));
         self.spawn(Task::IndexCopy, housekeeping::copy_index(self.clone()));

@@ -20,7 +20,7 @@ use crate::lab::world::{PEER_PORTS, advance, apply, story};
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Reads a backup to its end, and returns the key and the value of each change.
-async fn changes(mut backup: Snapshot) -> Result<Vec<(Bytes, Bytes)>, Error> {
+pub(super) async fn changes(mut backup: Snapshot) -> Result<Vec<(Bytes, Bytes)>, Error> {
     let (files, path) = (SimulatedFiles::new(1), Path::new("/backup"));
     let (file, mut end) = (files.open(path, Open::Create).unwrap(), 0);
     while let Some(piece) = backup.next().await? {

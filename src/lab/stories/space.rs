@@ -112,10 +112,9 @@ async fn the_leader_disarms_the_alarm_of_a_full_member_that_never_returns() {
     cluster.shutdown().await;
 }
 
-/// Starts a member whose snapshot links 96 MiB of values, deletes the keys with a prefix, and leaves `free` bytes on its
-/// volume. Every fourth key begins with `k0`. Returns a request to compact.
-async fn start_nearly_full(deleted: &str, free: u64) -> (Cluster, Compact) {
-    let cluster = Cluster::start(1).await;
+/// Writes 96 MiB of values, and deletes the keys with a prefix. Every fourth key begins with `k0`. Returns a request to
+/// compact.
+async fn write_and_delete(cluster: &Cluster, deleted: &str) -> Compact {
     let store = cluster.node(0).client();
     let key = |number: u64| format!("k{}/{number}", number % 4);
     for first in (0..96_000).step_by(100) {
@@ -124,12 +123,18 @@ async fn start_nearly_full(deleted: &str, free: u64) -> (Cluster, Compact) {
         store.txn(Txn { success, ..Txn::default() }).await.unwrap();
     }
     Kv::delete_prefix(&store, deleted).await.unwrap();
-    let revision = Kv::put(&store, "last", "v").await.unwrap();
+    Compact { revision: Kv::put(&store, "last", "v").await.unwrap(), physical: false }
+}
+
+/// Starts a member whose snapshot links the values of [`write_and_delete`], and leaves `free` bytes on its volume.
+async fn start_nearly_full(deleted: &str, free: u64) -> (Cluster, Compact) {
+    let cluster = Cluster::start(1).await;
+    let compact = write_and_delete(&cluster, deleted).await;
     // The member first gives back its log.
     cluster.hosts[0].files.set_free(90 << 20);
     advance(2 * DISK_CUT_INTERVAL).await;
     cluster.hosts[0].files.set_free(free);
-    (cluster, Compact { revision, physical: false })
+    (cluster, compact)
 }
 
 /// Returns the least and the last free space of two minutes.
@@ -154,6 +159,22 @@ async fn a_compaction_frees_a_nearly_full_volume_and_leaves_room_for_the_log() {
         assert!(least >= SPARE_BYTES && last >= free + freed, "{deleted}: {least}, then {last}");
         cluster.shutdown().await;
     }
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_compaction_takes_its_room_from_a_slow_backup_also_without_a_reserve() {
+    let cluster = Cluster::with(1, |config| config.tuning.maintenance.disk_reserve_bytes = 0).await;
+    let (store, compact) = (cluster.node(0).client(), write_and_delete(&cluster, "k0").await);
+    let backup = store.snapshot().await.unwrap().value;
+    // The member cuts its log.
+    advance(Duration::from_secs(2)).await;
+    cluster.hosts[0].files.set_free(70 << 20);
+    store.compact(compact).await.unwrap();
+    let (least, last) = watch_free_space(&cluster).await;
+    assert!(least >= SPARE_BYTES && last > 70 << 20, "{least}, then {last}");
+    assert_eq!(super::backups::changes(backup).await.err(), Some(Refusal::NoSpace.into()));
+    cluster.shutdown().await;
 }
 
 #[apply(story!)]

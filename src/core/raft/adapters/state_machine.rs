@@ -60,6 +60,12 @@ impl StateMachine {
         self
     }
 
+    /// Lets `switch` end the changes to the state.
+    pub(crate) fn stopped_by(mut self, switch: StopSwitch) -> Self {
+        self.switch = switch;
+        self
+    }
+
     /// Replaces the durable index of the log.
     #[cfg(test)]
     pub(crate) fn with_durable(mut self, durable: watch::Receiver<u64>) -> Self {
