@@ -2,7 +2,8 @@
 //!
 //! Compaction writes anew each page that keeps a record, and the snapshot keeps the old files. So on a volume that is
 //! short of room, compaction has the snapshot replaced whenever it has emptied a file. It goes on if that frees nothing,
-//! because most compactions only drop pages, and may be the operator's only way to make room.
+//! because most compactions only drop pages, and may be the operator's only way to make room. Such a compaction takes no
+//! space, so the readers of the old snapshot may keep it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,16 +24,24 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// What compaction knows about the volume.
 #[derive(Debug)]
 pub(super) struct CompactionRoom {
-    /// A reader loses its snapshot only if that frees more than this number of bytes.
-    least_released: u64,
-    /// Bytes of pages that only snapshots had at the last step on a short volume. Even a new snapshot may have some.
-    kept: u64,
+    /// The size of one file of the log. No reader loses its snapshot for fewer bytes.
+    segment: u64,
+    shortage: Option<Shortage>,
     is_waiting: bool,
 }
 
+/// The steps of one compaction since the volume became short of room.
+#[derive(Debug)]
+struct Shortage {
+    /// Free bytes before the first step.
+    first_free: u64,
+    /// Bytes of pages that only snapshots had at the last step. Even a new snapshot may have some.
+    kept: u64,
+}
+
 impl CompactionRoom {
-    pub(super) fn new(least_released: u64) -> Self {
-        Self { least_released, kept: 0, is_waiting: false }
+    pub(super) fn new(segment: u64) -> Self {
+        Self { segment, shortage: None, is_waiting: false }
     }
 
     /// Frees what it can if the volume is short of room. Returns false if the volume is full, so that the step would stop
@@ -48,27 +57,28 @@ impl CompactionRoom {
 
     async fn make_room(&mut self, consensus: &Consensus) -> bool {
         let (figures, files) = (consensus.machine().figures(), consensus.snapshots().files());
-        if !figures.is_compacting() {
-            return true;
-        }
         let lists = figures.stored_bytes / LISTS_SHARE;
-        let has_room = files.check_room(figures.stored_bytes.min(BUFFERED_REWRITES) + lists).is_ok();
+        let has_room = || files.check_room(figures.stored_bytes.min(BUFFERED_REWRITES) + lists).is_ok();
         // The removal of a replaced content comes first, and drops whole pages.
-        if has_room || consensus.machine().with_state(State::has_leftovers) {
-            self.kept = 0;
+        if !figures.is_compacting() || has_room() || consensus.machine().with_state(State::has_leftovers) {
+            self.shortage = None;
             return true;
         }
-        if files.check_room(lists).is_err() {
-            // There is no room for a snapshot.
-            return !files.is_volume_full();
+        let shortage =
+            self.shortage.get_or_insert_with(|| Shortage { first_free: files.free_bytes(), kept: 0 });
+        let fits_snapshot = files.check_room(lists).is_ok();
+        if fits_snapshot {
+            let kept = kept_by_snapshots(consensus).await;
+            if kept > std::mem::replace(&mut shortage.kept, kept) {
+                replace_snapshot(consensus).await;
+                shortage.kept = kept_by_snapshots(consensus).await;
+            }
         }
-        let kept = kept_by_snapshots(consensus).await;
-        if kept > std::mem::replace(&mut self.kept, kept) {
-            replace_snapshot(consensus).await;
-            consensus.snapshots().release_for_room(self.least_released).await;
-            self.kept = kept_by_snapshots(consensus).await;
+        let takes_space = shortage.first_free.saturating_sub(files.free_bytes()) > self.segment;
+        if takes_space || !fits_snapshot {
+            consensus.snapshots().release_for_room(self.segment).await;
         }
-        true
+        !files.is_volume_full()
     }
 }
 

@@ -10,7 +10,8 @@ use super::Cluster;
 use super::quota::alarm_of;
 use crate::Error;
 use crate::client::{
-    Alarm, AlarmKind, Client, Compact, Consistency, Embedded, Kv, NodeId, Put, Range, Refusal, Txn, TxnOp,
+    Alarm, AlarmKind, Client, Compact, Consistency, Embedded, Kv, NodeId, Put, Range, Refusal, Snapshot, Txn,
+    TxnOp,
 };
 use crate::config::{AutoCompaction, Data};
 use crate::core::env::Files as _;
@@ -161,16 +162,32 @@ async fn a_compaction_frees_a_nearly_full_volume_and_leaves_room_for_the_log() {
     }
 }
 
-#[apply(story!)]
-#[ignore = "slow"]
-async fn a_compaction_takes_its_room_from_a_slow_backup_also_without_a_reserve() {
+/// Starts a member without a reserve, and a backup that nobody reads yet. Then compacts with 70 MiB free.
+async fn compact_beside_a_backup(deleted: &str) -> (Cluster, Snapshot) {
     let cluster = Cluster::with(1, |config| config.tuning.maintenance.disk_reserve_bytes = 0).await;
-    let (store, compact) = (cluster.node(0).client(), write_and_delete(&cluster, "k0").await);
+    let (store, compact) = (cluster.node(0).client(), write_and_delete(&cluster, deleted).await);
     let backup = store.snapshot().await.unwrap().value;
     // The member cuts its log.
     advance(Duration::from_secs(2)).await;
     cluster.hosts[0].files.set_free(70 << 20);
     store.compact(compact).await.unwrap();
+    (cluster, backup)
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_compaction_that_only_drops_pages_lets_a_slow_backup_finish() {
+    let (cluster, backup) = compact_beside_a_backup("k").await;
+    let has_compacted = || cluster.node(0).metrics().store.last_compaction.get() > 0;
+    wait_for("the compaction", || has_compacted().then_some(())).await;
+    assert_eq!(super::backups::changes(backup).await.unwrap().len(), 2 * 96_000 + 1);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_compaction_takes_its_room_from_a_slow_backup_also_without_a_reserve() {
+    let (cluster, backup) = compact_beside_a_backup("k0").await;
     let (least, last) = watch_free_space(&cluster).await;
     assert!(least >= SPARE_BYTES && last > 70 << 20, "{least}, then {last}");
     assert_eq!(super::backups::changes(backup).await.err(), Some(Refusal::NoSpace.into()));

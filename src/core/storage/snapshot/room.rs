@@ -39,6 +39,11 @@ impl Snapshots {
         Ok(())
     }
 
+    /// Returns the free bytes of the volume. A volume that cannot be measured has none.
+    pub(crate) fn free_bytes(&self) -> u64 {
+        self.files.space(&self.directory).map_or(0, |space| space.free)
+    }
+
     /// Returns whether the volume has less than 512 KiB free, or less if it is small.
     pub(crate) fn is_volume_full(&self) -> bool {
         self.files.space(&self.directory).is_ok_and(|space| space.free < spare(space.total) / 64)
