@@ -2,8 +2,8 @@
 //!
 //! Compaction writes anew each page that keeps a record, and the snapshot keeps the old files. So on a volume that is
 //! short of room, compaction has the snapshot replaced whenever it has emptied a file. It goes on if that frees nothing,
-//! because most compactions only drop pages, and may be the operator's only way to make room. Such a compaction takes no
-//! space, so the readers of the old snapshot may keep it.
+//! because most compactions only drop pages, and may be the operator's only way to make room. The readers of the old
+//! snapshot may keep it until the free space falls.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,22 +26,22 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) struct CompactionRoom {
     /// The size of one file of the log. No reader loses its snapshot for fewer bytes.
     segment: u64,
-    shortage: Option<Shortage>,
+    shortage: Shortage,
     is_waiting: bool,
 }
 
-/// The steps of one compaction since the volume became short of room.
-#[derive(Debug)]
+/// What the steps have found since the last one that had room. It outlasts a compaction, because many small ones add up.
+#[derive(Debug, Default)]
 struct Shortage {
-    /// Free bytes before the first step.
-    first_free: u64,
+    /// The most free bytes before a step.
+    most_free: u64,
     /// Bytes of pages that only snapshots had at the last step. Even a new snapshot may have some.
     kept: u64,
 }
 
 impl CompactionRoom {
     pub(super) fn new(segment: u64) -> Self {
-        Self { segment, shortage: None, is_waiting: false }
+        Self { segment, shortage: Shortage::default(), is_waiting: false }
     }
 
     /// Frees what it can if the volume is short of room. Returns false if the volume is full, so that the step would stop
@@ -57,15 +57,18 @@ impl CompactionRoom {
 
     async fn make_room(&mut self, consensus: &Consensus) -> bool {
         let (figures, files) = (consensus.machine().figures(), consensus.snapshots().files());
-        let lists = figures.stored_bytes / LISTS_SHARE;
-        let has_room = || files.check_room(figures.stored_bytes.min(BUFFERED_REWRITES) + lists).is_ok();
-        // The removal of a replaced content comes first, and drops whole pages.
-        if !figures.is_compacting() || has_room() || consensus.machine().with_state(State::has_leftovers) {
-            self.shortage = None;
+        if !figures.is_compacting() {
             return true;
         }
-        let shortage =
-            self.shortage.get_or_insert_with(|| Shortage { first_free: files.free_bytes(), kept: 0 });
+        let lists = figures.stored_bytes / LISTS_SHARE;
+        let has_room = files.check_room(figures.stored_bytes.min(BUFFERED_REWRITES) + lists).is_ok();
+        // The removal of a replaced content comes first, and drops whole pages.
+        if has_room || consensus.machine().with_state(State::has_leftovers) {
+            self.shortage = Shortage::default();
+            return true;
+        }
+        let shortage = &mut self.shortage;
+        shortage.most_free = shortage.most_free.max(files.free_bytes());
         let fits_snapshot = files.check_room(lists).is_ok();
         if fits_snapshot {
             let kept = kept_by_snapshots(consensus).await;
@@ -74,8 +77,8 @@ impl CompactionRoom {
                 shortage.kept = kept_by_snapshots(consensus).await;
             }
         }
-        let takes_space = shortage.first_free.saturating_sub(files.free_bytes()) > self.segment;
-        if takes_space || !fits_snapshot {
+        let has_fallen = shortage.most_free.saturating_sub(files.free_bytes()) > self.segment;
+        if has_fallen || !fits_snapshot {
             consensus.snapshots().release_for_room(self.segment).await;
         }
         !files.is_volume_full()

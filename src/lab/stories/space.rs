@@ -113,9 +113,9 @@ async fn the_leader_disarms_the_alarm_of_a_full_member_that_never_returns() {
     cluster.shutdown().await;
 }
 
-/// Writes 96 MiB of values, and deletes the keys with a prefix. Every fourth key begins with `k0`. Returns a request to
+/// Writes 96 MiB of values, and deletes the keys with these prefixes. Every fourth key begins with `k0`. Returns a request to
 /// compact.
-async fn write_and_delete(cluster: &Cluster, deleted: &str) -> Compact {
+async fn write_and_delete(cluster: &Cluster, deleted: &[&str]) -> Compact {
     let store = cluster.node(0).client();
     let key = |number: u64| format!("k{}/{number}", number % 4);
     for first in (0..96_000).step_by(100) {
@@ -123,14 +123,16 @@ async fn write_and_delete(cluster: &Cluster, deleted: &str) -> Compact {
         let success = (first..first + 100).map(put).map(TxnOp::Put).collect();
         store.txn(Txn { success, ..Txn::default() }).await.unwrap();
     }
-    Kv::delete_prefix(&store, deleted).await.unwrap();
+    for prefix in deleted {
+        Kv::delete_prefix(&store, *prefix).await.unwrap();
+    }
     Compact { revision: Kv::put(&store, "last", "v").await.unwrap(), physical: false }
 }
 
 /// Starts a member whose snapshot links the values of [`write_and_delete`], and leaves `free` bytes on its volume.
 async fn start_nearly_full(deleted: &str, free: u64) -> (Cluster, Compact) {
     let cluster = Cluster::start(1).await;
-    let compact = write_and_delete(&cluster, deleted).await;
+    let compact = write_and_delete(&cluster, &[deleted]).await;
     // The member first gives back its log.
     cluster.hosts[0].files.set_free(90 << 20);
     advance(2 * DISK_CUT_INTERVAL).await;
@@ -163,7 +165,7 @@ async fn a_compaction_frees_a_nearly_full_volume_and_leaves_room_for_the_log() {
 }
 
 /// Starts a member without a reserve, and a backup that nobody reads yet. Then compacts with 70 MiB free.
-async fn compact_beside_a_backup(deleted: &str) -> (Cluster, Snapshot) {
+async fn compact_beside_a_backup(deleted: &[&str]) -> (Cluster, Snapshot) {
     let cluster = Cluster::with(1, |config| config.tuning.maintenance.disk_reserve_bytes = 0).await;
     let (store, compact) = (cluster.node(0).client(), write_and_delete(&cluster, deleted).await);
     let backup = store.snapshot().await.unwrap().value;
@@ -177,7 +179,7 @@ async fn compact_beside_a_backup(deleted: &str) -> (Cluster, Snapshot) {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn a_compaction_that_only_drops_pages_lets_a_slow_backup_finish() {
-    let (cluster, backup) = compact_beside_a_backup("k").await;
+    let (cluster, backup) = compact_beside_a_backup(&["k"]).await;
     let has_compacted = || cluster.node(0).metrics().store.last_compaction.get() > 0;
     wait_for("the compaction", || has_compacted().then_some(())).await;
     assert_eq!(super::backups::changes(backup).await.unwrap().len(), 2 * 96_000 + 1);
@@ -186,8 +188,25 @@ async fn a_compaction_that_only_drops_pages_lets_a_slow_backup_finish() {
 
 #[apply(story!)]
 #[ignore = "slow"]
+async fn a_slow_backup_ends_if_the_free_space_falls_from_one_compaction_to_the_next() {
+    // The numbers from 10,000 to 49,999 are neighbours, so the first compaction writes little anew.
+    let prefixes: Vec<_> = (0..16).map(|index| format!("k{}/{}", index % 4, index / 4 + 1)).collect();
+    let deleted: Vec<_> = prefixes.iter().map(String::as_str).collect();
+    let (cluster, backup) = compact_beside_a_backup(&deleted).await;
+    let has_compacted = || cluster.node(0).metrics().store.last_compaction.get() > 0;
+    wait_for("the compaction", || has_compacted().then_some(())).await;
+    cluster.hosts[0].files.set_free(45 << 20);
+    let store = cluster.node(0).client();
+    let revision = Kv::put(&store, "last", "w").await.unwrap();
+    store.compact(Compact { revision, physical: true }).await.unwrap();
+    assert_eq!(super::backups::changes(backup).await.err(), Some(Refusal::NoSpace.into()));
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
 async fn a_compaction_takes_its_room_from_a_slow_backup_also_without_a_reserve() {
-    let (cluster, backup) = compact_beside_a_backup("k0").await;
+    let (cluster, backup) = compact_beside_a_backup(&["k0"]).await;
     let (least, last) = watch_free_space(&cluster).await;
     assert!(least >= SPARE_BYTES && last > 70 << 20, "{least}, then {last}");
     assert_eq!(super::backups::changes(backup).await.err(), Some(Refusal::NoSpace.into()));
