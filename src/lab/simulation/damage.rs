@@ -71,16 +71,22 @@ impl Damage {
         Self { dice, victim: (!needs_all_disks).then(|| victim(plan.seed, plan.size)) }
     }
 
-    /// Returns whether the plan leaves the disk of another pod sound, from which `ordinal` can repair its state. A pod
-    /// that is scaled away lacks the entries that the others cut off their logs meanwhile (docs/design/repair.md).
-    pub(super) fn leaves_source_for(&self, plan: &Plan, ordinal: u16) -> bool {
+    /// Returns whether the plan leaves the disk of another pod sound, from which `ordinal` can repair its state. That pod
+    /// needs the entries that `ordinal` has cut off its log (docs/design/repair.md). A pod that is scaled away misses
+    /// them. One that lags gets them only from a third pod that is sound.
+    pub(super) fn leaves_source_for(&self, shared: &Simulation, ordinal: u16) -> bool {
+        let plan = &shared.plan;
         let rules_out = |fault: &Fault, other: u16| {
             matches!(fault, Fault::Engine { pod, back: EngineBack::Damaged } if *pod == other)
                 || matches!(fault, Fault::Scale { replicas, .. } if (1..=other).contains(replicas))
                 || fault.tampers_with().contains(&other)
         };
-        let mut others = (0..plan.size).filter(|other| *other != ordinal && Some(*other) != self.victim);
-        others.any(|other| !plan.faults.iter().any(|(_, fault)| rules_out(fault, other)))
+        let sound: Vec<u16> = (0..plan.size)
+            .filter(|other| *other != ordinal && Some(*other) != self.victim)
+            .filter(|other| !plan.faults.iter().any(|(_, fault)| rules_out(fault, *other)))
+            .collect();
+        let is_majority = sound.len() > usize::from(plan.size / 2);
+        is_majority || sound.iter().any(|other| shared.invariants.borrow().has_applied_cut(*other, ordinal))
     }
 
     /// May flip a bit in a page of the state or of a linked snapshot, before a process starts.

@@ -161,6 +161,12 @@ impl Invariants {
         self.cuts.get(&ordinal).is_some_and(|cut| *cut >= index)
     }
 
+    /// Returns whether the pod `source` has applied all entries that the pod `ordinal` has cut off its log.
+    pub(super) fn has_applied_cut(&self, source: u16, ordinal: u16) -> bool {
+        let cut = self.cuts.get(&ordinal).copied().unwrap_or_default();
+        self.positions.iter().any(|(node, applied)| NodeId(*node).ordinal() == source && *applied >= cut)
+    }
+
     /// Returns the number of terms with a leader, and of installed snapshots.
     pub fn counts(&self) -> [(&'static str, u64); 2] {
         [("terms with a leader", self.leaders.len() as u64), ("snapshots installed", self.installed)]

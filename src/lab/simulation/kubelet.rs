@@ -190,7 +190,7 @@ impl Kubelet {
         if let (Some(back), Some(pod)) =
             (self.engines.remove(&ordinal), self.shared.pods.get(usize::from(ordinal)))
         {
-            let has_source = self.shared.damage.leaves_source_for(&self.shared.plan, ordinal);
+            let has_source = self.shared.damage.leaves_source_for(&self.shared, ordinal);
             volumes::change_engine(pod, back, has_source, &self.dice);
         }
         self.shared.trace.add(&format!("process {container} starts"));
