@@ -26,11 +26,11 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) struct CompactionRoom {
     /// The size of one file of the log. No reader loses its snapshot for fewer bytes.
     segment: u64,
-    shortage: Shortage,
+    shortage: Option<Shortage>,
     is_waiting: bool,
 }
 
-/// What the steps have found since the last one that had room. It outlasts a compaction, because many small ones add up.
+/// What the steps have found since the volume last had room. It outlasts a compaction, because many small ones add up.
 #[derive(Debug, Default)]
 struct Shortage {
     /// The most free bytes before a step.
@@ -41,7 +41,7 @@ struct Shortage {
 
 impl CompactionRoom {
     pub(super) fn new(segment: u64) -> Self {
-        Self { segment, shortage: Shortage::default(), is_waiting: false }
+        Self { segment, shortage: None, is_waiting: false }
     }
 
     /// Frees what it can if the volume is short of room. Returns false if the volume is full, so that the step would stop
@@ -57,17 +57,20 @@ impl CompactionRoom {
 
     async fn make_room(&mut self, consensus: &Consensus) -> bool {
         let (figures, files) = (consensus.machine().figures(), consensus.snapshots().files());
-        if !figures.is_compacting() {
+        if !figures.is_compacting() && self.shortage.is_none() {
             return true;
         }
         let lists = figures.stored_bytes / LISTS_SHARE;
         let has_room = files.check_room(figures.stored_bytes.min(BUFFERED_REWRITES) + lists).is_ok();
         // The removal of a replaced content comes first, and drops whole pages.
         if has_room || consensus.machine().with_state(State::has_leftovers) {
-            self.shortage = Shortage::default();
+            self.shortage = None;
             return true;
         }
-        let shortage = &mut self.shortage;
+        if !figures.is_compacting() {
+            return true;
+        }
+        let shortage = self.shortage.get_or_insert_default();
         shortage.most_free = shortage.most_free.max(files.free_bytes());
         let fits_snapshot = files.check_room(lists).is_ok();
         if fits_snapshot {

@@ -186,21 +186,36 @@ async fn a_compaction_that_only_drops_pages_lets_a_slow_backup_finish() {
     cluster.shutdown().await;
 }
 
-#[apply(story!)]
-#[ignore = "slow"]
-async fn a_slow_backup_ends_if_the_free_space_falls_from_one_compaction_to_the_next() {
+/// Compacts beside a backup with 70 MiB free, and again with 45. Between the two, `between` bytes are free. Returns the
+/// backup's error.
+async fn compact_twice_beside_a_backup(between: u64) -> Option<Error> {
     // The numbers from 10,000 to 49,999 are neighbours, so the first compaction writes little anew.
     let prefixes: Vec<_> = (0..16).map(|index| format!("k{}/{}", index % 4, index / 4 + 1)).collect();
     let deleted: Vec<_> = prefixes.iter().map(String::as_str).collect();
     let (cluster, backup) = compact_beside_a_backup(&deleted).await;
     let has_compacted = || cluster.node(0).metrics().store.last_compaction.get() > 0;
     wait_for("the compaction", || has_compacted().then_some(())).await;
+    cluster.hosts[0].files.set_free(between);
+    advance(Duration::from_secs(2)).await;
     cluster.hosts[0].files.set_free(45 << 20);
     let store = cluster.node(0).client();
     let revision = Kv::put(&store, "last", "w").await.unwrap();
     store.compact(Compact { revision, physical: true }).await.unwrap();
-    assert_eq!(super::backups::changes(backup).await.err(), Some(Refusal::NoSpace.into()));
+    let error = super::backups::changes(backup).await.err();
     cluster.shutdown().await;
+    error
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_slow_backup_ends_if_the_free_space_falls_from_one_compaction_to_the_next() {
+    assert_eq!(compact_twice_beside_a_backup(45 << 20).await, Some(Refusal::NoSpace.into()));
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_shortage_that_ended_between_two_compactions_ends_no_backup() {
+    assert_eq!(compact_twice_beside_a_backup(500 << 20).await, None);
 }
 
 #[apply(story!)]
