@@ -438,7 +438,7 @@ pub const SNAPSHOT_CLIENTS: usize = 4;
 /// for Go clears a buffer of 1 MiB for each larger one, which more than doubles the CPU time of etcd's client.
 pub const SNAPSHOT_PIECE_BYTES: usize = 31 << 10;
 /// Free space that must remain on the volume after a snapshot or a defragmentation, in bytes. For a snapshot
-/// on a small volume, a sixteenth of the volume is enough.
+/// on a small volume, a sixteenth of the volume is enough. One that frees more than it writes needs an eighth of that.
 pub const SPARE_BYTES: u64 = 32 << 20;
 
 /// Maximum size of one write to the log with several entries, in bytes. It limits the writer's buffer and

@@ -72,16 +72,13 @@ impl CompactionRoom {
         }
         let shortage = self.shortage.get_or_insert_default();
         shortage.most_free = shortage.most_free.max(files.free_bytes());
-        let fits_snapshot = files.check_room(lists).is_ok();
-        if fits_snapshot {
-            let kept = kept_by_snapshots(consensus).await;
-            if kept > std::mem::replace(&mut shortage.kept, kept) {
-                replace_snapshot(consensus).await;
-                shortage.kept = kept_by_snapshots(consensus).await;
-            }
+        let kept = kept_by_snapshots(consensus).await;
+        if kept > std::mem::replace(&mut shortage.kept, kept) {
+            replace_snapshot(consensus).await;
+            shortage.kept = kept_by_snapshots(consensus).await;
         }
         let has_fallen = shortage.most_free.saturating_sub(files.free_bytes()) > self.segment;
-        if has_fallen || !fits_snapshot {
+        if has_fallen || files.check_room(lists).is_err() {
             consensus.snapshots().release_for_room(self.segment).await;
         }
         !files.is_volume_full()

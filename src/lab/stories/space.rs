@@ -164,6 +164,21 @@ async fn a_compaction_frees_a_nearly_full_volume_and_leaves_room_for_the_log() {
     }
 }
 
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_snapshot_that_frees_space_is_made_with_less_than_the_spare_bytes() {
+    let (cluster, compact) = start_nearly_full("k", 90 << 20).await;
+    let store = cluster.node(0).client();
+    // The backup leaves a snapshot that keeps every file.
+    super::backups::changes(store.snapshot().await.unwrap().value).await.unwrap();
+    advance(2 * DISK_CUT_INTERVAL).await;
+    cluster.hosts[0].files.set_free(SPARE_BYTES / 2);
+    store.compact(compact).await.unwrap();
+    let (least, last) = watch_free_space(&cluster).await;
+    assert!(least >= SPARE_BYTES / 8 && last >= 90 << 20, "{least}, then {last}");
+    cluster.shutdown().await;
+}
+
 /// Starts a member without a reserve, and a backup that nobody reads yet. Then compacts with 70 MiB free.
 async fn compact_beside_a_backup(deleted: &[&str]) -> (Cluster, Snapshot) {
     let cluster = Cluster::with(1, |config| config.tuning.maintenance.disk_reserve_bytes = 0).await;

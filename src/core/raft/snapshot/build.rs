@@ -126,7 +126,7 @@ fn link(
     pin: &Pin,
 ) -> Result<Option<SnapshotWriter>, MachineError> {
     let small: usize = pin.small().iter().map(|(key, value)| key.len() + value.len()).sum();
-    snapshots.check_room(pin.bytes / LINKED_SHARE + small as u64)?;
+    snapshots.check_room_to_link(pin.bytes / LINKED_SHARE + small as u64)?;
     let (mut writer, directory) = snapshots.write_linked(&header(cluster, pin)?)?;
     let mut written = Ok(());
     let is_shared = pin.share(&directory, &mut |first, place| {

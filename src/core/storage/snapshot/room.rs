@@ -10,7 +10,7 @@ use crate::core::limits;
 use crate::core::storage::RETIRED_PREFIX;
 use crate::core::storage::parent_of;
 
-/// Returns the number of bytes that no snapshot takes on a volume of `total` bytes.
+/// Returns the number of bytes that a snapshot leaves free on a volume of `total` bytes.
 fn spare(total: u64) -> u64 {
     limits::SPARE_BYTES.min(total / 16)
 }
@@ -31,9 +31,25 @@ impl Snapshots {
     /// # Errors
     /// Returns `StorageFull` if there is too little space.
     pub fn check_room(&self, bytes: u64) -> Result<()> {
+        self.check_room_beside(bytes, spare)
+    }
+
+    /// Checks the room for a linked snapshot that writes about `bytes`. If it frees more than that, it may use most of the
+    /// spare space, because nothing else removes the files that only the old snapshot keeps. Blocks.
+    pub(crate) fn check_room_to_link(&self, bytes: u64) -> Result<()> {
+        match self.check_room(bytes) {
+            Err(_) if self.unshared_bytes() > bytes => {
+                self.check_room_beside(bytes, |total| spare(total) / 8)
+            }
+            checked => checked,
+        }
+    }
+
+    /// Checks that a file of about `bytes` fits beside the bytes that `kept_free` returns for the size of the volume.
+    fn check_room_beside(&self, bytes: u64, kept_free: fn(u64) -> u64) -> Result<()> {
         let io = SnapshotError::io(&self.directory);
         let space = self.files.space(&self.directory).map_err(&io)?;
-        if space.free < bytes.saturating_add(bytes / 16).saturating_add(spare(space.total)) {
+        if space.free < bytes.saturating_add(bytes / 16).saturating_add(kept_free(space.total)) {
             return Err(io(io::Error::from(io::ErrorKind::StorageFull)));
         }
         Ok(())

@@ -8,6 +8,7 @@ use super::*;
 use crate::core::env::files::Open;
 use crate::core::env::simulated_files::{Crash, SimulatedFiles};
 use crate::core::identity::ClusterId;
+use crate::core::limits::SPARE_BYTES;
 use crate::core::storage::engine::state::{EngineKind, close_state};
 use crate::core::storage::engine::{Batch, Engine, PageStore};
 use crate::core::storage::snapshot::Outgoing;
@@ -214,6 +215,23 @@ fn files_that_two_snapshots_keep_count_once_and_go_with_neither_alone() {
     let (kept, all) = (snapshots.unshared_bytes(), snapshots.length(&held).unwrap());
     assert!((150_000..all + 20_000).contains(&kept), "{kept} of {all}");
     assert!(snapshots.bytes_beyond(&held, &make(&snapshots, &engine, 12).unwrap()) > 150_000);
+}
+
+#[test]
+fn only_a_snapshot_that_frees_more_than_it_writes_may_use_the_spare_space() {
+    let world = World::new(1);
+    let (snapshots, engine) = (open(&world.files), engine(&world.files));
+    make(&snapshots, &engine, 10).unwrap();
+    let fits = |bytes, free| {
+        world.files.set_free(free);
+        snapshots.check_room_to_link(bytes).is_ok()
+    };
+    assert!(!fits(100_000, SPARE_BYTES), "the state has all files");
+    world.files.set_free(1 << 30);
+    engine.defragment().unwrap();
+    assert!(fits(100_000, SPARE_BYTES / 8 + 110_000));
+    assert!(!fits(100_000, SPARE_BYTES / 8 + 90_000), "the log keeps an eighth");
+    assert!(!fits(snapshots.unshared_bytes(), SPARE_BYTES), "it would gain nothing");
 }
 
 #[test]
