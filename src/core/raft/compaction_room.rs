@@ -73,7 +73,9 @@ impl CompactionRoom {
         let shortage = self.shortage.get_or_insert_default();
         shortage.most_free = shortage.most_free.max(files.free_bytes());
         let kept = kept_by_snapshots(consensus).await;
-        if kept > std::mem::replace(&mut shortage.kept, kept) {
+        let has_emptied_file = kept > std::mem::replace(&mut shortage.kept, kept);
+        // A snapshot that is refused logs an error.
+        if has_emptied_file && (kept > lists || files.check_room(lists).is_ok()) {
             replace_snapshot(consensus).await;
             shortage.kept = kept_by_snapshots(consensus).await;
         }

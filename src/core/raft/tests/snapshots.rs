@@ -22,6 +22,7 @@ use crate::core::raft::messages::peer_levels;
 use crate::core::raft::snapshot::{Builder, SnapshotFile};
 use crate::core::raft::store::Store;
 use crate::core::raft::types::{self, Entry, EntryPayload, SnapshotMeta, StoredMembership};
+use crate::core::storage::engine::state::EngineKind;
 use crate::core::storage::snapshot::SnapshotHeader;
 use crate::core::storage::{self, LogId, Snapshots};
 
@@ -268,6 +269,26 @@ async fn a_disk_that_is_nearly_full_makes_no_snapshot_and_stops_nobody() {
     member.consensus.raft().trigger().snapshot().await.unwrap();
     wait_for("the snapshot", || member.consensus.snapshots().newest_index()).await;
     assert_eq!(member.consensus.failure(), None);
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_compaction_that_empties_no_file_asks_a_nearly_full_disk_for_no_snapshot() {
+    let mut setup = Setup { engine: EngineKind::Disk { cache_bytes: 8 << 20 }, ..Setup::default() };
+    setup.tuning.level_delay = Duration::ZERO;
+    let cluster = Cluster::with(1, setup).await;
+    let (consensus, files) = (&cluster.members[0].consensus, &cluster.members[0].files);
+    wait_for("the level", || consensus.links_snapshots().then_some(())).await;
+    for key in 0..200 {
+        consensus.propose(put(&format!("k{key}"), &"v".repeat(4_000))).await.unwrap();
+    }
+    consensus.make_snapshot().await;
+    advance(Duration::from_secs(2)).await;
+    assert!(consensus.snapshots().files().unshared_bytes() > 0, "it has a copy of its last page");
+    files.set_free(limits::SPARE_BYTES / 2);
+    consensus.propose(compact_all(consensus)).await.unwrap();
+    wait_for("the compaction", || (!consensus.machine().figures().is_compacting()).then_some(())).await;
+    assert_eq!((consensus.metrics().snapshots_made.get(), consensus.snapshots().lacks_room()), (1, false));
     cluster.stop().await;
 }
 
