@@ -119,12 +119,13 @@ async fn a_backup_that_is_not_fetched_gives_way_to_writes() {
     let revision = Kv::put(&store, "later", "1").await.unwrap();
     store.compact(Compact { revision, physical: true }).await.unwrap();
     store.defragment().await.unwrap();
-    let snapshots =
-        || setstone::storage::snapshot::list(&volume, &volume.root.join("snapshots")).unwrap().len();
-    eventually("a newer snapshot", || snapshots() == 2).await;
+    let snapshots = || setstone::storage::snapshot::list(&volume, &volume.root.join("snapshots")).unwrap();
+    eventually("a newer snapshot", || snapshots().len() == 2).await;
+    // The member makes another snapshot after this one ends, so two of them do not mean that it is still held.
+    let old = snapshots().pop().unwrap();
     eventually("the end of the old snapshot", || {
         // The member may first free a segment of its log, which must not be enough.
-        let (used, is_held) = (volume.used(), snapshots() > 1);
+        let (used, is_held) = (volume.used(), snapshots().contains(&old));
         if is_held {
             volume.total.store(used + FLOOR - 2 * MIB, Ordering::Relaxed);
         }
