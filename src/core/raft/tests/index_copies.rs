@@ -11,6 +11,7 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::harness::*;
+use super::snapshots::linked_snapshots;
 use crate::core::env::Files as _;
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::error::Error;
@@ -23,7 +24,7 @@ use crate::core::raft::codec;
 use crate::core::raft::machine::{IndexCopies, Machine, When};
 use crate::core::raft::store::Store as _;
 use crate::core::raft::types::{self, Entry, EntryPayload};
-use crate::core::storage::engine::state::{self, EngineKind};
+use crate::core::storage::engine::state;
 use crate::core::storage::{Batch, Engine, LogId, MemoryEngine};
 
 const DIRECTORY: &str = "/index";
@@ -191,9 +192,7 @@ fn has_file(member: &Member) -> bool {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn neither_a_restore_nor_a_compaction_during_a_copy_waits_for_a_timer() {
-    let mut setup = Setup { engine: EngineKind::Disk { cache_bytes: 8 << 20 }, ..Setup::default() };
-    setup.tuning.level_delay = Duration::ZERO;
-    let cluster = Cluster::with(1, setup).await;
+    let cluster = Cluster::with(1, linked_snapshots()).await;
     let (member, consensus) = (&cluster.members[0], &cluster.members[0].consensus);
     let torn = begin_copy(member).await;
     let (head, items) = (Head { revision: 1, auth_revision: 1, ..Head::default() }, stream::empty().boxed());

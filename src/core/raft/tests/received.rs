@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use super::harness::*;
-use super::snapshots::{send, write_snapshot};
+use super::snapshots::{linked_snapshots, send, write_snapshot};
 use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::identity::NodeId;
 use crate::core::raft::store::Store as _;
-use crate::core::storage::engine::state::EngineKind;
 use crate::core::storage::{LogId, Snapshots};
 
 /// Returns the bytes of a sound snapshot that ends with this entry.
@@ -20,9 +19,7 @@ fn snapshot(term: u64, index: u64) -> Vec<u8> {
 
 /// Starts a cluster whose snapshots are linked. Returns also the leader's id and an isolated follower.
 async fn one_isolated() -> (Cluster, NodeId, usize) {
-    let mut setup = Setup { engine: EngineKind::Disk { cache_bytes: 8 << 20 }, ..Setup::default() };
-    setup.tuning.level_delay = Duration::ZERO;
-    let cluster = Cluster::with(3, setup).await;
+    let cluster = Cluster::with(3, linked_snapshots()).await;
     let [leader, away, _] = cluster.roles().await;
     wait_for("the level", || cluster.members[away].consensus.links_snapshots().then_some(())).await;
     cluster.converge().await;

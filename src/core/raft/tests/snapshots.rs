@@ -36,6 +36,13 @@ pub(super) fn small_logs() -> Setup {
     Setup { tuning, ..Setup::default() }
 }
 
+/// Members whose snapshots share the engine's files, as soon as the level has risen.
+pub(super) fn linked_snapshots() -> Setup {
+    let mut setup = Setup { engine: EngineKind::Disk { cache_bytes: 8 << 20 }, ..Setup::default() };
+    setup.tuning.level_delay = Duration::ZERO;
+    setup
+}
+
 /// Writes more than the log keeps and one message holds. A message from before the log is cut may still
 /// arrive, and must not contain everything.
 pub(super) async fn outgrow(cluster: &Cluster, from: usize) {
@@ -274,9 +281,7 @@ async fn a_disk_that_is_nearly_full_makes_no_snapshot_and_stops_nobody() {
 
 #[apply(story!)]
 async fn a_compaction_that_empties_no_file_asks_a_nearly_full_disk_for_no_snapshot() {
-    let mut setup = Setup { engine: EngineKind::Disk { cache_bytes: 8 << 20 }, ..Setup::default() };
-    setup.tuning.level_delay = Duration::ZERO;
-    let cluster = Cluster::with(1, setup).await;
+    let cluster = Cluster::with(1, linked_snapshots()).await;
     let (consensus, files) = (&cluster.members[0].consensus, &cluster.members[0].files);
     wait_for("the level", || consensus.links_snapshots().then_some(())).await;
     for key in 0..200 {
