@@ -8,6 +8,7 @@ mod _14cec6d;
 mod _14cec6d_client;
 mod _14cec6d_client_items;
 mod _14cec6d_items;
+mod _270e614;
 mod _3bd5bf7;
 mod _3bd5bf7_items;
 mod _3bd5bf7_names;

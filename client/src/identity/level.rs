@@ -23,7 +23,7 @@ impl Level {
     #[doc(hidden)]
     pub const STAMPS: Self = Self(3);
     /// The highest level that this version reads.
-    pub const NEWEST: Self = Self(5);
+    pub const NEWEST: Self = Self(6);
 
     /// Returns the level that a message names. Members of Setstone 0.1 send none.
     pub const fn from_wire(number: u32) -> Self {
