@@ -1,5 +1,5 @@
-# Only the pods themselves can reach the peer port. Use `from` to restrict who can reach the client port and
-# the admin port with its metrics.
+# Only the pods themselves can reach the peer port. If you remove this policy or open that port, set
+# SETSTONE_PEER_NETWORK_PROTECTED to false.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -16,6 +16,11 @@ spec:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: setstone
+    # Clients need no login, so they must be in this namespace. The component all-namespaces admits every source.
     - ports:
         - port: client
+      from:
+        - podSelector: {}
+    # Probes and metrics, which hold no secrets.
+    - ports:
         - port: admin

@@ -61,9 +61,9 @@ autoCompactionMode: ""
 autoCompactionRetention: null
 # Largest size of the store, such as 2Gi, which is the default. persistence.size must be three times that, and 256Mi.
 quota: null
-# Recommended: compacts the oldest history as the store nears its quota, and ends the quota's NOSPACE alarm when there is
-# room again. Watchers that are far behind must then read again.
-compactNearQuota: false
+# Compacts the oldest history as the store nears its quota, and ends the quota's NOSPACE alarm when there is room again.
+# Watchers that are far behind must then read again. With false, a full store refuses writes until you compact it.
+compactNearQuota: true
 # Zones in which the leader should run, by the nodes' label topology.kubernetes.io/zone. A leader in another zone hands
 # over after ten minutes. This does not affect where pods are scheduled.
 preferredLeaderZones: []
@@ -94,6 +94,7 @@ seedKeySecret: ""
 # Backups that the members make by themselves. Put the credentials of the object store into extraEnvVarsSecret.
 backup:
   # Folder: s3://, gs:// or az://, or an existing directory on a volume in extraVolumes that all pods share.
+  # Without a folder, here or in your own variables, the pods get none of the values below.
   to: null
   # Interval between full backups.
   every: ""
@@ -134,8 +135,8 @@ extraEnvVarsSecret: ""
 sharedConfigMap: null
 
 auth:
-  # A new cluster begins with the user root, and only users who log in can read and write. This has no effect on a
-  # cluster that exists already.
+  # Creates the user root, and lets only users who log in read and write. A cluster that exists without root gets it
+  # once all voters have the password, at level 6. An existing root keeps its password.
   rbac:
     # null means true if there is a password, and false otherwise.
     create: null
@@ -157,10 +158,19 @@ auth:
   # keeps the data only with persistence and `whenScaled: Retain`.
   peer:
     secureTransport: null
+    # Whether the network lets only the members reach the peer port. Without this or secureTransport, pods with auth.rbac
+    # found no cluster. null means true while the chart's NetworkPolicy closes that port. Set true if a mesh or a policy
+    # of your own does, and false if your network enforces no policies.
+    networkProtected: null
     existingSecret: ""
     certFilename: tls.crt
     certKeyFilename: tls.key
     caFilename: ca.crt
+
+# Without auth.rbac or auth.client.enableAuthentication, the NetworkPolicy admits clients only from the release's
+# namespace, and the chart refuses a Service with NodePort, LoadBalancer or externalIPs. true lifts both limits: every
+# client that reaches the store can then read and change everything, unless you have enabled authentication by hand.
+exposeWithoutLogin: false
 
 # Lets cert-manager create and renew the certificates.
 certManager:
@@ -248,7 +258,8 @@ persistentVolumeClaimRetentionPolicy:
   whenDeleted: Retain
 
 service:
-  # ClusterIP, which is the default, NodePort or LoadBalancer.
+  # ClusterIP, which is the default, NodePort or LoadBalancer. The last two, and externalIPs, need a login or
+  # exposeWithoutLogin.
   type: null
   ports:
     client: 2379
@@ -292,8 +303,10 @@ pdb:
 
 networkPolicy:
   enabled: true
-  # false admits only pods with the label RELEASE-client="true" to the client port.
+  # true admits every source to the client port, or without a login this namespace: see exposeWithoutLogin. false admits
+  # only its pods with the label RELEASE-client="true".
   allowExternal: true
+  # Further rules. One without `ports` also opens the peer port: see auth.peer.networkProtected.
   extraIngress: []
   # For a namespace that denies egress by default. false lets the pods reach only each other, DNS, the API server and
   # extraEgress. true lets them reach everything. null adds no egress rules.

@@ -45,21 +45,22 @@ pub(super) fn render_with(
     Ok(objects.collect())
 }
 
-/// Removes what only a chart has: labels and the namespace of the release, and the digest of the settings.
+/// Removes what only a chart has: labels and the namespace of the release, and notes for the next upgrade.
 fn without_release(value: &mut Value) {
-    const OF_RELEASES: [&str; 6] = [
+    const OF_RELEASES: [&str; 7] = [
         "app.kubernetes.io/instance",
         "app.kubernetes.io/managed-by",
         "app.kubernetes.io/version",
         "app.kubernetes.io/component",
         "helm.sh/chart",
         "checksum/config",
+        "setstone/confined",
     ];
     match value {
         Value::Object(fields) => {
             fields.retain(|name, _| !OF_RELEASES.contains(&name.as_str()) && name != "namespace");
             fields.values_mut().for_each(without_release);
-            fields.retain(|name, value| name == "emptyDir" || *value != json!({}));
+            fields.retain(|name, value| name == "emptyDir" || name == "podSelector" || *value != json!({}));
         }
         Value::Array(items) => items.iter_mut().for_each(without_release),
         _ => {}
@@ -121,7 +122,7 @@ const VALUES: &[(&str, &str)] = &[
         r#""preference""#,
     ),
     (
-        "service: {type: LoadBalancer, loadBalancerIP: 10.0.0.1, loadBalancerClass: c, externalTrafficPolicy: Local, sessionAffinity: ClientIP}",
+        "exposeWithoutLogin: true\nservice: {type: LoadBalancer, loadBalancerIP: 10.0.0.1, loadBalancerClass: c, externalTrafficPolicy: Local, sessionAffinity: ClientIP}",
         r#""loadBalancerClass":"c""#,
     ),
     (
@@ -179,7 +180,7 @@ const VALUES: &[(&str, &str)] = &[
         r#""emptyDir":{"medium":"Memory","sizeLimit":"1Gi"}"#,
     ),
     (
-        "service: {type: LoadBalancer, ports: {client: 12379}, nodePorts: {client: 30079}, loadBalancerSourceRanges: [10.0.0.0/8]}",
+        "auth: {rbac: {rootPassword: p}}\nservice: {type: LoadBalancer, ports: {client: 12379}, nodePorts: {client: 30079}, loadBalancerSourceRanges: [10.0.0.0/8]}",
         r#""nodePort":30079"#,
     ),
     (
@@ -283,6 +284,28 @@ fn members_and_the_check_find_the_key_file_and_start_without_it() {
         let volume = find(&pod["volumes"], "name", &mount["name"]);
         assert_eq!(volume["secret"], json!({"secretName": "k", "optional": true, "defaultMode": 0o440}));
     }
+}
+
+#[test]
+#[ignore = "slow: needs helm"]
+fn backup_settings_need_a_folder() {
+    const REST: &str = "every: 1h, changes: true, keep: 2, keepFor: 7d, compression: zstd, keySecret: k";
+    let with =
+        |to: &str, more: &str| render("a", &format!("backup: {{to: '{to}', {REST}}}\n{more}")).unwrap();
+    let settings = |objects: &Objects| objects[&("ConfigMap".into(), "a-setstone".into())]["data"].clone();
+    for to in ["", "{{ .Values.nameOverride }}"] {
+        assert_eq!(with(to, ""), render("a", "").unwrap(), "{to}");
+    }
+    for source in [
+        "extraEnvVarsCM: c",
+        "extraEnvVarsSecret: s",
+        "extraEnvVars: [{name: SETSTONE_BACKUP_TO, value: /b}]",
+    ] {
+        let kept = settings(&with("", source));
+        assert_eq!(kept["SETSTONE_BACKUP_KEEP_FOR"], "7d", "{source}");
+        assert_eq!(kept["SETSTONE_BACKUP_KEY_FILE"], "/keys/backup/keys.txt", "{source}");
+    }
+    assert_eq!(with("", "seed: /s"), render("a", "{seed: /s, seedKeySecret: k}").unwrap());
 }
 
 #[test]

@@ -14,7 +14,8 @@ const CLIENT_TLS: &str = "auth: {client: {secureTransport: true}}";
 const PEER_TLS: &str = "auth: {peer: {secureTransport: true}}";
 const ISSUED: &str =
     "{auth: {client: {secureTransport: true}, peer: {secureTransport: true}}, certManager: {enabled: true}}";
-const BALANCER: &str = "service: {type: LoadBalancer}";
+const EXPOSED: &str = "exposeWithoutLogin: true";
+const BALANCER: &str = "{service: {type: LoadBalancer}, exposeWithoutLogin: true}";
 const MONITOR: &str = "metrics: {serviceMonitor: {enabled: true}}";
 const POD_MONITOR: &str = "metrics: {podMonitor: {enabled: true}}";
 const NODES: &str = "nodeAffinityPreset: {type: hard, key: a, values: [b]}";
@@ -54,7 +55,7 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("certManager.extraDnsNames", ISSUED, "[kv.example]", r#""kv.example""#),
     ("certManager.extraIpAddresses", ISSUED, "[10.0.0.1]", r#"["127.0.0.1","10.0.0.1"]"#),
     ("service.clusterIP", "", "10.0.0.1", r#""clusterIP":"10.0.0.1""#),
-    ("service.externalIPs", "", "[10.0.0.1]", r#""externalIPs":["10.0.0.1"]"#),
+    ("service.externalIPs", EXPOSED, "[10.0.0.1]", r#""externalIPs":["10.0.0.1"]"#),
     ("service.externalTrafficPolicy", BALANCER, "Local", r#""externalTrafficPolicy":"Local""#),
     ("service.loadBalancerClass", BALANCER, "c", r#""loadBalancerClass":"c""#),
     ("service.loadBalancerIP", BALANCER, "10.0.0.1", r#""loadBalancerIP":"10.0.0.1""#),
@@ -92,7 +93,9 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("autoCompactionMode", "autoCompactionRetention: 5", "revision", r#""SETSTONE_AUTO_COMPACTION_MODE":"revision""#),
     ("autoCompactionRetention", "", "1000000", r#""SETSTONE_AUTO_COMPACTION_RETENTION":"1000000""#),
     ("preferredLeaderZones", "", "[a, b]", r#""SETSTONE_PREFERRED_LEADER_ZONES":"a,b""#),
-    ("compactNearQuota", "", "true", r#""SETSTONE_COMPACT_NEAR_QUOTA":"true""#),
+    ("compactNearQuota", "", "false", r#""SETSTONE_COMPACT_NEAR_QUOTA":"false""#),
+    ("exposeWithoutLogin", "", "true", r#"{"ports":[{"port":"client"},{"port":"admin"}]}"#),
+    ("auth.peer.networkProtected", "", "false", "!SETSTONE_PEER_NETWORK_PROTECTED"),
     ("auditLog.to", "", "stdout", r#""SETSTONE_AUDIT_LOG":"stdout""#),
     ("auditLog.prefixes", "auditLog: {to: stdout}", "[/a/, /b/]", r#""SETSTONE_AUDIT_PREFIXES":"/a/,/b/""#),
     ("listenAddress", "", "'[::]'", r#""SETSTONE_LISTEN_CLIENT":"[::]:2379""#),
@@ -170,7 +173,7 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("persistence.selector", "", "{matchLabels: {k: v}}", r#""selector":{"matchLabels":{"k":"v"}}"#),
     ("persistentVolumeClaimRetentionPolicy.whenScaled", "", "Delete", r#""whenScaled":"Delete""#),
     ("persistentVolumeClaimRetentionPolicy.whenDeleted", "", "Delete", r#""whenDeleted":"Delete""#),
-    ("service.type", "", "NodePort", r#""type":"NodePort""#),
+    ("service.type", EXPOSED, "NodePort", r#""type":"NodePort""#),
     ("service.ports.client", "", "12379", r#""port":12379"#),
     ("service.nodePorts.client", BALANCER, "30079", r#""nodePort":30079"#),
     ("service.loadBalancerSourceRanges", BALANCER, "[10.0.0.0/8]", r#""loadBalancerSourceRanges":["10.0.0.0/8"]"#),
@@ -227,7 +230,7 @@ const SWITCHES: &[(&str, &str, &str)] = &[
     ),
     ("auth.peer.secureTransport", "false", "certManager: {enabled: true, peerIssuerRef: {name: corp}}"),
     ("certManager.enabled", "false", "certManager: {duration: 999h, extraDnsNames: [kv]}"),
-    ("backup.to", "''", "backup: {check: {schedule: '@daily'}}"),
+    ("backup.to", "''", "backup: {check: {schedule: '@daily'}, changes: true, keep: 3, keySecret: k}"),
     ("standby.source", "''", "standby: {userSecret: s}"),
     ("nodeAffinityPreset.type", "''", NODES),
     ("podSecurityContext.enabled", "false", "podSecurityContext: {fsGroup: 7}"),
@@ -265,11 +268,16 @@ pub(super) struct Parent(pub(super) tempfile::TempDir);
 impl Parent {
     /// `installed` holds the objects that the chart finds in the namespace `default`.
     pub(super) fn new(installed: &Objects) -> Self {
+        Self::of(&root().join("k8s/chart"), installed)
+    }
+
+    /// Like [`Self::new`], for another copy of our chart.
+    pub(super) fn of(chart: &Path, installed: &Objects) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
         std::fs::create_dir(path("charts")).unwrap();
         std::fs::create_dir(path("templates")).unwrap();
-        std::os::unix::fs::symlink(root().join("k8s/chart"), path("charts/setstone")).unwrap();
+        std::os::unix::fs::symlink(chart, path("charts/setstone")).unwrap();
         let chart = "{apiVersion: v2, name: parent, version: 1.0.0,
             dependencies: [{name: setstone, version: '*', condition: setstone.enabled}]}";
         std::fs::write(path("Chart.yaml"), chart).unwrap();
@@ -291,7 +299,7 @@ impl Parent {
         Self(directory)
     }
 
-    fn render(&self, values: &Value) -> Result<String, String> {
+    pub(super) fn render(&self, values: &Value) -> Result<String, String> {
         let values = json!({ "setstone": values, "global": values.get("global").unwrap_or(&json!({})) });
         render(self.0.path(), &values).map(|objects| objects.values().map(sorted).collect())
     }

@@ -3,7 +3,7 @@
 //! or about the program.
 //!
 //! Overlays are checked file by file, without kustomize. A patch is a part of an object, so the object's type
-//! must contain all of its fields. Only the tests in `names` and `platform` render, with `KUBECTL` or `kubectl`.
+//! must contain all of its fields. Only the tests in `access`, `names` and `platform` render, with `KUBECTL` or `kubectl`.
 
 #![allow(
     clippy::unwrap_used,
@@ -13,6 +13,7 @@
     missing_docs
 )]
 
+mod access;
 mod chart;
 mod chart_upgrades;
 mod chart_values;
@@ -107,7 +108,7 @@ fn every_file_is_named_and_every_name_is_a_file() {
     files(&root().join("k8s"), &mut kustomizations);
     files(&root().join(EXAMPLE), &mut kustomizations);
     kustomizations.retain(|path| path.ends_with("kustomization.yaml"));
-    assert_eq!(kustomizations.len(), 11);
+    assert_eq!(kustomizations.len(), 12);
     for path in kustomizations {
         let folder = path.parent().unwrap();
         let [document] = &documents(&path)[..] else { panic!("{}: not one document", path.display()) };
@@ -255,12 +256,8 @@ fn every_variable_is_one_of_the_programs() {
 }
 
 #[test]
-fn compaction_near_the_quota_is_a_choice() {
-    const VARIABLE: &str = "SETSTONE_COMPACT_NEAR_QUOTA";
-    let component = documents(&root().join("k8s/components/compact-near-quota/kustomization.yaml"));
-    assert!(component[0]["patches"][0]["patch"].as_str().unwrap().contains(&format!("/data/{VARIABLE}\n")));
-    assert!(words_of_help().contains(VARIABLE));
-    assert!(!variables("k8s/base").contains_key(VARIABLE), "existing installations keep their history");
+fn the_base_compacts_near_the_quota() {
+    assert_eq!(variables("k8s/base")["SETSTONE_COMPACT_NEAR_QUOTA"], "true");
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn patched_settings_reach_the_pods_and_get_a_digest_only_on_request() {
         ("resources: [../k8s/base]", "SETSTONE_EXPECTED"),
         ("resources: [../k8s/overlays/tls]", "SETSTONE_CERT_FILE"),
         (
-            "resources: [../k8s/base]\ncomponents: [../k8s/components/compact-near-quota]",
+            "resources: [../k8s/overlays/dev]\ncomponents: [../k8s/components/compact-near-quota]",
             "SETSTONE_COMPACT_NEAR_QUOTA",
         ),
         (

@@ -142,6 +142,9 @@ spec:
               value: counters-peers
             - name: SETSTONE_DATA_DIR
               value: /data/counters
+            # The NetworkPolicy above closes the peer port.
+            - name: SETSTONE_PEER_NETWORK_PROTECTED
+              value: "true"
             - name: SETSTONE_GRACE_PERIOD
               value: 25s
             - name: SETSTONE_POD_NAME

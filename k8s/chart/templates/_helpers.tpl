@@ -39,7 +39,7 @@ uses the result as a label, which may have 63.
 {{- if kindIs "float64" . }}{{ int64 . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end -}}
 {{- end -}}
 
-{{/* Not empty if a new cluster begins with the user root. A password is enough, unless auth.rbac.create is false. */}}
+{{/* Not empty if the cluster has the user root. A password is enough, unless auth.rbac.create is false. */}}
 {{- define "setstone.hasUsers" -}}
 {{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */ -}}
 {{- $rbac := .Values.auth.rbac | default dict -}}

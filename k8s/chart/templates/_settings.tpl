@@ -2,8 +2,7 @@
 {{- define "setstone.settings" -}}
 {{- $client := .Values.auth.client }}
 {{- $peer := .Values.auth.peer }}
-{{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */}}
-{{- $backup := .Values.backup | default dict }}
+{{- $backup := include "setstone.backup" . | fromJson }}
 {{- $address := .Values.listenAddress | default "0.0.0.0" | trimAll "[]" }}
 {{- $address = ternary (printf "[%s]" $address) $address (contains ":" $address) }}
 {{- with include "setstone.expected" . }}
@@ -27,9 +26,7 @@ SETSTONE_AUTO_COMPACTION_RETENTION: {{ include "setstone.scalar" . | quote }}
 {{- with .Values.quota }}
 SETSTONE_QUOTA_BACKEND_BYTES: {{ include "setstone.bytes" . | quote }}
 {{- end }}
-{{- if .Values.compactNearQuota }}
-SETSTONE_COMPACT_NEAR_QUOTA: "true"
-{{- end }}
+SETSTONE_COMPACT_NEAR_QUOTA: {{ ne (toJson .Values.compactNearQuota) "false" | quote }}
 {{- with .Values.preferredLeaderZones }}
 SETSTONE_PREFERRED_LEADER_ZONES: {{ join "," . | quote }}
 {{- end }}
@@ -88,6 +85,9 @@ SETSTONE_BACKUP_KEEP_FOR: {{ . | quote }}
 {{- if include "setstone.hasUsers" . }}
 SETSTONE_ROOT_PASSWORD_FILE: /auth/root-password
 {{- end }}
+{{- if include "setstone.peerNetworkProtected" . }}
+SETSTONE_PEER_NETWORK_PROTECTED: "true"
+{{- end }}
 {{- if $client.secureTransport }}
 SETSTONE_CERT_FILE: /tls/client/{{ $client.certFilename }}
 SETSTONE_KEY_FILE: /tls/client/{{ $client.certKeyFilename }}
@@ -109,10 +109,28 @@ SETSTONE_PEER_TRUSTED_CA_FILE: /tls/peer/{{ $peer.caFilename }}
 {{- end }}
 {{- end -}}
 
+{{/*
+The values below `backup`, as JSON. Empty without a folder. The chart cannot see whether extraEnvVarsCM or
+extraEnvVarsSecret names one, so it keeps the values then: that folder must not lose its retention or its key.
+*/}}
+{{- define "setstone.backup" -}}
+{{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */ -}}
+{{- $backup := .Values.backup | default dict -}}
+{{- $mayHaveFolder := or (tpl ($backup.to | default "") .) .Values.extraEnvVarsCM .Values.extraEnvVarsSecret
+  (include "setstone.hasVariable" (dict "context" . "name" "SETSTONE_BACKUP_TO")) -}}
+{{- ternary dict $backup (empty $mayHaveFolder) | toJson -}}
+{{- end -}}
+
 {{/* The Secrets with the key files for "backup" and "seed", as JSON. */}}
 {{- define "setstone.keySecrets" -}}
 {{- $secrets := dict -}}
-{{- range $use, $name := dict "backup" (.Values.backup | default dict).keySecret "seed" .Values.seedKeySecret -}}
+{{- $backupKey := (include "setstone.backup" . | fromJson).keySecret -}}
+{{- $seedKey := .Values.seedKeySecret -}}
+{{- /* Without a folder, backup.keySecret still decrypts the seed. */ -}}
+{{- if and (not $backupKey) (or .Values.seed (include "setstone.hasVariable" (dict "context" . "name" "SETSTONE_SEED"))) -}}
+{{- $seedKey = $seedKey | default (.Values.backup | default dict).keySecret -}}
+{{- end -}}
+{{- range $use, $name := dict "backup" $backupKey "seed" $seedKey -}}
 {{- with $name }}{{ $_ := set $secrets $use (tpl . $ | required (printf "the name of the key Secret, %s, is empty" .)) }}{{ end -}}
 {{- end -}}
 {{- toJson $secrets -}}

@@ -1,5 +1,4 @@
-{{- /* `--reuse-values` keeps the values of an older chart, which lacks some. */}}
-{{- $backup := .Values.backup | default dict }}
+{{- $backup := include "setstone.backup" . | fromJson }}
 {{- $check := $backup.check | default dict }}
 {{- if and $check.schedule (ne (toJson $backup.to) `""`) }}
 {{- $name := include "setstone.fullname" . }}

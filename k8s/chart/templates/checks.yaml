@@ -1,4 +1,4 @@
-{{- /* Renders nothing. Fails if a value is set that cannot take effect or would delete the data, and names it. */}}
+{{- /* Renders nothing. Fails if a value is set that cannot take effect or would delete or expose the data, and names it. */}}
 {{- $v := .Values.AsMap }}
 {{- $client := $v.auth.client }}
 {{- $peer := $v.auth.peer }}
@@ -161,6 +161,26 @@
 {{- end }}
 {{- if and (include "setstone.deletesVolumes" .) (eq (int $v.replicaCount) 0) }}
 {{- $wrong = append $wrong "replicaCount 0 would delete all volumes, because persistentVolumeClaimRetentionPolicy.whenScaled is Delete: set it to Retain to pause the cluster" }}
+{{- end }}
+
+{{- if not (include "setstone.mayExpose" .) }}
+{{- $remedy := "set auth.rbac.existingSecret or auth.client.enableAuthentication. To expose the store all the same, set exposeWithoutLogin=true" }}
+{{- if include "setstone.awaitsLogin" . }}
+{{- $remedy = "the running pods ask for none yet. Add the login in one upgrade, and this value in the next" }}
+{{- end }}
+{{- if has $v.service.type (list "NodePort" "LoadBalancer") }}
+{{- $wrong = append $wrong (printf "service.type %s needs a login: %s" $v.service.type $remedy) }}
+{{- end }}
+{{- if $v.service.externalIPs }}
+{{- $wrong = append $wrong (printf "service.externalIPs needs a login: %s" $remedy) }}
+{{- end }}
+{{- end }}
+
+{{- /* The pods would found no cluster. One that exists keeps running, and without access to Kubernetes it may exist. */}}
+{{- $isNew := and (not .Release.IsUpgrade) (not $installed)
+  (include "setstone.lookup" (list "v1" "ConfigMap" (include "setstone.namespace" .) "kube-root-ca.crt") | fromJson) }}
+{{- if and $isNew (not $mayHaveVariables) (not (kindIs "bool" $peer.networkProtected)) }}
+{{- with include "setstone.openPeerPort" . }}{{ $wrong = append $wrong . }}{{ end }}
 {{- end }}
 
 {{- /* Values with which Kubernetes would refuse an object, or a member would exit. */}}

@@ -16,7 +16,7 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "setstone.selector" . | nindent 14 }}
-    {{- if .Values.networkPolicy.allowExternal }}
+    {{- if and .Values.networkPolicy.allowExternal (include "setstone.mayExpose" .) }}
     - ports:
         - port: client
         - port: admin
@@ -24,12 +24,17 @@ spec:
     - ports:
         - port: client
       from:
+        {{- if .Values.networkPolicy.allowExternal }}
+        # Without a login, only the pods of this namespace.
+        - podSelector: {}
+        {{- else }}
         - podSelector:
             matchLabels:
               {{ include "setstone.fullname" . }}-client: "true"
         - podSelector:
             matchLabels:
               {{- include "setstone.selector" . | nindent 14 }}
+        {{- end }}
     # Probes and metrics, which hold no secrets.
     - ports:
         - port: admin

@@ -14,7 +14,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "setstone.metadata" (dict "context" .) | nindent 2 }}
+  {{- include "setstone.metadata" (dict "context" . "annotations" (include "setstone.confinedAnnotation" . | fromYaml)) | nindent 2 }}
 spec:
   replicas: {{ .Values.replicaCount }}
   serviceName: {{ $name }}-peers

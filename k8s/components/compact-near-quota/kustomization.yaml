@@ -1,5 +1,4 @@
-# Lets the leader compact the oldest history as the store nears its quota, and disarm the quota's NOSPACE alarm when
-# there is room again (docs/operating.md). Running pods read it after `kubectl rollout restart statefulset setstone`.
+# The base has this setting too, so a new overlay does not need this component. Overlays that name it keep working.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -6,7 +6,5 @@ resources:
 patches:
   - path: stateful-set.yaml
 # components:
-#   # Recommended, so that history does not fill the store:
-#   - ../../components/compact-near-quota
 #   # If a CSI driver provides the volumes:
 #   - ../../components/read-write-once-pod

@@ -5,7 +5,7 @@ metadata:
 data:
   SETSTONE_CERT_FILE: /tls/client/tls.crt
   SETSTONE_KEY_FILE: /tls/client/tls.key
-  # Clients must also show a certificate. Without this line they need none.
+  # Clients must also show a certificate. Without this line they need none, in any namespace.
   SETSTONE_TRUSTED_CA_FILE: /tls/client/ca.crt
   SETSTONE_PEER_CERT_FILE: /tls/peer/tls.crt
   SETSTONE_PEER_KEY_FILE: /tls/peer/tls.key

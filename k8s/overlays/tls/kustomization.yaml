@@ -19,6 +19,11 @@ patches:
   - path: client-service.yaml
   - path: peer-service.yaml
   - path: stateful-set.yaml
+  # Clients must show a certificate, so one rule admits every source to the client port and the admin port.
+  - target: {kind: NetworkPolicy}
+    patch: |-
+      - {op: remove, path: /spec/ingress/2}
+      - {op: replace, path: /spec/ingress/1, value: {ports: [{port: client}, {port: admin}]}}
 configurations:
   - names.yaml
 # To let cert-manager create and renew the Secrets:
