@@ -31,6 +31,8 @@ COPY --from=system /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certific
 # `setstone snapshot restore` keeps a copy of the backup in /tmp. The default data directory is in /data.
 COPY --from=system /writable/ /
 WORKDIR /data
+# Without this, `serve` listens on the loopback address, to which no published port leads.
+ENV SETSTONE_IN_CONTAINER=true
 USER 65532:65532
 EXPOSE 2379 2380 2381
 ENTRYPOINT ["/usr/local/bin/setstone"]

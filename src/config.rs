@@ -99,7 +99,7 @@ pub struct Config {
     /// pod, or else the address of the client port.
     pub advertise_client: Vec<String>,
     /// Origins of web pages that may call the JSON gateway and read answers on the client port; `*` stands for
-    /// every origin. So does an empty list. The member's own page always may call.
+    /// every origin. The member's own page always may call.
     pub cors: Vec<String>,
     /// Whether browsers get a web page at `/` of the admin port and of the client port.
     pub pages: bool,
@@ -110,7 +110,10 @@ pub struct Config {
     /// Backup that a new cluster starts from, the same on all members. It has no effect on an existing cluster.
     pub seed: Option<Place>,
     /// File with the password of the user `root`. A new cluster has this user, and authentication is enabled from the
-    /// start. It has no effect on an existing cluster.
+    /// start. An existing cluster without that user gets it too, once all voters have this setting.
+    ///
+    /// With it, a cluster with peers is founded only with `peer_tls`, with peer ports on loopback, or with the
+    /// [builder's](crate::Builder::set) setting `peer-network-protected`.
     pub root_password_file: Option<PathBuf>,
     /// Settings that rarely need a change.
     pub tuning: Tuning,

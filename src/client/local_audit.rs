@@ -84,7 +84,7 @@ fn method(command: &Command) -> &'static str {
         Command::Cluster(_) => "Resize",
         Command::Restore(_) => "Restore",
         Command::Limit(_) => "SetLimit",
-        Command::Auth(AuthCommand::Enable) => "AuthEnable",
+        Command::Auth(AuthCommand::Enable | AuthCommand::EnableWithRoot { .. }) => "AuthEnable",
         Command::Auth(AuthCommand::Disable) => "AuthDisable",
         Command::Auth(AuthCommand::Authenticate { .. }) => "Authenticate",
         Command::Auth(AuthCommand::UserAdd { .. }) => "UserAdd",

@@ -6,7 +6,7 @@ use super::embedded::{Effect, Embedded};
 use super::local::Local;
 use super::{Access, Answer, AuthStatus, Call, Permission, Refusal};
 use crate::core::error::Error;
-use crate::core::mvcc::auth::{Auth, AuthCommand, ROOT};
+use crate::core::mvcc::auth::{Auth, AuthCommand, LOCKED, ROOT};
 use crate::core::mvcc::command::Command;
 
 impl Local {
@@ -69,11 +69,11 @@ impl Embedded {
         self.change_auth(AuthCommand::UserDelete { name: name.into() })
     }
 
-    /// Changes the password of a user.
+    /// Changes the password of a user. The empty password locks the account.
     pub fn user_change_password(&self, name: &str, password: &str) -> Call<'_, ()> {
         let (name, password) = (name.to_owned(), password.to_owned());
         self.call(Effect::Write, |local| async move {
-            let password = local.hash_password(password).await?;
+            let password = if password.is_empty() { LOCKED } else { local.hash_password(password).await? };
             local.change_auth(AuthCommand::UserChangePassword { name, password }).await
         })
     }

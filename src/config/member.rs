@@ -26,6 +26,8 @@ pub(crate) struct MemberConfig {
     pub(crate) listen_admin: Option<SocketAddr>,
     pub(crate) client_tls: Option<Tls>,
     pub(crate) peer_tls: Option<PeerTls>,
+    /// Whether the operator has said that only members reach the peer port.
+    pub(crate) peer_network_protected: bool,
     pub(crate) also_listen: AlsoListen,
     pub(crate) unix_sockets: UnixSockets,
     pub(crate) advertise_client: Vec<String>,
@@ -84,7 +86,8 @@ pub(crate) struct MemberConfig {
     pub(crate) plain_sockets: Vec<PathBuf>,
     /// The admin addresses that have the TLS of the client port.
     pub(crate) secure_admins: Vec<SocketAddr>,
-    /// The hosts that HTTP requests to a client port without TLS may name. Empty allows all.
+    /// The hosts that HTTP requests to a client port without TLS may name; `*` allows all. So does an empty list,
+    /// except to the web pages of a store without users.
     pub(crate) hosts: Vec<String>,
     /// The addresses of this pod, one of each family. A port at one of them is opened at all.
     pub(crate) pod_ips: Vec<IpAddr>,
@@ -104,6 +107,7 @@ impl From<Config> for MemberConfig {
             listen_admin: config.listen_admin,
             client_tls: config.client_tls,
             peer_tls: config.peer_tls,
+            peer_network_protected: false,
             also_listen: config.also_listen,
             unix_sockets: config.unix_sockets,
             advertise_client: config.advertise_client,

@@ -96,6 +96,8 @@ parts! {
         pub backup_keys_lacked_by: Vec<String>,
         /// What the folder of backups has that this member lacks, while there is no leader.
         pub folder_note: Option<String>,
+        /// What protects the data from strangers.
+        pub protection: Protection,
         /// Why the audit log loses lines, or has just lost some.
         pub audit_loss: Option<String>,
         pub unusable_certificates: Vec<UnusableCertificate>,
@@ -117,6 +119,25 @@ parts! {
         pub member: Option<String>,
         pub text: String,
         pub next_step: String,
+    }
+
+    /// What protects the data from strangers.
+    #[derive(Copy, Eq)]
+    pub struct Protection {
+        /// Whether this member has `--root-password-file`.
+        pub has_root_password: bool,
+        /// Whether nothing is known to keep strangers from its peer port.
+        pub peer_port_open: bool,
+        /// `None` until the member has caught up.
+        pub users: Option<Users>,
+    }
+
+    #[derive(Copy, Eq)]
+    pub struct Users {
+        /// Whether authentication is enabled.
+        pub enabled: bool,
+        /// Whether the user `root` exists.
+        pub has_root: bool,
     }
 
     /// The row of a periodic task.

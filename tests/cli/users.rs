@@ -155,3 +155,34 @@ async fn changes_of_roles_fail_no_call_of_a_user_with_a_certificate() {
     };
     tokio::join!(change, call("list"), call("transaction"), call("write"));
 }
+
+#[test]
+fn the_empty_password_is_refused_except_in_place_of_etcdctl() {
+    let member = Member::start(&["--memory", "--bcrypt-cost", "4"]);
+    for line in ["user add root:pw", "user grant-role root root", "auth enable"] {
+        assert_eq!(code(&member.line(line)), 0, "{line}");
+    }
+    for line in ["user passwd root", "user add ann", "user add ann:", "user add ann --new-user-password="] {
+        let refused = type_in(&member, &format!("{line} --user root:pw"), "\n");
+        assert!(code(&refused) == 2 && stderr(&refused).contains("the password is empty"), "{line}");
+    }
+    assert_eq!(code(&type_in(&member, "etcdctl user passwd root --user root:pw", "\n")), 0);
+    for user in ["root:", "root:pw"] {
+        assert!(stderr(&member.run(&["user", "list", "--user", user])).contains("authentication failed"));
+    }
+}
+
+#[test]
+fn a_restore_from_before_the_users_leaves_the_store_closed() {
+    let (member, folder) = (Member::start(&["--memory", "--bcrypt-cost", "4"]), tempfile::tempdir().unwrap());
+    let backup = folder.path().join("early.db").display().to_string();
+    let save = format!("snapshot save {backup}");
+    for line in ["put secret kept", &save, "user add root:pw", "user grant-role root root", "auth enable"] {
+        assert_eq!(code(&member.line(line)), 0, "{line}");
+    }
+    let restore = |flag: &str| member.line(&format!("snapshot restore {backup} {flag} --user root:pw"));
+    assert!(stdout(&restore("--dry-run")).contains("Authentication: on, now on"));
+    assert_eq!(code(&restore("--yes")), 0);
+    assert!(stderr(&member.line("get secret")).contains("user name is empty"));
+    assert_eq!(stdout(&member.line("get secret --value-only --user root:pw")), "kept");
+}

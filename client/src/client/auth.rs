@@ -198,7 +198,7 @@ impl Remote {
         self.auth(Kind::Write, "/etcdserverpb.Auth/UserDelete", request, |_: pb::AuthUserDeleteResponse| ())
     }
 
-    /// Changes the password of a user.
+    /// Changes the password of a user. The empty password locks the account.
     pub fn user_change_password(&self, name: &str, password: &str) -> Call<'_, ()> {
         let request = pb::AuthUserChangePasswordRequest {
             name: name.into(),

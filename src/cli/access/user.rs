@@ -92,6 +92,7 @@ pub(in crate::cli) async fn run(
     match arguments.command {
         Command::Add { name, no_password, new_user_password, .. } => {
             let (name, password) = new_user(name, no_password, new_user_password)?;
+            password.as_deref().map(|password| check_password(password, global)).transpose()?;
             let answer = client.user_add(&name, password.as_deref()).await?;
             print_answer(
                 out,
@@ -134,6 +135,7 @@ pub(in crate::cli) async fn run(
         }
         Command::Passwd { name, .. } => {
             let password = prompt_new_password(&name)?;
+            check_password(&password, global)?;
             let answer = client.user_change_password(&name, &password).await?;
             print_answer(out, global, &answer, json!({ "user": name }), "Password updated")?;
         }
@@ -149,6 +151,14 @@ pub(in crate::cli) async fn run(
         }
     }
     Ok(Exit::Ok)
+}
+
+/// Refuses the empty password, which usually comes from a variable that is not set. etcdctl accepts it.
+fn check_password(password: &str, global: &Global) -> Result<(), Failure> {
+    if password.is_empty() && !global.etcdctl.is_etcdctl {
+        return Err(Failure::usage("the password is empty, so nothing was changed; give a password"));
+    }
+    Ok(())
 }
 
 /// Returns the name and the password of a user to add.

@@ -26,6 +26,7 @@ use crate::core::env::clock::SystemClock;
 use crate::core::env::tasks::Threads;
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
+use crate::core::mvcc::auth::ROOT_USER_LEVEL;
 
 /// Help after the options.
 pub(in crate::cli) const HELP: &str = "\
@@ -113,13 +114,14 @@ pub(in crate::cli) async fn run(
         Working::during("verifying the backup", || saved.for_rewrite()).map_err(unreadable)?;
     let store = global.client()?;
     let connection = leader(store.connections()).await?;
-    if !survey.head.auth_enabled && store.auth_status().await?.value.enabled {
-        eprintln!(
-            "Warning: the backup has no authentication. After the restore, every client may read and write all keys."
-        );
-    }
     if dry_run {
         return preview::run(&saved, &survey, content, global, out).await;
+    }
+    if !survey.head.auth_enabled && store.auth_status().await?.value.enabled {
+        check_keeps_root(&connection).await?;
+        eprintln!(
+            "The backup has no authentication. It stays on, and the user root keeps its present password."
+        );
     }
     if !yes && !confirm(&survey, &connection).await? {
         return Err(Failure::new(Exit::Failed, "nothing was changed"));
@@ -145,6 +147,19 @@ pub(in crate::cli) async fn run(
     );
     output::print_answer(out, global, &answer, document, &text)?;
     Ok(Exit::Ok)
+}
+
+/// Refuses a member that would turn authentication off with the restore.
+async fn check_keeps_root(member: &Connection) -> Result<(), Failure> {
+    let member = member.version().await?;
+    if member.newest_level >= ROOT_USER_LEVEL {
+        return Ok(());
+    }
+    let text = format!(
+        "the backup has no authentication, and the leader's version {} would turn it off; upgrade the members first",
+        member.version
+    );
+    Err(Failure::new(Exit::Failed, text))
 }
 
 /// Records that the cluster has taken over from another one, if both make their backups to this folder.

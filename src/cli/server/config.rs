@@ -6,7 +6,8 @@ use std::path::Path;
 
 use crate::cli::inputs::settings::{Flags, gather};
 use crate::config::MemberConfig;
-use crate::core::settings::{self, Resolved, Surroundings};
+use crate::core::settings::variables::{Runner, without_effect};
+use crate::core::settings::{self, Resolved, Surroundings, protection};
 
 /// Sources of the configuration other than the flags.
 pub(in crate::cli) struct Inputs<'a> {
@@ -25,7 +26,24 @@ pub(in crate::cli) struct Inputs<'a> {
 pub(super) fn resolve(flags: &Flags, inputs: &Inputs<'_>) -> Result<Resolved, String> {
     let given = gather(flags, inputs.variables, inputs.read)?;
     let surroundings = Surroundings { variables: inputs.variables, resolv_conf: inputs.resolv_conf };
-    settings::resolve(|setting| given.get(setting.name).cloned(), &surroundings, MemberConfig::default())
+    let base = MemberConfig { compact_near_quota: true, ..MemberConfig::default() };
+    settings::resolve(|setting| given.get(setting.name).cloned(), &surroundings, base)
+}
+
+/// Reads the configuration, with a warning for each of these variables that has no effect.
+///
+/// # Errors
+/// Those of [`resolve`], and a setting that should protect the data has no effect.
+pub(super) fn resolve_and_check(
+    flags: &Flags,
+    inputs: &Inputs<'_>,
+    variables: &[(String, String)],
+) -> Result<Resolved, String> {
+    let mut settings = resolve(flags, inputs)?;
+    let surroundings = Surroundings { variables: inputs.variables, resolv_conf: inputs.resolv_conf };
+    protection::check(&settings, variables, &surroundings)?;
+    settings.warnings.extend(without_effect(Runner::Serve, variables));
+    Ok(settings)
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ fn with(arguments: &[&str], variables: &[(&str, &str)], file: Option<&str>) -> R
         read: &|_| file.map(str::to_owned).ok_or_else(|| io::ErrorKind::NotFound.into()),
         resolv_conf: "search shop.svc.k8s.example\n",
     };
-    resolve(&flags(arguments), &inputs)
+    resolve_and_check(&flags(arguments), &inputs, &Vec::from_iter(variables.clone()))
 }
 
 fn config(arguments: &[&str], variables: &[(&str, &str)]) -> MemberConfig {
@@ -51,10 +51,10 @@ fn nothing_given_is_one_member_on_disk() {
     assert!(matches!(config.cluster, Cluster::Single));
     assert!(matches!(&config.data, Data::Directory(path) if path == Path::new("setstone-0.setstone")));
     assert_eq!(config.name, "setstone-0");
-    assert_eq!(config.listen_client.to_string(), "0.0.0.0:2379");
-    assert_eq!(config.listen_peer.to_string(), "0.0.0.0:2380");
-    assert_eq!(config.listen_admin.unwrap().to_string(), "0.0.0.0:2381");
-    assert_eq!(config.client_urls(config.listen_client), ["http://localhost:2379"]);
+    assert_eq!(config.listen_client.to_string(), "127.0.0.1:2379");
+    assert_eq!(config.listen_admin.unwrap().to_string(), "127.0.0.1:2381");
+    assert_eq!(config.client_urls(config.listen_client), ["http://127.0.0.1:2379"]);
+    assert!(config.compact_near_quota);
     assert_eq!(config.drain_delay, Duration::ZERO);
     assert_eq!(config.dns_server, None);
     assert_eq!((settings.process.log.as_str(), settings.process.logs_json), ("info", false));
@@ -380,9 +380,96 @@ fn origins_are_those_of_browsers() {
         config(&["--cors", "https://a.example, http://b:8080"], &[]).cors,
         ["https://a.example", "http://b:8080"]
     );
-    assert!(config(&[], &[("SETSTONE_CORS", "*")]).cors.is_empty());
+    assert_eq!(config(&[], &[("SETSTONE_CORS", "*")]).cors, ["*"]);
     for wrong in ["a.example", "https://a.example/", "https://a.example/x", "", "https://a,,"] {
         let refused = refusal(&["--cors", wrong], &[]);
         assert!(refused.starts_with("--cors=") && refused.contains("is not an origin"), "{wrong}: {refused}");
+    }
+}
+
+#[test]
+fn other_machines_are_served_only_if_the_member_is_meant_for_them_or_requires_a_login() {
+    let ips = |arguments: &str, variables| {
+        let config = config(&arguments.split_whitespace().collect::<Vec<_>>(), variables);
+        [config.listen_client, config.listen_admin.unwrap()].map(|address| address.ip().to_string())
+    };
+    for arguments in ["", "--memory", "--cert-file c --key-file k", "--listen-client localhost:1"] {
+        assert_eq!(ips(arguments, &[]), ["127.0.0.1"; 2], "{arguments}");
+    }
+    for arguments in [
+        "--peers a:1,b:1 --ordinal 0",
+        "--root-password-file p",
+        "--cert-file c --key-file k --trusted-ca-file ca",
+        "--listen-client 0.0.0.0:1",
+    ] {
+        assert_eq!(ips(arguments, &[]), ["0.0.0.0"; 2], "{arguments}");
+    }
+    assert_eq!(ips("", &[("KUBERNETES_SERVICE_HOST", "10.0.0.1")]), ["0.0.0.0"; 2]);
+    assert_eq!(ips("", &[("SETSTONE_IN_CONTAINER", "true")]), ["0.0.0.0"; 2]);
+    assert!(include_str!("../../../Dockerfile").contains("\nENV SETSTONE_IN_CONTAINER=true\n"));
+}
+
+#[test]
+fn a_protection_without_effect_ends_the_start() {
+    let peers = "--peers a:1,b:1 --ordinal 0 --auto-tls";
+    for (arguments, name, value, ends) in [
+        ("", "SETSTONE_ROOT_PASSWORD", "secret", true),
+        ("", "SETSTONE_ROOT_PASWORD_FILE", "secret", true),
+        ("--auto-tls", "SETSTONE_TRUSTED_CA", "secret", true),
+        ("", "SETSTONE_certfile", "secret", true),
+        ("", "SETSTONE_BACKUP_FOLDER", "secret", true),
+        ("", "SETSTONE_MAX_TXN_OPPS", "7", false),
+        ("", "SETSTONE_BACKUP_PORT", "tcp://10.0.0.1:80", false),
+        ("", "SETSTONE_AUTH_SERVICE_HOST", "10.0.0.1", false),
+        ("", "ETCD_CERT_FILE", "secret", true),
+        ("", "ETCD_CLIENT_CERT_AUTH", "true", true),
+        ("", "ETCD_CLIENT_CERT_AUTH", "false", false),
+        ("", "ETCD_ROOT_PASSWORD", "secret", true),
+        ("--root-password-file p", "ETCD_ROOT_PASSWORD", "secret", false),
+        ("", "ETCD_NAME", "a", false),
+        ("--auto-tls", "ETCD_TRUSTED_CA_FILE", "secret", false),
+        ("--auto-tls", "ETCD_PEER_KEY_FILE", "secret", false),
+        (peers, "ETCD_PEER_KEY_FILE", "secret", true),
+        (&format!("{peers} --peer-auto-tls"), "ETCD_PEER_KEY_FILE", "secret", false),
+        ("--backup-to b", "AWS_SSE_CUSTOMER_KEY_BASE64", "secret", false),
+    ] {
+        let refusal = with(&arguments.split_whitespace().collect::<Vec<_>>(), &[(name, value)], None).err();
+        assert_eq!(refusal.is_some(), ends, "{arguments} {name}: {refusal:?}");
+        assert!(refusal.is_none_or(|text| text.contains(name) && !text.contains("secret")));
+    }
+}
+
+#[test]
+fn no_variable_of_a_client_command_ends_the_start() {
+    fn variables(command: &Command) -> Vec<String> {
+        let own = command.get_arguments().filter_map(|arg| Some(arg.get_env()?.to_str()?.to_owned()));
+        own.chain(command.get_subcommands().flat_map(variables)).collect()
+    }
+    let names = variables(&crate::cli::command());
+    assert!(names.contains(&"SETSTONE_PASSWORD_FILE".into()));
+    for name in names {
+        assert_eq!(with(&[], &[(&name, "value")], None).unwrap().warnings, [""; 0]);
+    }
+}
+
+#[test]
+fn settings_of_backups_need_their_folder_except_in_a_pod() {
+    for flag in ["--backup-changes", "--backup-every=1h", "--backup-keep=3", "--backup-keep-for=7d"] {
+        assert!(refusal(&[flag], &[]).contains("has no effect without backup-to"), "{flag}");
+        assert_eq!(with(&[flag], POD, None).unwrap().warnings.len(), 1, "{flag}");
+        assert_eq!(with(&[flag, "--backup-to=b"], &[], None).unwrap().warnings, [""; 0]);
+    }
+}
+
+#[test]
+#[cfg(feature = "clouds")]
+fn a_key_of_s3_needs_its_kind_of_encryption() {
+    for (key, kind) in [("AWS_SSE_CUSTOMER_KEY_BASE64", "sse-c"), ("AWS_SSE_KMS_KEY_ID", "aws:kms")] {
+        let start =
+            |kind| with(&["--backup-to=s3://b/f"], &[(key, "k"), ("AWS_SERVER_SIDE_ENCRYPTION", kind)], None);
+        for wrong in ["", "AES256"] {
+            assert!(start(wrong).unwrap_err().contains(&format!("AWS_SERVER_SIDE_ENCRYPTION={kind}")));
+        }
+        start(kind).unwrap();
     }
 }

@@ -28,14 +28,13 @@ use crate::core::identity::{DiskState, IdentityFile};
 use crate::core::limits;
 use crate::core::node::Node;
 use crate::core::raft::HANDLED_ERRORS;
-use crate::core::settings::variables::{self, Runner};
-use crate::core::settings::{self, Process, Resolved, values};
+use crate::core::settings::{self, Process, Resolved, values, variables};
 use crate::core::storage::etcd_files;
 
 const EXAMPLES: &str = "\
 Examples:
-  setstone serve                                one member, with its data in ./setstone-0.setstone
-  setstone serve --memory --listen-client 127.0.0.1:2379
+  setstone serve                                one member for this machine, with its data in ./setstone-0.setstone
+  setstone serve --memory
   setstone serve --ordinal 0 --peers a:2380,b:2380,c:2380
   setstone serve --config setstone.toml";
 
@@ -115,19 +114,20 @@ pub(super) fn text_variables(
 
 /// Prefixes of the variables that configure a member.
 pub(super) const PREFIXES: [&str; 2] = ["SETSTONE_", "ETCD_"];
+/// Prefixes of the variables with which S3 encrypts backups.
+const ENCRYPTION_PREFIXES: [&str; 2] = ["AWS_SSE_", "AWS_SERVER_SIDE_ENCRYPTION"];
 
 pub(in crate::cli) fn run(arguments: &Arguments) -> Result<Exit, Failure> {
-    let variables = text_variables(&PREFIXES, std::env::vars_os())?;
+    let variables = text_variables(&[&PREFIXES[..], &ENCRYPTION_PREFIXES].concat(), std::env::vars_os())?;
     let resolv_conf = crate::core::env::real_names::resolv_conf().unwrap_or_default();
     let inputs = Inputs {
         variables: &|name| std::env::var(name).ok(),
         read: &crate::cli::inputs::settings::read_file,
         resolv_conf: &resolv_conf,
     };
-    let mut settings =
-        config::resolve(&arguments.flags, &inputs).map_err(|error| Failure::new(Exit::Config, error))?;
+    let settings = config::resolve_and_check(&arguments.flags, &inputs, &variables)
+        .map_err(|error| Failure::new(Exit::Config, error))?;
     start_log(&settings.process)?;
-    settings.warnings.extend(variables::without_effect(Runner::Serve, &variables));
     warn(&settings.warnings);
     run_in_runtime(serve(settings, ""))
 }

@@ -67,6 +67,7 @@ use crate::core::limits;
 use crate::core::limits::PerAddress;
 use crate::core::membership::Operate;
 use crate::core::metrics::{Metrics, RefusedRequest, running};
+use crate::core::raft::access::Authentication;
 use crate::core::raft::store::SharedStore;
 use crate::core::traces::Tracer;
 use crate::core::transport::addresses::{Addresses, Visit};
@@ -272,7 +273,7 @@ impl Api {
         stopping: CancellationToken,
     ) {
         let is_checked = kind == PortKind::Client && port.tls.is_none();
-        let api = if is_checked { self.clone() } else { Self { hosts: Hosts::default(), ..self.clone() } };
+        let api = if is_checked { self.clone() } else { Self { hosts: Hosts::Any, ..self.clone() } };
         let own = listener.local_address().ok().map(|own| own.ip());
         let open = move |Arrival { from, visit, certificate, afterwards }, client| {
             let Client { share, is_dismissed, reconnection } = client;
@@ -360,7 +361,8 @@ impl Connection {
     /// Answers a request that is no gRPC call of a client.
     async fn call_plain(&self, request: Request<Incoming>) -> Response<AnswerBody> {
         let api = &self.api.context;
-        if let Some(refusal) = self.api.hosts.refusal(&request) {
+        let requires_login = matches!(api.store.authentication(), Authentication::Enabled(_));
+        if let Some(refusal) = self.api.hosts.refusal(&request, requires_login) {
             refusal
         } else if let Some(page) = self.api.has_pages.then(|| page::answer(self.port, &request)).flatten() {
             page

@@ -93,7 +93,7 @@ impl Subject {
 
     fn with_auth(mut self, command: &AuthCommand) -> Self {
         match command {
-            AuthCommand::Enable | AuthCommand::Disable => self,
+            AuthCommand::Enable | AuthCommand::EnableWithRoot { .. } | AuthCommand::Disable => self,
             AuthCommand::Authenticate { name, .. }
             | AuthCommand::UserAdd { name, .. }
             | AuthCommand::UserDelete { name }

@@ -11,7 +11,6 @@ use crate::core::api::credentials::tokens::Signed;
 use crate::core::env::Env;
 use crate::core::env::real_files::{read_input, shown_key_path, shown_password_path};
 use crate::core::error::{Error, StartError};
-use crate::core::raft::Gate;
 use crate::core::raft::access::Authentication;
 use crate::core::raft::store::Store;
 
@@ -63,23 +62,7 @@ pub(super) async fn is_required(store: &dyn Store) -> Result<bool, Error> {
     }
 }
 
-/// Says that a member's root password has no effect on a running cluster. That is a warning if authentication is
-/// disabled, because the operator expects the opposite.
-pub(super) async fn warn_of_unused_password(gate: Gate) {
-    gate.catch_up().await;
-    if is_required(&gate).await == Ok(false) {
-        tracing::warn!(
-            "authentication is disabled although this member has a root password, which only a new cluster uses: \
-             every client can read and write all keys. Add the user root with the role root, and run `setstone auth enable`"
-        );
-    } else {
-        tracing::info!(
-            "only a new cluster uses --root-password-file; `setstone user passwd root` changes the password"
-        );
-    }
-}
-
-/// Password of the user `root` in a new cluster.
+/// Password of the user `root`, for a cluster that lacks this user.
 pub(super) struct RootPassword {
     password: String,
     authenticator: Authenticator,

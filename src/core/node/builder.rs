@@ -38,7 +38,6 @@ use crate::core::settings::{self, Draft, Given, Resolved, Setting, Surroundings}
 /// | runs on threads of its own, which log only the errors of openraft | [`on_caller_runtime`](Builder::on_caller_runtime) |
 /// | restarts inside the process when a repair needs that | [`restarts`](Builder::restarts) |
 /// | opens no client port, and no admin port | the settings `listen-client` and `listen-admin` |
-/// | compacts old history as the store nears its quota | the setting `compact-near-quota` |
 /// | records the remaining time of leases, so that they expire across restarts | the setting `lease-checkpoint` |
 #[derive(Clone, Debug)]
 #[must_use]
@@ -265,7 +264,7 @@ impl Builder {
     }
 }
 
-/// Applies the builder's defaults, where they differ from those of `setstone serve`.
+/// Applies the builder's defaults, where they differ from those of [`Config`].
 fn embedded(mut config: MemberConfig) -> MemberConfig {
     config.tuning.lease_checkpoint.get_or_insert(limits::LEASE_CHECKPOINT);
     MemberConfig { compact_near_quota: true, ..config }

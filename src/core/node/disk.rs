@@ -21,6 +21,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::protection;
 use super::seed::Seed;
 use crate::config::{Cluster, MemberConfig};
 use crate::core::env::Env;
@@ -36,6 +37,7 @@ use crate::core::membership::{
 use crate::core::metrics::Metrics;
 use crate::core::raft::store::Store as _;
 use crate::core::raft::{self, Gate, Opened, Sender};
+use crate::core::status::Protection;
 use crate::core::storage::engine::state::EngineKind;
 use crate::core::storage::log::{self, Options};
 use crate::core::storage::{DataDirectory, Log, etcd_files};
@@ -49,6 +51,8 @@ pub(super) struct LocalDisk {
     options: Options,
     engine: EngineKind,
     replaces_etcd: bool,
+    /// What the settings say about it; without `users`.
+    pub(super) protection: Protection,
     pub(super) metrics: Metrics,
     consensus: Gate,
     seed: OnceLock<Arc<Seed>>,
@@ -150,6 +154,7 @@ impl LocalDisk {
             options,
             engine,
             replaces_etcd: config.replaces_etcd,
+            protection: protection::of(config),
             metrics,
             consensus,
             seed: OnceLock::new(),
@@ -519,7 +524,8 @@ impl Local for LocalDisk {
     }
 
     fn missing_seed(&self) -> Option<String> {
-        self.seed().and_then(|seed| seed.missing())
+        let of_seed = || self.seed().and_then(|seed| seed.missing());
+        protection::against_founding(self.protection).map(|refusal| refusal.reason.into()).or_else(of_seed)
     }
 
     fn recorded(&self) -> Option<OrdinalRange> {

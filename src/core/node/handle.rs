@@ -72,6 +72,11 @@ impl Node {
         self.life.instance().supervisor.clone()
     }
 
+    #[cfg(test)]
+    pub(crate) fn gate(&self) -> crate::core::raft::Gate {
+        self.life.instance().gate.clone()
+    }
+
     /// Returns the bound ports.
     pub fn addresses(&self) -> Addresses {
         self.life.instance().addresses

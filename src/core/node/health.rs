@@ -19,8 +19,8 @@ use self::arrivals::Arrivals;
 use self::lags::Lags;
 use self::links::Breaks;
 use super::disk::LocalDisk;
-use super::leaderless;
 use super::pods::Pods;
+use super::{leaderless, protection};
 use crate::config::{Cluster, MemberConfig};
 use crate::core::api::{Clause, Probe, Report};
 use crate::core::backups::place::Places;
@@ -237,7 +237,9 @@ impl Health {
         match self.disk.awaited_repair().filter(|_| start.step == Step::Release) {
             Some(awaited) => (awaited.text, awaited.hint),
             None if matches!(start.action, Action::Bootstrap { .. }) => {
-                (start.text.clone(), self.disk.seed().and_then(|seed| seed.hint()))
+                let of_seed = || self.disk.seed().and_then(|seed| seed.hint());
+                let refusal = protection::against_founding(self.disk.protection);
+                (start.text.clone(), refusal.map(|refusal| refusal.step.into()).or_else(of_seed))
             }
             None => (start.text.clone(), start.hint.clone()),
         }

@@ -19,6 +19,7 @@
 //! * `disk`: this node's own disk; `data_dir`: what an operator does with it from outside
 //! * `owner`: whose volume the data directory is
 //! * `auth`: password hashing and tokens, from the configuration
+//! * `protection`: whether the peer port is open to strangers; `root_user`: closes an existing cluster with the root password
 //! * `dial`: connections to peers, for consensus
 //! * `neighbourhood`: the place of this process among its peers; `initial`: in an initial cluster
 //! * `etcd_peers`: reports peers that run etcd
@@ -60,7 +61,9 @@ mod neighbourhood;
 mod owner;
 mod pods;
 mod ports;
+mod protection;
 mod quiet;
+mod root_user;
 mod run;
 mod seed;
 mod service;

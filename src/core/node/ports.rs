@@ -89,7 +89,7 @@ fn on_both_families(wanted: SocketAddr, pod_ips: &[IpAddr], given: &[SocketAddr]
 }
 
 /// Returns the address of the peer port. The other members of a fixed list would never find a random port.
-fn peer_address(config: &MemberConfig) -> SocketAddr {
+pub(super) fn peer_address(config: &MemberConfig) -> SocketAddr {
     let wanted = config.listen_peer;
     let is_random = wanted.port() == 0 && config.unix_sockets.peer.is_empty();
     // The loopback address is only the default of `Config`.

@@ -14,13 +14,13 @@ use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 use tonic::transport::server::Connected;
 
-use super::auth::{self, RootPassword};
+use super::auth::RootPassword;
 use super::dial::{DialPods, NoPeers};
 use super::disk::{self, LocalDisk};
 use super::drain::Drain;
 use super::pods::Reporter;
 use super::tls::Peers;
-use super::watched;
+use super::{root_user, watched};
 use crate::config::{Keeping, Tuning};
 use crate::core::audit::Audit;
 use crate::core::backups::place::Places;
@@ -30,7 +30,7 @@ use crate::core::env::{Clock, Listener, Random, Stream, Tasks};
 use crate::core::error::{Error, StartError};
 use crate::core::identity::Level;
 use crate::core::limits::{self, PerAddress};
-use crate::core::membership::{Action, MembershipService, Prepared, StartState, Step};
+use crate::core::membership::{Action, MembershipService, Prepared, StartState, Step, Survey};
 use crate::core::metrics::Metrics;
 use crate::core::proto::peer::membership_server::MembershipServer;
 use crate::core::proto::peer::reports_server::ReportsServer;
@@ -61,8 +61,9 @@ pub(super) struct Runner {
     pub(super) compresses: bool,
     pub(super) audit: Option<Audit>,
     pub(super) token_ttl: Duration,
-    /// Password of the user `root`, if a new cluster begins with one.
-    pub(super) root: Option<RootPassword>,
+    /// Password of the user `root`, if the cluster must have that user.
+    pub(super) root: Option<Arc<RootPassword>>,
+    pub(super) survey: watch::Receiver<Survey>,
     pub(super) metrics: Metrics,
     pub(super) state: watch::Receiver<StartState>,
     pub(super) supervisor: Supervisor,
@@ -200,8 +201,8 @@ impl Runner {
         consensus.spawn(Task::LevelFile, disk::keep_level(self.disk.clone(), consensus.clone()));
         self.service.set(consensus.clone());
         self.gate.open(consensus.clone());
-        if self.root.is_some() {
-            consensus.spawn(Task::Job, auth::warn_of_unused_password(self.gate.clone()));
+        if let Some(password) = self.root.clone() {
+            consensus.spawn(Task::RootUser, root_user::run(consensus.clone(), password, self.survey.clone()));
         }
         if founding.is_some() {
             consensus.campaign().await?;

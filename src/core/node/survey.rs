@@ -125,6 +125,10 @@ fn next(
             status.location.zone.as_ref().is_some_and(|zone| status.preferred_leader_zones.contains(zone))
         })
     };
+    let has_root_password = |id: &NodeId| {
+        let status = statuses.get(&id.ordinal());
+        status.is_some_and(|status| status.disk.node == id.to_string() && status.protection.has_root_password)
+    };
     let ids = membership.ids();
     let with_keys =
         statuses.values().filter(|status| status.serving && status.backup_keys != Some(Vec::new()));
@@ -134,6 +138,7 @@ fn next(
             .collect(),
         locations: ids.iter().map(|id| locate(id.ordinal())).collect(),
         self_preferred: ids.iter().copied().filter(prefers_itself).collect(),
+        with_root_password: ids.iter().copied().filter(has_root_password).collect(),
         well: ids.into_iter().filter(is_well).collect(),
         ..Survey::default()
     }

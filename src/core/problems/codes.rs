@@ -50,6 +50,8 @@ codes! {
         "save a backup with `setstone snapshot save`, and check the folder";
     BackupKeyUnusable "backup_key_unusable" Critical Member
         "correct the file of --backup-key-file; the member reads it again by itself";
+    AuthenticationOff "authentication_off" Critical Member
+        "run `setstone auth enable`, or remove --root-password-file if the store is meant to be open";
     StandbyHalted "standby_halted" Critical Cluster
         "`setstone standby reload --from SOURCE` discards the data and follows again; if it has the best data, and clients use no other cluster, `setstone standby promote --force` opens it";
     TwoPrimaries "two_primaries" Critical Cluster
@@ -86,6 +88,8 @@ codes! {
     StandbyLags "standby_lags" Warning Cluster "check that the copier (`setstone standby follow` or `setstone migrate`) runs, and read its log";
     StandbyFull "standby_full" Warning Member
         "raise its --quota-backend-bytes, or compact the primary and run `setstone defrag` here";
+    PeerPortOpen "peer_port_open" Warning Member
+        "set up TLS between the members (docs/securing.md), or close that port to all others and set SETSTONE_PEER_NETWORK_PROTECTED=true";
     CertificateExpires "certificate_expires" Warning Member "replace it";
     CertificateUnusable "certificate_unusable" Warning Member
         "correct the files before the member restarts, because it cannot start with them";

@@ -4,6 +4,7 @@
 mod alert_tests;
 mod codes;
 mod faults;
+mod protection;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ pub(crate) fn added_to(status: MemberStatus) -> MemberStatus {
     let mut problems = [of_service(&status), of_member(&status), of_cluster(&status)].concat();
     problems.extend(status.survival.iter().flat_map(|survival| of_survival(survival, &status.name)));
     problems.extend(faults::of_faults(&status));
+    problems.extend(protection::of_protection(&status));
     problems.extend(of_role(&status));
     problems.extend(of_stateful_set(&status));
     problems.extend(tasks::of_tasks(&status));

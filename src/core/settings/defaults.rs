@@ -25,6 +25,17 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) resolv_conf: &'a str,
 }
 
+impl Surroundings<'_> {
+    fn has(&self, variable: &str) -> bool {
+        (self.variables)(variable).is_some_and(|value| !value.is_empty())
+    }
+
+    /// Returns whether the process runs in a pod, of a StatefulSet or of any other kind.
+    pub(crate) fn is_pod(&self) -> bool {
+        ["SETSTONE_POD_NAME", "SETSTONE_POD_IP", "KUBERNETES_SERVICE_HOST"].iter().any(|name| self.has(name))
+    }
+}
+
 /// Applies the settings for which `given` has a value to the defaults. Those that depend on nothing come from `base`.
 ///
 /// # Errors
@@ -92,12 +103,17 @@ fn defaults(
         given.config.api_server.is_some() || (around.variables)("KUBERNETES_SERVICE_HOST").is_some();
     let name = if given.config.name.is_empty() { default_name(&cluster) } else { given.config.name.clone() };
     let any = pod_ip.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+    let listens_at = |is_reached| if is_reached { any } else { Ipv4Addr::LOCALHOST.into() };
+    // The probes and metrics of a member that other machines use come from other machines too.
+    let mut client_addresses = given.config.also_listen.client.iter().chain([&given.config.listen_client]);
+    let is_exposed = client_addresses.any(|address| !address.ip().is_loopback());
+    let serves_others = serves_other_machines(given, around);
     Ok(MemberConfig {
         data: Data::Directory(format!("{name}.setstone").into()),
         name,
-        listen_client: SocketAddr::new(any, CLIENT_PORT),
+        listen_client: SocketAddr::new(listens_at(serves_others), CLIENT_PORT),
         listen_peer: cluster.own_peer_address(any).unwrap_or(SocketAddr::new(any, PEER_PORT)),
-        listen_admin: Some(SocketAddr::new(any, ADMIN_PORT)),
+        listen_admin: Some(SocketAddr::new(listens_at(serves_others || is_exposed), ADMIN_PORT)),
         cluster,
         size_from: match (is_pod, has_api) {
             (true, true) => SizeFrom::StatefulSet,
@@ -109,6 +125,13 @@ fn defaults(
         pod_ips: pod_ips(around)?,
         ..base
     })
+}
+
+/// Returns whether the client port is for other machines by default: the member is meant for them, or requires a login.
+fn serves_other_machines(given: &Draft, around: &Surroundings<'_>) -> bool {
+    let requires_login = given.config.root_password_file.is_some() || given.tls.client.trusted_ca.is_some();
+    // The image sets that variable. A published port does not lead to a container's loopback address.
+    around.is_pod() || around.has("SETSTONE_IN_CONTAINER") || given.peers.is_some() || requires_login
 }
 
 fn pod_ip(around: &Surroundings<'_>) -> Result<Option<IpAddr>, String> {

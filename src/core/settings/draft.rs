@@ -20,6 +20,8 @@ pub(crate) struct Resolved {
     pub(crate) process: Process,
     /// What the log should say about the settings.
     pub(crate) warnings: Vec<String>,
+    /// Those of the warnings that are about a setting of backups without their folder.
+    pub(crate) idle_backup_settings: Vec<String>,
 }
 
 /// A configuration, and the settings that have a meaning only together.
@@ -28,6 +30,8 @@ pub(crate) struct Draft {
     pub(crate) config: MemberConfig,
     pub(crate) process: Process,
     pub(crate) warnings: Vec<String>,
+    /// A warning for each setting of backups that lacks their folder.
+    pub(super) idle_backup_settings: Vec<String>,
     pub(crate) peers: Option<Vec<String>>,
     pub(crate) ordinal: Option<u16>,
     pub(crate) expected: Option<u16>,
@@ -46,6 +50,7 @@ impl Draft {
             config,
             process: Process { log: "info".into(), logs_json: false, exit_with_stdin: false },
             warnings: Vec::new(),
+            idle_backup_settings: Vec::new(),
             peers: None,
             ordinal: None,
             expected: None,
@@ -77,7 +82,8 @@ impl Draft {
     /// They contradict each other.
     pub(crate) fn finish(self) -> Result<Resolved, String> {
         let fixed = self.fixed_cluster()?;
-        let Self { mut config, process, warnings, .. } = self;
+        let Self { mut config, process, mut warnings, idle_backup_settings, .. } = self;
+        warnings.extend_from_slice(&idle_backup_settings);
         config.cluster = fixed.unwrap_or(config.cluster);
         if let (Cluster::StatefulSet { expected, .. }, Some(given)) = (&mut config.cluster, self.expected) {
             *expected = given;
@@ -99,7 +105,7 @@ impl Draft {
             return Err(format!("TLS at {at} needs a certificate; set --cert-file and --key-file"));
         }
         config.validate()?;
-        Ok(Resolved { config, process, warnings })
+        Ok(Resolved { config, process, warnings, idle_backup_settings })
     }
 }
 

@@ -7,12 +7,14 @@
 //! * `draft`: a configuration to which settings are applied; `tls`: its parts about TLS
 //! * `defaults`: the configuration that the settings change, which depends on the pod
 //! * `variables`: environment variables
+//! * `protection`: settings that were meant to protect, and have no effect
 
 // Help texts, and the names in etcd's command line, have no use without the command lines.
 #![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports))]
 
 mod defaults;
 mod draft;
+pub(crate) mod protection;
 mod setting;
 mod table;
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::values::{self, bytes, quota, retention};
 use super::*;
-use crate::config::{AutoCompaction, Config};
+use crate::config::{AutoCompaction, Config, MemberConfig};
 
 fn with(settings: &[(&str, &str)]) -> Result<Resolved, String> {
     let config = Config { grace_period: Duration::from_secs(25), ..Config::on_disk("d") };
@@ -12,7 +12,7 @@ fn with(settings: &[(&str, &str)]) -> Result<Resolved, String> {
         let (name, text) = settings.iter().find(|(name, _)| *name == setting.name)?;
         Some(Given { text: (*text).to_owned(), source: (*name).to_owned() })
     };
-    apply(Draft::new(config.into()), given)?.finish()
+    apply(Draft::new(MemberConfig { compact_near_quota: true, ..config.into() }), given)?.finish()
 }
 
 #[test]

@@ -109,11 +109,6 @@ pub(crate) fn list(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }
 
-/// Returns a list that `*` makes unlimited, which is an empty one.
-pub(super) fn unless_all(list: Vec<String>) -> Vec<String> {
-    if list.iter().any(|item| item == "*") { Vec::new() } else { list }
-}
-
 pub(super) fn address(text: &str) -> Result<SocketAddr, String> {
     let text = match text.trim().rsplit_once(':') {
         Some((host, port)) if host.eq_ignore_ascii_case("localhost") => format!("127.0.0.1:{port}"),
@@ -157,7 +152,7 @@ pub(super) fn origins(text: &str) -> Result<Vec<String>, String> {
     };
     match text.split(',').map(str::trim).find(|origin| *origin != "*" && !is_origin(origin)) {
         Some(wrong) => Err(format!("{wrong:?} is not an origin; use https://example.com, for example, or *")),
-        None => Ok(unless_all(list(text))),
+        None => Ok(list(text)),
     }
 }
 

@@ -6,20 +6,35 @@ use super::Given;
 use super::setting::{InEtcd, Setting};
 use super::table;
 
-/// The variables that describe a pod, without their prefix.
-const OF_POD: [&str; 7] =
-    ["POD_NAME", "POD_NAMESPACE", "POD_INDEX", "POD_IP", "POD_IPS", "SERVICE_NAME", "CLUSTER_DOMAIN"];
+/// The variables that describe a pod or its container, without their prefix.
+const OF_POD: [&str; 8] = [
+    "POD_NAME",
+    "POD_NAMESPACE",
+    "POD_INDEX",
+    "POD_IP",
+    "POD_IPS",
+    "SERVICE_NAME",
+    "CLUSTER_DOMAIN",
+    "IN_CONTAINER",
+];
 /// The variables of client commands, which run in the same pod.
-const OF_CLIENTS: [&str; 9] = [
+const OF_CLIENTS: [&str; 16] = [
     "ENDPOINTS",
     "ADMIN",
     "TIMEOUT",
     "USER",
     "PASSWORD",
+    "PASSWORD_FILE",
     "CACERT",
     "CERT",
     "KEY",
     "INSECURE_SKIP_TLS_VERIFY",
+    "FROM",
+    "FROM_USER",
+    "FROM_PASSWORD",
+    "FROM_CACERT",
+    "FROM_CERT",
+    "FROM_KEY",
 ];
 
 /// The program that runs the member.
@@ -54,8 +69,26 @@ pub(crate) fn as_text(
 
 /// Returns a warning for each variable with our prefix or etcd's that has no effect. No warning has a value.
 pub(crate) fn without_effect(runner: Runner<'_>, variables: &[(String, String)]) -> Vec<String> {
+    idle(runner, variables).map(|variable| variable.warning).collect()
+}
+
+/// A variable that has no effect.
+pub(super) struct IdleVariable<'a> {
+    pub(super) name: &'a str,
+    pub(super) value: &'a str,
+    pub(super) warning: String,
+}
+
+/// Iterates over the variables with our prefix or etcd's that have no effect.
+pub(super) fn idle<'a>(
+    runner: Runner<'a>,
+    variables: &'a [(String, String)],
+) -> impl Iterator<Item = IdleVariable<'a>> {
     let set = variables.iter().filter(|(name, value)| !value.is_empty() && !is_service_link(name, value));
-    set.filter_map(|(name, _)| Some(format!("{name} has no effect: {}", reason(runner, name)?))).collect()
+    set.filter_map(move |(name, value)| {
+        let warning = format!("{name} has no effect: {}", reason(runner, name)?);
+        Some(IdleVariable { name, value, warning })
+    })
 }
 
 fn reason(runner: Runner<'_>, name: &str) -> Option<String> {
@@ -83,6 +116,11 @@ fn reason(runner: Runner<'_>, name: &str) -> Option<String> {
         }
         (_, Some(_)) => None,
         (Runner::Serve | Runner::Host, None) if OF_POD.contains(&rest) => None,
+        // The image sets it.
+        (Runner::Etcd(_), None) if rest == "IN_CONTAINER" => None,
+        (_, None) if rest == "ROOT_PASSWORD" => {
+            Some("write the password to a file, and name that in SETSTONE_ROOT_PASSWORD_FILE".into())
+        }
         (Runner::Host, None) => Some("a member has no such setting".into()),
         (_, None) => Some("this command has no such setting; its --help lists them".into()),
     }
@@ -108,7 +146,7 @@ mod tests {
             (Runner::Serve, "ETCD_QUOTA_BACKEND_BYTES", Some("use SETSTONE_QUOTA_BACKEND_BYTES")),
             (Runner::Serve, "ETCD_SNAPSHOT_CATCHUP_ENTRIES", Some("use SETSTONE_LOG_ENTRIES_KEPT")),
             (Runner::Serve, "ETCD_WAL_DIR", Some("only `setstone etcd`")),
-            (Runner::Serve, "SETSTONE_ROOT_PASSWORD", Some("no such setting")),
+            (Runner::Serve, "SETSTONE_ROOT_PASSWORD", Some("SETSTONE_ROOT_PASSWORD_FILE")),
             (Runner::Serve, "SETSTONE_max_txn_ops", Some("no such setting")),
             (Runner::Serve, "SETSTONE_MAX_TXN_OPS", None),
             (Runner::Serve, "SETSTONE_POD_IP", None),
@@ -123,6 +161,7 @@ mod tests {
             (etcd, "ETCD_NAME", None),
             (etcd, "ETCD_WHAT", Some("unrecognized")),
             (etcd, "SETSTONE_SEED", None),
+            (etcd, "SETSTONE_IN_CONTAINER", None),
             (etcd, "SETSTONE_LISTEN_CLIENT", Some("use --listen-client-urls")),
         ] {
             let said = without_effect(runner, &[(name.into(), "secret".into())]).concat();

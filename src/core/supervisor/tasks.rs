@@ -53,6 +53,7 @@ tasks! {
     Publisher "own-addresses" Other;
     PodAddresses "pod-addresses" Other;
     FolderComparison "folder-comparison" Other;
+    RootUser "root-user" Other;
     Traces "traces" Other;
     Size "desired-size" Duty(DUTY_PATIENCE);
     Membership "membership" Duty(DUTY_PATIENCE_LONG);

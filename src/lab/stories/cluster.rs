@@ -45,7 +45,8 @@ impl Cluster {
             auth: AuthConfig { bcrypt_cost: limits::BCRYPT_COST_MIN, ..AuthConfig::default() },
             ..Config::in_memory(&format!("member-{ordinal}"))
         };
-        let configs = (0..).zip(&world.hosts).map(config).map(MemberConfig::from).collect();
+        let protected = |config: Config| MemberConfig { peer_network_protected: true, ..config.into() };
+        let configs = (0..).zip(&world.hosts).map(config).map(protected).collect();
         Self { world, configs, nodes: (0..size).map(|_| None).collect() }
     }
 

@@ -31,7 +31,7 @@ fn stored_levels(cluster: &Cluster) -> [Level; 3] {
 }
 
 /// Gives member 0 the volume of an empty cluster at the first level.
-async fn found_at_first_level(cluster: &Cluster) {
+pub(super) async fn found_at_first_level(cluster: &Cluster) {
     let (env, node_id, folder) = (cluster.hosts[0].env(), NodeId::new(0, 1), Path::new("/data/log"));
     let peer_address = cluster.configs[0].listen_peer.to_string();
     let own = Member { node_id, name: "member-0".into(), peer_address, ..Member::default() };

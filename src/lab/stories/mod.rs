@@ -28,6 +28,7 @@ mod restarts;
 mod restores;
 mod space;
 mod stateful_sets;
+mod strangers;
 #[cfg(feature = "clouds")]
 mod tasks;
 #[cfg(all(feature = "cli", feature = "clouds"))]

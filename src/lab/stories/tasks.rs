@@ -38,8 +38,10 @@ async fn member_with(task: Task) -> (Cluster, Node) {
     config.audit_log = Some("/dev/null".into());
     let collector = host.address(4317).to_string();
     config.traces = Some(Traces { collector, service: "s".into(), instance: "i".into(), per_million: 0 });
+    let password = super::strangers::password_file();
     match task {
         Task::Seed => config.seed = Some("s3://backups/none".parse().unwrap()),
+        Task::RootUser => config.root_password_file = Some(password.path().into()),
         Task::OldReports => config.tuning.maintenance.backups = None,
         _ => {}
     }

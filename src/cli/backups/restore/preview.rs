@@ -113,7 +113,7 @@ pub(super) async fn run(
             "leases": survey.leases,
             "users": survey.users,
             "limits": survey.limits,
-            "auth_enabled": head.auth_enabled,
+            "auth_enabled": head.auth_enabled || is_enabled,
             "added": added.count,
             "changed": changed.count,
             "removed": removed.count,
@@ -140,6 +140,9 @@ pub(super) async fn run(
     if survey.limits > 0 || limits > 0 {
         writeln!(out, "Limits of prefixes: the backup's {} instead of the present {limits}", survey.limits)?;
     }
-    writeln!(out, "Authentication: {}, now {}", switch(head.auth_enabled), switch(is_enabled))?;
+    writeln!(out, "Authentication: {}, now {}", switch(head.auth_enabled || is_enabled), switch(is_enabled))?;
+    if is_enabled && !head.auth_enabled {
+        writeln!(out, "The backup has no authentication, so the present user root stays")?;
+    }
     Ok(Exit::Ok)
 }

@@ -12,7 +12,7 @@ use crate::core::api::credentials::passwords;
 use crate::core::api::wire::{convert, texts};
 use crate::core::limits;
 use crate::core::mvcc::State;
-use crate::core::mvcc::auth::{Access, Auth, AuthCommand, Permission, ROOT};
+use crate::core::mvcc::auth::{Access, Auth, AuthCommand, LOCKED, Permission, ROOT};
 use crate::core::mvcc::command::{Command, Outcome, Refusal, Request};
 use crate::core::proto::authpb;
 use crate::core::proto::etcdserverpb as pb;
@@ -175,14 +175,15 @@ pub(in crate::core::api) async fn user_delete(
     Ok(grpc::encode(&pb::AuthUserDeleteResponse { header }))
 }
 
-/// Changes a user's password, which invalidates its tokens.
+/// Changes a user's password, which invalidates its tokens. The empty password locks the account.
 pub(in crate::core::api) async fn user_change_password(
     api: &Context,
     caller: &Caller,
     request: pb::AuthUserChangePasswordRequest,
 ) -> Result<Bytes, Failure> {
     let pb::AuthUserChangePasswordRequest { name, password, hashed_password } = request;
-    let password = hash(api, password, &hashed_password).await?;
+    let locks = password.is_empty() && hashed_password.is_empty();
+    let password = if locks { LOCKED } else { hash(api, password, &hashed_password).await? };
     let header = propose(api, caller, AuthCommand::UserChangePassword { name, password }).await?;
     Ok(grpc::encode(&pb::AuthUserChangePasswordResponse { header }))
 }

@@ -15,7 +15,7 @@ use crate::core::api::wire::texts;
 use crate::core::budget::{Asker, FairQueue, Pool};
 use crate::core::env::{Random, Tasks, run_blocking};
 use crate::core::limits;
-use crate::core::mvcc::auth::ROOT;
+use crate::core::mvcc::auth::{LOCKED, ROOT};
 use crate::core::transport::Failure;
 
 /// Bytes of a password that bcrypt uses.
@@ -77,6 +77,7 @@ impl Passwords {
         password: String,
         hash: Option<Bytes>,
     ) -> Result<bool, Failure> {
+        let hash = hash.filter(|hash| *hash != LOCKED);
         let is_decoy = hash.is_none();
         let hash = hash.unwrap_or_else(|| self.decoy.clone());
         let matches = self.run(asker, move || matches(&password, &hash)).await?;

@@ -14,20 +14,19 @@ use http::{HeaderMap, HeaderValue, Request};
 /// Stands for every origin.
 const ANY: &str = "*";
 
-/// Permitted origins. An empty set permits all.
+/// Origins that are permitted beside the member's own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Origins(BTreeSet<String>);
 
 impl Origins {
-    /// Creates the set. `*` and an empty list permit all origins.
+    /// Creates the set. `*` permits all origins.
     pub(super) fn new(origins: &[String]) -> Self {
-        let listed: BTreeSet<String> = origins.iter().cloned().collect();
-        Self(if listed.contains(ANY) { BTreeSet::new() } else { listed })
+        Self(origins.iter().cloned().collect())
     }
 
     /// Returns the origin that may read the answer to a request with these headers.
     pub(super) fn allowed(&self, headers: &HeaderMap) -> Option<HeaderValue> {
-        if self.0.is_empty() {
+        if self.0.contains(ANY) {
             return Some(HeaderValue::from_static(ANY));
         }
         let origin = headers.get(ORIGIN)?;
@@ -76,12 +75,10 @@ mod tests {
     fn origins_are_allowed_as_etcd_does() {
         let from = |origin: &'static str| HeaderMap::from_iter([(ORIGIN, HeaderValue::from_static(origin))]);
         let one = Origins::new(&["https://a.example".into()]);
-        let all =
-            [Origins::default(), Origins::new(&[]), Origins::new(&["https://a.example".into(), "*".into()])];
-        for all in all {
-            assert_eq!(all.allowed(&HeaderMap::new()).unwrap(), "*");
-            assert_eq!(all.allowed(&from("https://b.example")).unwrap(), "*");
-        }
+        let all = Origins::new(&["https://a.example".into(), "*".into()]);
+        assert_eq!(all.allowed(&HeaderMap::new()).unwrap(), "*");
+        assert_eq!(all.allowed(&from("https://b.example")).unwrap(), "*");
+        assert_eq!(Origins::default().allowed(&from("https://a.example")), None);
         assert_eq!(one.allowed(&from("https://a.example")).unwrap(), "https://a.example");
         for other in ["https://a.example.evil", "http://a.example", "null", ""] {
             assert_eq!(one.allowed(&from(other)), None, "{other}");
@@ -107,7 +104,9 @@ mod tests {
                 headers.iter().fold(Request::post(uri), |all, (name, value)| all.header(*name, *value));
             let request = request.body(()).unwrap();
             assert_eq!(one.may_call(&request), may, "{headers:?}");
-            assert!(Origins::default().may_call(&request), "{headers:?}");
+            assert!(Origins::new(&["*".into()]).may_call(&request), "{headers:?}");
+            let is_listed = headers.contains(&("origin", "https://a.example"));
+            assert_eq!(Origins::default().may_call(&request), may && !is_listed, "{headers:?}");
         }
     }
 }

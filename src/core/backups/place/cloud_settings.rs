@@ -16,7 +16,7 @@ use object_store::list::PaginatedListStore;
 use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
 use reqwest::Url;
 
-use super::{cloud_http, web};
+use super::{cloud_http, sse, web};
 use crate::core::env::Files as _;
 use crate::core::env::real_files::{RealFiles, read_input, shown_key_path};
 use crate::core::error::without_quotation;
@@ -243,12 +243,8 @@ pub(super) fn amazon(
         [Aws::WebIdentityTokenFile, Aws::ContainerAuthorizationTokenFile]
             .map(|key| builder.get_config_value(&key)),
     )?;
-    let has_key =
-        ["AWS_SSE_KMS_KEY_ID", "AWS_SSE_CUSTOMER_KEY_BASE64"].iter().any(|name| is_set(variables, name));
-    if has_key && !is_set(variables, "AWS_SERVER_SIDE_ENCRYPTION") {
-        tracing::warn!(
-            "the key for the encryption of backups is not used; set AWS_SERVER_SIDE_ENCRYPTION too"
-        );
+    if let Some(mistake) = sse::unused_key(variables) {
+        return Err(mistake);
     }
     let is_anonymous = is_on("AWS_SKIP_SIGNATURE", builder.get_config_value(&Aws::SkipSignature))?;
     let has = |key| builder.get_config_value(&key).is_some();

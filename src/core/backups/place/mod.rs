@@ -12,6 +12,7 @@
 //! * `fetched`: a backup as a file, for formats that need random access
 //! * `scratch`: a temporary file for several downloads; `compressed`: the copy of a backup in one
 //! * `folders`: what a folder contains, and its removal
+//! * `sse`: keys of S3's own encryption that have no effect
 //! * `cloud`, `web`: object stores and web servers, with the feature `clouds`
 //! * `bucket`, `cloud_settings`, `cloud_http`: the client of an object store, its variables, and its connections
 
@@ -35,6 +36,7 @@ pub mod name;
 mod packing;
 mod partial;
 mod scratch;
+mod sse;
 mod upload;
 #[cfg(feature = "clouds")]
 mod web;

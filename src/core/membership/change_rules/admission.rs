@@ -80,6 +80,23 @@ pub fn may_join(
     }
 }
 
+/// Checks that the leader's own `--peers` name `applicant`. `listed` is their address for its ordinal.
+///
+/// # Errors
+/// Returns a refusal after which the applicant asks again, because the list may be growing member by member.
+pub(in crate::core::membership) fn check_listed(
+    listed: Option<&str>,
+    applicant: &Applicant,
+) -> Result<(), AdmitRefusal> {
+    let (ordinal, address) = (applicant.ordinal, &applicant.member.peer_address);
+    if listed.is_some_and(|listed| listed.eq_ignore_ascii_case(address)) {
+        return Ok(());
+    }
+    Err(AdmitRefusal::Wrong(format!(
+        "the leader's --peers do not have {address} at ordinal {ordinal}; restart the members with a list that has it"
+    )))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

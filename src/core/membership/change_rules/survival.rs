@@ -13,6 +13,8 @@ pub(crate) struct Survey {
     pub(crate) well: BTreeSet<NodeId>,
     /// Members that report a zone which their own setting prefers for the leader.
     pub(crate) self_preferred: BTreeSet<NodeId>,
+    /// Members that answer, and have a root password.
+    pub(crate) with_root_password: BTreeSet<NodeId>,
     /// The public backup keys of each serving member, by its name, unless it has not read its key file.
     pub(crate) backup_keys: BTreeMap<String, Vec<String>>,
     /// The peers that this member has asked.

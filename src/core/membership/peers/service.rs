@@ -8,10 +8,10 @@ use tokio::sync::Notify;
 use tonic::{Request, Response, Status};
 
 use super::locate;
-use crate::core::discovery::{AddressBook, Peer, Speaker};
+use crate::core::discovery::{AddressBook, Directory, Peer, Speaker};
 use crate::core::identity::{NodeId, Ordinal};
 use crate::core::limits;
-use crate::core::membership::change_rules::admission::{AdmitRefusal, may_join};
+use crate::core::membership::change_rules::admission::{AdmitRefusal, Applicant, check_listed, may_join};
 use crate::core::membership::ports::local::{Lead, Local, PrepareLock, PrepareRefusal, Prepared};
 use crate::core::membership::ports::wire;
 use crate::core::membership::tasks::journal::Journal;
@@ -117,6 +117,19 @@ impl MembershipService {
         }
     }
 
+    fn may_admit(&self, applicant: &Applicant) -> Result<(), AdmitRefusal> {
+        let view = self.outlook.of(self.lead.as_ref());
+        may_join(self.local.disk().cluster, view.as_ref(), &self.outlook.desired(), applicant)?;
+        match self.book.as_ref().map(|book| book.directory()) {
+            Some(list @ Directory::Fixed { .. }) => {
+                let listed = list.peer(applicant.ordinal).map(|peer| peer.to_string());
+                check_listed(listed.as_deref(), applicant)
+            }
+            // The desired size lists the pods, and `member add` the others.
+            Some(Directory::Pods(_) | Directory::Members { .. }) | None => Ok(()),
+        }
+    }
+
     fn check(&self, asked: &str, prepared: &Prepared) -> Result<(), PrepareRefusal> {
         let wrong = |reason: String| Err(PrepareRefusal::Wrong(reason));
         let (own, id, voters) = (&self.own, prepared.node_id, &prepared.voters);
@@ -215,9 +228,7 @@ impl Membership for MembershipService {
         speaks_for(&speaker, request.ordinal)?;
         let applicant =
             wire::from_admit(request).map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let view = self.outlook.of(self.lead.as_ref());
-        let desired = self.outlook.desired();
-        let admitted = match may_join(self.local.disk().cluster, view.as_ref(), &desired, &applicant) {
+        let admitted = match self.may_admit(&applicant) {
             Ok(()) => self.lead.admit(applicant).await,
             Err(refusal) => Err(refusal),
         };

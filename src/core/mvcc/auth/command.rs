@@ -9,13 +9,22 @@ use super::super::refusal::Refusal;
 use super::super::reply::Outcome;
 use super::values::{is_of, is_valid};
 use super::{Auth, Permission, ROOT, Roles, User, stored};
+use crate::core::identity::Level;
 use crate::core::limits;
+
+/// The first level with [`AuthCommand::EnableWithRoot`].
+pub(crate) const ROOT_USER_LEVEL: Level = Level(6);
 
 /// Change of users, roles or permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AuthCommand {
     /// Enables the checks of requests.
     Enable,
+    /// Adds the user and the role `root`, and enables the checks. Refused if that user exists.
+    EnableWithRoot {
+        /// Hash of the password.
+        password: Bytes,
+    },
     /// Disables the checks of requests.
     Disable,
     /// Issues a token to a user whose password was verified.
@@ -166,6 +175,7 @@ impl Auth {
     ) -> Result<Done, Refusal> {
         let event = match command {
             AuthCommand::Enable => self.enable(touched)?,
+            AuthCommand::EnableWithRoot { password } => self.enable_with_root(password, touched)?,
             AuthCommand::Disable => self.disable(touched),
             AuthCommand::Authenticate { name, token, revision } => {
                 return self.authenticate(name, token, *revision, index);
@@ -218,6 +228,20 @@ impl Auth {
         self.enabled = true;
         touched.status = true;
         Ok(None)
+    }
+
+    fn enable_with_root(
+        &mut self,
+        password: &Bytes,
+        touched: &mut TouchedAuth,
+    ) -> Result<Option<AuthEvent>, Refusal> {
+        // Only this step can be refused, so a refusal changes nothing.
+        self.user_add(ROOT, Some(password), touched)?;
+        if !self.roles.contains_key(ROOT) && self.roles.len() < limits::ROLES {
+            self.role_add(ROOT, touched)?;
+        }
+        self.user_grant(ROOT, ROOT, touched)?;
+        self.enable(touched)
     }
 
     fn disable(&mut self, touched: &mut TouchedAuth) -> Option<AuthEvent> {

@@ -32,12 +32,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-pub(crate) use self::command::AuthCommand;
 pub use self::command::AuthEvent;
 pub(super) use self::command::TouchedAuth;
+pub(crate) use self::command::{AuthCommand, ROOT_USER_LEVEL};
 use self::ranges::KeySet;
 pub(crate) use self::replace::Accounts;
 pub(super) use self::stored::{Item, Pieces, read as read_item};
+pub(crate) use self::values::LOCKED;
 pub use self::values::{Access, By, Permission, Principal, ROOT, User};
 use super::refusal::Refusal;
 

@@ -8,6 +8,9 @@ use super::Roles;
 /// Name of the user and of the role with all permissions.
 pub const ROOT: &str = "root";
 
+/// Hash of a locked account, which no password matches. As in etcd, a change to the empty password stores it.
+pub(crate) const LOCKED: Bytes = Bytes::new();
+
 /// A user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct User {

@@ -8,6 +8,7 @@ use crate::core::identity::{Level, NodeId};
 use crate::core::membership::probes::ready;
 use crate::core::membership::{Local as _, Readiness};
 use crate::core::mvcc::alarm::{Alarm, AlarmKind};
+use crate::core::mvcc::auth::{Auth, ROOT};
 use crate::core::mvcc::role::{self, Succession};
 use crate::core::raft::store::{MemberInfo, Store as _};
 use crate::core::status::{self, MemberStatus};
@@ -83,6 +84,7 @@ impl Health {
             duties: self.supervisor.duties(),
             failed_tasks: self.supervisor.failed_tasks(),
             unusable_certificates: self.disk.metrics.certificates.unusable(),
+            protection: self.protection(),
             audit_loss,
             missing_members,
             newest_level: Level::NEWEST.0,
@@ -148,6 +150,14 @@ impl Health {
             lag: figures.follows.map(|_| conditions.standby.lag(self.now() as i64)),
             ..MemberStatus::default()
         }
+    }
+
+    fn protection(&self) -> status::Protection {
+        let of =
+            |auth: &Auth| status::Users { enabled: auth.is_enabled(), has_root: auth.user(ROOT).is_some() };
+        let consensus = self.gate.consensus().filter(|_| self.gate.is_caught_up());
+        let users = consensus.map(|consensus| consensus.machine().with_state(|state| of(state.auth())));
+        status::Protection { users, ..self.disk.protection }
     }
 
     fn broken_links(&self, members: &[MemberInfo]) -> Vec<status::BrokenLink> {

@@ -5,7 +5,7 @@
 //! * `backup_online`: a backup from a held snapshot of a running member
 //! * `backup_pinned`: the same from its state, if the volume has no room for a snapshot
 //! * `feed`: the role, and all changes as a stream, for a standby
-//! * `restore`: restores a backup into the running cluster
+//! * `restore`: restores a backup into the running cluster; `root_keeper`: keeps authentication on meanwhile
 
 pub(super) mod backup_file;
 #[cfg_attr(not(feature = "cli"), allow(dead_code))]
@@ -14,3 +14,4 @@ mod backup_online;
 mod backup_pinned;
 mod feed;
 pub(super) mod restore;
+mod root_keeper;

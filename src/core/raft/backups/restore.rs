@@ -8,6 +8,7 @@ use futures::StreamExt as _;
 use prost::Message as _;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::root_keeper::{RootKeeper, present_root};
 use crate::core::backups;
 use crate::core::error::Error;
 use crate::core::identity::Level;
@@ -40,7 +41,9 @@ impl Consensus {
         // How far values shrink shows only with the pieces.
         self.inner.room.check_restore(if self.compresses() { 0 } else { head.bytes }).await?;
         self.check_restore_level().await?;
-        let mut restore = Restore::begin(self, by, mode, &head).await?;
+        let root = RootKeeper::new(mode, &head, self.machine().with_state(present_root));
+        let head = Head { auth_enabled: head.auth_enabled || root.keeps(), ..head };
+        let mut restore = Restore::begin(self, by, mode, &head, root).await?;
         loop {
             let next = tokio::time::timeout(limits::RESTORE_IDLE, items.next()).await;
             match next
@@ -178,6 +181,7 @@ struct Restore<'a> {
     /// Number of pieces that were applied.
     pieces: u64,
     digest: u32,
+    root: RootKeeper,
     /// Whether the store follows another one afterwards.
     follows: bool,
     has_ended: bool,
@@ -189,6 +193,7 @@ impl<'a> Restore<'a> {
         by: Principal,
         mode: RestoreMode,
         head: &Head,
+        root: RootKeeper,
     ) -> Result<Self, Error> {
         // 0 stands for none.
         let id = consensus.inner.random.next_u64().max(1);
@@ -203,6 +208,7 @@ impl<'a> Restore<'a> {
             room: consensus.inner.room.for_copies().restorable,
             pieces: 0,
             digest: 0,
+            root,
             follows: matches!(mode, RestoreMode::Follow(_)),
             has_ended: false,
         };
@@ -224,10 +230,16 @@ impl<'a> Restore<'a> {
         self.consensus.inner.room.check_quota(self.total)?;
         let item = codec::item_from_content(item)
             .map_err(|error| Error::Invalid(format!("the backup cannot be restored: {error}")))?;
-        self.digest = digest(self.digest, &item);
-        self.bytes += bytes;
-        self.items.push(item);
+        if self.root.admits(&item) {
+            self.bytes += bytes;
+            self.push(item);
+        }
         Ok(())
+    }
+
+    fn push(&mut self, item: RestoreItem) {
+        self.digest = digest(self.digest, &item);
+        self.items.push(item);
     }
 
     async fn send(&mut self) -> Result<(), Error> {
@@ -277,8 +289,15 @@ impl<'a> Restore<'a> {
     }
 
     async fn end(mut self, head: &Head) -> Result<(Reply, u64), Error> {
+        for item in self.root.items() {
+            self.push(item);
+        }
         if !self.items.is_empty() {
             self.send().await?;
+        }
+        if self.root.is_outdated(self.consensus.machine().with_state(present_root).as_ref()) {
+            let text = "authentication or the password of root has changed during the restore; run it again";
+            return Err(Error::Invalid(text.into()));
         }
         let follows = if self.follows { ", and the store follows its origin" } else { "" };
         let text = format!("the content was replaced by a backup of revision {}{follows}", head.revision);

@@ -13,6 +13,7 @@ pub(super) fn auth_to_log(command: AuthCommand) -> log::AuthCommand {
     };
     let command = match command {
         AuthCommand::Enable => Log::Enable(log::AuthNothing {}),
+        AuthCommand::EnableWithRoot { password } => Log::EnableWithRoot(password),
         AuthCommand::Disable => Log::Disable(log::AuthNothing {}),
         AuthCommand::Authenticate { name, token, revision } => {
             Log::Authenticate(log::AuthToken { user: name, token, revision })
@@ -45,6 +46,7 @@ pub(super) fn auth_from_log(command: log::AuthCommand) -> Result<AuthCommand, Co
     use log::auth_command::Command as Log;
     Ok(match command.command.ok_or(CodecError::Missing("auth command"))? {
         Log::Enable(log::AuthNothing {}) => AuthCommand::Enable,
+        Log::EnableWithRoot(password) => AuthCommand::EnableWithRoot { password },
         Log::Disable(log::AuthNothing {}) => AuthCommand::Disable,
         Log::Authenticate(log::AuthToken { user, token, revision }) => {
             AuthCommand::Authenticate { name: user, token, revision }

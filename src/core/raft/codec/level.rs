@@ -4,7 +4,7 @@
 use crate::core::identity::{Level, MEMBER_IDS_LEVEL};
 use crate::core::limits;
 use crate::core::mvcc::alarm::{Cause, QUARANTINE_LEVEL};
-use crate::core::mvcc::auth::AuthCommand;
+use crate::core::mvcc::auth::{AuthCommand, ROOT_USER_LEVEL};
 use crate::core::mvcc::check;
 use crate::core::mvcc::cluster::ClusterCommand;
 use crate::core::mvcc::command::Command;
@@ -73,6 +73,7 @@ fn of_cluster(command: &ClusterCommand) -> Level {
 
 fn of_auth(command: &AuthCommand) -> Level {
     match command {
+        AuthCommand::EnableWithRoot { .. } => ROOT_USER_LEVEL,
         AuthCommand::Enable
         | AuthCommand::Disable
         | AuthCommand::Authenticate { .. }

@@ -25,7 +25,7 @@ pub(in crate::core::raft) fn kind(command: &Command) -> Option<RequestKind> {
         | Command::Auth(AuthCommand::Authenticate { .. }) => {
             return None;
         }
-        Command::Auth(AuthCommand::Enable) => RequestKind::AuthEnable,
+        Command::Auth(AuthCommand::Enable | AuthCommand::EnableWithRoot { .. }) => RequestKind::AuthEnable,
         Command::Auth(AuthCommand::Disable) => RequestKind::AuthDisable,
         Command::Auth(AuthCommand::UserAdd { .. }) => RequestKind::AuthUserAdd,
         Command::Auth(AuthCommand::UserDelete { .. }) => RequestKind::AuthUserDelete,

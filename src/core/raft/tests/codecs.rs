@@ -130,6 +130,7 @@ fn an_auth_command() -> impl Strategy<Value = AuthCommand> {
     });
     prop_oneof![
         Just(AuthCommand::Enable),
+        bytes().prop_map(|password| AuthCommand::EnableWithRoot { password }),
         Just(AuthCommand::Disable),
         (name(), name(), any::<u64>()).prop_map(|(name, token, revision)| AuthCommand::Authenticate {
             name,

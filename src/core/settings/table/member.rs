@@ -7,7 +7,7 @@ use crate::config::{Data, SizeFrom, duration};
 use crate::core::settings::draft::Draft;
 use crate::core::settings::setting::Setting;
 use crate::core::settings::values::{
-    address, boolean, choice, list, name, number, origins, path, peers, positive, put, some, unless_all, url,
+    address, boolean, choice, list, name, number, origins, path, peers, positive, put, some, url,
 };
 
 const BY_HAND: &str = "the members are those of --initial-cluster and of `member add`";
@@ -69,7 +69,7 @@ pub(super) const PLACE: &[Setting] = &[
 
 pub(super) const PORTS: &[Setting] = &[
     Setting::new("listen-client", "ADDRESS", listen_client)
-        .help("Address (ip:port or unix://PATH) for connections from clients. By default it is port 2379 of the pod's IP, or else of 0.0.0.0")
+        .help("Address (ip:port or unix://PATH) for connections from clients. By default it is port 2379 of the pod's IP; of 0.0.0.0 in the image, with --peers, --root-password-file or --trusted-ca-file; and otherwise of 127.0.0.1")
         .not_in_etcd("use --listen-client-urls"),
     Setting::new("listen-client-plain", "LIST", listen_client_plain)
         .help("Further addresses (ip:port) for clients, which have no TLS although --listen-client has")
@@ -78,7 +78,7 @@ pub(super) const PORTS: &[Setting] = &[
         .help("Address (ip:port) for connections from other members. By default it is this member's entry in --peers, or else port 2380 of the pod's IP or of 0.0.0.0")
         .not_in_etcd("use --listen-peer-urls"),
     Setting::new("listen-admin", "ADDRESS", listen_admin)
-        .help("Address (ip:port) for probes, metrics and status, or none to disable them. By default it is port 2381 of the pod's IP, or else of 0.0.0.0")
+        .help("Address (ip:port) for probes, metrics and status, or none to disable them. By default it is port 2381 of the pod's IP, or else of 0.0.0.0; but of 127.0.0.1 if only this machine is served")
         .not_in_etcd("use --listen-metrics-urls"),
     Setting::new("listen-admin-tls", "LIST", listen_admin_tls)
         .help("Further addresses (ip:port) for probes, metrics and status, with the TLS of the client port")
@@ -87,11 +87,11 @@ pub(super) const PORTS: &[Setting] = &[
         .help("URLs at which clients reach this member. By default they follow from the pod's name, or else from --listen-client")
         .not_in_etcd("use --advertise-client-urls"),
     Setting::new("cors", "LIST", |d, text| put(&mut d.config.cors, origins(text)))
-        .help("Origins whose web pages may call the client port and read responses")
-        .by_default("*"),
-    Setting::new("host-whitelist", "LIST", |d, text| put(&mut d.config.hosts, Ok(unless_all(list(text)))))
-        .help("Hosts that HTTP requests to a client port without TLS may name. It protects against DNS rebinding; gRPC calls are not checked")
-        .by_default("*"),
+        .help("Origins whose web pages may call the client port and read responses, or * for all. The member's own pages always may")
+        .in_etcd("cors", "*"),
+    Setting::new("host-whitelist", "LIST", |d, text| put(&mut d.config.hosts, Ok(list(text))))
+        .help("Hosts that HTTP requests to a client port without TLS may name, or * for all. It protects against DNS rebinding; gRPC calls are not checked. By default all may be named, but without users a web page must use an IP address or localhost")
+        .in_etcd("host-whitelist", "*"),
     Setting::new("pages", "true|false", |d, text| put(&mut d.config.pages, boolean(text)))
         .help("Whether browsers get a web page at / of the admin port and of the client port")
         .by_default("true"),

@@ -45,6 +45,8 @@ pub(super) const TLS: &[Setting] = &[
         .help("Revocation list for members' certificates, in PEM or DER"),
     Setting::new("peer-auto-tls", "", |d, text| put(&mut d.tls.peer.is_self_signed, boolean(text)))
         .help("Without --peer-cert-file: members use self-signed certificates and accept any certificate. For testing only"),
+    Setting::new("peer-network-protected", "", |d, text| put(&mut d.config.peer_network_protected, boolean(text)))
+        .help("Say that a firewall or a NetworkPolicy lets only members reach the peer port. Otherwise a cluster with users needs --peer-trusted-ca-file, or peer ports on loopback"),
     Setting::new("self-signed-cert-validity", "YEARS", |d, text| some(&mut d.tls.validity, years(text)))
         .help("Lifetime of a self-signed certificate. The member replaces it after half of that time")
         .by_default("1"),
@@ -69,7 +71,7 @@ pub(super) const USERS: &[Setting] = &[
         .help("Cost of hashing a password, as a power of two, from 4 to 18")
         .by_default("10"),
     Setting::new("root-password-file", "FILE", |d, text| some(&mut d.config.root_password_file, path(text)))
-        .help("File with the password of the user root. A new cluster begins with this user and with authentication enabled. An existing cluster ignores it"),
+        .help("File with the password of the user root. A new cluster begins with this user and with authentication enabled. So does an existing one that has no user root, once all voters have this setting"),
 ];
 
 /// Parses a number of years, as etcd counts them.

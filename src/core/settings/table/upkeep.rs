@@ -54,7 +54,9 @@ pub(super) const MAINTENANCE: &[Setting] = &[
         .help("Maximum size of the store. At this size, a write that would grow the store raises the NOSPACE alarm. 0 means the default, and a negative value no quota")
         .by_default("2 GiB"),
     Setting::new("compact-near-quota", "", |d, text| put(&mut d.config.compact_near_quota, boolean(text)))
-        .help("Compact the oldest history as the store nears its quota or fills the memory, and disarm the quota's NOSPACE alarm when there is room again. Recommended, on all members. Watchers that are far behind must then read again"),
+        .help("Compact the oldest history as the store nears its quota or fills the memory, and disarm the quota's NOSPACE alarm when there is room again. Give all members the same value. Watchers that are far behind must then read again")
+        .by_default("true")
+        .in_etcd("compact-near-quota", "false"),
     Setting::new("compression", "zstd|off", |d, text| put(&mut d.config.compresses, compression(text)))
         .help("Compression of the values from 2 KiB on that this member accepts. Every member reads them either way")
         .by_default("zstd"),
@@ -123,7 +125,8 @@ fn needs<T: Default + PartialEq>(
     let has_other =
         if other == "seed" { config.seed.is_some() } else { config.tuning.maintenance.backups.is_some() };
     if !has_other && value.as_ref().is_ok_and(|value| *value != T::default()) {
-        draft.warnings.push(format!("{name} has no effect without {other}"));
+        let notes = if other == "seed" { &mut draft.warnings } else { &mut draft.idle_backup_settings };
+        notes.push(format!("{name} has no effect without {other}"));
     }
     put(place(&mut draft.config), value)
 }
@@ -152,6 +155,8 @@ fn of_backups<T>(
 ) -> Result<(), String> {
     match &mut draft.config.tuning.maintenance.backups {
         Some(backups) => put(place(backups), value),
-        None => value.map(|_| draft.warnings.push(format!("{name} has no effect without backup-to"))),
+        None => {
+            value.map(|_| draft.idle_backup_settings.push(format!("{name} has no effect without backup-to")))
+        }
     }
 }

@@ -77,6 +77,7 @@ impl Model {
     fn follow(&mut self, command: &AuthCommand) {
         match command.clone() {
             AuthCommand::Enable => self.enabled = true,
+            AuthCommand::EnableWithRoot { .. } => unreachable!("the model does not draw it"),
             AuthCommand::Disable => self.enabled = false,
             AuthCommand::UserAdd { name, .. } => {
                 self.users.insert(name, Vec::new());

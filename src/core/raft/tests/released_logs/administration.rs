@@ -36,7 +36,8 @@ impl Draw<'_> {
         let (name, permission) = (self.user(), self.permission());
         let role = self.dice.one_of(&["root", "team", "team", "guest"]).to_owned();
         match self.dice.below(22) {
-            0 | 1 => AuthCommand::Enable,
+            0 => AuthCommand::Enable,
+            1 => AuthCommand::EnableWithRoot { password: "hash".into() },
             2 | 3 => AuthCommand::Disable,
             4 | 5 => {
                 let revision = self.mostly(self.store.state.auth().revision());
