@@ -7,7 +7,7 @@ fn a_short_load_is_measured_and_reported() {
     let member = Member::start(&["--memory"]);
     let root = tempfile::tempdir().unwrap();
     let file = root.path().join("report.json");
-    assert_eq!(code(&member.run(&["put", "b/other", "of another program"])), 0);
+    assert_eq!(code(&member.run(&["put", ".bench/other", "of another program"])), 0);
     for operation in [
         &["put"][..],
         &["get", "--prefill"],
@@ -101,4 +101,13 @@ fn a_load_that_begins_before_its_member_deletes_its_keys() {
     let report = output(&["bench", "put", "--total", "20", "--timeout", "60s", "--endpoints", &at]);
     assert_eq!(code(&report), 0, "{report:?}");
     assert_eq!(stdout(&member.run(&["get", "--prefix", "", "--count-only"])), "0\n");
+}
+
+#[test]
+fn a_load_spares_the_keys_of_applications() {
+    let member = Member::start(&["--memory"]);
+    member.must("put b/00000000000001 mine");
+    member.must("bench put --total 2 --key-space 2 --sequential --clients 1 --keep");
+    assert_eq!(member.must("get b/00000000000001 --print-value-only"), "mine\n");
+    assert!(member.must("get --prefix .bench/ --keys-only").contains(".bench/000000001"));
 }

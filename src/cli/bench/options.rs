@@ -85,8 +85,8 @@ struct Load {
     /// Size of a key, in bytes (default: 16, or more if the prefix is long)
     #[arg(long, value_name = "BYTES")]
     key_size: Option<usize>,
-    /// Prefix of all keys. The run writes only below it
-    #[arg(long, value_name = "TEXT", default_value = "b/")]
+    /// Prefix of all keys. The run overwrites and deletes keys below it
+    #[arg(long, value_name = "TEXT", default_value = KEY_PREFIX)]
     key_prefix: String,
     /// Keep the keys that the run has written. Without this option, they are deleted at the end
     #[arg(long)]
@@ -180,6 +180,8 @@ pub(in crate::cli) struct Plan {
 
 /// Default size of a key, in bytes.
 const KEY_SIZE: usize = 16;
+/// Default prefix of the keys. A run overwrites keys below it, so it is one that no application uses.
+const KEY_PREFIX: &str = ".bench/";
 
 impl Arguments {
     /// Returns the plan for these arguments.
@@ -255,7 +257,7 @@ impl Plan {
             threads: 1,
             key_space: 10_000,
             key_size: KEY_SIZE,
-            key_prefix: "b/".into(),
+            key_prefix: KEY_PREFIX.into(),
             value_size: 256,
             rate: None,
             duration: Some(Duration::from_secs(10)),

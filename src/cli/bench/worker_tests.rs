@@ -20,7 +20,7 @@ fn plan(arguments: &[&str]) -> Result<Plan, String> {
 
 #[test]
 fn plans_that_cannot_be_carried_out_are_refused() {
-    assert!(plan(&["put", "--key-size", "5"]).unwrap_err().contains("6 bytes are needed"));
+    assert!(plan(&["put", "--key-size", "5"]).unwrap_err().contains("11 bytes are needed"));
     assert!(plan(&["put", "--value-size", "67108864"]).unwrap_err().contains("a request has at most"));
     assert!(plan(&["put", "--value-size", "18446744073709551615"]).is_err());
     assert!(plan(&["put", "--duration", "0s"]).is_err());
@@ -49,7 +49,7 @@ fn loads_that_only_read_have_nothing_to_delete() {
 
 #[test]
 fn keys_are_distinct_of_one_size_and_in_the_order_of_their_numbers() {
-    let plan = plan(&["put", "--key-space", "1000", "--key-size", "5"]).unwrap();
+    let plan = plan(&["put", "--key-space", "1000", "--key-size", "5", "--key-prefix", "b/"]).unwrap();
     let payload = Payload::new(&plan);
     let keys: Vec<_> = (0..1000).map(|number| payload.key(number)).collect();
     assert!(keys.iter().all(|key| key.len() == 5 && key.starts_with(b"b/")));

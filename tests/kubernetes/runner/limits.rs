@@ -109,7 +109,7 @@ pub fn full(run: &mut Run) -> Step {
             return Err("the status does not say why".into());
         }
         let begin = Instant::now();
-        let answer = world.setstone(0, &["del", "--prefix", "b/", "--json"])?;
+        let answer = world.setstone(0, &["del", "--prefix", ".bench/", "--json"])?;
         let answer: Value = serde_json::from_str(&answer).map_err(|error| format!("{error}: {answer}"))?;
         let revision = answer["header"]["revision"].to_string();
         world.setstone(0, &["compact", &revision, "--physical"])?;
