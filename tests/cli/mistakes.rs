@@ -127,6 +127,19 @@ fn a_plain_number_for_our_own_time_means_seconds_in_the_file_of_etcd() {
 }
 
 #[test]
+fn two_keys_are_deleted_as_a_range_only_on_request_or_for_etcdctl() {
+    let member = Member::start(&["--memory"]);
+    for key in ["a", "b", "c", "d"] {
+        member.must(&format!("put {key} v"));
+    }
+    for refused in [&["del", "a", "c"][..], &["del", "a", "c", "-w", "simple"]] {
+        assert_fails(&member.run(refused), 2, "add --range");
+    }
+    assert!(member.must("del --range a c").starts_with("2 keys deleted"));
+    assert_eq!(member.must("etcdctl del c e"), "2\n");
+}
+
+#[test]
 fn a_denied_volume_names_its_owner_and_is_not_given_up() {
     use std::os::unix::fs::PermissionsExt as _;
 

@@ -270,7 +270,7 @@ fn a_user_needs_permission_only_for_the_prefix() {
         store.member.must(line);
     }
     for restore in restores {
-        store.member.must("del p/ r --user root:pw");
+        store.member.must("del --range p/ r --user root:pw");
         assert_eq!(counts(&store.json(&restore, "--prefix p/ --user alice:pw")), json!({"created": 2}));
         // With this lease, the user could delete a key of others.
         let shared = store.run(&restore, "--prefix q/ --user alice:pw");

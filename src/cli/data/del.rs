@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::inputs::keys::Keys;
+use crate::cli::inputs::words::Dialect;
 use crate::cli::printing::output::{self, counted, header_json, pair_json};
 use crate::cli::printing::text::Encoding;
 use crate::cli::printing::write_out::answers;
@@ -20,7 +21,7 @@ use crate::core::mvcc::command::{DeleteRange, Deleted};
 Examples:
   setstone del color
   setstone del --prefix /services/ --prev-kv    also prints the deleted pairs
-  setstone del a m                              keys from a up to, but not including, m
+  setstone del --range a m                      keys from a up to, but not including, m
 
 Exits with 0 even if there was nothing to delete.")]
 pub(in crate::cli) struct Arguments {
@@ -32,14 +33,20 @@ pub(in crate::cli) struct Arguments {
     /// Read and print keys and values as hexadecimal digits
     #[arg(long)]
     pub hex: bool,
-    /// Accepted without effect: two keys are always a range
-    #[arg(long = "range", hide = true)]
-    _range: bool,
+    /// Delete all keys from KEY up to the second key. Without it, a second key is refused
+    #[arg(long)]
+    range: bool,
 }
 
 impl Arguments {
-    /// Returns the request for these arguments.
-    pub fn request(&self) -> Result<DeleteRange, Failure> {
+    /// Returns the request for these arguments. Two keys look like a list, so only etcdctl reads them as a range by default.
+    pub fn request(&self, dialect: Dialect) -> Result<DeleteRange, Failure> {
+        if self.keys.range_end.is_some() && !self.range && dialect != Dialect::Etcdctl {
+            return Err(Failure::usage(
+                "two keys select all keys from the first up to the second; add --range to delete them all, or \
+                 delete each key by itself",
+            ));
+        }
         let encoding = Encoding::from_flag(self.hex);
         let (key, range_end) = self.keys.span(encoding)?;
         Ok(DeleteRange { key, range_end, prev_kv: self.prev_kv })
@@ -51,7 +58,8 @@ pub(in crate::cli) async fn run(
     global: &Global,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
-    let answer = global.client()?.delete(arguments.request()?).await?;
+    let request = arguments.request(global.dialect())?;
+    let answer = global.client()?.delete(request).await?;
     if let Some(format) = global.etcdctl_format() {
         answers::deleted(&answer.header, &answer.value, arguments.hex).print(format, out)?;
         return Ok(Exit::Ok);

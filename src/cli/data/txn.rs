@@ -24,6 +24,9 @@ run if all comparisons are true, and the operations to run otherwise. A comparis
 create, mod, value or lease of a key with =, !=, < or >. Operations are get, put and del, with the
 options of these commands.
 
+A line that begins with # is a comment. Put it directly above or below another line: a paragraph of
+comments alone could be an empty part, and is refused. For an empty part, write two blank lines.
+
 Quotes work as in a shell, but a word that begins with { or [ keeps them, as JSON needs. Under the name
 etcdctl, words are split as etcdctl splits them.
 

@@ -16,12 +16,13 @@
 //! Operations take the options of the commands `get`, `put` and `del`. Errors name the line.
 
 use bytes::Bytes;
-use clap::{Parser, Subcommand};
+use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use super::{del, get, put};
 use crate::cli::inputs::keys::Keys;
 use crate::cli::inputs::words::{self, Dialect};
 use crate::cli::printing::text::{Encoding, to_hex};
+use crate::core::limits::TXN_OPERATIONS_MAX;
 use crate::core::mvcc::command::{Compare, CompareResult, Operand, Txn, TxnOp};
 
 /// Error in the text of a transaction.
@@ -51,33 +52,88 @@ enum Operation {
 /// Parses a transaction. Lines that start with `#` are comments. Missing parts are empty.
 ///
 /// # Errors
-/// A line is invalid, or there is a fourth part.
+/// A line is invalid, its part is ambiguous, a part is too long for any member, or there is a fourth part.
 pub(crate) fn parse(script: &str, dialect: Dialect) -> Result<Txn, ScriptError> {
+    // A parsed line takes far more time and memory than its text, so the layout is checked first.
+    for_each_line(script, |_, _| Ok(()))?;
     let mut txn = Txn::default();
-    let mut section = 0;
-    for (index, text) in script.trim_start_matches('\u{feff}').lines().enumerate() {
-        let line = index + 1;
-        let text = text.trim();
+    let mut parser = Line::command();
+    for_each_line(script, |part, text| {
+        match part {
+            Part::Comparisons => txn.compares.push(compare(text, dialect)?),
+            Part::Success => txn.success.push(operation(text, dialect, &mut parser)?),
+            Part::Failure => txn.failure.push(operation(text, dialect, &mut parser)?),
+        }
+        Ok(())
+    })?;
+    Ok(txn)
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Part {
+    Comparisons,
+    Success,
+    Failure,
+}
+
+const PARTS: [Part; 3] = [Part::Comparisons, Part::Success, Part::Failure];
+
+/// Calls `visit` with each comparison and operation, and its part.
+fn for_each_line(
+    script: &str,
+    mut visit: impl FnMut(Part, &str) -> Result<(), String>,
+) -> Result<(), ScriptError> {
+    let mut paragraph = 0;
+    // Of this paragraph: its number of comparisons or operations, and the line of its first comment.
+    let mut length = 0;
+    let mut comment = None;
+    // The last paragraph that had only comments, and its line.
+    let mut only_comments = None;
+    for (line, text) in (1..).zip(script.trim_start_matches('\u{feff}').lines().map(str::trim)) {
         let fail = |reason: String| ScriptError { line, reason };
         if text.starts_with('#') {
+            if text.contains('\r') {
+                return Err(fail(
+                    "a carriage return hides text in this comment; end lines with a line feed".into(),
+                ));
+            }
+            comment = comment.or(Some(line));
             continue;
         }
         if text.is_empty() {
-            section += 1;
+            if let (Some(line), 0) = (comment.take(), length) {
+                only_comments = Some((paragraph, line));
+            }
+            paragraph += 1;
+            length = 0;
             continue;
         }
-        match section {
-            0 => txn.compares.push(compare(text, dialect).map_err(fail)?),
-            1 => txn.success.push(operation(text, dialect).map_err(fail)?),
-            2 => txn.failure.push(operation(text, dialect).map_err(fail)?),
-            _ => {
-                return Err(fail(
-                    "unexpected text after the third part; a transaction has three parts, separated by blank lines".into(),
-                ));
-            }
+        match only_comments {
+            // An operation is no comparison, so comments before the first one can only stand for the comparisons.
+            Some((0, _)) if paragraph == 1 && !is_like_comparison(text) => only_comments = None,
+            Some((_, line)) => return Err(ScriptError { line, reason: AMBIGUOUS_COMMENT.into() }),
+            None => {}
         }
+        let part = PARTS.get(paragraph).ok_or_else(|| fail(FOURTH_PART.into()))?;
+        length += 1;
+        if length > TXN_OPERATIONS_MAX {
+            return Err(fail(format!(
+                "a part has more than {TXN_OPERATIONS_MAX} lines, which no member accepts; split the transaction"
+            )));
+        }
+        visit(*part, text).map_err(fail)?;
     }
-    Ok(txn)
+    Ok(())
+}
+
+const AMBIGUOUS_COMMENT: &str = "a comment that is a paragraph of its own may or may not stand for an empty part; \
+    remove the blank line after it, or for an empty part remove the comment";
+const FOURTH_PART: &str =
+    "unexpected text after the third part; a transaction has three parts, separated by blank lines";
+
+/// Returns whether a line begins with a word and a parenthesis, which no operation does.
+fn is_like_comparison(text: &str) -> bool {
+    text.trim_start_matches(char::is_alphabetic).starts_with('(')
 }
 
 /// Parses a comparison: `target("key") op "operand"`, where `op` is `=`, `!=`, `<` or `>`.
@@ -122,9 +178,11 @@ fn compare(text: &str, dialect: Dialect) -> Result<Compare, String> {
 }
 
 impl Operation {
-    fn parse(words: &[Vec<u8>], dialect: Dialect) -> Result<Self, String> {
-        let parse = |words: Vec<String>| {
-            Line::try_parse_from(words).map(|line| line.operation).map_err(|error| first_line(&error))
+    fn parse(words: &[Vec<u8>], dialect: Dialect, parser: &mut Command) -> Result<Self, String> {
+        let mut parse = |words: Vec<String>| {
+            let matches = parser.try_get_matches_from_mut(words);
+            let line = matches.and_then(|mut matches| Line::from_arg_matches_mut(&mut matches));
+            line.map(|line| line.operation).map_err(|error| first_line(&error))
         };
         match words::as_text(words) {
             // The arguments of commands are text, so each byte passes the parser as one character.
@@ -165,7 +223,8 @@ fn is_ambiguous_range(keys: &Keys, words: &[Vec<u8>], text: &str, dialect: Diale
     }
 }
 
-fn operation(text: &str, dialect: Dialect) -> Result<TxnOp, String> {
+/// Parses an operation. The lines share `parser`, which takes longer to build than to use.
+fn operation(text: &str, dialect: Dialect, parser: &mut Command) -> Result<TxnOp, String> {
     let words = dialect.split(text)?;
     let explain = |reason: String| {
         if dialect.split_as_shell(text).is_ok_and(|other| other.len() != words.len()) {
@@ -173,7 +232,7 @@ fn operation(text: &str, dialect: Dialect) -> Result<TxnOp, String> {
         }
         reason
     };
-    let op = match Operation::parse(&words, dialect).map_err(explain)? {
+    let op = match Operation::parse(&words, dialect, parser).map_err(explain)? {
         Operation::Del(arguments) if is_ambiguous_range(&arguments.keys, &words, text, dialect) => {
             return Err("this would delete an ambiguous range; put each key in quotes as a whole".into());
         }
@@ -181,7 +240,7 @@ fn operation(text: &str, dialect: Dialect) -> Result<TxnOp, String> {
         Operation::Put(arguments) => {
             arguments.literal_value().and_then(|value| arguments.request(value)).map(TxnOp::Put)
         }
-        Operation::Del(arguments) => arguments.request().map(TxnOp::DeleteRange),
+        Operation::Del(arguments) => arguments.request(dialect).map(TxnOp::DeleteRange),
     };
     op.map_err(|failure| failure.text)
 }
@@ -202,6 +261,64 @@ mod tests {
 
     fn parse(script: &str) -> Result<Txn, ScriptError> {
         super::parse(script, Dialect::Setstone)
+    }
+
+    fn operation(text: &str, dialect: Dialect) -> Result<TxnOp, String> {
+        super::operation(text, dialect, &mut Line::command())
+    }
+
+    #[test]
+    fn a_comment_never_decides_the_part_of_a_line() {
+        // `C` is a comparison, `O` an operation, `#` a comment and `_` a blank line.
+        for (layout, expected) in [
+            ("C_#_O", Err(3)),
+            ("C_##_O", Err(3)),
+            ("#C_#_#O", Err(4)),
+            ("C_O_#_O", Err(5)),
+            ("_#_O", Err(2)),
+            ("#_#_O", Err(3)),
+            ("#__O", Err(1)),
+            ("#_C_O", Err(1)),
+            ("#C#_#O#_#OO#", Ok([1, 1, 2])),
+            ("#_O_O", Ok([0, 1, 1])),
+            ("C__O", Ok([1, 0, 1])),
+            ("C__#O", Ok([1, 0, 1])),
+            ("C_O_#_#_", Ok([1, 1, 0])),
+        ] {
+            let line = |kind| match kind {
+                'C' => "mod(\"a\") > \"0\"\n",
+                'O' => "put a (b)\n",
+                '#' => "  # text\n",
+                _ => " \r\n",
+            };
+            let script: String = layout.chars().map(line).collect();
+            let expected = expected.map_err(|line| ScriptError { line, reason: AMBIGUOUS_COMMENT.into() });
+            for dialect in [Dialect::Setstone, Dialect::Etcdctl] {
+                let txn = super::parse(&script, dialect);
+                let lengths = txn.map(|txn| [txn.compares.len(), txn.success.len(), txn.failure.len()]);
+                assert_eq!(lengths, expected, "{layout}");
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_part_that_no_member_accepts_is_refused_before_any_line_is_parsed() {
+        for blank_lines in 0..3 {
+            let script = "\n".repeat(blank_lines) + &"?\n".repeat(TXN_OPERATIONS_MAX + 1);
+            let error = parse(&script).unwrap_err();
+            assert_eq!(error.line, blank_lines + TXN_OPERATIONS_MAX + 1, "{error}");
+        }
+        assert_eq!(parse(&"?\n".repeat(TXN_OPERATIONS_MAX)).unwrap_err().line, 1);
+    }
+
+    #[test]
+    fn two_keys_need_range_except_for_etcdctl() {
+        assert!(operation("del a c", Dialect::Setstone).unwrap_err().contains("add --range"));
+        assert_eq!(
+            operation("del a c", Dialect::Etcdctl).unwrap(),
+            operation("del --range a c", Dialect::Setstone).unwrap()
+        );
     }
 
     #[test]
@@ -248,7 +365,8 @@ mod tests {
 
     #[test]
     fn operations_take_the_options_of_the_commands() {
-        let txn = parse("\nget --prefix a --limit 3\ndel a c --prev-kv\nput --hex 00 ff\nput a -\n").unwrap();
+        let txn = parse("\nget --prefix a --limit 3\ndel a c --range --prev-kv\nput --hex 00 ff\nput a -\n")
+            .unwrap();
         assert_eq!(
             txn.success,
             [
@@ -285,6 +403,10 @@ mod tests {
             ("\nput a \"\\q\"", "line 2: \\q is not an escape; use \\\\ for a backslash"),
             ("\nput a \"\\xff\"", "line 2: a word is not UTF-8; use --hex for bytes"),
             ("\nmove a b", "line 2: unrecognized subcommand 'move'"),
+            (
+                "# text\r\rput a b\r",
+                "line 1: a carriage return hides text in this comment; end lines with a line feed",
+            ),
             ("\nput a", "line 2: the value is missing"),
             ("\nget ''", "line 2: the key is empty; an empty key needs --prefix or --from-key"),
             (
@@ -319,12 +441,12 @@ mod tests {
             (r#"del "/a/"b"#, "/a/b..", "refused"),
             (r#"del "a"--prefix"#, "a--prefix..", "refused"),
             (r#"del {"a":"b c"}"#, r#"{"a":"b c"}.."#, "refused"),
-            (r#"del /a/"m" /a/n"#, "/a/m../a/n", "refused"),
+            (r#"del --range /a/"m" /a/n"#, "/a/m../a/n", "refused"),
             (r#"del ["m"] --from-key"#, "refused", "refused"),
             (r#"del "a b"#, "refused", "refused"),
             (r#"del """ --prefix"#, "refused", "refused"),
             (r#"del "/a/"" --prefix"#, "refused", "refused"),
-            (r#"del "a b" 'c"d'"#, "a b..c\"d", "a b..c\"d"),
+            (r#"del --range "a b" 'c"d'"#, "a b..c\"d", "a b..c\"d"),
             (r#"del --prefix ["a"]"#, r#"["a"]..["a"^"#, r#"["a"]..["a"^"#),
         ] {
             assert_eq!(
@@ -339,7 +461,7 @@ mod tests {
     fn the_escapes_of_etcdctl_make_any_bytes() {
         for (line, same) in [
             (r#"put ü "\xff""#, "put --hex c3bc ff"),
-            (r#"del --prefix "a\377""#, "del --hex 61ff 62"),
+            (r#"del --prefix "a\377""#, "del --range --hex 61ff 62"),
             (r#"get a "\xff""#, "get --hex 61 ff"),
         ] {
             assert_eq!(
