@@ -3,7 +3,7 @@
 use std::net::{Ipv6Addr, SocketAddr};
 
 use harness::certificates::{Authority, Wanted};
-use harness::command::{command, succeeds};
+use harness::command::{assert_fails, command, run, succeeds};
 use harness::ports::free_addresses;
 use harness::web::{Connection, get, request, try_get};
 use setstone::client::{ClientTls, Connector};
@@ -130,4 +130,52 @@ async fn the_log_names_a_peer_whose_name_cannot_be_resolved() {
     let cluster = format!("--initial-cluster=m={},n=http://n.peers.test:2380", member.peer_url());
     member.spawn(&[&cluster, &format!("--dns-server={}", silent.local_addr().unwrap())]);
     member.says(r#"cannot resolve the name of a peer; trying again","name":"n.peers.test""#).await;
+}
+
+#[tokio::test]
+async fn a_key_with_capitals_leaves_no_data_behind_in_the_default_directory() {
+    let root = tempfile::tempdir().unwrap();
+    let mut member = prepared(root.path(), "default");
+    let urls =
+        format!("listen-client-urls: {}\nlisten-peer-urls: http://{}", member.client_url(), member.peer);
+    let with_line = |line: &str| {
+        std::fs::write(root.path().join("etcd.yaml"), format!("{urls}\n{line}")).unwrap();
+        let mut command = etcd(&["--config-file=etcd.yaml"]);
+        command.current_dir(root.path());
+        command
+    };
+    member.replace(&mut with_line(""));
+    member.serves().await;
+    member.put("k", "v").await.unwrap();
+    member.terminate().await;
+
+    for (line, named) in [("Data-Dir: wanted", "wanted"), ("Name: other", "other.etcd")] {
+        let both = format!("the data directory is {named}, but default.etcd holds a member's data");
+        assert_fails(&run(&mut with_line(line)), 12, &both);
+        assert!(!root.path().join(named).exists());
+    }
+    for (line, directory) in [("Data-Dir: ./default.etcd/", "default.etcd"), ("Data-Dir: wanted", "wanted")] {
+        std::fs::rename(root.path().join("default.etcd"), root.path().join(directory)).unwrap();
+        member.replace(&mut with_line(line));
+        member.serves().await;
+        assert_eq!(member.get("k", false).await.unwrap().as_deref(), Some("v"));
+        member.terminate().await;
+    }
+}
+
+#[tokio::test]
+async fn a_member_joins_with_what_member_add_printed_while_another_has_not_started() {
+    let root = tempfile::tempdir().unwrap();
+    let mut first = prepared(root.path(), "m1");
+    first.start(&["--max-learners=2"]).await;
+    first.add_soon(&prepared(root.path(), "m2").peer_url(), true).await;
+    let mut third = prepared(root.path(), "m3");
+    // The member sorts the URLs.
+    let urls = format!("http://localhost:{},{}", third.peer.port(), third.peer_url());
+    let printed = first.must(&format!("member add m3 --learner --peer-urls={urls}"));
+    let cluster = printed.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).unwrap();
+    let cluster = cluster.trim_matches('"');
+    assert!(cluster.split(',').any(|entry| entry.starts_with('=')), "{cluster}");
+    third.spawn(&["--initial-cluster-state=existing", "--initial-cluster", cluster]);
+    first.until_members(&[("", false), ("m1", true), ("m3", false)]).await;
 }

@@ -138,8 +138,9 @@ pub(in crate::cli) async fn run(
 /// Describes a new member, and the settings with which it joins.
 fn added(answer: &Answer<Vec<MemberInfo>>, name: &str, peer_urls: &[String]) -> Result<Shown, Failure> {
     let Answer { header, value: members } = answer;
-    // No other member has one of these URLs.
-    let new = members.iter().find(|member| member.peer_urls == peer_urls).ok_or_else(|| {
+    // No other member has one of these URLs. The member lists them in another order.
+    let is_new = |member: &&MemberInfo| member.peer_urls.iter().any(|url| peer_urls.contains(url));
+    let new = members.iter().find(is_new).ok_or_else(|| {
         Failure::new(Exit::Failed, "the new member is not listed; `setstone members` shows all members")
     })?;
     let role = if new.is_learner { "as learner to" } else { "to" };

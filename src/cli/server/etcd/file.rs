@@ -1,6 +1,8 @@
 //! Parser for etcd's configuration file, which is YAML or JSON. Pure.
 //!
-//! The keys are the names of the flags. Some keys are in sections.
+//! The keys are the names of the flags, in any case. Some keys are in sections.
+
+use std::collections::BTreeMap;
 
 use serde_json::{Number, Value};
 
@@ -55,9 +57,18 @@ const SECTIONS: &[(&str, &[(&str, &str)])] = &[
     ),
 ];
 
-/// Returns the values in the file, and its unknown keys. etcd ignores unknown keys, so the caller only warns
-/// about them.
-pub(super) fn read(text: &str) -> Result<(Values, Vec<String>), FileError> {
+/// The content of a configuration file.
+#[derive(Debug)]
+pub(super) struct File {
+    pub values: Values,
+    /// Unknown keys. etcd ignores them, so the caller only warns about them.
+    pub unknown: Vec<String>,
+    /// The data directory if only keys in lower case count, as they did up to Setstone 0.7.0.
+    pub former_data_dir: String,
+}
+
+/// Parses the text of a file.
+pub(super) fn read(text: &str) -> Result<File, FileError> {
     // As in etcd, the last of several equal keys counts, and the first of several documents. An error has no snippet,
     // because the lines around it may be secret.
     let options = serde_saphyr::options! {
@@ -73,13 +84,14 @@ pub(super) fn read(text: &str) -> Result<(Values, Vec<String>), FileError> {
         _ => return Err(FileError::Form("the file must contain a mapping of keys to values".into())),
     };
     let (mut values, mut unknown) = (Values::default(), Vec::new());
-    for (key, value) in &table {
-        let section = SECTIONS.iter().find(|(name, _)| name == key);
+    for (key, value) in sorted(&table) {
+        let lower = key.to_ascii_lowercase();
+        let section = SECTIONS.iter().find(|(name, _)| *name == lower);
         match (section, value) {
             (Some((_, keys)), Value::Object(section)) => {
-                for (inner, value) in section {
+                for (inner, value) in sorted(section) {
                     let path = format!("{key}.{inner}");
-                    match keys.iter().find(|(name, _)| name == inner) {
+                    match keys.iter().find(|(name, _)| name.eq_ignore_ascii_case(inner)) {
                         Some((_, flag)) => set(&mut values, flag, value, &path)?,
                         None => unknown.push(path),
                     }
@@ -88,14 +100,24 @@ pub(super) fn read(text: &str) -> Result<(Values, Vec<String>), FileError> {
             (Some(_), Value::Null) => {}
             (Some(_), _) => return Err(FileError::Form(format!("invalid {key}"))),
             (None, _)
-                if flags::find(key).is_some_and(|flag| !["version", "config-file"].contains(&flag.name)) =>
+                if flags::find(&lower)
+                    .is_some_and(|flag| !["version", "config-file"].contains(&flag.name)) =>
             {
-                set(&mut values, key, value, key)?;
+                set(&mut values, &lower, value, key)?;
             }
             (None, _) => unknown.push(key.clone()),
         }
     }
-    Ok((values, unknown))
+    let mut in_lower_case = Values::default();
+    for key in ["name", "data-dir"] {
+        set(&mut in_lower_case, key, table.get(key).unwrap_or(&Value::Null), key)?;
+    }
+    Ok(File { values, unknown, former_data_dir: in_lower_case.data_dir() })
+}
+
+/// Returns the entries in the order in which etcd applies them. So of several spellings, that in lower case counts.
+fn sorted(table: &serde_json::Map<String, Value>) -> BTreeMap<&String, &Value> {
+    table.iter().collect()
 }
 
 fn set(values: &mut Values, name: &str, value: &Value, path: &str) -> Result<(), FileError> {

@@ -176,7 +176,10 @@ fn all_values(values: Values) -> Result<(Values, Vec<String>), Failure> {
     let wrong = |error: String| Failure::new(Exit::Failed, format!("{shown}: {error}"));
     let text =
         crate::cli::inputs::settings::read_file(path.as_ref()).map_err(|error| wrong(error.to_string()))?;
-    let (values, unknown) = file::read(&text).map_err(|error| wrong(error.to_string()))?;
+    let file::File { values, unknown, former_data_dir } =
+        file::read(&text).map_err(|error| wrong(error.to_string()))?;
+    check_former_directory(&former_data_dir, &values.data_dir())
+        .map_err(|why| Failure::new(Exit::Disk, format!("{shown}: {why}")))?;
     let mut warnings: Vec<String> =
         unknown.iter().map(|key| format!("{path}: unknown key {key} is ignored")).collect();
     warnings.push(format!(
@@ -184,6 +187,21 @@ fn all_values(values: Values) -> Result<(Values, Vec<String>), Failure> {
          if provided"
     ));
     Ok((values, warnings))
+}
+
+/// Refuses to leave a member's data behind in the directory that this file meant to Setstone 0.7.0.
+fn check_former_directory(former: &str, named: &str) -> Result<(), String> {
+    let resolved = |path| std::fs::canonicalize(path).ok();
+    // A directory that this user cannot read was not used by this member.
+    let has_data = || matches!(contents(&RealFiles, former.as_ref()), Ok(Contents::Identity));
+    if former == named || resolved(former) == resolved(named) || !has_data() {
+        return Ok(());
+    }
+    Err(format!(
+        "the data directory is {named}, but {former} holds a member's data: Setstone 0.7.0 and older ignored keys \
+         with capital letters, and used that directory. Nothing was changed. To keep that data, move it to {named}, \
+         or write `data-dir: {former}`. To use {named} as it is, write `data-dir: {named}`"
+    ))
 }
 
 /// Returns the text of `etcd --version`, as far as it can be true, followed by the version of Setstone and its levels.

@@ -102,14 +102,11 @@ impl Options {
         }
         let own = "initial-advertise-peer-urls";
         let advertise_peer = if values.is_set(own) { read.urls(own)? } else { Vec::new() };
-        let initial_cluster = initial_cluster(values.text("initial-cluster"))?;
+        let existing = values.text("initial-cluster-state") == "existing";
+        let initial_cluster = initial_cluster(values.text("initial-cluster"), existing)?;
         let text = |name| values.text(name).to_owned();
-        let data_dir = match values.text("data-dir") {
-            "" => format!("{name}.etcd"),
-            path => crate::core::env::real_files::in_home(path),
-        };
         let options = Self {
-            data_dir,
+            data_dir: values.data_dir(),
             wal_dir: Some(text("wal-dir")).filter(|path| !path.is_empty()),
             listen_peer: read.urls("listen-peer-urls")?,
             listen_client,
@@ -119,7 +116,7 @@ impl Options {
             initial_cluster,
             discovery: Some((text("discovery-srv"), text("discovery-srv-name")))
                 .filter(|(domain, _)| !domain.is_empty()),
-            existing: values.text("initial-cluster-state") == "existing",
+            existing,
             token: values.text("initial-cluster-token").to_owned(),
             force_new_cluster: read.boolean("force-new-cluster"),
             strict_reconfig_check: read.boolean("strict-reconfig-check"),
@@ -261,19 +258,23 @@ impl Reader<'_> {
 }
 
 /// Parses `name=URL,…`. If a name has several URLs, only the first is used.
-fn initial_cluster(text: &str) -> Result<Vec<(String, Url)>, String> {
+///
+/// `member add` prints `=URL` for a member that was added and has not started. In an `existing` cluster, such a member
+/// is named by its address.
+fn initial_cluster(text: &str, existing: bool) -> Result<Vec<(String, Url)>, String> {
     let mut members: Vec<(String, Url)> = Vec::new();
     values::refuse_passwords(text).map_err(|error| format!("--initial-cluster: {error}"))?;
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
         let wrong = |reason: &str| format!("--initial-cluster {part:?}: {reason}");
         let (member, url) = part.split_once('=').ok_or_else(|| wrong("not name=URL"))?;
-        if member.is_empty() {
+        if member.is_empty() && !existing {
             return Err(wrong("empty name"));
         }
         let url = values::urls(url).map_err(|error| wrong(&error))?.into_iter().next();
         let url = url.ok_or_else(|| wrong("not name=URL"))?;
-        if !members.iter().any(|(other, _)| other == member) {
-            members.push((member.to_owned(), url));
+        let member = if member.is_empty() { url.place() } else { member.to_owned() };
+        if !members.iter().any(|(other, _)| *other == member) {
+            members.push((member, url));
         }
     }
     Ok(members)

@@ -114,6 +114,14 @@ impl Values {
         }
     }
 
+    /// Returns the data directory, which by default follows from the name.
+    pub fn data_dir(&self) -> String {
+        match self.text("data-dir") {
+            "" => format!("{}.etcd", self.text("name")),
+            path => crate::core::env::real_files::in_home(path),
+        }
+    }
+
     /// Returns the flags that are set, with values and sources, in the order of their names.
     pub fn all(&self) -> impl Iterator<Item = (&'static Flag, &str, &Origin)> {
         self.0.iter().filter_map(|(name, set)| Some((flags::find(name)?, set.text.as_str(), &set.origin)))

@@ -203,7 +203,7 @@ enable-nonsense: true
 
 #[test]
 fn a_file_has_the_names_of_flags_as_keys() {
-    let (values, unknown) = file::read(FILE).unwrap();
+    let file::File { values, unknown, .. } = file::read(FILE).unwrap();
     assert_eq!(unknown, ["enable-nonsense"]);
     let options = Options::new(&values).unwrap();
     assert_eq!(options.log_outputs, ["stderr", "/tmp/m1.log"]);
@@ -229,9 +229,9 @@ fn a_file_has_the_names_of_flags_as_keys() {
         let error = file::read(text).unwrap_err().to_string();
         assert!(error.contains(said), "{text}: {error}");
     }
-    let (tls, _) = file::read("client-transport-security: {cert-file: a.pem}").unwrap();
+    let tls = file::read("client-transport-security: {cert-file: a.pem}").unwrap().values;
     assert!(resolve(&tls, false).unwrap_err().contains("--key-file is not set"));
-    assert!(file::read("").is_ok_and(|(values, _)| Options::new(&values).is_ok()));
+    assert!(file::read("").is_ok_and(|file| Options::new(&file.values).is_ok()));
 }
 
 #[test]
@@ -242,11 +242,37 @@ fn a_file_may_have_every_form_that_etcd_reads() {
         "\u{feff}---\r\nquota-backend-bytes: 8589934592\r\nauth-token-ttl: 60\r\n---\r\n",
         "quota-backend-bytes: 8GiB\nauth-token-ttl: 60\nlisten-client-urls: http://0.0.0.0:2379\n---\nname: other",
     ] {
-        let config = resolve(&file::read(text).unwrap().0, false).unwrap().config;
+        let config = resolve(&file::read(text).unwrap().values, false).unwrap().config;
         let read =
             (config.tuning.maintenance.quota_bytes, config.auth.token_ttl.as_secs(), config.name.as_str());
         assert_eq!(read, (8 << 30, 60, "default"), "{text}");
     }
+}
+
+#[test]
+fn keys_of_a_file_count_in_any_case() {
+    for (text, data_dir, former) in [
+        ("Data-Dir: a", "a", "default.etcd"),
+        ("DATA-DIR: a\nname: m", "a", "m.etcd"),
+        ("Name: m", "m.etcd", "default.etcd"),
+        ("data-dir: a\nData-Dir: b", "a", "a"),
+        ("Data-Dir: b\ndata-dir: a", "a", "a"),
+    ] {
+        let file = file::read(text).unwrap();
+        assert_eq!([file.values.data_dir(), file.former_data_dir], [data_dir, former], "{text}");
+    }
+    let file = file::read("Peer-Transport-Security: {Cert-File: a.pem, Other: 1}\nVersion: true").unwrap();
+    assert_eq!(file.values.text("peer-cert-file"), "a.pem");
+    assert_eq!(file.unknown, ["Peer-Transport-Security.Other", "Version"]);
+}
+
+#[test]
+fn only_a_joiner_accepts_members_without_a_name() {
+    let flags = ["--name=b", "--initial-cluster==http://x:1,a=http://a:1,=http://y:1,b=http://b:1"];
+    assert!(refusal(&flags).contains("empty name"));
+    let (config, _) = configured(&[flags[0], flags[1], "--initial-cluster-state=existing"]);
+    let names: Vec<&str> = initial(&config).members.iter().map(|(name, _)| name.as_str()).collect();
+    assert_eq!((names, initial(&config).own.as_str()), (vec!["x:1", "a", "y:1", "b"], "b:1"));
 }
 
 #[test]
