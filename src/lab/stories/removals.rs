@@ -102,6 +102,42 @@ async fn a_drained_member_that_the_quorum_needs_stays_and_serves_again() {
     cluster.shutdown().await;
 }
 
+/// Adds a learner that never starts. Returns its id, or the text of the refusal.
+async fn add_learner(cluster: &Cluster, host: u8, through: usize) -> Result<u64, String> {
+    let request =
+        MemberAddRequest { peer_ur_ls: vec![format!("http://10.9.9.{host}:2380")], is_learner: true };
+    let added = ClusterClient::new(cluster.channel(through)).member_add(request).await;
+    added.map(|added| added.into_inner().member.unwrap().id).map_err(|status| status.message().to_owned())
+}
+
+#[apply(story!)]
+async fn of_two_learners_that_are_added_at_once_one_learns_the_true_reason() {
+    let mut cluster = Cluster::listed_as_in_etcd(3);
+    cluster.start_all().await;
+    for through in 0..3 {
+        for (host, reason) in [(2, "too many learner members"), (1, "Peer URLs already exists")] {
+            let both = tokio::join!(add_learner(&cluster, 1, through), add_learner(&cluster, host, through));
+            let ((Ok(id), Err(refusal)) | (Err(refusal), Ok(id))) = both.clone() else { panic!("{both:?}") };
+            assert!(refusal.contains(reason), "{refusal}");
+            remove(&cluster, id, through).await.unwrap();
+        }
+    }
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_follower_that_has_missed_a_removal_does_not_say_that_the_url_exists() {
+    let mut cluster = Cluster::listed_as_in_etcd(3);
+    cluster.start_all().await;
+    let leader = cluster.leader().await;
+    let follower = (leader + 1) % 3;
+    let id = add_learner(&cluster, 1, follower).await.unwrap();
+    cluster.link(leader, follower, PEER_PORTS[0], |link| link.requests.delay = SECOND / 4);
+    remove(&cluster, id, leader).await.unwrap();
+    assert_ne!(add_learner(&cluster, 1, follower).await.unwrap(), id);
+    cluster.shutdown().await;
+}
+
 #[apply(story!)]
 async fn every_member_reports_the_removal_of_one_that_has_never_started() {
     let mut cluster = Cluster::listed_as_in_etcd(3);

@@ -73,8 +73,10 @@ async fn add(
     learner: bool,
 ) -> Result<Granted, WishRefusal> {
     let adding = by_hand::may_add(view, peer_urls, learner)?;
-    // `None`: a concurrent request has taken one of the URLs.
-    let id = lead.add(adding).await.map_err(WishRefusal::Unknown)?.ok_or(WishRefusal::UrlTaken)?;
+    // A concurrent request has taken a URL or the last place. The next attempt sees it, and names the reason. A guess
+    // would mislead: installers take "the URL exists" for success.
+    let overtaken = || WishRefusal::NotCommitted("another member was added at the same time".into());
+    let id = lead.add(adding).await.map_err(WishRefusal::Unknown)?.ok_or_else(overtaken)?;
     let what = if learner { "a learner" } else { "a member" };
     let text = format!("{what} may join at {} as {id}", peer_urls.join(", "));
     tracing::info!("{text}");
