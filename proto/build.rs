@@ -5,6 +5,8 @@
 
 #![allow(clippy::disallowed_methods)] // A build script writes its output itself.
 
+mod shapes;
+
 use std::path::{Path, PathBuf};
 
 use tonic_prost_build::Builder;
@@ -52,8 +54,18 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     write_descriptors()?;
 
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    write_for_members(&SERVER, &["proto"], &out)?;
-    write_for_members(&RELEASED, &["proto/released", "proto"], &out.join("released"))?;
+    let counting = with_messages_of_client().codec_path("crate::core::proto::lists::CountingCodec");
+    write_for_members(counting, &SERVER, &["proto"], &out)?;
+    write_for_members(
+        with_messages_of_client(),
+        &RELEASED,
+        &["proto/released", "proto"],
+        &out.join("released"),
+    )?;
+
+    let mut all = protox::Compiler::new(["proto"])?;
+    all.open_files(CLIENT.iter().chain(&SERVER))?;
+    std::fs::write(out.join("shapes.rs"), shapes::code(&all.descriptor_pool())?)?;
 
     let of_clients = protox::compile(CLIENT, ["proto"])?;
     with_messages_of_client().build_client(false).compile_fds(of_clients.clone())?;
@@ -66,7 +78,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// Writes the messages, clients and servers of `files`, without those of the client API that they import.
-fn write_for_members(files: &[&str], folders: &[&str], out: &Path) -> Result<(), Box<dyn std::error::Error>> {
+fn write_for_members(
+    generator: Builder,
+    files: &[&str],
+    folders: &[&str],
+    out: &Path,
+) -> Result<(), Box<dyn std::error::Error>> {
     let mut compiled = protox::compile(files, folders)?;
     for file in &mut compiled.file {
         // The calls of the second kind are made and served by their paths.
@@ -79,8 +96,7 @@ fn write_for_members(files: &[&str], folders: &[&str], out: &Path) -> Result<(),
     std::fs::create_dir_all(out)?;
     // These two would enlarge every request.
     let command = ".setstone.log.v1.RestoreCommand.command";
-    let generator =
-        with_messages_of_client().boxed(format!("{command}.portion")).boxed(format!("{command}.role"));
+    let generator = generator.boxed(format!("{command}.portion")).boxed(format!("{command}.role"));
     Ok(generator.out_dir(out).compile_fds(compiled)?)
 }
 

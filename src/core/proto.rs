@@ -10,6 +10,7 @@
     unreachable_pub
 )]
 
+pub(crate) mod lists;
 pub(crate) mod nested;
 
 pub use setstone_client::proto::{authpb, mvccpb};

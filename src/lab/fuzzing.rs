@@ -213,11 +213,12 @@ pub fn json_requests(bytes: &[u8]) {
     });
     let Some((kind, text)) = bytes.split_first() else { return };
     let Some(kind) = kinds.get(usize::from(*kind) % kinds.len()) else { return };
-    let Ok(message) = read::read(kind, text) else { return };
+    let Ok(message) = read::read(kind, text, crate::core::limits::LIST_ELEMENTS) else { return };
     let encoded = message.encode_to_vec();
     let mut written = Vec::new();
     let outcome = write::write(kind, encoded.clone().into(), &mut written);
     assert!(outcome.is_ok(), "{outcome:?}");
-    let again = read::read(kind, &written).map(|message| message.encode_to_vec());
+    let again =
+        read::read(kind, &written, crate::core::limits::LIST_ELEMENTS).map(|message| message.encode_to_vec());
     assert_eq!(again, Ok(encoded), "{}", String::from_utf8_lossy(&written));
 }

@@ -65,7 +65,9 @@ pub mod grpc {
         B: http_body::Body<Data = bytes::Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        crate::core::transport::grpc::receive(body, inbound, None).await
+        let message = crate::core::transport::grpc::receive(body, inbound, None).await?;
+        let size = message.len();
+        Ok((crate::core::transport::grpc::decode(message)?, size))
     }
 }
 

@@ -25,10 +25,11 @@ use super::wire::method_list::{
     AuthMethod, Group, KeysMethod, OtherMethod, SharingMethod, StatusMethod, Streaming, Unary, has_unary,
 };
 use super::wire::response::Answer;
-use super::wire::{deadline, texts};
+use super::wire::{deadline, request, texts};
 use crate::core::budget::{Charge, Share, Use, Window};
 use crate::core::limits;
 use crate::core::metrics::MethodMetrics;
+use crate::core::proto::lists::{Allowance, Listed};
 use crate::core::proto::nested::Deep;
 use crate::core::proto::{self, client, etcdserverpb as pb, v3electionpb};
 use crate::core::transport::body::until;
@@ -420,31 +421,40 @@ async fn call_auth(
 }
 
 /// Receives the request's message. Returns it with its size in bytes.
-async fn receive<M: Message + Default>(api: &Context, body: Arriving<'_>) -> Result<(M, usize), Failure> {
-    receive_within(api, body, &api.inbound).await
+async fn receive<M: Message + Default + Listed>(
+    api: &Context,
+    body: Arriving<'_>,
+) -> Result<(M, usize), Failure> {
+    receive_within(api, body, &api.inbound, request::allowance(&api.requests)).await
 }
 
 /// Receives revisions of a followed store. `--max-request-bytes` does not apply: a revision cannot be split, and a short
 /// request may have deleted very many keys in one.
-async fn receive_revisions<M: Message + Default>(api: &Context, body: Arriving<'_>) -> Result<M, Failure> {
-    Ok(receive_within(api, body, &Inbound::new(limits::REQUEST_BYTES_MAX)).await?.0)
+async fn receive_revisions<M: Message + Default + Listed>(
+    api: &Context,
+    body: Arriving<'_>,
+) -> Result<M, Failure> {
+    Ok(receive_within(api, body, &Inbound::new(limits::REQUEST_BYTES_MAX), Allowance::Content).await?.0)
 }
 
-async fn receive_within<M: Message + Default>(
+async fn receive_within<M: Message + Default + Listed>(
     api: &Context,
     body: Arriving<'_>,
     inbound: &Inbound,
+    allowance: Allowance,
 ) -> Result<(M, usize), Failure> {
     let Arriving { body, share, window, held, account } = body;
-    let (message, size) = grpc::receive(body, inbound, Some(share)).await?;
-    *held = (size >= limits::CALL_BYTES).then(|| share.charge(Use::Passing(window), size));
+    let encoded = grpc::receive(body, inbound, Some(share)).await?;
+    let request::Decoded { message, size, elements } = request::decode(encoded, allowance)?;
+    let memory = size + elements * limits::LIST_ELEMENT_BYTES;
+    *held = (size >= limits::CALL_BYTES).then(|| share.charge(Use::Passing(window), memory));
     api.metrics.client_bytes_received.inc_by(size as u64);
     account.note_received(size);
     Ok((message, size))
 }
 
 /// Receives a request to change the cluster, and checks the caller against the newest users.
-async fn receive_change<M: Message + Default>(
+async fn receive_change<M: Message + Default + Listed>(
     api: &Context,
     caller: &Caller,
     body: Arriving<'_>,

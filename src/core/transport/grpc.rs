@@ -44,18 +44,12 @@ pub fn is_grpc<B>(request: &Request<B>) -> bool {
             .is_some_and(|kind| kind.as_bytes().starts_with(MEDIA_TYPE.as_bytes()))
 }
 
-/// Receives the one message of a unary call. Returns it with its size in bytes. While it arrives, it counts towards
-/// `share`.
+/// Receives the one message of a unary call. While it arrives, it counts towards `share`.
 ///
 /// # Errors
-/// If the message is malformed or too large, or does not arrive within [`limits::REQUEST_BODY_TIMEOUT`].
-pub(crate) async fn receive<M, B>(
-    body: B,
-    inbound: &Inbound,
-    share: Option<&Share>,
-) -> Result<(M, usize), Failure>
+/// If the message is cut short or too large, or does not arrive within [`limits::REQUEST_BODY_TIMEOUT`].
+pub(crate) async fn receive<B>(body: B, inbound: &Inbound, share: Option<&Share>) -> Result<Bytes, Failure>
 where
-    M: Message + Default,
     B: Body<Data = Bytes> + Unpin,
     B::Error: fmt::Display,
 {
@@ -70,13 +64,17 @@ where
         }
     }?;
     running::received(&bytes);
-    let size = bytes.len();
-    match M::decode(bytes) {
-        Ok(message) => Ok((message, size)),
-        Err(error) => {
-            Err(Failure::new(Code::Internal, format!("grpc: error unmarshalling request: {error}")))
-        }
-    }
+    Ok(bytes)
+}
+
+/// Decodes a received message.
+pub(crate) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Failure> {
+    M::decode(message).map_err(|error| malformed(&error))
+}
+
+/// Returns grpc-go's failure for a message that cannot be decoded.
+pub(crate) fn malformed(error: &prost::DecodeError) -> Failure {
+    Failure::new(Code::Internal, format!("grpc: error unmarshalling request: {error}"))
 }
 
 /// Returns the bytes of the body's one message.
@@ -235,7 +233,8 @@ mod tests {
     where
         B: Body<Data = Bytes, Error = std::io::Error> + Unpin,
     {
-        receive(body, &Inbound::default(), None).await
+        let message = receive(body, &Inbound::default(), None).await?;
+        Ok((decode(message.clone())?, message.len()))
     }
 
     fn sample() -> Sample {

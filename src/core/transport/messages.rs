@@ -6,7 +6,6 @@ use bytes::{Buf, Bytes, BytesMut};
 use http_body::{Body, Frame};
 use http_body_util::StreamBody;
 use prost::Message;
-use tonic::Code;
 
 use super::inbound::reserve;
 use super::request::BodyError;
@@ -47,14 +46,11 @@ where
     pub async fn next<M: Message + Default>(&mut self) -> Result<Option<(M, usize)>, Failure> {
         let Some(message) = self.next_encoded().await? else { return Ok(None) };
         let size = message.len();
-        let message = M::decode(message).map_err(|error| {
-            Failure::new(Code::Internal, format!("grpc: error unmarshalling request: {error}"))
-        })?;
-        Ok(Some((message, size)))
+        Ok(Some((grpc::decode(message)?, size)))
     }
 
     /// Like [`Messages::next`], without decoding the message.
-    async fn next_encoded(&mut self) -> Result<Option<Bytes>, Failure> {
+    pub(crate) async fn next_encoded(&mut self) -> Result<Option<Bytes>, Failure> {
         loop {
             if let Some(message) = self.buffered()? {
                 return Ok(Some(message));
@@ -114,6 +110,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
     use futures::stream;
+    use tonic::Code;
 
     use super::*;
 

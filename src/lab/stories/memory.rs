@@ -1,5 +1,7 @@
 //! History yields to memory, and a member says when its memory gets short.
 
+mod long_lists;
+
 use futures::future::try_join_all;
 
 use super::Cluster;

@@ -16,8 +16,10 @@ use super::leader::{self, LeaderCheck};
 use super::{cut_off, refusals};
 use crate::core::api::context::Context;
 use crate::core::api::wire::method_list::Streaming;
+use crate::core::api::wire::request::{Decoded, allowance, decode};
 use crate::core::api::wire::texts;
 use crate::core::metrics::{Call, MethodMetrics};
+use crate::core::proto::lists::Listed;
 use crate::core::transport::dismissal::Stage;
 use crate::core::transport::unread::Answers;
 use crate::core::transport::{AnswerBody, Failure, grpc, status};
@@ -37,7 +39,7 @@ pub(in crate::core::api) async fn call<M, B, S>(
     answer: impl FnOnce(M) -> S,
 ) -> Response<AnswerBody>
 where
-    M: Message + Default,
+    M: Message + Default + Listed,
     B: Body<Data = Bytes> + Unpin,
     B::Error: std::fmt::Display,
     S: Stream<Item = Result<Bytes, Failure>> + Send + 'static,
@@ -48,16 +50,16 @@ where
         Some(Streaming::RangeStream) => api.dismissal.token(),
         _ => api.dismissal.token_until(Stage::Starved),
     };
-    let messages: Messages =
-        match grpc::receive(request.into_body(), &api.inbound, Some(answers.share())).await {
-            Ok((message, size)) => {
-                metrics.received();
-                account.note_received(size);
-                api.metrics.client_bytes_received.inc_by(size as u64);
-                Box::pin(answer(message))
-            }
-            Err(failure) => Box::pin(futures::stream::iter([Err(failure)])),
-        };
+    let encoded = grpc::receive(request.into_body(), &api.inbound, Some(answers.share())).await;
+    let messages: Messages = match encoded.and_then(|encoded| decode(encoded, allowance(&api.requests))) {
+        Ok(Decoded { message, size, .. }) => {
+            metrics.received();
+            account.note_received(size);
+            api.metrics.client_bytes_received.inc_by(size as u64);
+            Box::pin(answer(message))
+        }
+        Err(failure) => Box::pin(futures::stream::iter([Err(failure)])),
+    };
     let mut stream = ServerStream {
         api: Arc::clone(api),
         counted,

@@ -8,12 +8,14 @@ use tonic::Code;
 use crate::core::api::calls::account::Accounted;
 use crate::core::api::calls::permission::{self, Caller, Rule};
 use crate::core::api::context::Context;
+use crate::core::api::wire::request;
 use crate::core::api::wire::texts;
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::restore::RestoreMode;
 use crate::core::proto::client as pb;
 use crate::core::proto::content::{Head, Item};
+use crate::core::proto::lists::Allowance;
 use crate::core::raft::access::AccessState;
 use crate::core::transport::messages::Messages;
 use crate::core::transport::unread::Answers;
@@ -67,7 +69,7 @@ async fn receive(
     mut messages: Messages<RequestBody>,
 ) -> Result<pb::RestoreResponse, Failure> {
     let by = caller.identity(api).await?;
-    let first = tokio::time::timeout(limits::RESTORE_IDLE, messages.next::<pb::RestoreRequest>()).await;
+    let first = tokio::time::timeout(limits::RESTORE_IDLE, next(&mut messages)).await;
     let (first, _) = first.map_err(|_| early())??.ok_or_else(early)?;
     let head: Head = first.head.ok_or_else(early)?;
     let mode = RestoreMode::new(false, first.follow);
@@ -77,6 +79,10 @@ async fn receive(
     let restored = api.store.restore(by, mode, head, items).await;
     let (reply, term) = restored.map_err(|error| texts::failure(&error))?;
     Ok(pb::RestoreResponse { header: Some(api.header(reply.revision, term)) })
+}
+
+async fn next(messages: &mut Messages<RequestBody>) -> Result<Option<(pb::RestoreRequest, usize)>, Failure> {
+    request::next(messages, Allowance::Content).await
 }
 
 /// Checks the caller again if users have changed since the auth revision `began`. A token that has merely expired
@@ -113,7 +119,7 @@ fn items(
             if complete {
                 return Ok(None);
             }
-            let next = messages.next::<pb::RestoreRequest>().await.map_err(refused)?;
+            let next = next(&mut messages).await.map_err(refused)?;
             let (next, _) = next.ok_or_else(|| refused(early()))?;
             (items, complete) = (next.items.into_iter(), next.complete);
         }

@@ -7,15 +7,20 @@
 
 use std::borrow::Cow;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, Engine, GeneralPurpose, GeneralPurposeConfig};
+use bytes::{Buf, BufMut};
+use prost::DecodeError;
+use prost::encoding::{DecodeContext, WireType};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Number;
 use tonic::Code;
 
+use crate::core::api::wire::request::too_many_elements;
 use crate::core::limits;
 use crate::core::mvcc::check::TooDeep;
 use crate::core::transport::Failure;
@@ -25,28 +30,69 @@ const SHOWN: usize = 64;
 /// Floating-point numbers below this represent every integer exactly. The next integer is rounded to this one.
 const EXACT: f64 = 9_007_199_254_740_992.0;
 
-/// Like [`read_within`], with the default limit.
-pub(crate) fn read(kind: &MessageDescriptor, text: &[u8]) -> Result<DynamicMessage, Failure> {
-    read_within(kind, text, limits::TXN_OPERATIONS)
+/// A message that was read, and can only be encoded. The messages in it are encoded already, because a
+/// [`DynamicMessage`] takes hundreds of bytes for a field.
+#[derive(Debug)]
+pub(crate) struct Converted {
+    values: DynamicMessage,
+    /// The encoded fields that hold messages, by their numbers.
+    messages: BTreeMap<u32, Vec<u8>>,
 }
 
-/// Reads one message from `text`, which holds nothing else. It allows a transaction with `txn_operations`.
+impl Converted {
+    /// Returns an empty message.
+    pub(super) fn new(kind: MessageDescriptor) -> Self {
+        Self { values: DynamicMessage::new(kind), messages: BTreeMap::new() }
+    }
+}
+
+impl prost::Message for Converted {
+    fn encode_raw(&self, buffer: &mut impl BufMut) {
+        self.values.encode_raw(buffer);
+        self.messages.values().for_each(|field| buffer.put_slice(field));
+    }
+
+    fn encoded_len(&self) -> usize {
+        self.values.encoded_len() + self.messages.values().map(Vec::len).sum::<usize>()
+    }
+
+    fn merge_field(
+        &mut self,
+        tag: u32,
+        wire: WireType,
+        buffer: &mut impl Buf,
+        context: DecodeContext,
+    ) -> Result<(), DecodeError> {
+        self.values.merge_field(tag, wire, buffer, context)
+    }
+
+    fn clear(&mut self) {
+        self.values.clear();
+        self.messages.clear();
+    }
+}
+
+/// The content of a field.
+enum Content {
+    Value(Value),
+    /// One message or several, each encoded with the field's key.
+    Messages(Vec<u8>),
+}
+
+/// Reads one message from `text`, which holds nothing else. Its lists may have `most` elements together.
 ///
 /// # Errors
 /// `InvalidArgument` with the mistake and its position.
-pub(super) fn read_within(
-    kind: &MessageDescriptor,
-    text: &[u8],
-    txn_operations: usize,
-) -> Result<DynamicMessage, Failure> {
+pub(crate) fn read(kind: &MessageDescriptor, text: &[u8], most: usize) -> Result<Converted, Failure> {
     let mut json = serde_json::Deserializer::from_slice(text);
     // `Allowance` limits the depth of messages, and unknown values are skipped without recursion.
     json.disable_recursion_limit();
-    let most =
-        limits::GATEWAY_ELEMENTS.max(txn_operations.saturating_mul(limits::GATEWAY_ELEMENTS_PER_OPERATION));
     let allowance = Allowance { most, counted: Cell::new(0), open: Cell::new(0) };
     let message = Message { kind, allowance: &allowance }.deserialize(&mut json);
     message.and_then(|message| json.end().map(|()| message)).map_err(|error| {
+        if allowance.counted.get() > most {
+            return too_many_elements(kind.full_name());
+        }
         if error.is_eof() {
             // Go's text for it.
             return Failure::new(Code::InvalidArgument, "unexpected EOF");
@@ -76,9 +122,9 @@ struct List<'a>(Field<'a>);
 #[derive(Clone, Copy)]
 struct Single<'a>(Field<'a>);
 
-/// Limits the number and the depth of the messages in one JSON value.
+/// Limits the elements of the lists in one JSON value, and the depth of its messages.
 struct Allowance {
-    /// Maximum number of messages and list elements.
+    /// Maximum number of elements.
     most: usize,
     counted: Cell<usize>,
     /// Number of messages that are being read.
@@ -86,7 +132,7 @@ struct Allowance {
 }
 
 impl Allowance {
-    /// Counts one message or element.
+    /// Counts one element.
     fn count_one<E: Error>(&self) -> Result<(), E> {
         if self.counted.replace(self.counted.get() + 1) == self.most {
             return Err(E::custom(format_args!("more than {} values", self.most)));
@@ -104,10 +150,9 @@ fn shorten(text: &str) -> String {
 }
 
 impl<'de> DeserializeSeed<'de> for Message<'_> {
-    type Value = DynamicMessage;
+    type Value = Converted;
 
-    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<DynamicMessage, D::Error> {
-        self.allowance.count_one()?;
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Converted, D::Error> {
         let open = self.allowance.open.replace(self.allowance.open.get() + 1);
         if open > limits::MESSAGE_DEPTH {
             return Err(D::Error::custom(TooDeep));
@@ -119,14 +164,14 @@ impl<'de> DeserializeSeed<'de> for Message<'_> {
 }
 
 impl<'de> Visitor<'de> for Message<'_> {
-    type Value = DynamicMessage;
+    type Value = Converted;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a {}", self.kind.name())
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut pairs: A) -> Result<DynamicMessage, A::Error> {
-        let mut message = DynamicMessage::new(self.kind.clone());
+    fn visit_map<A: MapAccess<'de>>(self, mut pairs: A) -> Result<Converted, A::Error> {
+        let mut message = Converted::new(self.kind.clone());
         // A message has few fields, so lists are faster than sets.
         let (mut seen, mut chosen) = (Vec::new(), Vec::new());
         while let Some(name) = pairs.next_key::<Cow<'de, str>>()? {
@@ -154,36 +199,41 @@ impl<'de> Visitor<'de> for Message<'_> {
                 }
                 chosen.push(oneof);
             }
-            message.try_set_field(&field, value).map_err(A::Error::custom)?;
+            match value {
+                Content::Value(value) => {
+                    message.values.try_set_field(&field, value).map_err(A::Error::custom)?
+                }
+                Content::Messages(encoded) => drop(message.messages.insert(field.number(), encoded)),
+            }
         }
         Ok(message)
     }
 }
 
 impl<'de> DeserializeSeed<'de> for Field<'_> {
-    type Value = Option<Value>;
+    type Value = Option<Content>;
 
-    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Option<Value>, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Option<Content>, D::Error> {
         json.deserialize_option(self)
     }
 }
 
 impl<'de> Visitor<'de> for Field<'_> {
-    type Value = Option<Value>;
+    type Value = Option<Content>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a value for field {}", self.field.name())
     }
 
-    fn visit_none<E: Error>(self) -> Result<Option<Value>, E> {
+    fn visit_none<E: Error>(self) -> Result<Option<Content>, E> {
         Ok(None)
     }
 
-    fn visit_unit<E: Error>(self) -> Result<Option<Value>, E> {
+    fn visit_unit<E: Error>(self) -> Result<Option<Content>, E> {
         Ok(None)
     }
 
-    fn visit_some<D: Deserializer<'de>>(self, json: D) -> Result<Option<Value>, D::Error> {
+    fn visit_some<D: Deserializer<'de>>(self, json: D) -> Result<Option<Content>, D::Error> {
         if self.field.is_list() {
             json.deserialize_seq(List(self)).map(Some)
         } else {
@@ -193,32 +243,44 @@ impl<'de> Visitor<'de> for Field<'_> {
 }
 
 impl<'de> Visitor<'de> for List<'_> {
-    type Value = Value;
+    type Value = Content;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a list for field {}", self.0.field.name())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Value, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Content, A::Error> {
         let mut values = Vec::new();
-        while let Some(value) = elements.next_element_seed(Single(self.0))? {
+        let mut messages = Vec::new();
+        while let Some(element) = elements.next_element_seed(Single(self.0))? {
             self.0.allowance.count_one()?;
-            values.extend(value);
+            match element {
+                Some(Content::Value(value)) => values.push(value),
+                Some(Content::Messages(first)) if messages.is_empty() => messages = first,
+                Some(Content::Messages(next)) => messages.extend(next),
+                None => {}
+            }
         }
-        Ok(Value::List(values))
+        Ok(if messages.is_empty() {
+            Content::Value(Value::List(values))
+        } else {
+            Content::Messages(messages)
+        })
     }
 }
 
 impl<'de> DeserializeSeed<'de> for Single<'_> {
-    type Value = Option<Value>;
+    type Value = Option<Content>;
 
-    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Option<Value>, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Option<Content>, D::Error> {
         if let Kind::Message(kind) = self.0.field.kind() {
-            return Message { kind: &kind, allowance: self.0.allowance }
-                .deserialize(json)
-                .map(|m| Some(Value::Message(m)));
+            let message = Message { kind: &kind, allowance: self.0.allowance }.deserialize(json)?;
+            let number = self.0.field.number();
+            let mut encoded = Vec::with_capacity(prost::encoding::message::encoded_len(number, &message));
+            prost::encoding::message::encode(number, &message, &mut encoded);
+            return Ok(Some(Content::Messages(encoded)));
         }
-        json.deserialize_any(self)
+        Ok(json.deserialize_any(self)?.map(Content::Value))
     }
 }
 

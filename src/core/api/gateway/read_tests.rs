@@ -10,7 +10,7 @@ use crate::core::proto::{CLIENT_DESCRIPTORS, etcdserverpb as pb};
 fn read_as<M: prost::Message + Default>(name: &str, text: &str) -> Result<M, String> {
     let pool = DescriptorPool::decode(CLIENT_DESCRIPTORS).unwrap();
     let kind = pool.get_message_by_name(&format!("etcdserverpb.{name}")).unwrap();
-    let message = super::read(&kind, text.as_bytes()).map_err(|failure| {
+    let message = super::read(&kind, text.as_bytes(), limits::LIST_ELEMENTS).map_err(|failure| {
         assert_eq!(failure.code, Code::InvalidArgument, "{failure}");
         failure.text.into_owned()
     })?;
@@ -185,10 +185,8 @@ fn depth_and_number_are_bounded() {
     // Nesting does not matter: an unknown value is skipped without recursion, or refused.
     let _ = range(&unknown);
     let many = |count: usize| format!("{{\"success\":[{}{{}}]}}", "{},".repeat(count - 1));
-    assert!(read_as::<pb::TxnRequest>("TxnRequest", &many(1_000)).is_ok());
-    let error = read_as::<pb::TxnRequest>("TxnRequest", &many(limits::GATEWAY_ELEMENTS)).unwrap_err();
-    assert!(error.contains("more than"), "{error}");
-    let pool = DescriptorPool::decode(CLIENT_DESCRIPTORS).unwrap();
-    let kind = pool.get_message_by_name("etcdserverpb.TxnRequest").unwrap();
-    read_within(&kind, many(limits::GATEWAY_ELEMENTS).as_bytes(), limits::GATEWAY_ELEMENTS).unwrap();
+    let longest = read_as::<pb::TxnRequest>("TxnRequest", &many(limits::LIST_ELEMENTS)).unwrap();
+    assert_eq!(longest.success.len(), limits::LIST_ELEMENTS);
+    let error = read_as::<pb::TxnRequest>("TxnRequest", &many(limits::LIST_ELEMENTS + 1)).unwrap_err();
+    assert_eq!(error, "etcdserver: too many operations in txn request");
 }

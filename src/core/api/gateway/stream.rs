@@ -16,6 +16,7 @@ use super::response::ResponseReader;
 use super::status::{Form, JSON};
 use super::{Call, metadata, read, status, streamed, unary, write};
 use crate::core::api::wire::deadline;
+use crate::core::api::wire::request::most_elements;
 use crate::core::env::workers;
 use crate::core::limits;
 use crate::core::transport::request::BodyError;
@@ -79,9 +80,10 @@ where
     B::Error: fmt::Display,
 {
     let (values, kind) = (call.values(body), call.method.input());
-    let messages = futures::stream::unfold((values, kind), |(mut values, kind)| async move {
+    let most = most_elements(&call.api.requests);
+    let messages = futures::stream::unfold((values, kind), move |(mut values, kind)| async move {
         let message = match values.next().await {
-            Ok(Some(text)) => read::read(&kind, &text),
+            Ok(Some(text)) => read::read(&kind, &text, most),
             Ok(None) => return None,
             Err(failure) => Err(failure),
         };

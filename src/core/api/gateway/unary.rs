@@ -6,13 +6,13 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response};
 use http_body::{Body, Frame};
-use prost_reflect::DynamicMessage;
 use tonic::Code;
 
 use super::long::Converter;
 use super::response::{self, ResponseReader};
 use super::status::{Form, JSON};
 use super::{Call, metadata, read, status, streamed, write};
+use crate::core::api::wire::request::most_elements;
 use crate::core::api::wire::{deadline, texts};
 use crate::core::budget::{Use, Window};
 use crate::core::limits;
@@ -119,9 +119,9 @@ where
     let text = call.values(body).single().await?;
     let kind = call.method.input();
     let message = if text.is_empty() {
-        DynamicMessage::new(kind)
+        read::Converted::new(kind)
     } else {
-        read::read_within(&kind, &text, call.api.requests.txn_operations)?
+        read::read(&kind, &text, most_elements(&call.api.requests))?
     };
     Ok(RequestBody::Message(Some(grpc::encode(&message))))
 }

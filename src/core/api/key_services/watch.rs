@@ -16,6 +16,7 @@ use crate::core::api::calls::leader::{self, LeaderCheck};
 use crate::core::api::calls::permission::{self, Caller};
 use crate::core::api::calls::{refusals, role_rules};
 use crate::core::api::context::Context;
+use crate::core::api::wire::request;
 use crate::core::api::wire::texts;
 use crate::core::api::wire::watch_encoding::Sending;
 use crate::core::audit::Operation;
@@ -183,7 +184,7 @@ impl WatchCall {
         let may_receive = requests.is_some() && !session.has_answers();
         let rest = async {
             tokio::select! {
-                request = next_request(requests), if may_receive => match request {
+                request = next_request(api, requests), if may_receive => match request {
                     Ok(Some((request, size))) => {
                         api.counters.watch.received();
                         api.metrics.client_bytes_received.inc_by(size as u64);
@@ -343,10 +344,11 @@ impl WatchCall {
 }
 
 async fn next_request(
+    api: &Context,
     requests: &mut Option<Messages<RequestBody>>,
 ) -> Result<Option<(pb::WatchRequest, usize)>, Failure> {
     match requests {
-        Some(requests) => requests.next().await,
+        Some(requests) => request::next(requests, request::allowance(&api.requests)).await,
         None => Ok(None),
     }
 }

@@ -301,6 +301,9 @@ async fn messages_for_others_and_impossible_ones_change_nothing() {
         let refused = client.heartbeat(append(Some(good), vote, entries)).await.unwrap_err();
         assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{vote:?}: {refused}");
     }
+    let entries = vec![peer::Entry::default(); crate::core::limits::LIST_ELEMENTS + 1];
+    let refused = client.heartbeat(append(None, None, entries)).await.unwrap_err();
+    assert!(refused.message().contains("too many elements"), "{refused}");
     let election =
         peer::VoteRequest { envelope: Some(good), vote: higher, leader_transfer: true, ..Default::default() };
     assert_eq!(client.vote(election).await.unwrap_err().code(), tonic::Code::InvalidArgument);
@@ -324,6 +327,22 @@ async fn a_request_that_cannot_be_applied_does_not_reach_the_log() {
     }
     leader.propose(put("k", "v")).await.unwrap();
     cluster.converge().await;
+    cluster.stop().await;
+}
+
+#[apply(story!)]
+async fn a_forwarded_request_is_counted_before_it_is_decoded() {
+    use crate::core::proto::log;
+
+    let cluster = Cluster::start(1).await;
+    let success = vec![log::Op::default(); 2 * crate::core::limits::LIST_ELEMENTS];
+    let command = Some(log::request::Command::Txn(log::Txn { success, ..Default::default() }));
+    let request = prost::Message::encode_to_vec(&log::Request { command, ..Default::default() });
+    let (stream, mut answers) = tokio::sync::mpsc::unbounded_channel();
+    let reply = crate::core::raft::proposals::proposer::ReplyTo::follower(5, stream);
+    cluster.members[0].consensus.enqueue(request.into(), reply).await;
+    let refused = answers.recv().await.unwrap().1.unwrap_err();
+    assert!(refused.to_string().contains("too many elements"), "{refused}");
     cluster.stop().await;
 }
 

@@ -23,6 +23,8 @@ use crate::core::limits::{self, Threshold};
 use crate::core::metrics::running::{self, Stage};
 use crate::core::mvcc::check;
 use crate::core::mvcc::command::{Command, Outcome, Request};
+use crate::core::proto::lists::{self, Allowance};
+use crate::core::proto::log;
 use crate::core::raft::adapters::state_machine::wait_applied;
 use crate::core::raft::callers::CallerKind;
 use crate::core::raft::codec::{self, Inbound, Outbound, Stamp};
@@ -359,6 +361,10 @@ impl Consensus {
     /// Hands a request that a follower has forwarded to the proposer. Refuses a request that this version, or
     /// a member of this cluster, does not understand: once in the log, it would stop every such member.
     pub(crate) async fn enqueue(&self, request: Bytes, reply: ReplyTo) {
+        if let Err(error) = lists::count::<log::Request>(&request, Allowance::Content) {
+            tracing::warn!(%error, "a member sent a request that cannot be applied");
+            return reply.answer(Err(Error::Invalid(error.to_string())));
+        }
         let (raw_bytes, growth) = match Inbound::decode(&request) {
             Ok(Inbound { request, level, raw_bytes }) => match self.check_level(level) {
                 Ok(()) => (raw_bytes, Growth::of(&request.command)),
