@@ -252,7 +252,8 @@ fn leases_are_granted_shown_kept_and_ended() {
 
 #[test]
 fn alarms_are_listed_and_disarmed_and_space_is_given_back() {
-    let member = Member::start(&["--memory", "--quota-backend-bytes", "100000"]);
+    let member =
+        Member::start(&["--memory", "--quota-backend-bytes", "100000", "--compact-near-quota=false"]);
     let value = "v".repeat(60_000);
     assert_eq!(code(&member.run(&["put", "large", &value])), 0);
     assert_fails(&member.run(&["put", "larger", &value]), 1, "mvcc: database space exceeded");

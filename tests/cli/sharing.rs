@@ -89,7 +89,7 @@ fn top_and_the_lines_about_slow_requests_name_the_user() {
 
 #[test]
 fn a_limit_refuses_growth_of_its_prefix_alone() {
-    let member = Member::start(&["--memory"]);
+    let member = Member::start(&["--memory", "--compact-near-quota=false"]);
     member.must("put /a/1 x");
     assert!(stderr(&member.line("limit set /a/ --keys 2 --bytes 1KiB")).contains("--compact-near-quota"));
     member.must("put /a/2 x");
@@ -181,7 +181,7 @@ fn history_lists_what_compaction_has_kept() {
 
 #[test]
 fn nospace_names_the_largest_prefixes_but_not_on_the_admin_port() {
-    let member = Member::start(&["--memory", "--quota-backend-bytes", "1MiB"]);
+    let member = Member::start(&["--memory", "--quota-backend-bytes", "1MiB", "--compact-near-quota=false"]);
     for line in ["put /r/second/1 123456789", "put /r/third/1 1234", "put /r/fourth/1 1"] {
         member.must(line);
     }

@@ -40,7 +40,7 @@ async fn a_read_that_began_without_users_is_not_answered_from_a_state_with_users
 #[tokio::test]
 async fn a_page_that_cors_does_not_name_neither_writes_nor_opens_a_websocket() {
     let config = Config { cors: vec!["https://a.example".into()], ..Config::in_memory("cors") };
-    let node = Node::start(config).await.unwrap();
+    let node = Node::builder().config(config).set("host-whitelist", "x").start().await.unwrap();
     let (address, store) = (node.addresses().client, node.client());
     // The test's client names the host `x`.
     for (origin, may) in

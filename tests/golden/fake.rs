@@ -365,6 +365,7 @@ pub async fn serve_with(drain: Duration) -> Served {
     );
     let random = Arc::new(SystemRandom);
     api.bind_authenticator(Authenticator::new(Arc::new(Threads), random, limits::BCRYPT_COST_MIN, None));
+    api.allow_origins(&["*".into()]);
     let network = Tcp::default();
     let client = network.bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
     let admin = network.bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();

@@ -49,14 +49,19 @@ async fn browsers_get_a_page_that_loads_and_embeds_nothing() {
     node.shutdown().await;
 }
 
-/// As in etcd, which programs in browsers rely on.
 #[tokio::test]
-async fn pages_of_every_origin_may_call_by_default() {
+async fn only_the_own_page_may_call_by_default_and_only_by_an_address() {
     let node = started(Config::in_memory("origins")).await;
-    let request = Request::post("/v3/kv/put").header("origin", "https://app.example");
-    let request = request.body(web::whole(r#"{"key":"YQ=="}"#)).unwrap();
-    let answer = web::send(node.addresses().client, Version::Http1, request).await;
-    assert_eq!((answer.status, answer.header("access-control-allow-origin")), (200, "*"));
+    for (origin, host, status) in [
+        ("http://localhost:2379", "localhost:2379", 200),
+        ("https://app.example", "localhost:2379", 403),
+        ("http://rebound.example:2379", "rebound.example:2379", 421),
+    ] {
+        let request = Request::post("/v3/kv/put").header("origin", origin).header("host", host);
+        let request = request.body(web::whole(r#"{"key":"YQ=="}"#)).unwrap();
+        let answer = web::send(node.addresses().client, Version::Http1, request).await;
+        assert_eq!((answer.status, answer.header("access-control-allow-origin")), (status, ""), "{origin}");
+    }
     node.shutdown().await;
 }
 

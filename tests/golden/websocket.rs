@@ -244,7 +244,6 @@ async fn paths_lead_to_others_as_those_of_gos_mux() {
         let request = Request::builder().method(method).uri(path).body(web::whole("{}")).unwrap();
         let mut answer = web::send(server.client(), Version::Http1, request).await;
         assert_eq!((answer.status, answer.header("location")), (307, to), "{path}");
-        assert_eq!(answer.header("access-control-allow-origin"), "*");
         assert_eq!(answer.text().await, text);
     }
     for (path, status, text) in [

@@ -26,7 +26,7 @@ Examples:
   setstone limit remove /tenant-a/
 
 A limit counts the live keys and their values. A write that would exceed it fails; one that does not grow the prefix is
-always allowed. Limits do not nest. Run the members with --compact-near-quota, because history is not counted.")]
+always allowed. Limits do not nest. History is not counted, so leave --compact-near-quota on.")]
 pub(in crate::cli) struct Arguments {
     #[command(subcommand)]
     command: Command,

@@ -572,3 +572,10 @@ fn pings_follow_their_flags_and_keep_the_defaults_of_a_member() {
     }
     assert_eq!(configured(&["--grpc-keepalive-timeout=3s"]).0.client_pings.timeout.as_secs(), 3);
 }
+
+#[test]
+fn etcds_defaults_stay_where_serve_has_safer_ones() {
+    let (config, _) = configured(&[]);
+    assert_eq!((config.cors, config.hosts), (vec!["*".to_owned()], vec!["*".to_owned()]));
+    assert!(!config.compact_near_quota);
+}
