@@ -35,6 +35,8 @@ parts! {
         pub pod_management: Option<String>,
         /// `None` if the pod can read its `StatefulSet`, or if the member does not take its size from one.
         pub unreadable_stateful_set: Option<UnreadableSet>,
+        /// The data directory, if it is on the mount of `/` although the pod has a volume claim.
+        pub data_outside_claim: Option<String>,
         pub disk: DiskStatus,
         /// `None` before consensus runs.
         pub memory: Option<MemoryStatus>,

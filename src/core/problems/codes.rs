@@ -42,6 +42,8 @@ codes! {
     StorageFailed "storage_failed" Critical Member "read the member's log, and check its volume";
     StateDamaged "state_damaged" Critical Member
         "if another member is sound, wait for the repair; otherwise see docs/operating.md, \"Repair\"";
+    DataNotOnVolume "data_not_on_volume" Critical Member
+        "save a backup, then put --data-dir below the claim's mount (docs/reference/kubernetes.md, \"Data outside the claim\")";
     NoSpace "no_space" Critical Cluster
         "make room, and run `setstone alarm disarm` (docs/errors.md, \"A full store\")";
     Corrupt "corrupt" Critical Cluster

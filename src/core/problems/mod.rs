@@ -80,6 +80,7 @@ fn of_member(status: &MemberStatus) -> Vec<Problem> {
     let failure = status.consensus.failure.clone().filter(|_| status.consensus.last_index > 0);
     let single = [
         (Code::StorageFailed, failure),
+        (Code::DataNotOnVolume, unused_claim(status)),
         (Code::DiskSick, status.disk.sick.clone()),
         (Code::MemoryShort, lack_of_memory(status)),
         (Code::StandbyFull, lack_of_quota(status)),
@@ -104,6 +105,11 @@ fn of_member(status: &MemberStatus) -> Vec<Problem> {
         .chain(status.unreached.iter().map(|error| (Code::PeerUnreached, format!("no answer from {error}"))))
         .map(|(code, text)| code.at(&status.name, text))
         .collect()
+}
+
+fn unused_claim(status: &MemberStatus) -> Option<String> {
+    let directory = status.data_outside_claim.as_ref()?;
+    Some(format!("its data directory {directory} is not on its volume claim, so a restart loses its data"))
 }
 
 fn lack_of_memory(status: &MemberStatus) -> Option<String> {

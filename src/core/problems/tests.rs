@@ -54,6 +54,7 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("", json!({ "brokenLinks": [{ "seconds": 59 }] })),
         ("link_broken", json!({ "brokenLinks": [{ "seconds": 60 }] })),
         ("voter_lags", json!({ "laggingVoters": ["b"] })),
+        ("data_not_on_volume", json!({ "dataOutsideClaim": "/d" })),
         ("state_damaged", json!({ "disk": { "damaged": true } })),
         ("backup_key_unusable", json!({ "backupKeyError": "" })),
         ("backup_keys_differ", json!({ "backupKeysLackedBy": ["b"] })),
