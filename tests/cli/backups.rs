@@ -59,20 +59,30 @@ fn the_flags_of_etcdutl_lead_to_the_commands_that_write_a_data_directory() {
 }
 
 #[test]
-fn a_member_without_a_quorum_gives_its_backup_with_a_warning() {
+fn a_member_without_a_quorum_replaces_a_backup_only_if_that_is_allowed() {
     let folder = tempfile::tempdir().unwrap();
     let [last, others @ ..] = start_cluster::<3>(folder.path(), &free_addresses::<3>());
     let file = folder.path().join("backup.db");
-    let save = |is_confirmed: bool, timeout| {
-        let saved = last.run(&["snapshot", "save", file.to_str().unwrap(), "--json", "--timeout", timeout]);
+    let path = file.to_str().unwrap();
+    let save = |is_confirmed: bool, more: &[&str]| {
+        let saved = last.run(&[&["snapshot", "save", path, "--json"], more].concat());
         assert_eq!(code(&saved), 0, "{saved:?}");
         let said: serde_json::Value = serde_json::from_slice(&saved.stdout).unwrap();
         assert_eq!(said["confirmed"], is_confirmed);
         assert_eq!(stderr(&saved).contains("may lack the newest writes"), !is_confirmed);
     };
-    save(true, "60s");
+    save(true, &["--timeout", "60s"]);
     drop(others);
-    save(false, "2s");
+    std::fs::write(&file, "newer").unwrap();
+    for place in [path, "-"] {
+        let refused = last.run(&["snapshot", "save", place, "--timeout", "2s"]);
+        assert_fails(&refused, 1, "--allow-unconfirmed");
+        assert!(refused.stdout.is_empty() && std::fs::read(&file).unwrap() == b"newer");
+    }
+    save(false, &["--timeout", "2s", "--allow-unconfirmed"]);
+    let etcdctl =
+        ["etcdctl", "snapshot", "save", path, "--command-timeout", "2s", "--endpoints", &last.endpoint];
+    assert_eq!(code(&output(&etcdctl)), 0, "etcdctl saves from any member");
 }
 
 /// A value of 1.4 MB that does not compress.

@@ -39,7 +39,7 @@ fn half_of_the_setting_is_refused() {
 }
 
 #[test]
-fn save_encrypts_when_it_is_asked_to() {
+fn save_encrypts_with_a_key_unless_it_is_told_otherwise() {
     let (folder, member) = (Folder::new(), Member::start(&["--memory"]));
     let (keys, file) = (key_file(folder.beside("keys")), folder.beside("backup"));
     write(&member, "put color blue");
@@ -48,16 +48,25 @@ fn save_encrypts_when_it_is_asked_to() {
     let url = format!("age+file://{file}");
     for (arguments, encrypts) in [
         (&[&*url][..], true),
-        (&[&file], false),
+        (&[&file, "--plain"], false),
+        (&[&file], true),
+        (&[&file, "--plain", "--backup-key-file", &keys], false),
         (&[&file, "--encrypt"], true),
         (&[&file, "--backup-key-file", &keys], true),
     ] {
         let saved = run(setstone(&["snapshot", "save", "--endpoints", &member.endpoint])
             .args(arguments)
             .env(VARIABLE, &keys));
-        assert_eq!((code(&saved), stderr(&saved).contains("plain text")), (0, !encrypts), "{saved:?}");
+        assert_eq!((code(&saved), &*stderr(&saved)), (0, ""));
         assert_eq!(is_encrypted(&file), encrypts, "{arguments:?}");
     }
+    assert_fails(&member.run(&["snapshot", "save", &url, "--plain"]), 2, "contradicts");
+    let other = folder.beside("other");
+    succeeds(
+        setstone(&["etcdctl", "snapshot", "save", &other, "--endpoints", &member.endpoint])
+            .env(VARIABLE, &keys),
+    );
+    assert!(!is_encrypted(&other), "scripts for etcdctl get a file that etcd reads");
     write(&member, "put color red");
     assert_fails(&member.run(&["snapshot", "restore", &file, "--yes"]), 1, "it is encrypted");
     member.must(&format!("snapshot restore {file} --yes --backup-key-file {keys}"));
@@ -74,8 +83,17 @@ fn an_encrypted_folder_is_listed_without_its_key_and_seeds_a_cluster_with_plain_
     let member = encrypting_member(&folder, &keys);
     folder.reaches(write(&member, "put color blue"));
     assert!(is_encrypted(&full_backup(&folder)));
-    succeeds(&mut setstone(&["snapshot", "export", &folder.path, &exported, "--backup-key-file", &keys]));
-    assert!(!is_encrypted(&exported));
+    let export =
+        |more: &[&str]| run(setstone(&["snapshot", "export", &folder.path]).args(more).env(VARIABLE, &keys));
+    assert_fails(&export(&[&exported]), 2, "--encrypt, or --plain");
+    assert!(!Path::new(&exported).exists());
+    let url = format!("age+file://{exported}");
+    for (arguments, encrypts) in
+        [(&[&exported, "--encrypt"][..], true), (&[&exported, "--plain"], false), (&[&url], true)]
+    {
+        assert_eq!((code(&export(arguments)), is_encrypted(&exported)), (0, encrypts), "{arguments:?}");
+        member.must(&format!("snapshot status {exported} --compare --backup-key-file {keys}"));
+    }
     let copy =
         plain.member(&["--seed", &folder.path, "--seed-key-file", &keys, "--backup-compression", "zstd"]);
     assert_eq!(copy.must("get color --value-only").trim(), "blue");

@@ -1,6 +1,7 @@
 //! `setstone snapshot`: saves a snapshot of one member's store; lists, verifies and restores saved ones.
 
 mod check;
+mod encryption;
 mod forms;
 mod list;
 mod offline;
@@ -12,6 +13,7 @@ use std::time::Instant;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use self::encryption::FormOption;
 use super::restore;
 use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
@@ -45,6 +47,9 @@ Examples:
 interrupted download cannot be resumed, because the store has changed: start it again. With --data-dir it
 reads the files of a stopped member, changes none of them, and keeps temporary files in TMPDIR.
 
+With --backup-key-file or SETSTONE_BACKUP_KEY_FILE, `save` encrypts unless you add --plain, and `export`
+needs --plain or --encrypt.
+
 Object stores take their settings from the usual variables, such as AWS_ACCESS_KEY_ID, AWS_REGION and
 AWS_ENDPOINT.")]
 pub(in crate::cli) struct Arguments {
@@ -68,10 +73,11 @@ enum Command {
         /// If the directory is damaged, save what is left, and list the keys that could not be saved
         #[arg(long, requires = "data_dir")]
         salvage: bool,
-        /// Compress the backup, and encrypt it to the keys in SETSTONE_BACKUP_KEY_FILE. --backup-key-file and an age+
-        /// place imply this
-        #[arg(long)]
-        encrypt: bool,
+        /// Save what the member has, even if no quorum confirms that it has every acknowledged write
+        #[arg(long, conflicts_with = "data_dir")]
+        allow_unconfirmed: bool,
+        #[command(flatten)]
+        form: FormOption,
         #[command(flatten)]
         keys: KeyOption,
     },
@@ -94,9 +100,11 @@ enum Command {
         #[arg(value_name = "FOLDER")]
         folder: Place,
         /// A file, - for standard output, s3://BUCKET/NAME, gs://BUCKET/NAME or az://CONTAINER/NAME. An existing
-        /// one is replaced. It is encrypted only with age+ before the scheme, as in age+file://PATH
+        /// one is replaced
         #[arg(value_name = "WHERE")]
         place: Place,
+        #[command(flatten)]
+        form: FormOption,
         #[command(flatten)]
         moment: Moment,
         #[command(flatten)]
@@ -128,12 +136,15 @@ pub(in crate::cli) async fn run(
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     match arguments.command {
-        Command::Save { place, data_dir, salvage, encrypt, keys } => {
-            let encrypts = encrypt || keys.backup_key_file.is_some() || place.is_encrypted();
+        Command::Save { place, data_dir, salvage, allow_unconfirmed, form, keys } => {
+            // Scripts for etcdctl expect a file that etcd reads, from any member that sends one.
+            let is_etcdctl = global.etcdctl.is_etcdctl;
+            let has_key = if is_etcdctl { keys.backup_key_file.is_some() } else { keys.file().is_some() };
+            let encrypts = form.chosen(&place)?.unwrap_or(has_key);
             let (places, place) = (keys.places(), place.with_encryption(encrypts));
             places.check_keys(&place).await?;
             let mut messages = std::io::stderr();
-            if !encrypts && keys.file().is_some() {
+            if !encrypts && !form.plain && keys.file().is_some() {
                 let warning = "warning: this backup is plain text, although SETSTONE_BACKUP_KEY_FILE is set; add --encrypt";
                 // A closed standard error must not cost the backup.
                 writeln!(messages, "{warning}").ok();
@@ -141,14 +152,16 @@ pub(in crate::cli) async fn run(
             let out = messages_beside(&place, out, &mut messages)?;
             match data_dir {
                 Some(root) => offline::save(&root, salvage, &places, &place, global, out).await,
-                None => save(&places, &place, global, out).await,
+                None => save(&places, &place, allow_unconfirmed || is_etcdctl, global, out).await,
             }
         }
         Command::Status { place, moment, keys, checks } => {
             check::status(&keys.places(), &place, moment, checks, global, out).await
         }
-        Command::Export { folder, place, moment, keys } => {
+        Command::Export { folder, place, form, moment, keys } => {
+            let place = place.with_encryption(form.for_export(&place, keys.file().is_some())?);
             let (places, mut messages) = (keys.places(), std::io::stderr());
+            places.check_keys(&place).await?;
             let out = messages_beside(&place, out, &mut messages)?;
             export(&moment.fetch(&places, &folder).await?, &places, &place, global, out).await
         }
@@ -213,7 +226,13 @@ async fn export(
     Ok(Exit::Ok)
 }
 
-async fn save(places: &Places, place: &Place, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
+async fn save(
+    places: &Places,
+    place: &Place,
+    allow_unconfirmed: bool,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
     let endpoints = global.endpoint_list()?;
     let [endpoint] = &endpoints[..] else {
         let text =
@@ -225,8 +244,16 @@ async fn save(places: &Places, place: &Place, global: &Global, out: &mut dyn Wri
     let working = Working::on("waiting for the member");
     // A linearizable read that needs no permission. After it, the member has every write that was acknowledged.
     let unconfirmed = member.members().await.err();
+    // If the member sends no snapshot at all, that error says more.
     let answer = member.snapshot().await.map_err(refused)?;
     working.end();
+    if let Some(error) = unconfirmed.as_ref().filter(|_| !allow_unconfirmed) {
+        let text = format!(
+            "no quorum has confirmed that {endpoint} has the newest writes ({error}); nothing was saved. Save from \
+             another member, or add --allow-unconfirmed to save what this one has"
+        );
+        return Err(Failure::new(Exit::Failed, text));
+    }
     let mut snapshot = answer.value;
     let version = snapshot.version().to_owned();
     let mut upload = places.create(place, snapshot.remaining()).await?;

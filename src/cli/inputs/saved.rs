@@ -29,7 +29,7 @@ impl KeyOption {
 
     /// Returns the key file that the flag or the variable names.
     pub(in crate::cli) fn file(&self) -> Option<PathBuf> {
-        // Not through clap: a member's pod has the variable, and only the flag makes `save` encrypt.
+        // Not through clap: a member's pod has the variable, and under etcdctl's name only the flag makes `save` encrypt.
         let variable = || std::env::var_os("SETSTONE_BACKUP_KEY_FILE").filter(|path| !path.is_empty());
         self.backup_key_file.clone().or_else(|| variable().map(Into::into))
     }
