@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -157,10 +159,16 @@ func (b *benchmark) longestPause(ctx context.Context, c *cluster, event func(con
 // measureUploads compares the rate of puts in the store with that in a second cluster, which uploads its changes.
 func (b *benchmark) measureUploads(ctx context.Context, plain *store) (result figures, err error) {
 	on := stage{keys: len(plain.revisions), valueBytes: smallValueBytes, fresh: true, backupTo: b.backupTo}
-	if on.backupTo == "" {
-		if on.backupTo, err = os.MkdirTemp(plain.folder, "backups-"); err != nil {
-			return result, err
+	if on.backupTo != "" {
+		// Members found no empty cluster beside the backups of an earlier round.
+		on.backupTo = fmt.Sprintf("%s/%d", strings.TrimSuffix(on.backupTo, "/"), time.Now().UnixNano())
+		if !strings.Contains(on.backupTo, "://") {
+			if err = os.Mkdir(on.backupTo, 0o700); err != nil {
+				return result, err
+			}
 		}
+	} else if on.backupTo, err = os.MkdirTemp(plain.folder, "backups-"); err != nil {
+		return result, err
 	}
 	err = b.withStore(ctx, setstoneSystem, on, func(uploading *store) error {
 		var rates [2]float64

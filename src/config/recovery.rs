@@ -35,8 +35,10 @@ pub(crate) struct Seeding {
     pub(crate) wanted: Wanted,
     /// Whether a folder without backups founds an empty cluster.
     pub(crate) may_be_empty: bool,
-    /// Whether the revision jumps ahead. With `None`, it does after an automatic backup.
+    /// Whether the revision jumps ahead. With `None`, it does unless the cluster follows another one, or takes over.
     pub(crate) jumps: Option<bool>,
     /// Whether the cluster starts as a standby, with or without a seed.
     pub(crate) is_standby: bool,
+    /// Whether the seed is the database of an etcd in the data directory, which the cluster continues.
+    pub(crate) is_takeover: bool,
 }

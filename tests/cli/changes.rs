@@ -249,7 +249,7 @@ fn the_memory_for_a_piece_does_not_depend_on_its_size() {
 }
 
 #[test]
-fn an_unreadable_newest_backup_is_not_skipped_and_an_automatic_one_makes_the_revision_jump() {
+fn an_unreadable_newest_backup_is_not_skipped_and_every_seed_makes_the_revision_jump() {
     let folder = Folder::new();
     let member = Member::start(&["--memory"]);
     write(&member, "put a b");
@@ -264,9 +264,11 @@ fn an_unreadable_newest_backup_is_not_skipped_and_an_automatic_one_makes_the_rev
 
     let by_hand = Folder::new();
     member.must(&format!("snapshot save {}/monday.db", by_hand.path));
-    assert_eq!(write(&Member::start(&["--memory", "--seed", &by_hand.path]), "put c d"), 3);
-    let jumped = Member::start(&["--memory", "--seed", &by_hand.path, "--seed-revision", "jump"]);
-    assert!(write(&jumped, "put c d") > 1_000_000_000);
+    let kept = Member::start(&["--memory", "--seed", &by_hand.path, "--seed-revision", "keep"]);
+    assert_eq!(write(&kept, "put c d"), 3);
+    for seed in [by_hand.path.clone(), format!("{}/monday.db", by_hand.path)] {
+        assert!(write(&Member::start(&["--memory", "--seed", &seed]), "put c d") > 1_000_000_000);
+    }
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn next_revision(copy: &Member) -> i64 {
 }
 
 fn seeded(place: &str) -> Member {
-    Member::start(&["--memory", "--seed", place])
+    Member::start(&["--memory", "--seed", place, "--seed-revision", "keep"])
 }
 
 #[test]

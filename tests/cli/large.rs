@@ -107,7 +107,7 @@ fn a_large_store_takes_no_more_memory_than_a_small_one() {
         (Member::from(member), begin.elapsed())
     };
     let mut rows = Vec::new();
-    let (member, took) = start(&["--seed", &seed]);
+    let (member, took) = start(&["--seed", &seed, "--seed-revision", "keep"]);
     rows.push(("start from the backup: member", peak(member.process.id()).unwrap(), took));
     member.stop();
     let (member, took) = start(&[]);

@@ -263,7 +263,7 @@ pub async fn move_to_etcd_and_back(directory: &Path, mut ours: Side, address: So
     let mut config = Config::in_memory("back");
     config.auth.bcrypt_cost = 4;
     config.seed = Some(back.to_str().unwrap().parse().unwrap());
-    let node = Node::start(config).await.unwrap();
+    let node = Node::builder().config(config).set("seed-revision", "keep").start().await.unwrap();
     node.ready(Instant::now() + Duration::from_mins(1)).await.unwrap();
     let [_, etcd_side] = sides;
     let mut sides = [etcd_side, Side::connect("setstone again", node.addresses().client).await];

@@ -15,6 +15,7 @@ mod password;
 mod quarantine;
 mod restarts;
 
+use age::secrecy::ExposeSecret as _;
 use harness::disasters::{blocks, sections};
 use harness::waiting::until;
 use member::{Member, SERVE, cluster, start_all};
@@ -39,7 +40,7 @@ fn every_section_has_a_test() {
 fn every_start_on_the_page_keeps_the_backups() {
     let ([first, _], all) = (blocks("Before it happens"), sections());
     let (flags, _) = first.split_once(" --seed").unwrap();
-    assert!(flags.contains("--backup-to") && flags.contains("--backup-changes"), "{flags}");
+    assert!(include_str!("../../docs/backup.md").contains(&format!("\n{first}\n")), "{first}");
     for start in all.values().flatten().filter(|block| block.contains(SERVE)) {
         assert!(start.starts_with(flags), "{start}");
     }
@@ -48,16 +49,22 @@ fn every_start_on_the_page_keeps_the_backups() {
 /// Waits until the backups reach the member's revision, and returns a time after that.
 async fn uploaded(member: &Member) -> String {
     let revision = member.revision();
-    let export = format!(r#"setstone snapshot export "$BACKUPS" probe.db --at {revision}"#);
+    let export = format!(r#"setstone snapshot export "$BACKUPS" probe.db --plain --at {revision}"#);
     until("the upload", async || member.run(&export).ok()).await;
     member.succeeds("date -u +%Y-%m-%dT%H:%M:%S.%3NZ").trim().to_owned()
 }
 
 /// Starts a member as the page advises.
-async fn with_backups(root: &std::path::Path) -> Member {
+async fn with_backups(root: &std::path::Path, encrypts: bool) -> Member {
     let ([serve, list], [mut member]) = (blocks("Before it happens"), cluster(root));
     member.set("BACKUPS", root.join("backups").to_str().unwrap());
     member.succeeds(r#"mkdir "$BACKUPS""#);
+    if encrypts {
+        std::fs::write(root.join("backup.key"), age::pq::Identity::generate().to_string().expose_secret())
+            .unwrap();
+        member.set("BACKUPS", &format!("age+file://{}", root.join("backups").display()));
+        member.set("SETSTONE_BACKUP_KEY_FILE", "backup.key");
+    }
     member.start(&serve).await;
     member.succeeds("setstone put config/a 1");
     // The time of a full backup is rounded up. So only uploaded changes tell the state of a moment ago.
@@ -87,7 +94,7 @@ const KEYS: [&str; 3] = ["config/a", "config/b", "other"];
 async fn a_wrong_delete_is_undone() {
     let root = tempfile::tempdir().unwrap();
     let [from_history, from_backups, overwrite, whole] = blocks("A wrong delete");
-    let mut member = with_backups(root.path()).await;
+    let mut member = with_backups(root.path(), false).await;
     member.set("REVISION", &member.revision().to_string());
     member.succeeds("setstone del config/ --prefix; setstone put other 2");
     member.succeeds(&from_history);
@@ -108,9 +115,18 @@ async fn a_wrong_delete_is_undone() {
 
 #[tokio::test]
 async fn a_total_loss_ends_with_the_newest_state_or_a_chosen_one() {
+    survives_total_losses(false).await;
+}
+
+#[tokio::test]
+async fn the_commands_for_a_total_loss_work_with_a_key() {
+    survives_total_losses(true).await;
+}
+
+async fn survives_total_losses(encrypts: bool) {
     let root = tempfile::tempdir().unwrap();
-    let [newest, earlier, _, export] = blocks("A total loss");
-    let mut member = with_backups(root.path()).await;
+    let [newest, earlier, _, _, export] = blocks("A total loss");
+    let mut member = with_backups(root.path(), encrypts).await;
     member.succeeds("setstone put other 2");
     let before = member.revision();
     uploaded(&member).await;
@@ -124,17 +140,24 @@ async fn a_total_loss_ends_with_the_newest_state_or_a_chosen_one() {
         member.succeeds("setstone put other later");
         uploaded(&member).await;
     }
+    member.lose();
+    member.spawn(&earlier);
+    member.fails_with("setstone status", "already has an heir").await;
+    member.start(&newest).await;
     member.succeeds("setstone snapshot restore state.db --yes");
     assert_eq!(member.values(KEYS), ["1", "1", "2"]);
 }
 
 #[tokio::test]
-async fn a_cluster_that_started_without_its_seed_gets_the_data_back() {
+async fn a_cluster_without_its_seed_starts_empty_only_on_command_and_gets_the_data_back() {
     let root = tempfile::tempdir().unwrap();
-    let [newest, _, restore, _] = blocks("A total loss");
-    let mut member = with_backups(root.path()).await;
+    let [newest, _, bootstrap, restore, _] = blocks("A total loss");
+    let mut member = with_backups(root.path(), false).await;
     member.lose();
-    member.start(newest.split_once(" --seed").unwrap().0).await;
+    member.spawn(newest.split_once(" --seed").unwrap().0);
+    member.fails_with("setstone status", "permission to found an empty cluster").await;
+    member.succeeds(&bootstrap);
+    member.serves().await;
     let named = async || {
         let said = member.succeeds("setstone status").split_whitespace().collect::<Vec<_>>().join(" ");
         Some(said.split_once("--from-cluster ")?.1.split_once('`')?.0.to_owned())

@@ -23,8 +23,7 @@ async fn the_last_volume_gives_a_backup_and_continues_alone() {
     }
 
     assert_eq!(directory.backup(&file).await, Ok(revision));
-    let copy =
-        Node::builder().in_memory().set("seed", &file).set("seed-revision", "jump").start().await.unwrap();
+    let copy = Node::builder().in_memory().set("seed", &file).start().await.unwrap();
     assert!(copy.client().get("k").await.unwrap().unwrap().mod_revision > revision);
 
     let [first, ..] = builders();

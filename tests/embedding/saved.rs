@@ -62,7 +62,7 @@ impl Case {
                 .set("max-request-bytes", self.request_bytes.to_string())
                 .set("compact-near-quota", self.compacts.to_string());
             if let Some(seed) = seed {
-                builder = builder.set("seed", seed.to_str().unwrap());
+                builder = builder.set("seed", seed.to_str().unwrap()).set("seed-revision", "keep");
             }
             if self.on_disk { builder.data_dir(root.join(at.to_string())) } else { builder.in_memory() }
         };

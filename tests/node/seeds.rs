@@ -11,6 +11,9 @@ use tokio::time::Instant;
 use crate::support::cluster::Members;
 use crate::support::{bytes_of, started};
 
+/// The distance by which a seed raises the revision.
+const JUMP: i64 = 1_000_000_000;
+
 /// Saves a store with three keys, and returns its revision.
 async fn save(to: &Path) -> i64 {
     let node = Node::start(Config::in_memory("source")).await.unwrap();
@@ -43,7 +46,7 @@ async fn three_members_start_from_a_backup_once() {
         }
         assert!(Instant::now() < deadline, "{said}");
     }
-    let revision = save(&seed).await;
+    let revision = save(&seed).await + JUMP;
     for member in members.iter() {
         member.ready().await;
         let pair = Kv::get(&member.store(), "a").await.unwrap().unwrap();
@@ -88,7 +91,7 @@ async fn a_new_cluster_has_the_user_root_from_its_first_moment() {
         assert!(refused.to_string().contains("user name is empty"), "{refused}");
         Kv::put(&client(&node, Some(("root", "wrong"))), "k", "v").await.unwrap_err();
         let revision = Kv::put(&client(&node, Some(("root", "s3cret"))), "k", "v").await.unwrap();
-        assert_eq!(revision, if seed.is_some() { 6 } else { 2 });
+        assert_eq!(revision, if seed.is_some() { 6 + JUMP } else { 2 });
         node.shutdown().await;
 
         // An existing cluster keeps its users.

@@ -49,16 +49,21 @@ pub(in crate::cli) struct RecoverArguments {
     yes: bool,
 }
 
-/// Let pods with empty volumes found a cluster, although an earlier one may have existed
+/// Let members with empty volumes found a cluster, although an earlier one may have existed
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-Pods with empty volumes found no cluster while their StatefulSet has volume claims of other ordinals,
-which may hold the data. Neither does a single pod whose StatefulSet was already in use, or cannot be
-read: it may have lost its previous volume. With this command, you confirm that there is no such data,
-or that you give it up. It deletes nothing. Run it in the pod with the lowest ordinal.
+Members with empty volumes wait while an earlier cluster may have left data:
+  - they would start empty, and the folder of --backup-to has backups;
+  - their seed is an old state, from which a cluster in that folder has already started;
+  - their StatefulSet has volume claims of other ordinals;
+  - a single pod's StatefulSet was already in use, or cannot be read.
 
-Example:
-  kubectl exec setstone-0 -- setstone bootstrap --yes")]
+With this command, you confirm that there is no such data, or that you give it up. It deletes nothing.
+Run it at the member with the lowest ordinal; `setstone status` prints the command.
+
+Examples:
+  kubectl exec setstone-0 -- setstone bootstrap --yes
+  setstone bootstrap --yes --data-dir /var/lib/setstone/data")]
 pub(in crate::cli) struct BootstrapArguments {
     #[command(flatten)]
     directory: Directory,
@@ -69,7 +74,7 @@ pub(in crate::cli) struct BootstrapArguments {
 
 #[derive(Args, Clone, Debug)]
 struct Directory {
-    /// Data directory of the pod
+    /// Data directory of the member
     #[arg(long = "data-dir", value_name = "DIR", env = "SETSTONE_DATA_DIR")]
     path: PathBuf,
 }
@@ -104,7 +109,7 @@ pub(in crate::cli) fn bootstrap(
         let text = format!("{}: it already belongs to cluster {}", root.display(), identity.cluster);
         return Err(Failure::new(Exit::Disk, text));
     }
-    submit(root, &Request::Bootstrap {}, arguments.yes, "this pod founds a new cluster", global, out)
+    submit(root, &Request::Bootstrap {}, arguments.yes, "this member founds a new cluster", global, out)
 }
 
 fn submit(

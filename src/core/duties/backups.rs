@@ -238,13 +238,16 @@ impl<M: Member> Keeper<M> {
         let patience = patience(self.settings.every);
         self.folder.places.compare_key_file().await;
         // The status shows a bad key file, and another member takes the turn.
-        let has_keys = self.folder.check_keys().await.is_ok();
+        let has_keys = self.folder.check_keys().await.is_ok() && !self.lacks_key();
         let Some(rank) = self.member.rank().filter(|_| has_keys) else { return limits::BACKUP_LOOK_INTERVAL };
         let soon = patience.min(limits::BACKUP_RETRY);
         // A member that has reported a failure keeps looking into the folder, so that it can report the end.
         if self.until_turn(rank).is_zero() || self.member.has_reported_failure() {
             let done = timeout(limits::BACKUP_LONGEST, self.take_turn(rank)).await;
             if let Err(failure) = done.unwrap_or(Err(Failure::Late(limits::BACKUP_LONGEST))) {
+                if self.lacks_key() {
+                    return limits::BACKUP_LOOK_INTERVAL;
+                }
                 let waits =
                     !(self.is_urgent() || matches!(failure, Failure::NoFolder(_) | Failure::Unverified(_)));
                 let pause = if waits { self.schedule.postpone(Instant::now()) } else { soon };
@@ -257,6 +260,11 @@ impl<M: Member> Keeper<M> {
         }
         let longest = if self.member.has_reported_failure() { soon } else { patience };
         self.until_turn(rank).clamp(limits::BACKUP_LOOK_INTERVAL, longest)
+    }
+
+    /// Returns whether the folder is encrypted, and this member has no key file.
+    fn lacks_key(&self) -> bool {
+        self.metrics.changes.missing_key.lock().is_some()
     }
 
     /// Returns whether the folder had all that it needs at the last look.

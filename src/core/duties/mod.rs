@@ -10,6 +10,7 @@
 //! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one
 //! * `tenure`: the leader's part in that folder, with `changes` and `inspection`; `uploads`: what all these share
 //! * `upload_proof`: whether changes are uploaded; on every member
+//! * `missing_key`: a member without a key beside encrypted backups; on every member
 //! * `role_notes`: what the folder must know about the role of the cluster
 //! * `failures`: when a lasting failure of these is reported again
 //! * `clocks`: comparison of the members' clocks
@@ -24,6 +25,7 @@ mod corruption;
 mod failures;
 mod inspection;
 mod memory;
+mod missing_key;
 mod progress;
 mod quota;
 mod quota_plan;
@@ -95,7 +97,13 @@ pub(crate) fn start(
     if member.world.keeping.changes {
         consensus.spawn(Task::FolderWatch, member.clone().keep_looking());
     }
-    consensus.spawn(Task::Tenure, tenure::run(member.clone()));
+    let (tenure, key) = (tenure::run(member.clone()), member.clone().watch_key());
+    consensus.spawn(Task::Tenure, async {
+        tokio::select! {
+            () = tenure => {}
+            () = key => {}
+        }
+    });
     consensus.spawn(Task::Backups, backups::run(member.clone(), settings.clone()));
     Some(member)
 }

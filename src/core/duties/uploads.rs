@@ -1,5 +1,6 @@
 //! What full backups and the uploads of changes share.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,12 +13,12 @@ use super::backup_turns::answers_for;
 use super::failures::{self, Step};
 use crate::config::Keeping;
 use crate::core::backups::folder::names::{Chain, Descent};
-use crate::core::backups::folder::notes::{Branch, Note};
+use crate::core::backups::folder::notes::{Branch, Note, SeedState};
 use crate::core::backups::folder::{Backlog, Catalog, Folder};
 use crate::core::backups::place::name::Name;
 use crate::core::backups::place::{PlaceError, Places};
 use crate::core::env::{Clock, Random, Tasks};
-use crate::core::identity::ClusterId;
+use crate::core::identity::{ClusterId, NodeId};
 use crate::core::limits;
 use crate::core::mvcc::State;
 use crate::core::mvcc::cluster::ClusterEvent;
@@ -38,6 +39,10 @@ pub(crate) struct Surroundings {
     pub(crate) keeping: Keeping,
     /// The clusters that this one has replaced by a recovery.
     pub(crate) supersedes: Vec<ClusterId>,
+    /// The state of the seed, if this process has founded the cluster with one.
+    pub(crate) seeded_from: Option<SeedState>,
+    /// Returns the members that can lead and encrypt.
+    pub(crate) key_holders: Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
 }
 
 /// A chain that lacks its first full backup, and since when writes wait for it.
@@ -106,6 +111,8 @@ pub(super) struct Progress {
     /// The branch that this process has begun to upload, and the term in which it did.
     pub(super) own: Mutex<Option<(Branch, u64)>>,
     pub(super) is_stopping: AtomicBool,
+    /// The newest backups at the last look, if they were plain.
+    pub(super) plain_backups: Mutex<Vec<Name>>,
 }
 
 /// Returns whether a failure has not ended that this member has reported, or one that has left.
@@ -173,6 +180,7 @@ impl Uploading {
     pub(super) fn uploads(&self) -> bool {
         match *self.progress.own.lock() {
             None => false,
+            Some(_) if self.lacks_key() => false,
             Some((Branch { timeline: 0, .. }, term)) => self.leads(term) && !self.has_timelines(),
             Some((own, _)) => {
                 own == self.branch() && self.discarded() != Some(own) && !self.consensus.is_quarantined()
@@ -257,10 +265,16 @@ impl Uploading {
         }
     }
 
-    /// Writes what the folder must know before an upload: the present timeline, and where the content came from.
+    /// Writes what the folder must know before an upload: the present timeline, and where the content came from. Fails
+    /// if this member must upload nothing.
     pub(super) async fn introduce(&self, catalog: &mut Catalog) -> Result<(), PlaceError> {
+        self.check_form(catalog).await?;
         let (machine, cluster) = (self.consensus.machine(), self.consensus.mine().cluster);
         machine.wait_idle().await;
+        if let Some(state) = self.world.seeded_from.filter(|_| !catalog.seeds.contains_key(&cluster)) {
+            self.folder.note(&Note::Seeded(cluster, state)).await?;
+            catalog.add(Note::Seeded(cluster, state));
+        }
         let seed = ClusterId(machine.with_state(State::restored));
         for parent in self.world.supersedes.iter().copied().chain([seed]) {
             if parent == cluster || !catalog.knows(parent) || catalog.descends(cluster, parent) {

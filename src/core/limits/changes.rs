@@ -91,3 +91,9 @@ pub(crate) const CLOCK_LOOK_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const CLOCK_REMINDER: Duration = Duration::from_mins(5);
 /// Interval at which a member without backups looks for a failure whose reporter has left. It seldom wakes an idle member.
 pub(crate) const ORPHANED_FAILURE_INTERVAL: Duration = Duration::from_mins(1);
+/// Time for which a founder tries to list the folder of its backups. With the founding itself, it stays below 10 s.
+pub(crate) const FOUNDING_PATIENCE: Duration = Duration::from_secs(8);
+/// Pause between two such attempts.
+pub(crate) const FOUNDING_LIST_RETRY: Duration = Duration::from_secs(1);
+/// Interval at which a member without a key lists a folder that is or may become encrypted, and tries to hand over.
+pub(crate) const MISSING_KEY_INTERVAL: Duration = Duration::from_secs(5);

@@ -39,6 +39,7 @@ pub use peers::leave::leave;
 pub use peers::locate::{Located, locate};
 pub(crate) use peers::publish::Publisher;
 pub use peers::service::MembershipService;
+pub(crate) use ports::backups::{BackupCheck, Clearance, Objection};
 pub use ports::local::{Admitted, Lead, Local, PrepareLock, PrepareRefusal, Prepared};
 pub use probes::needed::{Needed, needed};
 pub use probes::ready::{Readiness, readiness};

@@ -21,6 +21,8 @@ pub(crate) struct ChangeMetrics {
     pub(crate) clock_difference: Gauge,
     /// Why this member could not remove old uploads after the newest backup. The status shows it.
     pub(crate) removal_error: Arc<Mutex<Option<String>>>,
+    /// Why this member uploads nothing, if it has no key file and its folder is encrypted. The status shows it.
+    pub(crate) missing_key: Arc<Mutex<Option<String>>>,
 }
 
 impl ChangeMetrics {
@@ -40,6 +42,7 @@ impl ChangeMetrics {
                 "Largest difference between this member's clock and that of its leader or followers, in whole seconds",
             ),
             removal_error: Arc::default(),
+            missing_key: Arc::default(),
         }
     }
 }

@@ -34,7 +34,7 @@
 //! * `ports`: the ports that the member listens on
 //! * `traces`: traces of calls, for OpenTelemetry; `audit`: the audit log
 //! * `watched`: the applied state, for watchers
-//! * `seed`: the backup that a new cluster starts from
+//! * `seed`: the backup that a new cluster starts from; `own_backups`: whether it would give up earlier backups
 //! * `run`: the task that carries out the decisions of the starter
 //! * `start`, `stop`: the steps of a start and of a stop; `drain`: lets the clients go
 
@@ -58,6 +58,7 @@ mod member_list;
 mod members;
 mod memory;
 mod neighbourhood;
+mod own_backups;
 mod owner;
 mod pods;
 mod ports;

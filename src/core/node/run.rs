@@ -184,6 +184,7 @@ impl Runner {
             supervisor: self.supervisor.clone(),
         })
         .await?;
+        let survey = self.survey.clone();
         let surroundings = duties::Surroundings {
             places: self.places.clone(),
             clock: self.clock.clone(),
@@ -191,6 +192,8 @@ impl Runner {
             tasks: self.tasks.clone(),
             keeping: self.keeping,
             supersedes: crate::core::membership::Local::disk(&*self.disk).supersedes,
+            seeded_from: self.disk.seed().and_then(|seed| seed.used()),
+            key_holders: Arc::new(move || survey.borrow().sound_key_holders()),
         };
         let volume = self.disk.volume();
         if let Some(uploads) =

@@ -2,20 +2,22 @@
 //! a missing or damaged one founds nothing.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{MemberConfig, Seeding};
-use crate::core::backups::folder::notes::SavedRole;
+use crate::core::backups::folder::founding::Beginning;
+use crate::core::backups::folder::notes::{SavedRole, SeedState};
 use crate::core::backups::folder::{self, FetchError, Saved};
 use crate::core::backups::place::{Place, Places, Spool};
 use crate::core::backups::{self, Content};
 use crate::core::env::{Env, run_blocking, simulated};
 use crate::core::identity::ClusterId;
 use crate::core::limits;
+use crate::core::mvcc::Revision;
 use crate::core::mvcc::restore::RestoreMode;
 use crate::core::mvcc::role::{NO_SOURCE, RoleChange};
 
@@ -42,6 +44,10 @@ pub(super) struct Seed {
     /// Notified when this member wants to found a cluster.
     wanted: Notify,
     progress: Mutex<Progress>,
+    /// Cancelled when the first attempt has succeeded.
+    fetched: CancellationToken,
+    /// The state with which this member has founded its cluster.
+    used: OnceLock<SeedState>,
 }
 
 enum Progress {
@@ -58,6 +64,10 @@ enum Progress {
 /// The content of a seed, and how it is loaded.
 pub(super) struct Opened {
     pub(super) content: Box<dyn Content>,
+    /// The state that the content holds; `None` if there was no backup.
+    state: Option<SeedState>,
+    /// Revision above which a jump begins, if that is not the content's.
+    pub(super) jumps_from: Option<i64>,
     pub(super) mode: RestoreMode,
     /// The cluster that the new one replaces.
     pub(super) parent: Option<ClusterId>,
@@ -70,7 +80,8 @@ pub(super) struct Opened {
 impl Opened {
     pub(super) fn empty(text: String, is_standby: bool) -> Self {
         let mode = if is_standby { RestoreMode::Follow(NO_SOURCE) } else { RestoreMode::Exact };
-        Self { content: Box::new(backups::Empty::default()), mode, parent: None, role: None, text }
+        let content = Box::new(backups::Empty::default());
+        Self { content, state: None, jumps_from: None, mode, parent: None, role: None, text }
     }
 }
 
@@ -94,6 +105,8 @@ impl Seed {
             env: env.clone(),
             quota,
             wanted: Notify::new(),
+            fetched: CancellationToken::new(),
+            used: OnceLock::new(),
         })
     }
 
@@ -119,10 +132,53 @@ impl Seed {
             .then(|| "correct --seed, or the access to it".into())
     }
 
+    /// Returns whether the seed is the folder of this member's backups.
+    pub(super) fn is_own_folder(&self) -> bool {
+        self.places.is_own_folder(&self.place)
+    }
+
+    /// Returns whether the settings select a time, a revision or a history in a folder.
+    pub(super) fn is_selected(&self) -> bool {
+        self.settings.wanted != folder::Wanted::default()
+    }
+
+    /// Waits until the backup is fetched, and returns what a cluster would begin with; `None` once one has.
+    pub(super) async fn beginning(&self) -> Option<Beginning> {
+        self.wanted.notify_one();
+        self.fetched.cancelled().await;
+        let Progress::Ready(opened) = &*self.progress.lock() else { return None };
+        Some(match opened.state {
+            Some(state) if self.is_selected() => Beginning::Selected(state),
+            Some(state) if state.revision > Revision::EMPTY_STORE => Beginning::Whole(state),
+            _ => Beginning::Empty,
+        })
+    }
+
+    /// Lets a jump begin above a revision that clients may have seen, if the usual jump may not pass it.
+    pub(super) fn jump_above(&self, revision: i64) {
+        if let Progress::Ready(opened) = &mut *self.progress.lock()
+            && opened.mode == RestoreMode::Rewrite
+            && revision.saturating_sub(opened.content.head().revision)
+                >= i64::from(limits::RECOVERY_REVISIONS / 2)
+        {
+            opened.jumps_from = Some(revision);
+        }
+    }
+
+    /// Returns the state with which this member has founded its cluster.
+    pub(super) fn used(&self) -> Option<SeedState> {
+        self.used.get().copied()
+    }
+
     /// Returns the content, once. It must have been fetched.
     pub(super) fn open(&self) -> Result<Opened, String> {
         match std::mem::replace(&mut *self.progress.lock(), Progress::Used) {
-            Progress::Ready(opened) => Ok(*opened),
+            Progress::Ready(opened) => {
+                if let Some(state) = opened.state {
+                    self.used.get_or_init(|| state);
+                }
+                Ok(*opened)
+            }
             Progress::Fetching | Progress::Failed(_) | Progress::Used => Err("it was not fetched".into()),
         }
     }
@@ -132,11 +188,12 @@ impl Seed {
         let fetching = async {
             self.wanted.notified().await;
             while let Err(reason) = self.fetch().await {
-                let why = format!("{reason}; trying again. Without --seed, the cluster starts empty");
+                let why = format!("{reason}; trying again");
                 tracing::error!("cannot start the cluster from a backup: {why}");
                 *self.progress.lock() = Progress::Failed(why);
                 tokio::time::sleep(limits::SEED_RETRY).await;
             }
+            self.fetched.cancel();
             ready.notify_one();
         };
         tokio::select! {
@@ -145,14 +202,15 @@ impl Seed {
         }
     }
 
-    async fn fetch(&self) -> Result<(), String> {
+    /// Makes one attempt to fetch the backup. A failure keeps the result of an earlier attempt.
+    pub(super) async fn fetch(&self) -> Result<(), String> {
         let settings @ Seeding { wanted, may_be_empty, is_standby, .. } = self.settings;
         let now = self.env.clock.unix_millis();
         // Each attempt reads the keys again, so a corrected file needs no restart.
         let places = self.places.clone().with_key_file(self.key_file.clone());
         let saved = match folder::fetch(&places, &self.place, wanted, now, &self.spool).await {
             // A time or a cluster says that there were backups.
-            Err(FetchError::Empty(_)) if may_be_empty && wanted == folder::Wanted::default() => {
+            Err(FetchError::Empty(_)) if may_be_empty && !self.is_selected() => {
                 let text = format!("the cluster started empty, because {} has no backup", self.place);
                 *self.progress.lock() = Progress::Ready(Box::new(Opened::empty(text, is_standby)));
                 return Ok(());
@@ -214,7 +272,7 @@ fn open(saved: &Saved, place: &Place, settings: Seeding) -> Result<Opened, Strin
         // Otherwise both stores would take writes.
         let content = saved.for_following().map_err(|error| error.to_string())?;
         (content.head().revision, content, RestoreMode::Follow(source))
-    } else if settings.jumps.unwrap_or(saved.origin.is_some()) {
+    } else if settings.jumps.unwrap_or(!settings.is_takeover) {
         let (survey, content) = saved.for_rewrite().map_err(|error| error.to_string())?;
         (survey.head.revision, content, RestoreMode::Rewrite)
     } else {
@@ -231,5 +289,15 @@ fn open(saved: &Saved, place: &Place, settings: Seeding) -> Result<Opened, Strin
         time.unwrap_or_default(),
         following.unwrap_or_default()
     );
-    Ok(Opened { content, mode, role, parent: saved.cluster().map_err(|error| error.to_string())?, text })
+    let parent = saved.cluster().map_err(|error| error.to_string())?;
+    let cluster = saved.origin.map(|origin| origin.writer).or(parent).unwrap_or_default();
+    Ok(Opened {
+        content,
+        state: Some(SeedState { cluster, revision }),
+        jumps_from: None,
+        mode,
+        parent,
+        role,
+        text,
+    })
 }

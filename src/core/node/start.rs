@@ -308,7 +308,8 @@ impl Instance {
         runner: run::Runner,
         kubernetes: Option<Arc<dyn Kubernetes>>,
     ) {
-        let MembershipParts { starter, journal_keeper, size_keeper, publisher, reconciler, .. } = membership;
+        let MembershipParts { mut starter, journal_keeper, size_keeper, publisher, reconciler, .. } =
+            membership;
         let Self { config, env, disk, supervisor, .. } = self;
         let closing = || self.closing.clone();
         if let Some(place) = &config.seed {
@@ -317,6 +318,7 @@ impl Instance {
             disk.set_seed(seed.clone());
             self.spawn(Task::Seed, seed.run(starter.wake(), closing()));
         }
+        self.guard_own_backups(&mut starter);
         self.compare_with_backups();
         self.spawn(Task::Starter, starter.run(closing()));
         self.spawn(Task::Runner, runner.run(Drain::of(self), closing()));

@@ -122,12 +122,22 @@ fn next(
     };
     let prefers_itself = |id: &NodeId| {
         statuses.get(&id.ordinal()).is_some_and(|status| {
-            status.location.zone.as_ref().is_some_and(|zone| status.preferred_leader_zones.contains(zone))
+            let is_in_zone = status
+                .location
+                .zone
+                .as_ref()
+                .is_some_and(|zone| status.preferred_leader_zones.contains(zone));
+            // A leader without its key for backups would hand over again.
+            is_in_zone && status.backup_key_error.is_none()
         })
     };
     let has_root_password = |id: &NodeId| {
         let status = statuses.get(&id.ordinal());
         status.is_some_and(|status| status.disk.node == id.to_string() && status.protection.has_root_password)
+    };
+    let holds_key = |id: &NodeId| {
+        let keys = statuses.get(&id.ordinal()).and_then(|status| status.backup_keys.as_ref());
+        keys.is_some_and(|keys| !keys.is_empty())
     };
     let ids = membership.ids();
     let with_keys =
@@ -136,6 +146,7 @@ fn next(
         backup_keys: with_keys
             .map(|status| (status.name.clone(), status.backup_keys.clone().unwrap_or_default()))
             .collect(),
+        key_holders: ids.iter().copied().filter(holds_key).collect(),
         locations: ids.iter().map(|id| locate(id.ordinal())).collect(),
         self_preferred: ids.iter().copied().filter(prefers_itself).collect(),
         with_root_password: ids.iter().copied().filter(has_root_password).collect(),

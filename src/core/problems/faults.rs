@@ -39,7 +39,14 @@ pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
         found.push(Code::AuditLinesLost.at(name, format!("its audit log has lost lines: {reason}")));
     }
     if let Some(error) = &status.backup_key_error {
-        found.push(Code::BackupKeyUnusable.at(name, format!("it uploads nothing, because {error}")));
+        let mut problem = Code::BackupKeyUnusable.at(name, format!("it uploads nothing, because {error}"));
+        if status.backup_keys.is_none() {
+            problem.next_step =
+                "restart it with --backup-key-file, and with age+ before --backup-to. To end \
+                                 encryption, name a new folder"
+                    .into();
+        }
+        found.push(problem);
     }
     if status.backup_key_file_replaced {
         found.push(Code::BackupKeysDiffer.at(

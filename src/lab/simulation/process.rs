@@ -65,6 +65,8 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
         (config.max_voters, config.move_vote_after) = (spares.voters.into(), spares.move_vote_after);
         config.zone = spares.zones.get(usize::from(ordinal)).copied().flatten().map(String::from);
     }
+    // The checks take the seed's changes for writes with their own revisions.
+    config.seeding.jumps = config.seed.is_some().then_some(false);
     let config = super::total_loss::configure(shared, pod, config);
     let node = match Node::start_as_pod(config, env, Some(shared.owner.clone())).await {
         Ok(node) => node,

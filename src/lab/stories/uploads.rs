@@ -1,6 +1,7 @@
 //! Automatic backups to a simulated object store. This file has the tools of the stories:
 //!
 //! * `answers`: requests whose answers are lost or late
+//! * `founding`: new clusters beside earlier backups
 //! * `histories`: copies, heirs, and every revision of a random program
 //! * `keys`: encrypted uploads
 //! * `losses`: total losses
@@ -10,6 +11,7 @@
 //! * `volumes`: seeds that are larger than the volume
 
 mod answers;
+mod founding;
 mod histories;
 #[cfg(feature = "encryption")]
 mod keys;
@@ -33,10 +35,12 @@ use crate::core::backups::place::Spool;
 use crate::core::backups::{self, Content};
 use crate::core::env::Clock as _;
 use crate::core::env::clock::SystemClock;
+use crate::core::identity::{REQUEST_FILE, Request};
 use crate::core::limits;
 use crate::core::mvcc::KeyValue;
 use crate::core::proto::content::item::Item as Kind;
 use crate::core::proto::content::{Item, Lease};
+use crate::core::storage::replace_file;
 use crate::lab::world::{Host, MOMENT, Objects, World, advance, dice};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -229,6 +233,12 @@ async fn lose(mut cluster: Cluster) {
     for member in 0..cluster.hosts.len() {
         cluster.crash(member).await;
     }
+}
+
+/// Leaves the request of `setstone bootstrap --yes` with the first member.
+fn bootstrap(cluster: &Cluster) {
+    let path = std::path::Path::new("/data").join(REQUEST_FILE);
+    replace_file(&cluster.hosts[0].files, &path, &Request::Bootstrap {}.encode()).unwrap();
 }
 
 /// Returns what the status of the first member says about backups.

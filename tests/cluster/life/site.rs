@@ -51,6 +51,8 @@ pub fn member_flags() -> String {
 /// Returns the manual's command for a member, with all features and with short periods.
 fn serve() -> String {
     let ([manual, _], flags) = (blocks("Before it happens"), member_flags());
+    // A life is too short to see a retention of days remove anything.
+    let manual = manual.replace(" --backup-keep-for 7d", "");
     format!(
         "{manual} {flags} --peer-cert-file ../tls/peer.crt --peer-key-file ../tls/peer.key --peer-trusted-ca-file ../tls/peer-ca.crt \
          --root-password-file password --bcrypt-cost 4 --auth-token-ttl 20s --audit-log $SETSTONE_POD_NAME.audit \

@@ -79,8 +79,14 @@ async fn a_seed_that_keeps_its_revisions_revives_no_fence() {
     let fence = node.remote().singleton("job", LONG, saving).await.unwrap();
     let port = node.addresses().client.to_string();
     node.shutdown().await;
-    let seeded =
-        Node::builder().in_memory().set("listen-client", port).set("seed", &file).start().await.unwrap();
+    let seeded = Node::builder()
+        .in_memory()
+        .set("listen-client", port)
+        .set("seed", &file)
+        .set("seed-revision", "keep")
+        .start()
+        .await
+        .unwrap();
     assert_eq!(seeded.client().get_prefix(".setstone/").await.unwrap()[0].mod_revision, fence.token());
     assert_eq!(fence.store().put("k", "old").await, Err(Error::Fenced));
 }

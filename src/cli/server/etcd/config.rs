@@ -37,7 +37,8 @@ pub(super) fn draft(
 pub(super) fn seed_from(store: &Path, draft: &mut Draft) -> Result<(), String> {
     let place = format!("file://{}", store.display()).parse()?;
     // A time or a cluster selects from a folder.
-    draft.config.seeding = Seeding { jumps: draft.config.seeding.jumps, ..Seeding::default() };
+    draft.config.seeding =
+        Seeding { jumps: draft.config.seeding.jumps, is_takeover: true, ..Seeding::default() };
     if draft.config.seed.replace(place).is_some() {
         draft.warnings.push(format!("--seed has no effect: a new cluster starts from {}", store.display()));
     }

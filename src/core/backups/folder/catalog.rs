@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::names::{Descent, Part, PieceName};
-use super::notes::{Branch, Heir, Label, Note, Point, RoleNote};
+use super::notes::{Branch, Heir, Label, Note, Point, RoleNote, SeedState};
 use crate::core::backups::place::Found;
 use crate::core::backups::place::name::Name;
 use crate::core::identity::ClusterId;
@@ -46,6 +46,8 @@ pub(crate) struct Catalog {
     pub(super) abandoned: Vec<Point>,
     pub(super) roles: Vec<RoleNote>,
     pub(crate) discarded: Vec<Branch>,
+    /// The state from which each seeded cluster has started.
+    pub(crate) seeds: BTreeMap<ClusterId, SeedState>,
     /// All files except descents and notes.
     pub(crate) files: Vec<Found>,
 }
@@ -68,6 +70,7 @@ impl Catalog {
             Note::Abandoned(point) => self.abandoned.push(point),
             Note::Role(role) => self.roles.push(role),
             Note::Discarded(branch) => self.discarded.push(branch),
+            Note::Seeded(cluster, state) => self.seeds.extend([(cluster, state)]),
         }
     }
 
@@ -129,7 +132,7 @@ impl Catalog {
     }
 
     /// Returns the highest revision that the folder knows a cluster to have had, also from a backup that was only begun.
-    pub(super) fn highest_reached(&self) -> i64 {
+    pub(crate) fn highest_reached(&self) -> i64 {
         let noted = self.roles.iter().map(|note| note.revision);
         self.labels.keys().map(|name| name.revision).chain(noted).fold(self.highest(None), i64::max)
     }

@@ -43,7 +43,7 @@ impl Past {
         change.is_none_or(|point| self.0.get(&point.branch).is_some_and(|last| point.revision <= *last))
     }
 
-    fn clusters(&self) -> BTreeSet<ClusterId> {
+    pub(super) fn clusters(&self) -> BTreeSet<ClusterId> {
         self.0.keys().map(|branch| branch.cluster).collect()
     }
 }
@@ -236,7 +236,7 @@ impl<'a> Lineage<'a> {
 
     /// Returns whether a history takes no part in the choice: an operator has given it up, or it is that of an heir
     /// which has neither changed anything nor made its first backup.
-    fn is_void(&self, tip: Point) -> bool {
+    pub(super) fn is_void(&self, tip: Point) -> bool {
         let cluster = tip.branch.cluster;
         [self.own_change(tip), tip].iter().any(|point| self.catalog.abandoned.contains(point))
             || self.catalog.discarded.iter().any(|last| last.cluster == cluster && tip.branch <= *last)

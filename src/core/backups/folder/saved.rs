@@ -18,6 +18,8 @@ use crate::core::sha256::Sha256;
 pub(crate) struct Origin {
     /// The cluster that is replaced by one which takes this state.
     pub(crate) cluster: ClusterId,
+    /// The cluster that had this state: that one, or one that it has replaced.
+    pub(crate) writer: ClusterId,
     /// Time of the last upload that the state holds.
     pub(crate) millis: u64,
     /// Highest revision in the folder. Clients may have seen it.

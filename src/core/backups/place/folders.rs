@@ -38,6 +38,11 @@ impl Places {
         Self { own_folder: folder, ..self }
     }
 
+    /// Returns whether a place is that folder. It may be written with a slash or without, and with `age+` or without.
+    pub(crate) fn is_own_folder(&self, place: &Place) -> bool {
+        self.own_folder.as_ref().is_some_and(|own| own.join("").0 == place.join("").0)
+    }
+
     /// Returns whether a place is a folder: a directory, or a name in an object store that ends with `/` or that no
     /// object has. So is an empty or refused name, if objects lie below it or it is that of [`Places::with_own_folder`].
     /// A path that does not exist is no folder.
@@ -52,9 +57,7 @@ impl Places {
             Kind::Web(_) => Ok(false),
             #[cfg(feature = "clouds")]
             Kind::Cloud(location) => {
-                // The same folder may be written with a slash or without, and with `age+` or without.
-                let is_own = self.own_folder.as_ref().is_some_and(|own| own.join("").0 == place.join("").0);
-                location.open(&self.buckets, place).is_folder(is_own).await
+                location.open(&self.buckets, place).is_folder(self.is_own_folder(place)).await
             }
         }
     }

@@ -17,10 +17,21 @@ pub(crate) struct Survey {
     pub(crate) with_root_password: BTreeSet<NodeId>,
     /// The public backup keys of each serving member, by its name, unless it has not read its key file.
     pub(crate) backup_keys: BTreeMap<String, Vec<String>>,
+    /// Members that have read their key file for backups.
+    pub(crate) key_holders: BTreeSet<NodeId>,
     /// The peers that this member has asked.
     pub(crate) links: Vec<Link>,
     /// Pairs of a member and a running peer that it cannot reach, by the views of all members that have answered.
     pub(crate) broken_links: BTreeSet<(Ordinal, Ordinal)>,
+}
+
+impl Survey {
+    /// Returns the members with a key for backups that can stay the leader: they are well, and have no broken link.
+    pub(crate) fn sound_key_holders(&self) -> BTreeSet<NodeId> {
+        let is_linked =
+            |id: &NodeId| self.broken_links.iter().all(|(from, to)| ![*from, *to].contains(&id.ordinal()));
+        self.key_holders.intersection(&self.well).copied().filter(is_linked).collect()
+    }
 }
 
 /// What fails as a whole.

@@ -12,6 +12,7 @@ use crate::core::discovery::{AddressBook, Directory, Peer, Speaker};
 use crate::core::identity::{NodeId, Ordinal};
 use crate::core::limits;
 use crate::core::membership::change_rules::admission::{AdmitRefusal, Applicant, check_listed, may_join};
+use crate::core::membership::ports::backups::Objection;
 use crate::core::membership::ports::local::{Lead, Local, PrepareLock, PrepareRefusal, Prepared};
 use crate::core::membership::ports::wire;
 use crate::core::membership::tasks::journal::Journal;
@@ -36,6 +37,7 @@ pub struct MembershipService {
     pub(in crate::core::membership) book: Option<Arc<AddressBook>>,
     pub(in crate::core::membership) wake: Arc<Notify>,
     pub(in crate::core::membership) journal: Journal,
+    pub(in crate::core::membership) objection: tokio::sync::watch::Receiver<Option<Objection>>,
 }
 
 impl MembershipService {
@@ -177,7 +179,9 @@ impl Membership for MembershipService {
         if !disk.has_identity() {
             disk.ordinal = self.own.ordinal;
         }
+        let objection = self.objection.borrow().clone();
         Ok(Response::new(peer::DescribeResponse {
+            objection: objection.map(|Objection { waiting_for, hint }| peer::Objection { waiting_for, hint }),
             pod: self.own.name.clone(),
             description: Some(wire::description(&disk, consensus.as_ref())),
             consensus: consensus.as_ref().map(wire::consensus),

@@ -40,6 +40,7 @@ fn full() -> Described {
 
 fn response(of: &Described) -> peer::DescribeResponse {
     peer::DescribeResponse {
+        objection: None,
         pod: "s-2.p".into(),
         description: Some(description(&of.disk, of.consensus.as_ref())),
         consensus: of.consensus.as_ref().map(super::consensus),

@@ -300,7 +300,7 @@ fn was_silent_for(answers: &Answers, id: NodeId, time: std::time::Duration) -> b
 
 /// Returns the pod's name, which is the first label of its FQDN. An address with a port stays whole: its first label may
 /// stand for other members, too.
-pub(super) fn pod_name(name: &str) -> &str {
+pub(in crate::core::membership) fn pod_name(name: &str) -> &str {
     if name.contains(':') { name } else { first_label(name) }
 }
 

@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 use crate::core::discovery::{Path, Peer, PeerChannels, Presence, ServiceAnswer};
 use crate::core::identity::Ordinal;
 use crate::core::limits;
+use crate::core::membership::ports::backups::Objection;
 use crate::core::membership::ports::local::Local;
 use crate::core::membership::ports::wire;
 use crate::core::membership::start_rules::evidence::{last_membership, peers_to_ask};
@@ -26,7 +27,7 @@ use crate::core::proto::peer::membership_client::MembershipClient;
 /// Outcome of one question.
 pub(in crate::core::membership) enum Outcome {
     /// Outcome for a pod, with the names of other pods whose addresses it reported.
-    Pod { name: String, answer: Answer, reported: Vec<String> },
+    Pod { name: String, answer: Answer, reported: Vec<String>, objection: Option<Objection> },
     /// Outcome for the headless service: the pods behind it, or the reason why not all of them are known.
     Service(Result<Vec<Found>, String>),
 }
@@ -50,6 +51,8 @@ struct Pod {
     answer_from: Instant,
     /// Whether the last disk that it has described was blank or prepared; `None` before the first.
     was_fresh: Option<bool>,
+    /// Why it founds no cluster, by its last answer.
+    objection: Option<Objection>,
 }
 
 /// The pods that the starter asks.
@@ -126,6 +129,7 @@ impl Asking {
                 answer: Answer::NotAsked,
                 answer_from: now,
                 was_fresh: None,
+                objection: None,
             });
             pod.peer = peer;
         }
@@ -165,6 +169,11 @@ impl Asking {
         recent.any(|pod| matches!(&pod.answer, Answer::Described(described) if described.leader().is_some()))
     }
 
+    /// Returns why the pod with this ordinal founds no cluster, if it has said so.
+    pub(super) fn objection_of(&self, ordinal: Ordinal) -> Option<Objection> {
+        self.pods.values().find(|pod| pod.peer.ordinal == ordinal)?.objection.clone()
+    }
+
     /// Returns the address at which a pod is asked.
     pub(in crate::core::membership) fn peer(&self, name: &str) -> Option<Peer> {
         self.pods.get(name).map(|pod| pod.peer.clone())
@@ -197,9 +206,7 @@ impl Asking {
                     pod.peer.clone(),
                     name.clone(),
                 );
-                let name = name.clone();
-                let outcome = move |(answer, reported)| Outcome::Pod { name, answer, reported };
-                questions.push(question.map(outcome).boxed());
+                questions.push(question.boxed());
             }
         }
         if self.service_wanted && !self.service_in_flight && self.service_due <= now {
@@ -218,9 +225,10 @@ impl Asking {
     /// Stores the outcome of a question.
     pub(in crate::core::membership) fn take(&mut self, outcome: Outcome, now: Instant) {
         match outcome {
-            Outcome::Pod { name, answer, reported } => {
+            Outcome::Pod { name, answer, reported, objection } => {
                 if let Some(pod) = self.pods.get_mut(&name) {
                     pod.in_flight = false;
+                    pod.objection = objection;
                     if is_described(&pod.answer) && !is_described(&answer) {
                         // Its silence begins now, however long it has answered before.
                         pod.since = now;
@@ -274,19 +282,21 @@ fn is_described(answer: &Answer) -> bool {
     matches!(answer, Answer::Described(_))
 }
 
-/// Asks a pod for its disk, and describes this pod's disk in the request. Also returns the names of pods
-/// whose addresses the answer reports.
+/// Asks a pod for its disk, and describes this pod's disk in the request.
 async fn describe(
     own: Arc<Own>,
     local: Arc<dyn Local>,
     channels: PeerChannels,
     peer: Peer,
     name: String,
-) -> (Answer, Vec<String>) {
+) -> Outcome {
     let mut reported = Vec::new();
+    let mut objection = None;
     let answer = match hello(&own, local.as_ref(), &channels, &peer, name.clone()).await {
         Ok(response) if response.pod == name => {
             reported = take_addresses(&own, &channels, &response);
+            let said = response.objection.clone();
+            objection = said.map(|peer::Objection { waiting_for, hint }| Objection { waiting_for, hint });
             let token = response.token.clone();
             match wire::described(response) {
                 Ok(described) if described.disk.is_fresh() && token != own.token => Answer::Unknown(format!(
@@ -308,7 +318,7 @@ async fn describe(
             Presence::NotAsked => Answer::NotAsked,
         },
     };
-    (answer, reported)
+    Outcome::Pod { name, answer, reported, objection }
 }
 
 /// Stores the addresses of other pods from an answer. Returns the names of the pods whose address is new.
@@ -402,6 +412,7 @@ mod tests {
         let answer = Answer::NotAsked;
         let pod = Pod {
             was_fresh: None,
+            objection: None,
             peer,
             since: began,
             due: began,
@@ -421,7 +432,7 @@ mod tests {
         assert!(!asking.has_seen_leader(began));
         let consensus = Some(ConsensusView { leader: Some(NodeId::new(1, 1)), ..ConsensusView::default() });
         let answer = Answer::Described(Box::new(Described { consensus, ..Described::default() }));
-        asking.take(Outcome::Pod { name: "b".into(), answer, reported: Vec::new() }, later);
+        asking.take(Outcome::Pod { name: "b".into(), answer, reported: Vec::new(), objection: None }, later);
         assert!(asking.has_seen_leader(began) && !asking.has_seen_leader(later));
     }
 
@@ -432,7 +443,15 @@ mod tests {
             let mut asking = asking_b(now);
             let peer = asking.pods["b"].peer.clone();
             asking.take(Outcome::Service(Ok(vec![Found { peer, was_fresh }])), now);
-            asking.take(Outcome::Pod { name: "b".into(), answer: Answer::Absent, reported: Vec::new() }, now);
+            asking.take(
+                Outcome::Pod {
+                    name: "b".into(),
+                    answer: Answer::Absent,
+                    reported: Vec::new(),
+                    objection: None,
+                },
+                now,
+            );
             assert_eq!(asking.found.is_empty(), was_fresh);
         }
     }
@@ -456,7 +475,8 @@ mod tests {
         let mut asking = asking_b(began);
         let mut hear = |seconds, answer| {
             let now = began + Duration::from_secs(seconds);
-            asking.take(Outcome::Pod { name: "b".into(), answer, reported: Vec::new() }, now);
+            asking
+                .take(Outcome::Pod { name: "b".into(), answer, reported: Vec::new(), objection: None }, now);
             asking.answers(now).pods["b"].asked_for.as_secs()
         };
         assert_eq!(hear(3, Answer::Silent), 3);

@@ -2,11 +2,13 @@
 //!
 //! * `asking`: the questions to peers
 //! * `founding`, `joining`: one attempt to found a cluster, or to be admitted
+//! * `objections`: what the founders say while backups stand in their way
 //! * `start_state`: what the starter reports
 //! * `starter`: asks, decides and acts
 
 pub(super) mod asking;
 pub(super) mod founding;
 pub(super) mod joining;
+mod objections;
 pub(super) mod start_state;
 pub(super) mod starter;

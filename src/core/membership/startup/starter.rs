@@ -17,12 +17,14 @@ use tokio_util::sync::CancellationToken;
 use super::asking::{Asking, Outcome};
 use super::founding;
 use super::joining;
+use super::objections;
 use super::start_state::{StartState, Step, describe, log_state};
 use crate::core::discovery::{Directory, PeerChannels};
 use crate::core::env::Random;
 use crate::core::identity::{ClusterId, NodeId, Request};
 use crate::core::limits;
 use crate::core::membership::peers::service::MembershipService;
+use crate::core::membership::ports::backups::{BackupCheck, Clearance, Objection};
 use crate::core::membership::ports::local::{Lead, Local, PrepareGuard, PrepareLock, is_led};
 use crate::core::membership::probes::needed::{KnownSet, Needed, missing};
 use crate::core::membership::start_rules::claims;
@@ -99,6 +101,9 @@ pub struct Starter {
     removed: Option<String>,
     /// The request of an administrator, and when this process first read it.
     pending: Option<(Request, Instant)>,
+    backup_check: Option<Arc<dyn BackupCheck>>,
+    /// Why this pod does not found the cluster although all founders have answered. Its peers show that too.
+    objection: watch::Sender<Option<Objection>>,
 }
 
 impl Starter {
@@ -133,6 +138,8 @@ impl Starter {
             broke_off: None,
             removed: None,
             pending: None,
+            backup_check: None,
+            objection: watch::Sender::new(None),
             config,
         };
         (starter, watched)
@@ -152,7 +159,13 @@ impl Starter {
             book: self.config.channels.as_ref().map(|channels| Arc::clone(channels.book())),
             wake: Arc::clone(&self.wake),
             journal: self.config.journal.clone(),
+            objection: self.objection.subscribe(),
         }
+    }
+
+    /// Sets the folder of backups that must allow a first bootstrap.
+    pub(crate) fn set_backup_check(&mut self, check: Arc<dyn BackupCheck>) {
+        self.backup_check = Some(check);
     }
 
     /// Returns the signal that makes the starter decide again at once.
@@ -202,6 +215,7 @@ impl Starter {
         // Only the lowest pod founds the cluster. The others go on naming it.
         let is_lowest = answers.pods.values().all(|asked| asked.ordinal >= facts.ordinal);
         let is_allowed = is_lowest && request == Some(Request::Bootstrap {});
+        let mut objection = None;
         let action = match &self.removed {
             Some(reason) => Action::Stop { reason: reason.clone() },
             // A process that has closed the lock founds no cluster.
@@ -209,9 +223,14 @@ impl Starter {
             None => {
                 let claims = size.volumes.as_ref().map(|volumes| &volumes.claims);
                 claims::objection(&disk, &answers, &facts, claims)
+                    .or_else(|| {
+                        objection = self.objection_of_backups(&disk, &answers, &facts, asking);
+                        objection.clone().map(objections::wait)
+                    })
                     .unwrap_or_else(|| decide(&disk, &answers, &facts))
             }
         };
+        self.objection.send_replace(objection.filter(|_| is_lowest));
         let is_ready = self.config.ready.as_ref().is_some_and(|ready| *ready.borrow());
         if self.first_ready.is_none() && (is_ready || missing(&disk, &answers, &facts).cannot_do_without) {
             self.first_ready = Some(now);
@@ -225,7 +244,10 @@ impl Starter {
             match &action {
                 Action::Bootstrap { coordinator, founders } if *coordinator == self.own.ordinal => {
                     match self.local.missing_seed() {
-                        None => self.found(asking, &disk, founders, &answers, action.clone()).await,
+                        None if self.may_found(is_allowed) => {
+                            self.found(asking, &disk, founders, &answers, action.clone()).await;
+                        }
+                        None => {}
                         Some(reason) => self.broke_off = Some(reason),
                     }
                 }
@@ -240,6 +262,37 @@ impl Starter {
         }
         // Nothing announces a request or the loss of the leader.
         now + self.interval(asking).min(limits::HELLO_INTERVAL_LEADERLESS)
+    }
+
+    fn clearance(&self) -> Clearance {
+        self.backup_check.as_ref().map_or(Clearance::Granted, |check| check.clearance())
+    }
+
+    /// Returns whether the backups allow a first bootstrap now. `is_allowed` tells whether an operator has requested it.
+    fn may_found(&self, is_allowed: bool) -> bool {
+        match self.clearance() {
+            Clearance::Pending => false,
+            Clearance::Refused(_) => is_allowed,
+            Clearance::Granted => true,
+        }
+    }
+
+    /// Returns why the backups forbid the first bootstrap that is due, as its coordinator has found.
+    fn objection_of_backups(
+        &self,
+        disk: &Disk,
+        answers: &Answers,
+        facts: &Facts,
+        asking: &Asking,
+    ) -> Option<Objection> {
+        // One request allows both, so a pod that is alone must name the backups before it asks for its permission.
+        let permitted = Facts { may_found_alone: true, ..facts.clone() };
+        let Action::Bootstrap { coordinator, .. } = decide(disk, answers, &permitted) else { return None };
+        if coordinator != self.own.ordinal {
+            return asking.objection_of(coordinator);
+        }
+        let Clearance::Refused(objection) = self.clearance() else { return None };
+        Some(objections::with_bootstrap(objection, &self.own.name, &self.site))
     }
 
     /// Returns the step of `node` that carries out an action. Closes the lock if this process is about to

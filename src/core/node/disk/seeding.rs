@@ -77,7 +77,7 @@ impl LocalDisk {
             None => Error::Start(format!("cannot create the user root: {reason}")),
         };
         let opened = self.opened().ok_or_else(|| failed("the disk has no log".into()))?;
-        let seed::Opened { mut content, mode, parent, role, text } = match seed {
+        let seed::Opened { mut content, jumps_from, mode, parent, role, text, .. } = match seed {
             Some(seed) => seed.open().map_err(failed)?,
             None if is_standby => seed::Opened::empty("the cluster started as a standby".into(), true),
             None => seed::Opened::empty("the cluster started with authentication enabled".into(), false),
@@ -85,7 +85,8 @@ impl LocalDisk {
         if let Some(password) = root {
             content = backups::with_root(content, password);
         }
-        let head = *content.head();
+        let mut head = *content.head();
+        head.revision = jumps_from.unwrap_or(head.revision);
         let event = self.founding_event(founding, &text);
         let items = std::iter::from_fn(move || content.next().map_err(|error| error.to_string()).transpose());
         let backup =

@@ -137,7 +137,10 @@ impl Health {
             backup_keys_lacked_by: self.members_without(&self.places.key_names_in_file()),
             backup_keys,
             backup_key_file_replaced: self.places.is_key_file_replaced(),
-            backup_key_error: self.places.key_error(),
+            backup_key_error: self
+                .places
+                .key_error()
+                .or_else(|| self.disk.metrics.changes.missing_key.lock().clone()),
             folder_note,
             level: figures.level.0,
             level_held_back: led.and_then(|term| conditions.level_held_back(term)).map(Into::into),

@@ -102,7 +102,7 @@ pub(super) const MAINTENANCE: &[Setting] = &[
     Setting::new("seed-may-be-empty", "", |d, text| needs(d, "seed-may-be-empty", "seed", boolean(text), |config| &mut config.seeding.may_be_empty))
         .help("With a folder as --seed: start empty if the folder holds no backup. So the first installation and one after a total loss have the same settings"),
     Setting::new("seed-revision", "auto|keep|jump", |d, text| put(&mut d.config.seeding.jumps, choice(text, "a choice", &[("auto", None), ("keep", Some(false)), ("jump", Some(true))])))
-        .help("Whether a cluster that starts from --seed keeps the revisions of the backup, or jumps far ahead, so that clients which saw later writes read again. With auto, it jumps after an automatic backup")
+        .help("Whether a cluster that starts from --seed keeps the revisions of the backup, or jumps far ahead, so that clients which saw later writes read again. With auto, it jumps unless it follows another cluster, or takes over a data directory of etcd")
         .by_default("auto"),
     Setting::new("initial-role", "primary|standby", |d, text| put(&mut d.config.seeding.is_standby, choice(text, "a role", &[("primary", false), ("standby", true)])))
         .help("Role of a new cluster, the same on all members. A standby refuses writes from its first moment, and waits for `setstone standby follow`. On an existing cluster, it has no effect")

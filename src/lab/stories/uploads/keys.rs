@@ -4,7 +4,6 @@ use age::secrecy::ExposeSecret as _;
 
 use super::problems::{codes, shows, shows_at_most};
 use super::*;
-use crate::core::storage::replace_file;
 use crate::lab::world::{apply, story};
 
 const KEY_FILE: &str = "/backup.key";
@@ -241,18 +240,103 @@ async fn a_full_backup_under_the_name_of_another_is_refused() {
     assert!(folder.fetch(at(At::Revision(1))).await.unwrap_err().contains("misnamed: it holds revision 2"));
 }
 
+async fn restart_without_key(cluster: &mut Cluster, member: usize, folder: &str) {
+    cluster.stop(member).await;
+    settings(&mut cluster.configs[member]).to = folder.parse().unwrap();
+    cluster.configs[member].backup_key_file = None;
+    cluster.start_again(member).await;
+}
+
+/// Returns the next step of a member's problem `backup_key_unusable`.
+fn key_advice(cluster: &Cluster, member: usize) -> Option<String> {
+    let mut problems = cluster.status(member).problems.into_iter();
+    problems.find(|problem| problem.code == "backup_key_unusable").map(|problem| problem.next_step)
+}
+
 #[apply(story!)]
-async fn without_encryption_a_leader_replaces_an_encrypted_backup() {
+async fn a_member_without_a_key_uploads_nothing_until_it_gets_a_new_folder() {
+    for change in [(|_| ()) as fn(&mut MemberConfig), full_backups_only] {
+        let mut folder = Folder::new();
+        let mut cluster = folder.found_encrypted(1, &new_key(), change).await;
+        settings(&mut cluster.configs[0]).every = limits::BACKUP_INTERVAL_MIN;
+        cluster.stop(0).await;
+        let objects = folder.sizes("");
+        restart_without_key(&mut cluster, 0, "s3://backups/production").await;
+        put(&cluster, "a", "1").await;
+        advance(limits::BACKUP_INTERVAL_MIN + AUDIT).await;
+        assert_eq!(folder.sizes(""), objects);
+        assert!(key_advice(&cluster, 0).unwrap().contains("name a new folder"));
+
+        restart_without_key(&mut cluster, 0, "s3://backups/plain").await;
+        advance(2 * AUDIT).await;
+        folder.use_key("");
+        folder.direct.place = "s3://backups/plain".parse().unwrap();
+        assert_eq!((folder.newest().await.value("a"), codes(&cluster)), (&b"1"[..], [].into()));
+        cluster.shutdown().await;
+    }
+}
+
+#[apply(story!)]
+async fn a_leader_without_its_key_hands_over_to_the_member_with_one() {
+    let (mut folder, key) = (Folder::new(), new_key());
+    let mut cluster = folder.found_encrypted(3, &key, |_| ()).await;
+    restart_without_key(&mut cluster, 0, "s3://backups/production").await;
+    restart_with(&mut cluster, 1, &["a password"]).await;
+    advance(2 * limits::SURVEY_INTERVAL).await;
+    assert_eq!([0, 1, 2].map(|member| key_advice(&cluster, member).is_some()), [true, true, false]);
+    for without_key in [0, 1] {
+        assert_eq!(cluster.leader().await, 2);
+        let members = cluster.client().members().await.unwrap().value;
+        let to = members.iter().find(|member| member.name == cluster.configs[without_key].name).unwrap();
+        cluster.connection(2).move_leader(to.id).await.unwrap();
+        advance(2 * UPLOAD).await;
+        assert_eq!(cluster.leader().await, 2);
+        folder.reaches(put(&cluster, "a", "secret").await, 2 * UPLOAD).await;
+    }
+    assert!(has_event(&cluster, "has handed over the lead").await && !has_event(&cluster, "a gap").await);
+    assert_all_encrypted(&folder).await;
+}
+
+async fn assert_all_encrypted(folder: &Folder) {
+    let catalog = folder.direct.catalog().await.unwrap();
+    let pieces = catalog.listed.values().flatten().map(ToString::to_string);
+    for name in pieces.chain(catalog.backups.iter().map(ToString::to_string)) {
+        assert_eq!(folder.direct.is_encrypted(&name).await.unwrap(), Some(true), "{name}");
+    }
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_running_leader_stops_its_plain_uploads_after_the_encrypted_backup_of_a_follower() {
+    let (mut folder, key) = (Folder::new(), new_key());
+    let mut cluster = folder.found(3, |config| settings(config).every = limits::BACKUP_INTERVAL_MIN).await;
+    let leader = cluster.leader().await;
+    // This follower has the first turn.
+    let follower = usize::from(leader == 0);
+    restart_with(&mut cluster, follower, &[&key]).await;
+    assert_eq!(cluster.leader().await, leader);
+    advance(limits::BACKUP_INTERVAL_MIN + AUDIT).await;
+    assert_eq!(cluster.leader().await, follower);
+    assert!((0..3).all(|member| key_advice(&cluster, member).is_some() == (member != follower)));
+    folder.use_key(&key);
+    folder.reaches(put(&cluster, "a", "secret").await, 2 * UPLOAD).await;
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_member_without_a_key_does_not_attract_the_lead_to_its_zone() {
     let mut folder = Folder::new();
-    let mut cluster = folder.found_encrypted(1, &new_key(), full_backups_only).await;
-    put(&cluster, "a", "1").await;
-    cluster.stop(0).await;
-    settings(&mut cluster.configs[0]).to = folder.direct.place.clone();
-    cluster.configs[0].backup_key_file = None;
-    cluster.start_again(0).await;
+    let prefers_first = |config: &mut MemberConfig| {
+        config.zone = Some(config.name.clone());
+        config.preferred_leader_zones = vec!["member-0".into()];
+        config.preferred_leader_delay = 5 * SECOND;
+    };
+    let mut cluster = folder.found_encrypted(3, &new_key(), prefers_first).await;
+    restart_without_key(&mut cluster, 0, "s3://backups/production").await;
+    advance(AUDIT).await;
+    let term = cluster.status(1).consensus.term;
     advance(2 * AUDIT).await;
-    folder.use_key("");
-    assert_eq!((folder.newest().await.value("a"), codes(&cluster)), (&b"1"[..], [].into()));
+    assert_eq!(cluster.status(1).consensus.term, term);
 }
 
 /// Starts a member that uploads one encrypted change, and restarts it with full backups only.

@@ -19,7 +19,10 @@ async fn a_cluster_that_returned_empty_names_the_restore_first() {
     folder.reaches(put(&lost, "a", "precious").await, UPLOAD).await;
     lose(lost).await;
 
-    let empty = folder.start(1, |_| ()).await;
+    let mut empty = folder.prepare(1, |_| ());
+    empty.launch(0).await;
+    bootstrap(&empty);
+    empty.serves(0).await;
     let advice = says(&empty, "the history of another cluster", 2 * UPLOAD).await;
     let (_, named) = advice.split_once("`setstone snapshot restore FOLDER --from-cluster ").unwrap();
     let (history, rest) = named.split_once('`').unwrap();

@@ -1,0 +1,116 @@
+//! Whether a new cluster would give up what its own folder holds (docs/design/start.md). Pure.
+
+use super::catalog::Catalog;
+use super::lineage::Lineage;
+use super::notes::{Point, SeedState};
+use crate::core::backups::place::name::Name;
+use crate::core::identity::ClusterId;
+
+/// The content with which a cluster is about to be founded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Beginning {
+    Empty,
+    /// A file, or the newest state of a folder.
+    Whole(SeedState),
+    /// The state that `--seed-at` or `--seed-cluster` selects in a folder.
+    Selected(SeedState),
+}
+
+/// Why the founders wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// The cluster would start empty, and the folder has backups. This is the latest.
+    Backups(Name),
+    /// This cluster has already continued the state, and has uploads.
+    Heir(ClusterId, SeedState),
+}
+
+/// Returns what stands in the way of a cluster that will upload to the folder of `catalog`.
+pub(crate) fn obstacle(catalog: &Catalog, beginning: Beginning) -> Option<Obstacle> {
+    let (state, is_selected) = match beginning {
+        Beginning::Empty => {
+            return catalog.backups.iter().max_by_key(|name| name.seconds).copied().map(Obstacle::Backups);
+        }
+        Beginning::Whole(state) => (state, false),
+        Beginning::Selected(state) => (state, true),
+    };
+    let lineage = Lineage::new(catalog);
+    let continues_state = |tip: &Point| {
+        let cluster = tip.branch.cluster;
+        match catalog.seeds.get(&cluster) {
+            Some(seed) => {
+                // An heir that kept the revisions has the same state under its own name, and a selection finds that one.
+                let is_own_beginning = is_selected && state == SeedState { cluster, ..*seed };
+                *seed == state || is_own_beginning
+            }
+            // The folder does not tell where this cluster began, so any state of its ancestors may be that one.
+            None => {
+                is_selected
+                    && cluster != state.cluster
+                    && lineage.past(*tip).clusters().contains(&state.cluster)
+            }
+        }
+    };
+    let mut histories = lineage.tips(None).into_iter().filter(|tip| !lineage.is_void(*tip));
+    histories.find(continues_state).map(|tip| Obstacle::Heir(tip.branch.cluster, state))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::notes::{Branch, Heir, Note};
+    use super::*;
+
+    const OLD: ClusterId = ClusterId(0xa);
+    const HEIR: ClusterId = ClusterId(0xb);
+
+    fn state(cluster: ClusterId, revision: i64) -> SeedState {
+        SeedState { cluster, revision }
+    }
+
+    /// Returns a folder in which `OLD` has reached revision 9, and `HEIR` has taken its place.
+    fn folder(heir_has_backup: bool, notes: &[Note]) -> Catalog {
+        let backup = |cluster, seconds, revision| Name { cluster, seconds, revision, member: 0 };
+        let mut catalog = Catalog { backups: vec![backup(OLD, 1, 9)], ..Catalog::default() };
+        catalog.backups.extend(heir_has_backup.then(|| backup(HEIR, 2, 20)));
+        catalog.add(Note::Heir(Heir {
+            cluster: HEIR,
+            start: 10,
+            of: Branch { cluster: OLD, timeline: 0 }.at(9),
+        }));
+        for note in notes {
+            let name = note.to_string();
+            catalog
+                .add(Note::parse(name.trim_start_matches("lineage/")).expect("a note's name is read back"));
+        }
+        catalog
+    }
+
+    #[test]
+    fn an_empty_cluster_waits_only_beside_backups() {
+        assert_eq!(obstacle(&Catalog::default(), Beginning::Empty), None);
+        let found = obstacle(&folder(true, &[]), Beginning::Empty);
+        assert!(matches!(found, Some(Obstacle::Backups(Name { cluster: HEIR, .. }))), "{found:?}");
+    }
+
+    #[test]
+    fn a_seed_waits_only_if_its_state_may_have_an_heir() {
+        use Beginning::{Selected, Whole};
+        let seeded = Note::Seeded(HEIR, state(OLD, 5));
+        let abandoned = Note::Abandoned(Branch { cluster: HEIR, timeline: 0 }.at(20));
+        for (case, catalog, beginning, waits) in [
+            ("a forgotten selection", folder(true, &[seeded]), Selected(state(OLD, 5)), true),
+            ("a forgotten file", folder(true, &[seeded]), Whole(state(OLD, 5)), true),
+            ("the heir kept the revisions", folder(true, &[seeded]), Selected(state(HEIR, 5)), true),
+            ("the newest state of that heir", folder(true, &[seeded]), Whole(state(HEIR, 5)), false),
+            ("another old state", folder(true, &[seeded]), Selected(state(OLD, 4)), false),
+            ("a state of the heir", folder(true, &[seeded]), Selected(state(HEIR, 15)), false),
+            ("an interrupted start", folder(false, &[seeded]), Selected(state(OLD, 5)), false),
+            ("an abandoned heir", folder(true, &[seeded, abandoned]), Selected(state(OLD, 5)), false),
+            ("an heir without a note", folder(true, &[]), Selected(state(OLD, 4)), true),
+            ("a state of such an heir", folder(true, &[]), Selected(state(HEIR, 15)), false),
+            ("a file beside such an heir", folder(true, &[]), Whole(state(OLD, 4)), false),
+        ] {
+            assert_eq!(obstacle(&catalog, beginning).is_some(), waits, "{case}");
+        }
+    }
+}
