@@ -87,7 +87,7 @@ seedMayBeEmpty: false
 seedAt: ""
 seedCluster: ""
 # "keep" continues at the revision of the backup. "jump" continues far above it, so that watchers read again. The default,
-# "auto", jumps after a backup that the members made by themselves.
+# "auto", jumps unless the cluster starts as a standby.
 seedRevision: ""
 # Existing Secret whose keys.txt decrypts the seed. Default: backup.keySecret.
 seedKeySecret: ""
