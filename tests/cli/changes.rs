@@ -147,6 +147,7 @@ fn a_wrong_delete_is_undone_for_a_prefix_or_for_everything() {
     }
     let restored = member.run(&["snapshot", "restore", path, "--at", &before, "--yes", "--user", "root:pw"]);
     assert!(code(&restored) == 0 && stderr(&restored).contains("no authentication"), "{}", stderr(&restored));
+    member.must("auth disable --user root:pw");
     assert_eq!((&*member.must("get other --value-only"), code(&member.run(&["get", "later"]))), ("old", 3));
     // The restore begins a new chain, which is no gap.
     let after = write(&member, "put after new");

@@ -84,21 +84,17 @@ fn users_and_roles_are_managed_and_passwords_are_read_from_a_pipe() {
 }
 
 #[test]
-fn a_root_password_that_the_cluster_does_not_use_is_a_warning_at_each_start() {
+fn a_root_password_closes_a_member_that_has_data() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
     std::fs::write(path("password"), "pw").unwrap();
-    let with_password = ["--root-password-file", &path("password"), "--bcrypt-cost", "4"];
-    let warns = |data: &str, more: &[&str]| {
-        let mut member = Member::start(&[&["--data-dir", &path(data)], more].concat());
-        drop(member.process.child.stdin.take());
-        member.ended();
-        member.process.log().contains("authentication is disabled although this member has a root password")
-    };
-    assert!(!warns("new", &with_password));
-    assert!(!warns("old", &[]));
-    assert!(warns("old", &with_password));
-    assert!(warns("old", &with_password));
+    let mut member = Member::start(&["--data-dir", &path("data")]);
+    member.must("put secret kept");
+    drop(member.process.child.stdin.take());
+    member.ended();
+    let member = Member::start(&["--data-dir", &path("data"), "--root-password-file", &path("password")]);
+    harness::blocking::until("the store closes", || (code(&member.line("get secret")) == 1).then_some(()));
+    assert_eq!(member.must("get secret --value-only --user root:pw"), "kept");
 }
 
 #[tokio::test]

@@ -125,6 +125,7 @@ async fn web_pages_may_read_what_they_are_allowed_to() {
     let server = fake::serve().await;
     let ask = async |method: &str, path: &str, origin: &str| {
         let request = Request::builder().method(method).uri(path).header("origin", origin);
+        let request = request.header("host", "localhost");
         web::send(server.client, Version::Http1, request.body(web::whole("")).unwrap()).await
     };
     for path in ["/v3/kv/range", "/health", "/nowhere"] {
@@ -141,7 +142,8 @@ async fn web_pages_may_read_what_they_are_allowed_to() {
         setstone::Config { cors: vec!["https://a.example".into()], ..setstone::Config::in_memory("cors") };
     let node = setstone::Node::start(config).await.unwrap();
     for (origin, allowed) in [("https://a.example", "https://a.example"), ("https://b.example", "")] {
-        let request = Request::get("/version").header("origin", origin).body(web::whole("")).unwrap();
+        let request = Request::get("/version").header("origin", origin).header("host", "localhost");
+        let request = request.body(web::whole("")).unwrap();
         let answer = web::send(node.addresses().client, Version::Http1, request).await;
         assert_eq!(answer.header("access-control-allow-origin"), allowed, "{origin}");
     }
