@@ -1,6 +1,7 @@
 //! The Kubernetes API, as far as it is about the pod's own `StatefulSet`: the set, its pods and its volume claims.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use futures::future::BoxFuture;
 
@@ -16,6 +17,11 @@ pub(crate) trait Kubernetes: Send + Sync {
 
     /// Lists the volume claims, and judges them by `set`. An error is for people.
     fn volumes<'a>(&'a self, set: &'a StatefulSet) -> BoxFuture<'a, Result<Volumes, String>>;
+
+    /// Returns the pod's data directory if it is on the mount of `/`, which ends with the container.
+    fn data_in_container(&self) -> Option<&Path> {
+        None
+    }
 }
 
 /// What a member needs of its `StatefulSet`.
@@ -30,6 +36,8 @@ pub(crate) struct StatefulSet {
     pub(crate) management: PodManagement,
     /// Names of the `volumeClaimTemplates`.
     pub(crate) claim_templates: Vec<String>,
+    /// Whether the pods have a volume claim, from a template or by name, that Kubernetes mounts.
+    pub(crate) mounts_claim: bool,
     /// Whether the pods were never all ready since the pod template last changed.
     pub(crate) is_rollout_open: bool,
 }

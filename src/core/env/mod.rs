@@ -14,6 +14,7 @@
 //! * `tasks`: blocking work; `slices`: scheduler time slices of its threads; `workers`: waits in async tasks
 //! * `log_filter`: the filter of the process's log; `log_file`: the file of the audit log
 //! * `process`: what the operating system counts for this process; `cgroup`: its memory limit; `heap`: its freed memory
+//! * `mounts`: whether a directory is on the mount of `/`
 //! * `kubernetes`: the `StatefulSet` that a pod belongs to; `owner`: plain values about it
 //! * `simulated`: hooks through which a simulation observes a node; no-ops without the feature `simulation`
 
@@ -23,6 +24,7 @@ pub(crate) mod kubernetes;
 mod late_answers;
 pub(crate) mod log_file;
 pub mod log_filter;
+pub(crate) mod mounts;
 pub mod network;
 pub mod process;
 pub mod real_files;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use http::StatusCode;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::core::env::kubernetes::{Claims, PodList, PodManagement, SetError, StatefulSet};
 use crate::core::env::owner::{ListedPod, Traces};
@@ -27,6 +27,14 @@ struct Metadata {
     name: String,
     deletion_timestamp: Option<String>,
     generation: Option<i64>,
+    annotations: Option<Annotations>,
+}
+
+#[derive(Deserialize)]
+struct Annotations {
+    /// Marks a set whose claims are folders of the machine, and no mounts, as in the playground.
+    #[serde(rename = "setstone/claims-are-folders")]
+    claims_are_folders: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -37,6 +45,23 @@ struct Spec {
     pod_management_policy: Option<PodManagement>,
     update_strategy: Option<UpdateStrategy>,
     volume_claim_templates: Option<Vec<Claim>>,
+    template: Option<PodTemplate>,
+}
+
+#[derive(Deserialize)]
+struct PodTemplate {
+    spec: Option<PodSpec>,
+}
+
+#[derive(Deserialize)]
+struct PodSpec {
+    volumes: Option<Vec<Volume>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Volume {
+    persistent_volume_claim: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -172,8 +197,18 @@ fn interpret(set: &SetObject) -> Result<StatefulSet, SetError> {
         generation: set.metadata.generation.unwrap_or(0),
         management: spec.pod_management_policy.unwrap_or_default(),
         claim_templates: templates.map(|template| template.metadata.name.clone()).collect(),
+        mounts_claim: mounts_claim(&set.metadata, spec),
         is_rollout_open: is_rollout_open(set),
     })
+}
+
+fn mounts_claim(metadata: &Metadata, spec: &Spec) -> bool {
+    let volumes = spec.template.as_ref().and_then(|template| template.spec.as_ref()?.volumes.as_ref());
+    let has_named_claim =
+        volumes.into_iter().flatten().any(|volume| volume.persistent_volume_claim.is_some());
+    let has_template = spec.volume_claim_templates.as_ref().is_some_and(|templates| !templates.is_empty());
+    let are_folders = metadata.annotations.as_ref().is_some_and(|all| all.claims_are_folders.is_some());
+    (has_named_claim || has_template) && !are_folders
 }
 
 /// Returns the addresses in a list of `EndpointSlice` objects, and where the pods of this pod's set run.
@@ -355,6 +390,23 @@ mod tests {
         ] {
             let (status, set) = answer(&json!({ "metadata": {}, "spec": { "podManagementPolicy": policy } }));
             assert_eq!(stateful_set(status, &set).unwrap().management, expected);
+        }
+    }
+
+    #[test]
+    fn a_claim_comes_from_a_template_or_from_a_volume() {
+        let template = json!({ "volumeClaimTemplates": [{ "metadata": { "name": "data" } }] });
+        let volume = |volume: Value| json!({ "template": { "spec": { "volumes": [volume] } } });
+        for (annotations, spec, expected) in [
+            (json!(null), template.clone(), true),
+            (json!({ "other": "true" }), template.clone(), true),
+            (json!({ "setstone/claims-are-folders": "true" }), template, false),
+            (json!(null), volume(json!({ "persistentVolumeClaim": { "claimName": "data" } })), true),
+            (json!(null), volume(json!({ "emptyDir": {} })), false),
+            (json!(null), json!({ "volumeClaimTemplates": [], "template": {} }), false),
+        ] {
+            let (status, set) = answer(&json!({ "metadata": { "annotations": annotations }, "spec": spec }));
+            assert_eq!(stateful_set(status, &set).unwrap().mounts_claim, expected, "{annotations} {spec}");
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -47,6 +47,8 @@ pub(super) struct ApiServer {
     /// The connection of the last response, for reuse.
     kept: Mutex<Option<Requests>>,
     claims: Mutex<ClaimsAccess>,
+    /// See [`Kubernetes::data_in_container`].
+    pub(super) data_in_container: Option<PathBuf>,
 }
 
 /// What this process has learned about its permission to list the volume claims.
@@ -94,6 +96,7 @@ impl ApiServer {
             sends_token: server.is_none(),
             kept: Mutex::default(),
             claims: Mutex::default(),
+            data_in_container: None,
         }))
     }
 
@@ -188,6 +191,10 @@ impl Kubernetes for ApiServer {
             };
             volumes.map_err(|error| format!("{}: {error}", self.server))
         })
+    }
+
+    fn data_in_container(&self) -> Option<&Path> {
+        self.data_in_container.as_deref()
     }
 }
 

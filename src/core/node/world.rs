@@ -15,7 +15,7 @@ use crate::core::env::simulated_files::SimulatedFiles;
 use crate::core::env::system_names::SystemNames;
 use crate::core::env::tasks::Threads;
 use crate::core::env::unsynced_files::UnsyncedFiles;
-use crate::core::env::{Env, Files, Names, Random};
+use crate::core::env::{Env, Files, Names, Random, mounts};
 use crate::core::error::Error;
 
 /// Returns the environment for this configuration. A node that keeps its data in memory gets a file system in
@@ -56,14 +56,19 @@ pub(super) fn kubernetes(config: &MemberConfig) -> Result<Option<Arc<dyn Kuberne
     else {
         return Ok(None);
     };
-    let server = ApiServer::new(pod, config.api_server.as_deref()).map_err(Error::Start)?;
-    if server.is_none() {
+    let Some(mut server) = ApiServer::new(pod, config.api_server.as_deref()).map_err(Error::Start)? else {
         tracing::warn!(
             "this pod has no service account token, so it cannot follow `kubectl scale`: run `setstone members resize N` \
              before it. A single pod founds a cluster only after `setstone bootstrap`"
         );
+        return Ok(None);
+    };
+    if let Data::Directory(directory) = &config.data
+        && mounts::is_on_root_mount(directory) == Some(true)
+    {
+        server.data_in_container = Some(directory.clone());
     }
-    Ok(server.map(|server| Arc::new(server) as _))
+    Ok(Some(Arc::new(server)))
 }
 
 /// Returns the source address of outgoing connections: a pod uses its own address. Otherwise the system

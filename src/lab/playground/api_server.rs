@@ -243,6 +243,8 @@ impl Served {
         let metadata = json!({
             "name": self.name, "namespace": self.namespace, "generation": generation,
             "uid": "00000000-0000-4000-8000-000000000000",
+            // Otherwise a member reports that its data directory is on the mount of `/`.
+            "annotations": { "setstone/claims-are-folders": "true" },
             "deletionTimestamp": deleted.then_some("2026-01-01T00:00:00Z"),
         });
         json!({

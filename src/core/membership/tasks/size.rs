@@ -45,6 +45,8 @@ pub(crate) struct Size {
     pub(crate) management: PodManagement,
     /// Why the `StatefulSet` cannot be read, unless that may pass by itself.
     pub(crate) unreadable: Option<UnreadableSet>,
+    /// The data directory, if it ends with the container although the pod has a volume claim.
+    pub(crate) data_outside_claim: Option<String>,
 }
 
 impl Size {
@@ -219,7 +221,11 @@ impl SizeKeeper {
     /// Reads the `StatefulSet` once, and for an empty disk also its volume claims.
     async fn read(&self, api: &dyn Kubernetes, failures: &mut Failures) -> Size {
         let read = read_set(api, limits::OWNER_PATIENCE).await;
+        // A pod keeps its mounts, so neither a failed read nor a new template ends this.
+        let known = self.size.borrow().data_outside_claim.clone();
+        let outside = api.data_in_container().filter(|_| read.as_ref().is_ok_and(|set| set.mounts_claim));
         let size = Size {
+            data_outside_claim: known.or_else(|| Some(outside?.display().to_string())),
             management: read.as_ref().map_or(self.size.borrow().management, |set| set.management),
             unreadable: failures.after(&read, Instant::now()),
             ..kubernetes::seen(&read).into()
@@ -377,6 +383,45 @@ mod tests {
         let keeper = SizeKeeper { source, local: fake.clone(), lead: fake, size, hurry, metrics };
         assert_eq!(keeper.read(&api, &mut Failures::default()).await.founders(), 1);
         assert_eq!(begin.elapsed(), Duration::from_secs(6));
+    }
+
+    /// A pod with its data directory in its container, or not, and the answer to a read of its set.
+    struct Pod(Option<&'static str>, Result<StatefulSet, SetError>);
+
+    impl Kubernetes for Pod {
+        fn stateful_set(&self) -> BoxFuture<'_, Result<StatefulSet, SetError>> {
+            Box::pin(async { self.1.clone() })
+        }
+
+        fn pods(&self) -> BoxFuture<'_, Result<PodList, String>> {
+            unreachable!("the size does not depend on the pods")
+        }
+
+        fn volumes(&self, _: &StatefulSet) -> BoxFuture<'_, Result<Volumes, String>> {
+            Box::pin(async { Err("refused".into()) })
+        }
+
+        fn data_in_container(&self) -> Option<&std::path::Path> {
+            self.0.map(AsRef::as_ref)
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn data_beside_a_claim_is_reported_from_the_first_read_on() {
+        let set = |mounts_claim| Ok(StatefulSet { mounts_claim, ..StatefulSet::default() });
+        let (size, fake) = (watch::Sender::default(), Fake::blank());
+        let (source, hurry, metrics) = (SizeSource::Fixed, Arc::default(), Metrics::new());
+        let keeper = SizeKeeper { source, local: fake.clone(), lead: fake, size, hurry, metrics };
+        for (pod, expected) in [
+            (Pod(None, set(true)), None),
+            (Pod(Some("/d"), set(false)), None),
+            (Pod(Some("/d"), set(true)), Some("/d")),
+            (Pod(Some("/d"), Err(SetError::NotFound)), Some("/d")),
+        ] {
+            let size = keeper.read(&pod, &mut Failures::default()).await;
+            assert_eq!(size.data_outside_claim.as_deref(), expected);
+            keeper.size.send_replace(size);
+        }
     }
 
     #[test]

@@ -64,6 +64,7 @@ impl Health {
             scale: self.scale.borrow().clone(),
             pod_management: (is_ordered && !start.answers.pods.is_empty()).then(|| ORDERED_READY.into()),
             unreadable_stateful_set: size.unreadable,
+            data_outside_claim: size.data_outside_claim,
             disk: self.disk_status(),
             memory: self.memory_status(),
             standby_full: self.gate.consensus().and_then(crate::core::raft::Consensus::standby_excess),
