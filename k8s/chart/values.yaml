@@ -83,7 +83,7 @@ seed: null
 seedMayBeEmpty: false
 # Time (2026-01-31T09:30:00Z) or revision in that folder to start from, instead of the newest, and the id of the cluster or history
 # whose backups to use, in quotes. With either, the folder may not be empty. Remove both once the cluster runs, or an
-# installation after the next loss goes back to them again.
+# installation after the next loss waits for an operator.
 seedAt: ""
 seedCluster: ""
 # "keep" continues at the revision of the backup. "jump" continues far above it, so that watchers read again. The default,
