@@ -26,13 +26,13 @@ use crate::core::standby::sides::target::Target;
 Examples:
   setstone --endpoints a:2379,b:2379,c:2379 migrate --from old-a:2379,old-b:2379
   setstone --endpoints a:2379,b:2379,c:2379 migrate --from old-a:2379,old-b:2379 --check
-  setstone --endpoints a:2379,b:2379,c:2379 migrate --from old-a:2379,old-b:2379 --cut-over
+  setstone --endpoints a:2379,b:2379,c:2379 migrate --from old-a:2379,old-b:2379 --cut-over --stop-writes
 
 The first command loads the etcd into an empty cluster, and then repeats every change until it is interrupted.
 Meanwhile, clients can only read from the cluster. Started again, it goes on where it was.
 
-When the clients of the etcd have stopped, --cut-over waits for the last change, compares both stores, and lets
-clients write to the cluster. They go on at the revision where they were.
+The last one blocks the etcd, waits for its last change, compares both stores, and lets clients write to the
+cluster. They go on at the revision where they were.
 
 For a standby of a Setstone cluster, see `setstone standby`. The flags --standby, --promote, --force and --demote
 do the same work here, and never ask.")]
@@ -57,8 +57,8 @@ pub(crate) struct Arguments {
     /// Discard the data of a cluster that follows, load the source as it is now, and exit. It does not ask
     #[arg(long, conflicts_with_all = ["cut_over", "check", "abort"])]
     overwrite: bool,
-    /// Compare both stores, and let clients write to this cluster. Without --stop-writes, the source stays open, and
-    /// only an empty cluster copies a Setstone source
+    /// Compare both stores, and let clients write to this cluster. An etcd needs --stop-writes or
+    /// --leave-source-open. Without --stop-writes, a Setstone source stays open, and only an empty cluster copies it
     #[arg(long)]
     cut_over: bool,
     /// With --cut-over: make the etcd refuse all writes from then on, by its alarm CORRUPT, which also fails its health
@@ -66,6 +66,9 @@ pub(crate) struct Arguments {
     /// open, the etcd accepts writes again. A Setstone source is demoted, as by `setstone standby promote`
     #[arg(long, requires = "cut_over")]
     stop_writes: bool,
+    /// With --cut-over: leave the etcd writable. Its later writes do not reach this cluster, so stop its clients first
+    #[arg(long, requires = "cut_over", conflicts_with = "stop_writes")]
+    leave_source_open: bool,
     /// Try everything that a cut-over needs, and change nothing
     #[arg(long, requires = "from")]
     check: bool,
@@ -102,6 +105,7 @@ pub(crate) async fn execute(
 ) -> Result<Done, Failure> {
     let cut_over = CutOver {
         stops_writes: arguments.stop_writes || arguments.promote,
+        leaves_open: arguments.leave_source_open,
         ignores_leases: arguments.ignore_leases,
         limit: arguments.cut_over_timeout.min(limits::MIGRATE_LONGEST_CUT_OVER),
     };
@@ -145,6 +149,7 @@ mod tests {
         for good in [
             "--from a:1",
             "--from a:1 --cut-over --stop-writes",
+            "--from a:1 --cut-over --leave-source-open",
             "--from a:1 --check",
             "--abort",
             "--from a:1 --standby",
@@ -172,6 +177,8 @@ mod tests {
             "--abort --from a:1",
             "--abort --cut-over",
             "--from a:1 --stop-writes",
+            "--from a:1 --leave-source-open",
+            "--from a:1 --cut-over --stop-writes --leave-source-open",
             "--from a:1 --from-cert c",
             "--from a:1 --from-password p",
         ] {

@@ -64,6 +64,8 @@ pub(crate) struct MemberConfig {
     /// Memory of the machine in bytes, if it is known.
     pub(crate) machine_memory: Option<u64>,
     pub(crate) serve_when_slow: bool,
+    /// Whether a standby answers linearizable reads on the client port.
+    pub(crate) allows_stale_reads: bool,
     pub(crate) compact_near_quota: bool,
     pub(crate) compresses: bool,
     pub(crate) client_pings: Pings,
@@ -136,6 +138,7 @@ impl From<Config> for MemberConfig {
             memory_limit: None,
             machine_memory: None,
             serve_when_slow: false,
+            allows_stale_reads: false,
             compact_near_quota: false,
             compresses: true,
             client_pings: Pings::default(),

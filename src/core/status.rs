@@ -65,7 +65,7 @@ parts! {
         pub level_held_back: Option<String>,
         /// Cluster id of the store that this cluster follows in a move.
         pub follows: Option<String>,
-        /// `primary`, `standby`, `halted` or `demoted`; `None` before consensus runs, and before version 0.5.0.
+        /// `primary`, `standby`, `halted`, `demoted` or `drill`; `None` before consensus runs, and before version 0.5.0.
         pub role: Option<String>,
         /// Where the primary is, if the cluster is demoted.
         pub primary: Option<String>,

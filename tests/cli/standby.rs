@@ -38,7 +38,9 @@ impl Standby {
 
     /// Waits until `get` with these arguments prints a text, and the standby has reported that it lacks nothing.
     fn has(&self, arguments: &str, text: &str) {
-        until_printed(text, || self.member.run(&words(&format!("get --value-only {arguments}"))));
+        until_printed(text, || {
+            self.member.run(&words(&format!("get --serializable --value-only {arguments}")))
+        });
         until("it has caught up", || (self.lag()["revisions"] == 0).then_some(()));
     }
 
@@ -116,14 +118,14 @@ fn a_standby_follows_through_a_compaction_and_refuses_another_or_a_restored_clus
     for flag in ["--check", "--cut-over", "--promote", "--ignore-leases"] {
         assert_fails(&standby.migrate(flag), 1, "The cluster keeps its data");
     }
-    assert_eq!(standby.member.must("get a --value-only"), "one");
+    assert_eq!(standby.member.must("get a --value-only --serializable"), "one");
 
     for line in ["put a two", "del b", "put d new", "compact 7"] {
         source.must(line);
     }
     standby.link.lead_to(Some(&source.endpoint));
     standby.has("d", "new");
-    assert_eq!(standby.member.must("get --prefix  --json").matches("\"key\"").count(), 3);
+    assert_eq!(standby.member.must("get --prefix  --json --serializable").matches("\"key\"").count(), 3);
     assert_eq!(standby.lag()["halted"], false);
 
     // A restore makes the revision of the source jump, so a forced promotion must jump from there.
@@ -170,8 +172,8 @@ fn a_standby_refuses_a_source_that_was_rolled_back() {
         standby.follower = follower(&standby.member, &standby.link, &[]);
         standby.halts("has lost writes");
         assert_fails(&standby.migrate("--promote"), 1, "up to revision 4, and all until 20");
-        assert_eq!(standby.member.must("get a --value-only"), "lost");
-        assert_eq!(code(&standby.member.run(&["get", "c"])), 3);
+        assert_eq!(standby.member.must("get a --value-only --serializable"), "lost");
+        assert_eq!(code(&standby.member.run(&["get", "c", "--serializable"])), 3);
 
         let overwritten = standby.migrate("--overwrite");
         assert_eq!(code(&overwritten), 0, "{}", stderr(&overwritten));
@@ -253,7 +255,7 @@ fn through_an_upgrade_a_standby_follows_and_a_halted_one_stays_halted() {
     let has_next_write = |program, member: &Member| {
         let (_follower, value) = (follow(program, &source, member), source.must("put b next"));
         assert_eq!(code(&source.run(&["put", "a", &value])), 0);
-        until_printed(&value, || member.run(&words("get a --value-only")));
+        until_printed(&value, || member.run(&words("get a --value-only --serializable")));
         until("it has caught up", || (lag(member)["revisions"] == 0).then_some(()));
     };
     let halted = start(old, "halted", "1h");

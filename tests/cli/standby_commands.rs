@@ -72,6 +72,130 @@ fn a_drill_leaves_a_named_source_open_and_refuses_a_primary() {
     assert_fails(&drill(&west, &east, " --yes"), 1, "is a primary");
 }
 
+fn probe(member: &Member) -> u16 {
+    block_on(harness::web::get(member.process.client, "/primary")).status
+}
+
+#[test]
+fn the_commands_that_end_a_drill_do_nothing_in_the_wrong_region() {
+    let (east, west) = pair();
+    west.must("standby promote --drill --yes");
+    east.must("put order paid");
+    assert_eq!([probe(&east), probe(&west)], [200, 503]);
+    for line in ["demote", "reload --yes"] {
+        assert_fails(&standby(&east, Some(&west), line), 1, "is open for a drill");
+    }
+    for line in ["promote --force --yes", "promote --force --dry-run"] {
+        assert_fails(&standby(&west, Some(&east), line), 1, "its source still accepts writes");
+    }
+    for line in ["demote", "reload --yes"] {
+        assert_eq!(code(&standby(&west, Some(&east), line)), 0);
+    }
+    assert_eq!(west.must("get order --serializable --value-only"), "paid");
+}
+
+#[test]
+fn a_drill_becomes_a_failover_only_with_consent() {
+    let (east, west) = pair();
+    west.must("standby promote --drill --yes");
+    // Nothing listens on this port.
+    let force = "standby promote --force --timeout 1s --from 127.0.0.1:1";
+    assert_fails(&west.run(&force.split(' ').collect::<Vec<_>>()), 2, "it keeps the test data");
+    assert_eq!(probe(&west), 503);
+    west.must(&format!("{force} --yes"));
+    let mut copier = Process::start(&mut command(&east, Some(&west), "follow"));
+    block_on(copier.says("has replaced this cluster in a failover"));
+    assert_eq!([probe(&east), probe(&west)], [503, 200]);
+}
+
+#[test]
+fn commands_that_show_keys_work_at_a_standby_and_say_that_they_may_be_old() {
+    let (east, west) = pair();
+    east.must("bench put --keep --sequential --key-prefix many/ --key-space 100 --total 100");
+    assert_eq!(code(&standby(&west, Some(&east), "reload --yes")), 0);
+    for line in ["ls", "ls many/", "export ", "export many/", "export a --rev 2", "history a"] {
+        let [current, old] = [&east, &west].map(|at| at.run(&line.split(' ').collect::<Vec<_>>()));
+        assert_eq!((code(&old), stdout(&old)), (0, stdout(&current)), "{line}");
+        let notes = [&current, &old].map(|output| stderr(output).matches("reads are serializable").count());
+        assert_eq!(notes, [0, 1], "{line}");
+    }
+    let refused = west.run(&["get", "a"]);
+    assert_fails(&refused, 1, "--serializable");
+    assert!(!stderr(&refused).contains("--cut-over"), "{refused:?}");
+    for line in ["get a --serializable", "get --prefix  --count-only", "du", "endpoint health", "status"] {
+        west.must(line);
+    }
+    assert_eq!(code(&standby(&west, Some(&east), "promote")), 0);
+    assert_fails(&east.run(&["ls"]), 1, "was demoted");
+}
+
+#[test]
+fn the_check_of_a_backup_works_at_a_standby() {
+    let ((_east, west), folder) = (pair(), tempfile::tempdir().unwrap());
+    let file = folder.path().join("backup.db").display().to_string();
+    west.must(&format!("snapshot save {file}"));
+    let checked = west.run(&["snapshot", "status", &file, "--compare"]);
+    assert!(stderr(&checked).contains("the same keys at revision 3"), "{checked:?}");
+}
+
+#[test]
+fn a_flag_allows_stale_reads() {
+    for (flags, exit_code) in [(&[][..], 1), (&["--allow-stale-reads"], 3)] {
+        let west = Member::start(&[&["--memory", "--initial-role", "standby"], flags].concat());
+        assert_eq!(code(&west.run(&["get", "a"])), exit_code);
+    }
+}
+
+#[test]
+#[ignore = "slow and weekly upgrade: needs releases"]
+fn through_an_upgrade_nothing_is_recorded_or_refused_below_level_6() {
+    let root = tempfile::tempdir().unwrap();
+    let (old, new) =
+        (harness::releases::version("0.7.0").unpack(root.path()), Path::new(env!("CARGO_BIN_EXE_setstone")));
+    let start = |program: &Path| {
+        let mut serve =
+            harness::command::command(program, &["serve", "--exit-with-stdin", "--initial-role=standby"]);
+        Member::start_as(serve.args(["--level-delay=1h", "--data-dir"]).arg(root.path().join("west")))
+    };
+    let east = Member::start(&["--memory"]);
+    east.must("put a 1");
+    for program in [&*old, new, &*old] {
+        let west = start(program);
+        for (flag, note) in
+            [("--drill", "the drill is not recorded"), ("--force", "the failover is not recorded")]
+        {
+            assert_eq!(code(&standby(&west, Some(&east), "reload --yes")), 0);
+            assert_eq!(west.must("get a --value-only"), "1");
+            let opened = standby(&west, None, &format!("promote {flag} --yes"));
+            assert!(code(&opened) == 0 && stderr(&opened).contains(note), "{opened:?}");
+            assert_eq!(probe(&west), 200);
+            assert_eq!(code(&standby(&west, Some(&east), "demote")), 0);
+        }
+        west.stop();
+    }
+}
+
+#[test]
+#[ignore = "slow and weekly upgrade: needs releases"]
+fn through_an_upgrade_the_commands_of_0_7_0_work_at_level_6_and_record_nothing() {
+    let (root, (east, west)) = (tempfile::tempdir().unwrap(), pair());
+    let (old, file) =
+        (harness::releases::version("0.7.0").unpack(root.path()), root.path().join("backup.db"));
+    west.must(&format!("snapshot save {}", file.display()));
+    for line in [
+        &*format!("snapshot status {} --compare", file.display()),
+        &format!("standby reload --yes --from {}", east.endpoint),
+        "endpoint health",
+        "standby promote --force --yes",
+    ] {
+        let mut command = harness::command::command(&old, &["--endpoints", &west.endpoint]);
+        harness::command::succeeds(command.args(line.split(' ')));
+    }
+    let mut copier = Process::start(&mut command(&east, Some(&west), "follow"));
+    block_on(copier.says("both this cluster and"));
+    assert_eq!([probe(&east), probe(&west)], [200, 200]);
+}
+
 #[test]
 fn force_and_the_way_back_say_what_they_give_up() {
     let (east, west) = pair();
@@ -82,7 +206,7 @@ fn force_and_the_way_back_say_what_they_give_up() {
     assert_fails(
         &standby(&west, None, "promote --force"),
         2,
-        "does not close the source. Confirm it with --yes",
+        "closes it as soon as it reaches this cluster. Confirm it with --yes",
     );
     assert_fails(&west.run(&["put", "early", "1"]), 1, "follows another one");
     let forced = json(&standby(&west, None, "promote --force --yes --json"));
@@ -99,10 +223,10 @@ fn force_and_the_way_back_say_what_they_give_up() {
         stderr(&reloaded).contains("The source lacks at least 1 revision of this cluster"),
         "{reloaded:?}"
     );
-    assert_eq!(east.must("get missed --count-only").trim(), "0");
+    assert_eq!(east.must("get missed --count-only --serializable").trim(), "0");
 
     // A drill, after which the other cluster's promotion is the older one.
-    assert_eq!(code(&standby(&east, None, "promote --force --yes")), 0);
+    assert_eq!(code(&standby(&east, None, "promote --drill --yes")), 0);
     east.must("put drill 1");
     east.must("put drill 2");
     assert_eq!(code(&standby(&east, Some(&west), "demote")), 0);
@@ -114,7 +238,7 @@ fn an_empty_source_replaces_the_last_copy_only_with_consent() {
     let ((_, west), empty) = (pair(), Member::start(&["--memory"]));
     let loss = "2 keys at revision 3. Its source has 0 keys at revision 1";
     assert_fails(&standby(&west, Some(&empty), "reload"), 2, loss);
-    assert_eq!(west.must("get a --value-only"), "1");
+    assert_eq!(west.must("get a --value-only --serializable"), "1");
 }
 
 #[test]

@@ -58,7 +58,8 @@ impl Region {
         std::fs::write(&password, "pw").unwrap();
         let flags = [
             &["--initial-role", role, "--bcrypt-cost=4", "--root-password-file", &password][..],
-            &["--backup-to", &folder.path, "--backup-changes"],
+            // The last check reads both regions.
+            &["--backup-to", &folder.path, "--backup-changes", "--allow-stale-reads"],
         ];
         let (pods, client) = pods(Path::new(&folder.beside("run")), &flags.concat(), &as_root()).await;
         link.lead_to(pods.endpoints().pods[0].strip_prefix("http://"));
@@ -271,7 +272,7 @@ impl<'a> Certified<'a> {
     /// Writes a value to the source, and waits until this member has it.
     fn receives(&self, source: &Self, value: &str) {
         succeeds(&mut source.as_root(&format!("put key {value}")));
-        until_printed(value, || run(&mut self.as_root("get key --value-only")));
+        until_printed(value, || run(&mut self.as_root("get key --value-only --serializable")));
     }
 }
 

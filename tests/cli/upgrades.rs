@@ -187,7 +187,7 @@ fn follow_in_every_mix(release: Release) {
             let _follower = Process::start(&mut command(follower, &line));
             let value = source.must("put b next");
             assert_eq!(code(&source.run(&["put", "a", &value])), 0);
-            until_printed(&value, || standby.run(&["get", "a", "--value-only"]));
+            until_printed(&value, || standby.run(&["get", "a", "--value-only", "--serializable"]));
         }
     }
 }

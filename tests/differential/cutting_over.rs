@@ -116,6 +116,20 @@ impl Sides {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: needs etcd"]
+async fn a_cut_over_leaves_an_etcd_open_only_on_request() {
+    let sides = Sides::start(&etcd_directory()).await;
+    for arguments in [&["--cut-over"][..], &["--cut-over", "--check"]] {
+        let text = sides.migrate(arguments).ends(1, "--stop-writes").await;
+        assert!(text.contains("--leave-source-open"), "{text}");
+    }
+    assert_eq!(sides.ours.following().await.unwrap().header.revision, 1, "it has loaded the etcd");
+    sides.migrate(&["--cut-over", "--leave-source-open"]).ends(0, "Both stores are equal").await;
+    assert_eq!(sides.writable().await, (true, true));
+    sides.node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: needs etcd"]
 async fn a_signal_unblocks_the_etcd() {
     let sides = Sides::start(&etcd_directory()).await;
     for (signal, name) in [(Signal::INT, "SIGINT"), (Signal::TERM, "SIGTERM"), (Signal::HUP, "SIGHUP")] {
@@ -218,7 +232,8 @@ async fn a_cluster_keeps_its_root_only_if_the_etcd_has_no_authentication() {
         } else {
             sides.theirs.role_add("needs another snapshot").await.unwrap();
         }
-        let arguments = ["--user", "root:ours", "--from-user", "root:theirs", "--cut-over"];
+        let arguments =
+            ["--user", "root:ours", "--from-user", "root:theirs", "--cut-over", "--leave-source-open"];
         sides.migrate(&arguments).ends(0, "Both stores are equal").await;
         for (user, is_known) in [
             (None, false),

@@ -233,7 +233,7 @@ pub async fn move_with_users(etcd: SocketAddr, setstone: SocketAddr) {
     theirs.role_add("root").await.unwrap();
     theirs.user_grant_role("root", "root").await.unwrap();
     theirs.auth_enable().await.unwrap();
-    let arguments = ["--from", &from, "--from-user", "root:secret", "--cut-over"];
+    let arguments = ["--from", &from, "--from-user", "root:secret", "--cut-over", "--leave-source-open"];
     Migrate::start(&to, &arguments).ends(0, "Both stores are equal").await;
     let root = Credentials::new("root", "secret");
     let options = Options { credentials: Some(root), ..Options::default() };

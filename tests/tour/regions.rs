@@ -5,7 +5,7 @@ use std::path::Path;
 use harness::command::{assert_fails, run_async};
 use harness::waiting::until;
 use harness::{Member, Process};
-use setstone::client::{Kv, Remote};
+use setstone::client::{Client, Consistency, KeyValue, Kv, Range, Remote};
 
 use crate::load::Load;
 use crate::support::{ClientPort as _, setstone};
@@ -33,7 +33,14 @@ impl Region {
     /// Writes a key, and waits until the standby has it.
     async fn replicates(&self, key: &str, standby: &Self) {
         must(&["--endpoints", &self.endpoint, "put", key, "1"]).await;
-        until(&format!("the standby has {key}"), async || standby.store.get(key).await.ok()?).await;
+        let has_key = async || standby.copy().await?.into_iter().find(|pair| pair.key == key);
+        until(&format!("the standby has {key}"), has_key).await;
+    }
+
+    /// Returns all keys of a standby.
+    async fn copy(&self) -> Option<Vec<KeyValue>> {
+        let all = Range { key: "\0".into(), range_end: "\0".into(), ..Range::default() };
+        Some(Client::get(&self.store, all, Consistency::Serializable).await.ok()?.value.kvs)
     }
 
     async fn refuses_writes(&self, why: &str) {
@@ -65,7 +72,7 @@ async fn a_switchover_keeps_every_write_and_closes_the_old_primary() {
     west.replicates("after", &east).await;
     east.refuses_writes("follows another one").await;
     let pairs = west.store.get_prefix("").await.unwrap();
-    assert_eq!(east.store.get_prefix("").await.unwrap(), pairs);
+    assert_eq!(east.copy().await.unwrap(), pairs);
     let others: Vec<_> =
         pairs.iter().map(|pair| &pair.key).filter(|key| !key.starts_with(b"load/")).collect();
     assert_eq!(others, ["after", "before"]);

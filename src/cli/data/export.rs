@@ -6,12 +6,13 @@ use clap::Args;
 use serde_json::Map;
 
 use super::prefix_read;
+use super::reader::Reader;
 use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::printing::output::counted;
 use crate::cli::printing::progress::Working;
 use crate::cli::printing::text::{Encoding, write_json};
-use crate::client::{Client as _, Consistency, Range};
+use crate::client::Range;
 
 /// Last line of an export that has failed. A pipe loses the exit code, but `import` refuses this line.
 const INCOMPLETE: &str = r#"{"incomplete":"the export has failed"}"#;
@@ -54,16 +55,17 @@ pub(in crate::cli) async fn run(
 async fn export(arguments: &Arguments, global: &Global, out: &mut dyn Write) -> Result<String, Failure> {
     let encoding = Encoding::from_flag(arguments.hex);
     let mut range = prefix_read::range(&encoding.decode(&arguments.prefix)?, arguments.rev);
-    let client = global.client()?;
+    let mut reader = Reader::new(global)?;
     let working = Working::on("exporting the keys");
     let mut out = working.above(out);
-    // A range without keys has no page that tells its revision.
+    // A range without keys has no page that tells its revision. This read also finds out whether the cluster is a standby.
+    let probe = Range { key: range.key.clone(), keys_only: true, ..Range::default() };
+    let newest = reader.get(probe).await?.header.revision;
     if range.revision == 0 {
-        let probe = Range { key: range.key.clone(), keys_only: true, ..Range::default() };
-        range.revision = client.get(probe, Consistency::Linearizable).await?.header.revision;
+        range.revision = newest;
     }
     let (revision, mut exported, mut skipped) = (range.revision, 0, 0);
-    let mut pages = client.pages(range);
+    let mut pages = reader.pages(range)?;
     while let Some(page) = pages.next().await {
         let mut lines = Vec::new();
         for kv in page.map_err(|error| prefix_read::failure(error, revision, exported))?.kvs {

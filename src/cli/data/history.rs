@@ -10,13 +10,12 @@ use clap::Args;
 use serde_json::{Value, json};
 use similar::TextDiff;
 
+use super::reader::Reader;
 use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::printing::output;
 use crate::cli::printing::text::{self, Encoding};
-use crate::client::{
-    Client, Consistency, EventKind, KeyValue, Range, Refusal, Remote, Watch, Watched, watch_now,
-};
+use crate::client::{EventKind, KeyValue, Range, Refusal, Watch, Watched, watch_now};
 use crate::core::error::{Error, ErrorKind};
 
 /// Time between two questions whether the watch has delivered all.
@@ -97,14 +96,14 @@ impl Changes<'_> {
     /// Reads the changes from the revision `from` on. Returns the compacted revision if that is above.
     async fn read(
         &mut self,
-        client: &Remote,
+        reader: &mut Reader,
         key: &Bytes,
         from: i64,
         patience: Duration,
     ) -> Result<Option<i64>, Error> {
         self.kept.clear();
         let range = Range { key: key.clone(), revision: from, ..Range::default() };
-        let until = match client.get(range, Consistency::Linearizable).await {
+        let until = match reader.get(range).await {
             Ok(answer) => {
                 answer.value.kvs.iter().for_each(|pair| self.add(pair));
                 answer.header.revision
@@ -114,7 +113,7 @@ impl Changes<'_> {
             Err(error) => return Err(error),
         };
         let mut watcher =
-            watch_now(client, Watch { key: key.clone(), start_revision: from, ..Watch::default() });
+            watch_now(&reader.client, Watch { key: key.clone(), start_revision: from, ..Watch::default() });
         let mut deadline = tokio::time::Instant::now() + patience;
         while tokio::time::Instant::now() < deadline {
             watcher.ask_progress();
@@ -146,10 +145,11 @@ pub(in crate::cli) async fn run(
     global: &Global,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
-    let (client, key) = (global.client()?, Encoding::from_flag(arguments.hex).decode(&arguments.key)?);
+    let (mut reader, key) =
+        (Reader::new(global)?, Encoding::from_flag(arguments.hex).decode(&arguments.key)?);
     let (mut changes, mut from) = (Changes { arguments, kept: VecDeque::new() }, 1);
     for _ in 0..ATTEMPTS {
-        if let Some(compacted) = changes.read(&client, &key, from, global.timeout).await? {
+        if let Some(compacted) = changes.read(&mut reader, &key, from, global.timeout).await? {
             from = compacted;
             continue;
         }

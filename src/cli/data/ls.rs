@@ -7,12 +7,13 @@ use clap::Args;
 use serde_json::Map;
 
 use super::prefix_read;
+use super::reader::Reader;
 use crate::cli::Global;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::printing::progress::Working;
 use crate::cli::printing::text::{Encoding, write_json};
 use crate::cli::printing::write_out::Format;
-use crate::client::{Client as _, Consistency, KeyValue, Range, prefix_end};
+use crate::client::{KeyValue, Range, prefix_end};
 
 /// Number of keys that a call asks for, per entry of the page before it. Pages grow among keys and small folders,
 /// and shrink in a large folder.
@@ -103,7 +104,7 @@ pub(in crate::cli) async fn run(
         prefix: encoding.decode(arguments.prefix.as_deref().unwrap_or_default())?,
         separator: separator.unwrap_or(Bytes::from_static(b"/")),
     };
-    let client = global.client()?;
+    let mut reader = Reader::new(global)?;
     let working = Working::on("listing the keys");
     let mut out = working.above(out);
     let mut range =
@@ -111,7 +112,7 @@ pub(in crate::cli) async fn run(
     let mut listed = 0;
     let mut all_keys = None;
     loop {
-        let answer = client.get(range.clone(), Consistency::Linearizable).await;
+        let answer = reader.get(range.clone()).await;
         let answer = answer.map_err(|error| prefix_read::failure(error, range.revision, listed))?;
         if range.revision == 0 {
             range.revision = answer.header.revision;

@@ -1,6 +1,7 @@
 //! The commands that read and write data.
 //!
 //! * `get`, `put`, `del`: keys
+//! * `reader`: reads that also work at a standby
 //! * `prefix_read`, `ls`, `export`: one level of a prefix, and all of its keys as text
 //! * `txn_script`, `txn`: transactions
 //! * `watch`, `watch_lines`: watches, from arguments and from standard input
@@ -22,6 +23,7 @@ pub(super) mod lock_guard;
 pub(super) mod ls;
 mod prefix_read;
 pub(super) mod put;
+mod reader;
 pub(super) mod txn;
 pub(crate) mod txn_script;
 pub(super) mod watch;

@@ -43,7 +43,8 @@ enum Command {
     /// Run the copier, which copies every change of the source into this cluster
     #[command(after_help = "\
 The copier runs until it gets a signal, and tries again after every error. Run one in each region. At the primary, it
-only watches the standby until a switchover. With --json, each line of its log is an object on standard output.
+watches the standby until a switchover, and closes its own cluster if `promote --force` has replaced that. With --json,
+each line of its log is an object on standard output.
 
 Example:
   setstone --endpoints west:2379 standby follow --from east:2379")]
@@ -57,7 +58,7 @@ Examples:
   setstone --endpoints west:2379 standby promote --from east:2379 --force --dry-run
   setstone --endpoints west:2379 standby promote --drill")]
     Promote(Promote),
-    /// Close this primary, because the source is a primary too
+    /// Close this cluster after a drill, or because the source is a primary too
     #[command(after_help = "\
 The cluster then serves no keys. It keeps its data until `setstone standby reload`.
 
@@ -99,10 +100,12 @@ struct Promote {
     /// Client addresses of the source, separated by commas
     #[arg(long, value_name = "LIST", env = "SETSTONE_FROM", required_unless_present_any = ["force", "drill"])]
     from: Option<String>,
-    /// If the source is lost, or without --from, give up the writes that this cluster lacks. Fence the source first
+    /// If the source is lost, or without --from, give up the writes that this cluster lacks. Fence the source first. Its
+    /// copier closes it when it returns. In a drill, this makes the drill a failover, unless the source accepts writes
     #[arg(long)]
     force: bool,
-    /// Open this standby for a test, and leave the source alone. Ignores --from, and refuses a primary
+    /// Open this standby for a test, and leave the source alone. The cluster fails /primary, and is no source. Ignores
+    /// --from, and refuses a primary
     #[arg(long, conflicts_with_all = ["force", "ignore_leases"])]
     drill: bool,
     #[command(flatten)]
@@ -142,7 +145,7 @@ pub(super) async fn run(
             (
                 it.from.as_deref().filter(|_| !it.drill),
                 &it.login,
-                CutOver { stops_writes: true, ignores_leases: it.ignore_leases, limit },
+                CutOver { stops_writes: true, leaves_open: false, ignores_leases: it.ignore_leases, limit },
             )
         }
     };
@@ -182,7 +185,7 @@ async fn act(command: &Command, old: Option<&Old>, actions: &mut Actions) -> Res
         (Command::Promote(it), _) if it.drill => {
             // A switchover may have happened while the question was open.
             losses::of_drill(&mut actions.to).await?;
-            Box::pin(actions.promote(None, true)).await
+            Ok(Box::pin(actions.drill()).await?)
         }
         (Command::Promote(it), _) => Box::pin(actions.promote(old, it.force)).await,
         (Command::Follow(_), Some(old)) => {

@@ -63,6 +63,8 @@ pub(super) struct Context {
     pub(super) compacts_near_quota: bool,
     /// Whether the admin port is etcd's metrics port.
     pub(super) replaces_etcd: bool,
+    /// Whether a standby answers linearizable reads.
+    pub(super) allows_stale_reads: bool,
     /// Limits for the messages of clients, which follow from `requests`.
     pub(super) inbound: Inbound,
     /// Client addresses, with their limits on all client ports together.

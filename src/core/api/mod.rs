@@ -166,6 +166,7 @@ impl Api {
             started: tokio::time::Instant::now(),
             compacts_near_quota: config.compact_near_quota,
             replaces_etcd: config.replaces_etcd,
+            allows_stale_reads: config.allows_stale_reads,
             inbound: Inbound::new(config.requests.request_bytes),
             addresses,
             dismissal,

@@ -38,6 +38,8 @@ pub(crate) const STANDBY_SAMPLES: usize = 3_600;
 pub(crate) const STANDBY_PAUSE: Duration = Duration::from_secs(15);
 /// Time for which a forced promotion waits for the revision of the source before it asks the operator. Clients wait too.
 pub(crate) const STANDBY_GLANCE: Duration = Duration::from_secs(2);
+/// Number of turns in which a command tries a change of the role. A copier ends two when it enlists and loads a cluster.
+pub(crate) const STANDBY_TURNS: usize = 5;
 /// Time for which the copier of a primary may fail to see its standby before that is a problem. It is the lag that a
 /// standby may have, so a restart of either region gets the same patience.
 pub(crate) const STANDBY_UNCONFIRMED: Duration =

@@ -86,6 +86,8 @@ codes! {
     RetentionIgnored "retention_ignored" Warning Cluster "correct --backup-keep-for";
     Demoted "demoted" Warning Cluster
         "run `setstone standby follow --from PRIMARY` at this cluster. If the promotion was interrupted, repeat it";
+    Drill "drill" Warning Cluster
+        "to end the drill, run `setstone standby demote --from PRIMARY` and `setstone standby reload --from PRIMARY` at this cluster";
     CannotFollow "cannot_follow" Warning Cluster "correct this, or stop this cluster's copier (`setstone standby follow`)";
     StandbyLags "standby_lags" Warning Cluster "check that the copier (`setstone standby follow` or `setstone migrate`) runs, and read its log";
     StandbyFull "standby_full" Warning Member

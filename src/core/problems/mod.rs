@@ -207,7 +207,13 @@ fn of_role(status: &MemberStatus) -> Vec<Problem> {
     let obstacle = status.obstacle.as_ref().filter(|_| !is_halted).map(|obstacle| {
         if obstacle.two_primaries { Code::TwoPrimaries } else { Code::CannotFollow }.at("", &obstacle.text)
     });
-    obstacle.into_iter().chain(demoted.or_else(|| of_lag(status.lag?, status.source_demoted))).collect()
+    let drill = (status.role.as_deref() == Some("drill"))
+        .then(|| Code::Drill.at("", "the cluster is open for a drill, and copies nothing from the primary"));
+    drill
+        .into_iter()
+        .chain(obstacle)
+        .chain(demoted.or_else(|| of_lag(status.lag?, status.source_demoted)))
+        .collect()
 }
 
 fn of_lag(lag: Lag, is_source_demoted: bool) -> Option<Problem> {

@@ -42,6 +42,7 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("standby_halted", json!({ "lag": { "seconds": 0, "halted": true } })),
         ("demoted", json!({ "lag": { "halted": true }, "primary": "" })),
         ("standby_full", json!({ "standbyFull": { "seconds": 10 } })),
+        ("drill", json!({ "role": "drill" })),
         ("cannot_follow", json!({ "obstacle": {} })),
         ("", json!({ "sourceDemoted": true, "lag": { "seconds": 30, "revisions": 0 } })),
         ("no_primary", json!({ "sourceDemoted": true, "lag": { "seconds": 31, "revisions": 0 } })),

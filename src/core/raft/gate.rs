@@ -330,6 +330,10 @@ impl Store for Gate {
         self.consensus().is_some_and(Store::is_demoted)
     }
 
+    fn follows(&self) -> bool {
+        self.consensus().is_some_and(Store::follows)
+    }
+
     fn change_role(&self, by: Principal, turn: u64, change: RoleChange) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move { self.serving()?.change_role(by, turn, change).await })
     }

@@ -451,6 +451,10 @@ impl Store for Consensus {
         self.machine().is_demoted()
     }
 
+    fn follows(&self) -> bool {
+        self.machine().follows()
+    }
+
     fn change_role(&self, by: Principal, turn: u64, change: RoleChange) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(self.propose_role(by, turn, change))
     }

@@ -222,6 +222,10 @@ pub(crate) trait Store: Send + Sync + 'static {
     fn role(&self) -> BoxFuture<'_, Result<Option<RoleState>, Error>>;
     /// Whether the cluster is demoted in the local state, cheap enough for every request.
     fn is_demoted(&self) -> bool;
+    /// Whether the store follows another one in the local state, cheap enough for every request.
+    fn follows(&self) -> bool {
+        false
+    }
     /// Proposes a change for one turn of a cluster that has a role. Only [`Store::role`] tells whether it had an effect.
     fn change_role(&self, by: Principal, turn: u64, change: RoleChange) -> BoxFuture<'_, Result<(), Error>>;
     /// Opens a feed, which ends when the user `by` changes. Has no time limit, because it may first read all keys.

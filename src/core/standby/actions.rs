@@ -6,7 +6,6 @@ use futures::FutureExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::copier;
 use super::etcd::cut_over::{CutOver, Moved};
 use super::etcd::mover::Mover;
 use super::feed::delivery;
@@ -16,11 +15,12 @@ use super::sides::old::{Kind, Old};
 use super::sides::progress::Progress;
 use super::sides::target::Target;
 use super::sides::{load, roles, verdict};
+use super::{copier, forced};
 use crate::client::Refusal;
 use crate::core::backups::folder::names::time;
 use crate::core::error::Error;
 use crate::core::limits;
-use crate::core::mvcc::role::{NO_SOURCE, RoleChange, describe};
+use crate::core::mvcc::role::{NO_SOURCE, Purpose, RoleChange, describe};
 use crate::core::proto::standby::RoleState;
 
 const OPEN_A_COPY: &str = "To open the cluster as a copy beside the source, let `setstone migrate --from SOURCE` catch \
@@ -91,7 +91,13 @@ impl Actions {
 
     /// Follows until another process opens the cluster. There is nothing to put in order, so a signal ends the process.
     pub(crate) async fn follow(&mut self, old: &Old) -> Result<Done, Error> {
-        if let Some(mut mover) = self.mover(old).await? {
+        let mover = self.mover(old).await?;
+        self.to.check_takes_a_snapshot().await?;
+        // A standby stays one, even if this command stands in for its copier.
+        if self.to.state().await?.value.source.is_none() || old.probe().await?.0 == Kind::Etcd {
+            self.to.mark_move_target(true).await?;
+        }
+        if let Some(mut mover) = mover {
             return mover.retry(Duration::MAX, Mover::follow_to_the_end).await.map(Done::by_another);
         }
         load::enlist(&mut self.to, &self.progress).await?;
@@ -120,6 +126,7 @@ impl Actions {
 
     /// Tries what a clean promotion needs.
     pub(crate) async fn check_promotion(&mut self, old: Option<&Old>) -> Result<Done, Error> {
+        self.to.call(roles::read_if_any).await?.as_ref().map_or(Ok(()), verdict::check_promoted)?;
         let old = self.to.state().await?.value.source.and(old).ok_or_else(follows_none)?;
         let mover = self.mover(old).await?;
         self.check_with(old, mover, "promotion").await
@@ -161,9 +168,17 @@ impl Actions {
         }
     }
 
-    /// Returns whether `--cut-over` only copies a Setstone cluster. Refuses it where it could also mean a promotion.
+    /// Returns whether `--cut-over` only copies a Setstone cluster. Refuses it where it does not say what becomes of the
+    /// source.
     async fn is_copy(&mut self, old: &Old) -> Result<bool, Error> {
         let (kind, theirs) = old.probe().await?;
+        verdict::check_no_drill(&theirs)?;
+        if kind == Kind::Etcd && !self.cut_over.stops_writes && !self.cut_over.leaves_open {
+            return Err(Error::Invalid(
+                "--cut-over alone would leave the etcd writable, and later writes to it would be lost; nothing was \
+                 changed. Add --stop-writes to block the etcd, or --leave-source-open if its clients have stopped or \
+                 you want a copy".into()));
+        }
         if self.cut_over.stops_writes || kind == Kind::Etcd {
             return Ok(false);
         }
@@ -210,12 +225,14 @@ impl Actions {
     async fn cut_over(&mut self, old: &Old, mends: bool) -> Result<Done, Failure> {
         let Some(mut mover) = self.mover(old).await? else {
             let (theirs, ours) = (old.role().await?, self.to.role().await?);
+            verdict::check_promoted(&ours)?;
             if let Some(done) = Done::of_promotion(&ours).filter(|_| ours.predecessor() == theirs.cluster) {
                 return check_closed(old, &self.progress, ours.cluster).await.map(|()| done);
             }
             load::enlist(&mut self.to, &self.progress).await?;
             let mut switchover = Switchover::new(old, self.to.clone(), &self.progress);
             let opened = Box::pin(switchover.run(self.cut_over.limit, (self.interrupt)()?)).await?;
+            verdict::check_promoted(&opened)?;
             let revision = opened.promotion.ok_or_else(was_replaced)?.revision;
             // Another command may have opened the cluster, and left the source alone.
             if !switchover.has_closed_source(&opened) {
@@ -237,6 +254,16 @@ impl Actions {
     /// Cuts over if the source is sound. Otherwise opens the cluster if `is_forced`.
     pub(crate) async fn promote(&mut self, old: Option<&Old>, is_forced: bool) -> Result<Done, Failure> {
         let role = self.to.call(roles::read_if_any).await?;
+        if let Some(ours) = role.as_ref().filter(|ours| is_forced && ours.has_drill_data()) {
+            forced::check_source_is_gone(ours, old).await?;
+            if ours.is_drill() {
+                let now = forced::keep_drill(&mut self.to, ours).await?;
+                let done = Done::of_promotion(&now).ok_or_else(was_replaced)?;
+                let text = "The drill is a failover now. This cluster is the primary, and keeps the writes of the drill";
+                return Ok(Done { text: text.into(), ..done });
+            }
+        }
+        role.as_ref().map_or(Ok(()), verdict::check_promoted)?;
         if let Some(ours) = &role
             && let Some(done) = Done::of_promotion(ours)
         {
@@ -250,9 +277,7 @@ impl Actions {
             }
             return Ok(done);
         }
-        // An earlier drill has used revisions too.
-        let mut used =
-            role.as_ref().and_then(|ours| ours.promotion).map_or(0, |promotion| promotion.revision);
+        let mut used = last_promotion(role.as_ref());
         let interrupt = (self.interrupt)()?;
         if role.is_none_or(|role| role.is_primary()) {
             Last::of(&mut self.to).await?;
@@ -271,10 +296,23 @@ impl Actions {
             self.check_force(failed, theirs.as_ref(), is_forced).await?;
             used = theirs.map_or(used, |theirs| theirs.revision.max(used));
         }
+        Ok(self.open_by_force(used, Purpose::Failover).await?)
+    }
+
+    /// Opens a standby for a test, and never contacts its source.
+    pub(crate) async fn drill(&mut self) -> Result<Done, Error> {
+        let used = last_promotion(self.to.call(roles::read_if_any).await?.as_ref());
+        let mut done = self.open_by_force(used, Purpose::Drill).await?;
+        done.text += ". To end the drill, run `setstone standby demote` and `setstone standby reload` here";
+        Ok(done)
+    }
+
+    /// Opens the cluster far above its own revision, and above `used`.
+    async fn open_by_force(&mut self, used: i64, purpose: Purpose) -> Result<Done, Error> {
         let last = Last::of(&mut self.to).await?;
         // A source that claims an absurd revision must not keep the cluster closed.
         let used = used.clamp(last.revision, last.revision + limits::STANDBY_LONGEST_JUMP / 2);
-        let revision = force(&self.to, used).await?;
+        let revision = forced::open(&mut self.to, used, purpose, &self.progress).await?;
         self.to.remove_notes().await;
         let stored = self.to.role().await.ok().as_ref().and_then(Done::of_promotion);
         Ok(stored.unwrap_or_else(|| last.forced(revision)))
@@ -297,8 +335,9 @@ impl Actions {
         let is_own = |theirs: &RoleState| {
             [theirs.cluster, theirs.predecessor(), NO_SOURCE].map(Some).contains(&state.value.source)
         };
-        let is_sound =
-            theirs.is_some_and(|it| it.is_writable() && is_own(it)) && !found.is_halted && !found.is_foreign;
+        let is_sound = theirs.is_some_and(|it| it.is_writable() && !it.is_drill() && is_own(it))
+            && !found.is_halted
+            && !found.is_foreign;
         let has_primary = theirs.is_some_and(|it| !it.is_primary());
         let why = failed.text(&self.progress);
         let text = match (is_forced, is_sound) {
@@ -331,6 +370,7 @@ impl Actions {
         };
         let ((_, theirs), address) = (old.probe().await?, roles::address(old.remote()));
         verdict::check_distinct(ours.cluster, theirs.cluster)?;
+        verdict::check_no_drill(&theirs)?;
         if !theirs.is_writable() {
             return refuse(
                 "the cluster at --from accepts no writes. To make it the primary, run `setstone standby promote` there",
@@ -385,6 +425,11 @@ async fn check_closed(old: &Old, progress: &Progress, cluster: u64) -> Result<()
     verdict::check_closed(cluster, &theirs).map_err(Failure::from)
 }
 
+/// Returns the revision of the last promotion; 0 without one. An earlier drill has used the revisions from there on.
+fn last_promotion(ours: Option<&RoleState>) -> i64 {
+    ours.and_then(|ours| ours.promotion).map_or(0, |promotion| promotion.revision)
+}
+
 fn follows_none() -> Error {
     Error::Invalid("the cluster follows no other store; nothing was changed".into())
 }
@@ -411,7 +456,7 @@ impl Last {
         Ok(Self::new(revision, seconds))
     }
 
-    fn new(revision: i64, seconds: Option<i64>) -> Self {
+    pub(super) fn new(revision: i64, seconds: Option<i64>) -> Self {
         Self { revision, time: seconds.map(|seconds| time(seconds.unsigned_abs().saturating_mul(1_000))) }
     }
 
@@ -429,21 +474,5 @@ impl Last {
     pub(super) fn text(&self) -> String {
         let time = self.time.as_deref().unwrap_or("an unknown time");
         format!("the writes of its source up to revision {}, and all until {time}", self.revision)
-    }
-}
-
-/// Opens the cluster far above the revision `used`, the highest one that is known of either side. Returns its revision.
-async fn force(to: &Target, used: i64) -> Result<i64, Error> {
-    let least = used.saturating_add(limits::STANDBY_JUMP);
-    match to.remote().open_for_writes(-least).await {
-        Ok(answer) if answer.header.revision >= least => Ok(answer.header.revision),
-        Ok(answer) => Err(Error::Invalid(format!(
-            "another command has opened the cluster without a jump; it is at revision {}",
-            answer.header.revision
-        ))),
-        Err(error) if error.is_remote_refusal(Refusal::NotContinued) => Err(Error::Invalid(
-            "the cluster did not open. Upgrade its members if they are older than this command, and try again".into(),
-        )),
-        Err(error) => Err(error),
     }
 }

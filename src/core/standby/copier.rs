@@ -1,6 +1,7 @@
 //! The copier: follows without an end, through every change of the roles (`docs/design/standby.md`).
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
@@ -23,6 +24,7 @@ use crate::core::proto::standby::RoleState;
 pub(crate) async fn agree(old: &Old, to: &mut Target, progress: &Progress) -> Result<Kind, Error> {
     let (kind, theirs) = old.probe().await?;
     verdict::check_distinct(to.state().await?.header.cluster.0, theirs.cluster)?;
+    verdict::check_no_drill(&theirs)?;
     let side = match kind {
         Kind::WithoutRole => "the source",
         Kind::WithRole if to.call(roles::read_if_any).await?.is_none() => "this cluster",
@@ -44,6 +46,8 @@ enum Rest {
     Unconfirmed(String),
     /// Both accept writes.
     TwoPrimaries(String),
+    /// The copier has closed the cluster, as this text says.
+    Closed(String),
     /// Both have reached level 5.
     Upgraded,
 }
@@ -77,8 +81,8 @@ pub(crate) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infa
     let mut unconfirmed_since = None;
     loop {
         let started = Instant::now();
-        let before = to.role().await.ok();
-        let rest = Box::pin(follow(old, to, &mut seen, progress)).await;
+        let before = to.call(roles::read_with_ancestors).await;
+        let rest = Box::pin(follow(old, to, before.as_ref().ok(), &mut seen, progress)).await;
         let since = unconfirmed_since.take();
         let (text, two_primaries) = match rest {
             Ok(Rest::Unconfirmed(text)) => {
@@ -87,7 +91,7 @@ pub(crate) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infa
                 (text, (has_reported || lasted >= limits::STANDBY_UNCONFIRMED).then_some(false))
             }
             Ok(Rest::Upgraded) => continue,
-            Ok(Rest::Primary(text)) => (text, None),
+            Ok(Rest::Primary(text) | Rest::Closed(text)) => (text, None),
             Ok(Rest::TwoPrimaries(text)) => (text, Some(true)),
             // The lag tells of these.
             Err(error) if may_pass(&error) => (Failure::from(error).text(progress), None),
@@ -99,7 +103,7 @@ pub(crate) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infa
             text: text.clone(),
         });
         let is_obstacle = obstacle.is_some();
-        if let Some(before) = before.as_ref().filter(|_| is_obstacle || has_reported) {
+        if let Some(before) = before.as_ref().ok().filter(|_| is_obstacle || has_reported) {
             // It has no effect if the role has changed meanwhile. After an error, the next round repeats it.
             has_reported = to.change(before, RoleChange::Report(obstacle)).await.is_err() || is_obstacle;
         }
@@ -108,30 +112,94 @@ pub(crate) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infa
         }
         pause = if text == said { (pause * 2).min(limits::STANDBY_PAUSE) } else { PAUSE };
         said = text;
-        let _ = timeout(pause, next_turn(to, before)).await;
+        let _ = timeout(pause, Box::pin(next_change(old, to, before))).await;
+    }
+}
+
+/// Waits for a reason to look again. An old primary loses every write that it accepts during a pause.
+async fn next_change(old: &Old, to: &mut Target, known: Result<RoleState, Error>) {
+    match known {
+        Ok(known) => tokio::select! {
+            () = next_turn(to, &known) => {}
+            () = failover(old, &known), if known.is_primary() => {}
+        },
+        Err(error) if may_pass(&error) => {
+            sleep(limits::STANDBY_LOOK).await;
+            while to.role().await.is_err_and(|error| may_pass(&error)) {
+                sleep(limits::STANDBY_LOOK).await;
+            }
+        }
+        Err(_) => pending().await,
     }
 }
 
 /// Waits until the cluster has left the turn of `known`.
-async fn next_turn(to: &mut Target, known: Option<RoleState>) {
-    let Some(known) = known else { return std::future::pending().await };
+async fn next_turn(to: &mut Target, known: &RoleState) {
     while !to.role().await.is_ok_and(|now| now.turn != known.turn) {
         sleep(limits::STANDBY_LOOK).await;
     }
 }
 
-async fn follow(old: &Old, to: &mut Target, seen: &mut Seen, progress: &Progress) -> Result<Rest, Error> {
+/// Waits until a failover of the other cluster has replaced the primary `ours`.
+async fn failover(old: &Old, ours: &RoleState) {
+    loop {
+        sleep(limits::STANDBY_LOOK).await;
+        match old.role().await {
+            Ok(theirs) if verdict::is_replaced(ours, &theirs) => return,
+            // A wrong password is not tried each second.
+            Err(error) if !may_pass(&error) => pending().await,
+            Ok(_) | Err(_) => {}
+        }
+    }
+}
+
+/// Closes the primary `ours`, which a failover of `theirs` has replaced. It halts, so only a reload discards its data.
+async fn close(old: &Old, to: &mut Target, ours: &RoleState, theirs: &RoleState) -> Result<Rest, Error> {
+    let address = roles::address(old.remote());
+    let primary = describe(theirs.cluster, &address);
+    let now = to.change(ours, RoleChange::Demote { primary: theirs.cluster, address, halts: true }).await?;
+    if !now.is_demoted_for(theirs.cluster) {
+        return Err(Error::NotServing("another process has changed the cluster".into()));
+    }
+    Ok(Rest::Closed(format!(
+        "{primary} has replaced this cluster in a failover, so this one is closed at revision {}, and keeps its data",
+        now.revision
+    )))
+}
+
+/// Follows, or looks at the source of a primary. `ours` is the role of the cluster, if it is known.
+async fn follow(
+    old: &Old,
+    to: &mut Target,
+    ours: Option<&RoleState>,
+    seen: &mut Seen,
+    progress: &Progress,
+) -> Result<Rest, Error> {
+    if ours.is_some_and(RoleState::is_drill) {
+        return Ok(Rest::Primary(
+            "the cluster is open for a drill; it follows again after a demotion and a reload".into(),
+        ));
+    }
     let state = to.state().await?;
     let cluster = state.header.cluster;
     if state.value.source.is_none() {
         let was_promoted = seen.opened == Some(cluster)
             || to.call(roles::read_if_any).await?.is_some_and(|ours| ours.turn > 0);
-        if let Some(rest) =
-            of_primary(old, (cluster.0, state.header.revision), was_promoted, seen, progress).await?
+        // A long --timeout must not let the last report expire.
+        let answer = timeout(limits::STANDBY_PAUSE, old.probe()).await.ok().map(|probe| Ok(probe?.1));
+        if let (Some(ours), Some(Ok(theirs))) = (ours, &answer)
+            && verdict::is_replaced(ours, theirs)
         {
+            return close(old, to, ours, theirs).await;
+        }
+        let own = (cluster.0, state.header.revision);
+        if let Some(rest) = of_primary(old, own, answer, was_promoted, seen, progress)? {
             return Ok(rest);
         }
         load::enlist(to, progress).await?;
+    }
+    if ours.is_none_or(|ours| ours.move_target) {
+        to.mark_move_target(false).await?;
     }
     let kind = agree(old, to, progress).await?;
     let revision = if kind == Kind::WithRole {
@@ -147,10 +215,12 @@ async fn follow(old: &Old, to: &mut Target, seen: &mut Seen, progress: &Progress
     Ok(Rest::Primary(format!("the cluster was opened for writes at revision {revision}")))
 }
 
-/// Looks at the source of a cluster that accepts writes. Returns `None` if the cluster is meant to become its standby.
-async fn of_primary(
+/// Judges the answer, if there is one, of the source of a cluster that accepts writes. Returns `None` if the cluster is
+/// meant to become its standby.
+fn of_primary(
     old: &Old,
     (cluster, revision): (u64, i64),
+    answer: Option<Result<RoleState, Error>>,
     was_promoted: bool,
     seen: &mut Seen,
     progress: &Progress,
@@ -167,12 +237,12 @@ async fn of_primary(
     };
     seen.note(cluster, revision);
     let is_new = revision == Revision::EMPTY_STORE && !was_promoted && seen.followed.is_none();
-    // A long --timeout must not let the last report expire.
-    let theirs = match timeout(limits::STANDBY_PAUSE, old.probe()).await {
-        Ok(Ok((_, theirs))) => theirs,
+    let theirs = match answer {
+        Some(Ok(theirs)) if !theirs.is_drill() => theirs,
         _ if is_new => return Ok(None),
-        Ok(Err(error)) => return Ok(Some(unconfirmed(&Failure::from(error).text(progress)))),
-        Err(_) => return Ok(Some(unconfirmed("it does not answer; check --from"))),
+        Some(Ok(_)) => return Ok(Some(unconfirmed("it is open for a drill"))),
+        Some(Err(error)) => return Ok(Some(unconfirmed(&Failure::from(error).text(progress)))),
+        None => return Ok(Some(unconfirmed("it does not answer; check --from"))),
     };
     verdict::check_distinct(cluster, theirs.cluster)?;
     if theirs.is_writable() && (was_promoted || theirs.predecessor() == cluster) {

@@ -4,6 +4,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::actions::{Done, Last};
+use super::forced;
 use super::sides::old::{Kind, Old};
 use super::sides::target::Target;
 use super::sides::{descent, roles, verdict};
@@ -11,14 +12,24 @@ use crate::client::{Client as _, Consistency, Range, Remote};
 use crate::core::error::Error;
 use crate::core::limits;
 use crate::core::mvcc::role::{NO_SOURCE, describe};
-use crate::core::proto::standby::RoleState;
+use crate::core::proto::standby::{Promotion, RoleState};
 
-/// Describes the loss by a forced promotion; `None` if the cluster is open already.
+/// Describes the loss by a forced promotion; `None` if the cluster is a primary already.
 pub(crate) async fn of_force(old: Option<&Old>, to: &mut Target) -> Result<Option<Done>, Error> {
+    let ours = to.call(roles::read_if_any).await?;
+    if let Some(ours) = ours.as_ref().filter(|ours| ours.has_drill_data()) {
+        forced::check_source_is_gone(ours, old).await?;
+        return Ok(ours.promotion.map(|drill| of_failover_after(&drill)));
+    }
     if to.state().await?.value.source.is_none() {
         return Ok(None);
     }
     let last = Last::of(to).await?;
+    let fate = if ours.is_some_and(|ours| ours.records_purposes()) {
+        "The copier of the source closes it as soon as it reaches this cluster"
+    } else {
+        "It does not close the source"
+    };
     let (revision, source) = match old {
         Some(old) => {
             let (revision, found) = glance(old).await;
@@ -28,11 +39,21 @@ pub(crate) async fn of_force(old: Option<&Old>, to: &mut Target) -> Result<Optio
     };
     Ok(Some(Done {
         json: json!({ "last_revision": last.revision, "last_time": last.time, "source_revision": revision }),
+        text: format!("The cluster has {}. {source}, this gives up all later writes. {fate}", last.text()),
+    }))
+}
+
+/// Describes the loss by a failover to a cluster that has the data of a drill.
+fn of_failover_after(drill: &Promotion) -> Done {
+    let last = Last::new(drill.last_revision, drill.synced);
+    Done {
+        json: json!({ "last_revision": last.revision, "last_time": last.time, "source_revision": null }),
         text: format!(
-            "The cluster has {}. {source}, this gives up all later writes, and does not close the source",
+            "The cluster has {}. This makes its drill a failover: it keeps the test data, and gives up all later \
+             writes of the source",
             last.text()
         ),
-    }))
+    }
 }
 
 /// Describes what a drill does. Fails at a primary, whose data a drill's test writes would change.
@@ -72,9 +93,10 @@ pub(crate) async fn of_reload(old: &Old, to: &mut Target) -> Result<Done, Error>
     let (state, (kind, theirs)) = (to.state().await?, old.probe().await?);
     let (cluster, revision) = (state.header.cluster.0, state.header.revision);
     verdict::check_distinct(cluster, theirs.cluster)?;
+    verdict::check_no_drill(&theirs)?;
     if state.value.source.is_none() {
         return Err(Error::Invalid(
-            "the cluster at --endpoints is a primary; nothing was changed. If clients must not use it, close it first \
+            "the cluster at --endpoints is a primary or a drill; nothing was changed. If clients must not use it, close it first \
              with `setstone standby demote`".into(),
         ));
     }

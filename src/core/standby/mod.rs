@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `actions` | what the commands do. They choose between the two ways |
 //! | `losses` | what a forced promotion or a reload would give up |
+//! | `forced` | opens a cluster beside its source, for a drill or a failover |
 //! | `copier` | the process that follows without an end |
 //! | `feed` | the way between two clusters that have roles |
 //! | `etcd` | the way from an etcd, below level 5, and for a copy that leaves its source open |
@@ -14,5 +15,6 @@ pub(crate) mod actions;
 pub(crate) mod copier;
 pub(crate) mod etcd;
 mod feed;
+mod forced;
 pub(crate) mod losses;
 pub(crate) mod sides;

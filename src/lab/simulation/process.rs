@@ -61,6 +61,8 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
     // Each client knows one member, and a disk that is always slow would send it away for ever.
     let mut config =
         MemberConfig { serve_when_slow: shared.ground.has_unequal_disks(), ..shared.config(ordinal).into() };
+    // In a move, the history checks the reads against the state that the cluster has copied.
+    config.allows_stale_reads = true;
     if let Some(spares) = &*shared.spares.borrow() {
         (config.max_voters, config.move_vote_after) = (spares.voters.into(), spares.move_vote_after);
         config.zone = spares.zones.get(usize::from(ordinal)).copied().flatten().map(String::from);

@@ -194,8 +194,10 @@ async fn a_call_that_requires_a_leader_fails_soon_without_a_quorum() {
 }
 
 #[apply(story!)]
-async fn a_standby_makes_a_json_client_reconnect_only_if_it_writes() {
-    let cluster = Cluster::with(1, |config| config.seeding.is_standby = true).await;
+async fn a_standby_makes_a_json_client_reconnect_only_if_it_refuses_a_call() {
+    let cluster =
+        Cluster::with(1, |config| (config.seeding.is_standby, config.allows_stale_reads) = (true, true))
+            .await;
     let mut stream = connect(&cluster, 0).await;
     assert_eq!(post(&mut stream, "put").await, (400, false));
     advance(limits::RECONNECT_AGE).await;
@@ -210,7 +212,7 @@ async fn a_standby_makes_a_writer_reconnect_and_keeps_its_watch() {
     let (client, metrics) = (cluster.client(), cluster.node(0).metrics());
     let watch = Client::watch(&client, Watch { key: "k".into(), ..Watch::default() });
     let write = async {
-        Kv::get(&client, "k").await.unwrap();
+        Kv::get(&client, "health").await.unwrap();
         advance(limits::RECONNECT_AGE).await;
         let before = metrics.client_connections_accepted.get();
         let open = metrics.client_connections.get();

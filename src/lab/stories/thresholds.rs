@@ -199,7 +199,11 @@ async fn live() -> Vec<Threshold> {
     };
     let folder = Folder::new();
     let mut east = Region { cluster: folder.found(3, small).await, password: None };
-    let west = Region::start(1, standby).await;
+    let west = Region::start(1, |config| {
+        standby(config);
+        config.allows_stale_reads = true;
+    })
+    .await;
     life.work(&east.cluster.client()).await;
     for member in 0..2 {
         let round = async {

@@ -272,6 +272,24 @@ const scenarios = {
     await close(page, 'keys-many');
   },
 
+  async a_standby_shows_its_own_copy() {
+    await put('copied', 'older');
+    await put('copied', 'newer');
+    const page = await openKeys();
+    // This cluster is a primary, so the browser gets the refusal of a standby in its place.
+    const json = { code: 9, message: 'etcdserver: this cluster is a standby; accept old data with --serializable' };
+    await page.route('**/kv/range', (route) => (
+      route.request().postDataJSON().serializable ? route.continue() : route.fulfill({ status: 400, json })
+    ));
+    await item(page, 'copied').click();
+    await shows(page, 'newer');
+    await page.getByText('This cluster is a standby.').waitFor();
+    await button(page, 'Show older revisions').click();
+    await page.locator('#history li').nth(1).waitFor();
+    page.faults = page.faults.filter((fault) => !fault.includes('status of 400'));
+    await close(page, 'keys-standby');
+  },
+
   async usage_opens_folder_by_folder() {
     await put('full/<b>large</b>/1', 'x'.repeat(2000));
     await put('full/<b>large</b>/1', 'x');

@@ -47,6 +47,13 @@ pub async fn content(client: &Remote) -> Result<Content, Error> {
     Ok(client.get_prefix(KEPT).await?.into_iter().map(|pair| (pair.key, pair.value)).collect())
 }
 
+/// Returns the same from a member's own copy, which a standby serves too.
+pub async fn copied_content(client: &Remote) -> Result<Content, Error> {
+    let range = client::Range { range_end: client::prefix_end(KEPT.as_bytes()), ..client::txn::get(KEPT) };
+    let found = client::Client::get(client, range, client::Consistency::Serializable).await?;
+    Ok(found.value.kvs.into_iter().map(|pair| (pair.key, pair.value)).collect())
+}
+
 /// Runs all clients for ever.
 pub async fn run(life: &Life) {
     let clients = life.sites.each_ref().map(|site| site.client("app"));

@@ -149,11 +149,11 @@ fn ensure(holds: bool, otherwise: &str) -> Result<(), Box<dyn Error>> {
 /// Checks the password, the keys and the prefix limit of a store.
 async fn compare(life: &Life, site: &Site, endpoints: &str) -> Result<(), Box<dyn Error>> {
     let client: Remote = site.client_at(endpoints, "app", Some(life.password.get()));
-    let found = clients::content(&client).await?;
+    let found = clients::copied_content(&client).await?;
     ensure(found == life.ledger.borrow().content, "its keys differ")?;
     let script = format!(
         "export SETSTONE_ENDPOINTS={endpoints}; setstone limit list | grep /app/short/; \
-         test $(setstone get /app/bulk/ --prefix --count-only --json | jq .count) = {}",
+         test $(setstone get /app/bulk/ --prefix --count-only --serializable --json | jq .count) = {}",
         2 * quota()
     );
     ensure(run_async(site.shell(&script)).await.status.success(), "it lacks the limit or large values")

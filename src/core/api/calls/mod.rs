@@ -5,6 +5,7 @@
 //! * `permission_rules`: what each method requires of its caller
 //! * `account`: who makes a call and what it is about, for the load tables and the audit log
 //! * `permission`, `role_rules`: whether the caller may make it; what a demoted cluster refuses
+//! * `standby_reads`: which linearizable reads a standby refuses
 //! * `server_streaming`: streams of responses
 
 pub(super) mod account;
@@ -15,3 +16,4 @@ pub(super) mod permission_rules;
 pub(super) mod refusals;
 pub(super) mod role_rules;
 pub(super) mod server_streaming;
+pub(super) mod standby_reads;

@@ -43,8 +43,20 @@ pub(in crate::core::api) async fn role(
         api.store.change_role(by, turn, change).await.map_err(|error| texts::failure(&error))?;
         state = read_role(api).await?;
     }
+    if request.asks_ancestors {
+        state.ancestors = ancestors(api);
+    }
     permission::admit(api, Rule::Root, caller).await?;
     Ok(grpc::encode(&state))
+}
+
+/// Returns the ids of the clusters that this one has replaced.
+fn ancestors(api: &Context) -> Vec<u64> {
+    let recovered = MemberStatus::of(&api.probe.report().status).unwrap_or_default().disk.replaced_clusters;
+    let mut all: Vec<_> = recovered.iter().filter_map(|id| u64::from_str_radix(id, 16).ok()).collect();
+    // A seed stores the id of its cluster as the number of the restore.
+    api.store.look(&mut |state| all.extend(Some(state.restored()).filter(|id| *id != 0)));
+    all
 }
 
 /// Returns whether a member reports that it has no room for writes. Behind a Service, a client cannot ask each of them.

@@ -9,6 +9,7 @@ use prost::Message as _;
 
 use super::queue_checks;
 use crate::core::api::calls::permission::{self, Caller};
+use crate::core::api::calls::standby_reads;
 use crate::core::api::context::Context;
 use crate::core::api::queue;
 use crate::core::api::wire::response::wait_for_memory;
@@ -99,7 +100,9 @@ pub(in crate::core::api) async fn leader(
     request: pb::LeaderRequest,
 ) -> Result<Bytes, Failure> {
     let by = check_read(api, caller, &request.name).await?;
-    let (found, revision) = first(api, answers, &request.name).await?;
+    api.store.barrier().await.map_err(|error| queue::failed(&error))?;
+    standby_reads::admit(api).await.map_err(queue::without_code)?;
+    let (found, revision) = first_here(api, answers, &request.name).await?;
     check_still_reads(api, &by, &request.name)?;
     let kv = keys::holder(found.kvs).ok_or_else(|| Failure::from(texts::ELECTION_NO_LEADER))?;
     Ok(response(api, revision, convert::key_value(kv)))
@@ -123,6 +126,11 @@ fn check_still_reads(api: &Context, by: &Principal, name: &[u8]) -> Result<(), F
 /// Returns the first candidate of the queue and the revision of the store, after a linearizable read.
 async fn first(api: &Context, answers: &Answers, name: &[u8]) -> Result<(RangeResult, i64), Failure> {
     api.store.barrier().await.map_err(|error| queue::failed(&error))?;
+    first_here(api, answers, name).await
+}
+
+/// Returns the same from this member's state.
+async fn first_here(api: &Context, answers: &Answers, name: &[u8]) -> Result<(RangeResult, i64), Failure> {
     wait_for_memory(answers).await?;
     let found = whole(|| api.store.range(keys::first(name))).await.map_err(|error| queue::failed(&error))?;
     let revision = found.revision;

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use tonic::Code;
 
 use crate::core::api::calls::permission::{self, Caller, Permit};
+use crate::core::api::calls::standby_reads;
 use crate::core::api::context::Context;
 use crate::core::api::wire::response::{self, Answer, Operation, RANGE_KVS, wait_for_memory};
 use crate::core::api::wire::{convert, texts};
@@ -42,6 +43,9 @@ pub(in crate::core::api) async fn range(
     }
     let may_read = |state: &State, by: By<'_>| state.auth().may_read(by, &range.key, &range.range_end);
     let permit = Permit::ask(api, caller, may_read).await?;
+    if !serializable {
+        standby_reads::admit_range(api, &range).await?;
+    }
     if !range.count_only {
         // After the barrier, because the barrier releases all waiting reads at once.
         wait_for_memory(answers).await?;
@@ -140,6 +144,9 @@ async fn read_txn(
     }
     let may_run = |state: &State, by: By<'_>| state.may_run_txn(by, txn);
     let permit = Permit::ask(api, caller, may_run).await?;
+    if !serializable {
+        standby_reads::admit(api).await?;
+    }
     // As in etcd, a transaction without keys needs no user.
     let is_empty = txn.compares.is_empty() && txn.success.is_empty() && txn.failure.is_empty();
     let permit = (!is_empty).then_some(permit);

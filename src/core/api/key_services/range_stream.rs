@@ -14,6 +14,7 @@ use tonic::Code;
 
 use super::kv;
 use crate::core::api::calls::permission::{self, Caller};
+use crate::core::api::calls::standby_reads;
 use crate::core::api::context::Context;
 use crate::core::api::wire::{convert, texts};
 use crate::core::audit::Operation;
@@ -80,6 +81,9 @@ impl RestOfRange {
         let may_read =
             |state: &mvcc::State, by: By<'_>| state.auth().may_read(by, &range.key, &range.range_end);
         let by = permission::check(&api, caller, may_read).await?;
+        if !serializable {
+            standby_reads::admit_range(&api, &range).await?;
+        }
         Ok(Self { api, by, answers: caller.account.answers(), range, wanted, sent: 0, revision: 0 })
     }
 

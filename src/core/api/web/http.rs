@@ -193,10 +193,11 @@ async fn primary(api: &Context) -> Result<(), String> {
     }
     data_corruption(api, PortKind::Client)?;
     let mut role = None;
-    api.store.look(&mut |state| role = Some(state.role()));
+    api.store.look(&mut |state| role = Some((state.role(), state.is_drill())));
     match role {
-        Some(Role::Primary) => Ok(()),
-        role => Err(format!("the cluster's role is {}", role.map_or("unknown", Role::name))),
+        Some((_, true)) => Err("the cluster is open for a drill".into()),
+        Some((Role::Primary, false)) => Ok(()),
+        role => Err(format!("the cluster's role is {}", role.map_or("unknown", |(role, _)| role.name()))),
     }
 }
 

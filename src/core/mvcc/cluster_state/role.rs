@@ -1,7 +1,10 @@
 //! The role of a cluster, and the steps that pass it on (`docs/design/standby.md`). This module contains the values;
 //! `role_run` executes the steps.
 
-use crate::core::identity::ClusterId;
+use crate::core::identity::{ClusterId, Level};
+
+/// The first level that records drills, failovers and the target of a move, and whose standbys refuse linearizable reads.
+pub(crate) const PURPOSE_LEVEL: Level = Level(6);
 
 /// What a cluster follows while it waits for the first snapshot of any source.
 pub(crate) const NO_SOURCE: u64 = 0x5e75_7000_0000_0000;
@@ -40,7 +43,7 @@ impl Role {
         }
     }
 
-    /// Returns the name in the status.
+    /// Returns the name for people.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Primary => "primary",
@@ -71,6 +74,20 @@ pub(crate) struct Succession {
     /// Cluster and id of the last timeline whose content was discarded for that of a source.
     pub(crate) discarded: Option<(ClusterId, u64)>,
     pub(crate) obstacle: Option<Obstacle>,
+    /// Whether `setstone migrate` fills the cluster. It outlasts loads, and ends with a promotion or a demotion.
+    pub(crate) is_move_target: bool,
+}
+
+impl Succession {
+    /// Returns whether a cluster with this role is open for a drill. It then works as a primary, but is none for others.
+    pub(crate) fn is_drill(&self, role: Role) -> bool {
+        role == Role::Primary && self.promotion.is_some_and(|it| it.purpose == Some(Purpose::Drill))
+    }
+
+    /// Returns the name of this role in the status.
+    pub(crate) fn role_name(&self, role: Role) -> &'static str {
+        if self.is_drill(role) { "drill" } else { role.name() }
+    }
 }
 
 /// The successor of a demoted cluster.
@@ -97,6 +114,17 @@ pub(crate) struct Promotion {
     pub(crate) synced: Option<i64>,
     /// Whether the store had everything.
     pub(crate) is_clean: bool,
+    /// `None` unless it was forced, and its purpose was recorded.
+    pub(crate) purpose: Option<Purpose>,
+}
+
+/// Why a cluster was opened without closing its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// For a test. The source stays the primary.
+    Drill,
+    /// To replace the source.
+    Failover,
 }
 
 /// Why a follower copies nothing.
@@ -125,6 +153,12 @@ pub(crate) enum RoleChange {
     Open(u64),
     /// Opens the cluster, at this revision or above.
     Force(i64),
+    /// Does the same, and records why.
+    ForceFor(Purpose, i64),
+    /// Records that an open drill is a failover now.
+    DrillToFailover,
+    /// Sets [`Succession::is_move_target`].
+    MoveTarget(bool),
     /// Only ends the turn.
     Cancel,
     /// Undoes a demotion that has this seal.
@@ -142,6 +176,22 @@ pub(crate) fn describe(cluster: u64, address: &str) -> String {
 }
 
 impl RoleChange {
+    /// Returns whether it needs [`PURPOSE_LEVEL`].
+    pub(crate) fn records_purpose(&self) -> bool {
+        match self {
+            Self::ForceFor(..) | Self::DrillToFailover | Self::MoveTarget(_) => true,
+            Self::Demote { .. }
+            | Self::Seal(_)
+            | Self::Open(_)
+            | Self::Force(_)
+            | Self::Cancel
+            | Self::Reinstate(_)
+            | Self::Halt
+            | Self::Discard
+            | Self::Report(_) => false,
+        }
+    }
+
     /// Returns the text of the event that tells people of this change.
     pub(crate) fn text(&self) -> Option<String> {
         Some(match self {
@@ -149,13 +199,19 @@ impl RoleChange {
                 format!("the cluster was demoted in favour of {}", describe(*primary, address))
             }
             Self::Open(_) => "the cluster was promoted, with all changes of its source".into(),
-            Self::Force(_) => "the cluster was promoted by force, and its revision has jumped".into(),
+            Self::Force(_) | Self::ForceFor(Purpose::Failover, _) => {
+                "the cluster was promoted by force, and its revision has jumped".into()
+            }
+            Self::ForceFor(Purpose::Drill, _) => {
+                "the cluster was opened for a drill, and its revision has jumped".into()
+            }
+            Self::DrillToFailover => "the drill has become a failover, so the cluster is the primary".into(),
             Self::Reinstate(_) => {
                 "the cluster is the primary again, because its successor did not open".into()
             }
             Self::Halt => "the cluster has halted, and keeps its data".into(),
             Self::Discard => "an operator has given up the data of the cluster for that of its source".into(),
-            Self::Seal(_) | Self::Cancel | Self::Report(_) => return None,
+            Self::Seal(_) | Self::Cancel | Self::Report(_) | Self::MoveTarget(_) => return None,
         })
     }
 }

@@ -4,7 +4,7 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 
 use crate::core::identity::ClusterId;
 use crate::core::mvcc::cluster_state::conditions::{Conditions, Contact, Failing, HeldLevel, Uploads};
-use crate::core::mvcc::cluster_state::role::{Demotion, Obstacle, Promotion, Succession};
+use crate::core::mvcc::cluster_state::role::{Demotion, Obstacle, Promotion, Purpose, Succession};
 use crate::core::mvcc::records::layout;
 use crate::core::mvcc::records::sealed::{self, Damage};
 
@@ -22,6 +22,9 @@ const HANDOVER: u8 = 11;
 const DISCARDED: u8 = 12;
 const OBSTACLE: u8 = 13;
 const SOURCE_HAS_AUTH: u8 = 14;
+/// Follows the promotion that it describes.
+const PURPOSE: u8 = 15;
+const MOVE_TARGET: u8 = 16;
 
 pub(in crate::core::mvcc) fn encode(
     Conditions { failures, held_level, standby, succession }: &Conditions,
@@ -91,6 +94,7 @@ fn encode_succession(succession: &Succession, mut part: impl FnMut(u8, &[u64], &
         source_has_auth,
         discarded,
         obstacle,
+        is_move_target,
     } = succession;
     if [*turn, *cursor, *predecessor] != [0; 3] {
         part(TURN, &[*turn, *cursor, *predecessor], &[]);
@@ -98,10 +102,16 @@ fn encode_succession(succession: &Succession, mut part: impl FnMut(u8, &[u64], &
     if let Some(Demotion { primary, address, seal }) = demotion {
         part(DEMOTION, &[*primary, seal.is_some().into(), seal.unwrap_or(0)], &[address]);
     }
-    if let Some(Promotion { turn, from, last_revision, revision, synced, is_clean }) = *promotion {
+    if let Some(Promotion { turn, from, last_revision, revision, synced, is_clean, purpose }) = *promotion {
         let [last, revision, time] =
             [last_revision, revision, synced.unwrap_or(0)].map(|number| number as u64);
         part(PROMOTION, &[turn, from, last, revision, synced.is_some().into(), time, is_clean.into()], &[]);
+        if let Some(purpose) = purpose {
+            part(PURPOSE, &[(purpose == Purpose::Failover).into()], &[]);
+        }
+    }
+    if *is_move_target {
+        part(MOVE_TARGET, &[], &[]);
     }
     if *source_has_auth {
         part(SOURCE_HAS_AUTH, &[], &[]);
@@ -132,8 +142,14 @@ fn read_succession(name: u8, rest: &mut &[u8], all: &mut Succession) -> Result<(
                 revision: number(rest)? as i64,
                 synced: optional(rest)?.map(|time| time as i64),
                 is_clean: number(rest)? != 0,
+                purpose: None,
             });
         }
+        PURPOSE => {
+            let purpose = if number(rest)? == 0 { Purpose::Drill } else { Purpose::Failover };
+            all.promotion.as_mut().ok_or(Damage::Number)?.purpose = Some(purpose);
+        }
+        MOVE_TARGET => all.is_move_target = true,
         SOURCE_HAS_AUTH => all.source_has_auth = true,
         HANDOVER => all.handover = Some(number(rest)?),
         DISCARDED => all.discarded = Some((ClusterId(number(rest)?), number(rest)?)),

@@ -8,7 +8,9 @@ use crate::core::mvcc::cluster_state::cluster::{ClusterCommand, ClusterEvent};
 use crate::core::mvcc::cluster_state::conditions::{
     CONDITIONS_LEVEL, ConditionChange, Conditions, Contact, Failing, HeldLevel, Standby, Uploads,
 };
-use crate::core::mvcc::cluster_state::role::{Obstacle, Role, RoleChange, Succession};
+use crate::core::mvcc::cluster_state::role::{
+    Obstacle, PURPOSE_LEVEL, Purpose, Role, RoleChange, Succession,
+};
 use crate::core::mvcc::key_index::prefix_limits::{Amount, Limit};
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::restore::{Portion, Repeat, RestoreCommand, RestoreMode};
@@ -210,6 +212,51 @@ fn every_role_outlives_a_restart() {
         assert_eq!((store.state.role(), store.state.following()), (role, following));
     }
     assert_eq!(store.state.revision(), 500);
+}
+
+fn change_role(store: &mut Store, change: RoleChange) {
+    let command = RestoreCommand::Role { turn: store.state.turn(), change: change.into(), event: None };
+    store.apply([Command::Restore(command)]);
+}
+
+#[test]
+fn the_purpose_of_a_promotion_outlives_a_restart_and_only_a_drill_becomes_a_failover() {
+    let mut store = with_role();
+    let demote = || RoleChange::Demote { primary: 4, address: String::new(), halts: true };
+    let (drill, failover) = (Some(Purpose::Drill), Some(Purpose::Failover));
+    for (change, purpose, is_drill) in [
+        (RoleChange::ForceFor(Purpose::Drill, 100), drill, true),
+        (RoleChange::ForceFor(Purpose::Failover, 200), drill, true),
+        (RoleChange::DrillToFailover, failover, false),
+        (demote(), failover, false),
+        (RoleChange::Force(300), None, false),
+        (RoleChange::DrillToFailover, None, false),
+        (demote(), None, false),
+        (RoleChange::ForceFor(Purpose::Drill, 400), drill, true),
+        (demote(), drill, false),
+        (RoleChange::DrillToFailover, drill, false),
+    ] {
+        change_role(&mut store, change.clone());
+        let found = stored(&mut store).succession.promotion.unwrap().purpose;
+        assert_eq!((found, store.state.is_drill()), (purpose, is_drill), "{change:?}");
+    }
+}
+
+#[test]
+fn from_level_6_on_only_the_target_of_a_move_serves_linearizable_reads() {
+    let mut store = with_role();
+    assert!(!store.state.refuses_linearizable_reads(), "below level 6");
+    let event = ClusterEvent::new(10_000, 0, "s-0", "all members read level 6");
+    store.apply([Command::Cluster(ClusterCommand::RaiseLevel { level: PURPOSE_LEVEL, event })]);
+    assert!(store.state.refuses_linearizable_reads(), "nothing is known of its source");
+    change(&mut store, ConditionChange::Standby { source: SOURCE, found: sample() }).unwrap();
+    assert!(!store.state.refuses_linearizable_reads(), "it follows an etcd");
+    take(&mut store, Portion { next: 9, found: sample(), ..Portion::default() }).unwrap();
+    assert!(store.state.refuses_linearizable_reads(), "it follows a feed");
+    change_role(&mut store, RoleChange::MoveTarget(true));
+    assert!(stored(&mut store).succession.is_move_target && !store.state.refuses_linearizable_reads());
+    change_role(&mut store, RoleChange::Force(500));
+    assert!(!stored(&mut store).succession.is_move_target && !store.state.refuses_linearizable_reads());
 }
 
 #[test]

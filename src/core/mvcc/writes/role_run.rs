@@ -2,7 +2,9 @@
 
 use super::entry_run::EntryRun;
 use crate::core::limits;
-use crate::core::mvcc::cluster_state::role::{Demotion, NO_SOURCE, Promotion, Role, RoleChange, Succession};
+use crate::core::mvcc::cluster_state::role::{
+    Demotion, NO_SOURCE, PURPOSE_LEVEL, Promotion, Purpose, Role, RoleChange, Succession,
+};
 use crate::core::mvcc::restore::Source;
 use crate::core::mvcc::{Revision, State};
 
@@ -14,6 +16,22 @@ impl State {
             Some(standby) if standby.is_halted => Role::Halted,
             Some(_) => Role::Standby,
         }
+    }
+
+    /// Returns [`Succession::is_drill`].
+    pub(crate) fn is_drill(&self) -> bool {
+        self.succession().is_some_and(|now| now.is_drill(self.role()))
+    }
+
+    /// Returns whether the cluster is a standby whose port refuses linearizable reads. The target of a move is none.
+    pub(crate) fn refuses_linearizable_reads(&self) -> bool {
+        let Some(standby) = self.standby() else { return false };
+        let is_move_target = self.succession().is_some_and(|now| {
+            // Only a portion moves the cursor, so these answers come from a source without a feed: an etcd.
+            let follows_etcd = standby.contact.is_some() && now.cursor == now.turn;
+            now.is_move_target || follows_etcd
+        });
+        self.cluster.level >= PURPOSE_LEVEL && !is_move_target
     }
 
     /// Returns how the cluster got its role; `None` below level 5.
@@ -39,13 +57,14 @@ impl State {
             RoleChange::Seal(turn) => seal.is_some_and(|seal| seal < Some(*turn)),
             RoleChange::Reinstate(expected) => seal == Some(*expected),
             RoleChange::Open(handover) => self.role() == Role::Standby && now.handover == Some(*handover),
-            RoleChange::Force(least) => {
+            RoleChange::Force(least) | RoleChange::ForceFor(_, least) => {
                 self.following.is_some()
                     && least.saturating_sub(self.revision) <= limits::STANDBY_LONGEST_JUMP
             }
             RoleChange::Halt => self.following.is_some() && !is_halted,
             RoleChange::Discard => self.following.is_some(),
-            RoleChange::Cancel | RoleChange::Report(_) => true,
+            RoleChange::DrillToFailover => self.is_drill(),
+            RoleChange::Cancel | RoleChange::Report(_) | RoleChange::MoveTarget(_) => true,
         }
     }
 }
@@ -61,7 +80,7 @@ impl EntryRun<'_> {
                 self.begin_turn(Some(primary), Some(Demotion { primary, address, seal: None }));
                 self.edit_conditions(|conditions| conditions.standby.is_halted = halts);
                 let has_auth = self.state.auth.is_enabled();
-                self.edit_succession(|now| now.source_has_auth = has_auth);
+                self.edit_succession(|now| (now.source_has_auth, now.is_move_target) = (has_auth, false));
                 // The successor decides about leases now, and may renew them.
                 self.state.leases.clear_checkpoints(&mut self.leases);
             }
@@ -70,6 +89,15 @@ impl EntryRun<'_> {
             }),
             RoleChange::Open(_) => self.promote(self.state.revision, true),
             RoleChange::Force(least) => self.promote(least, false),
+            RoleChange::ForceFor(purpose, least) => {
+                self.promote(least, false);
+                self.record_purpose(purpose);
+            }
+            RoleChange::DrillToFailover => {
+                self.begin_turn(None, None);
+                self.record_purpose(Purpose::Failover);
+            }
+            RoleChange::MoveTarget(is_target) => self.edit_succession(|now| now.is_move_target = is_target),
             RoleChange::Cancel => self.edit_succession(|now| now.turn += 1),
             RoleChange::Reinstate(_) => self.begin_turn(None, None),
             RoleChange::Halt => self.edit_conditions(|conditions| conditions.standby.is_halted = true),
@@ -83,6 +111,10 @@ impl EntryRun<'_> {
         self.edit_conditions(|conditions| edit(&mut conditions.succession));
     }
 
+    fn record_purpose(&mut self, purpose: Purpose) {
+        self.edit_succession(|now| now.promotion.iter_mut().for_each(|last| last.purpose = Some(purpose)));
+    }
+
     /// Opens a store that follows. Its revision jumps to `least` if it is lower.
     pub(super) fn promote(&mut self, least: i64, is_clean: bool) {
         let state = &mut *self.state;
@@ -93,12 +125,13 @@ impl EntryRun<'_> {
             revision: least.max(state.revision),
             synced: state.standby().and_then(|standby| standby.synced),
             is_clean,
+            purpose: None,
         };
         if least > state.revision {
             (state.revision, state.compacted) = (least, least);
         }
         self.begin_turn(None, None);
-        self.edit_succession(|now| now.promotion = Some(promotion));
+        self.edit_succession(|now| (now.promotion, now.is_move_target) = (Some(promotion), false));
     }
 
     /// Sets the cluster that the store follows, and forgets all that was known in the last turn.

@@ -146,7 +146,8 @@ impl Health {
             level: figures.level.0,
             level_held_back: led.and_then(|term| conditions.level_held_back(term)).map(Into::into),
             follows: figures.follows.map(|cluster| format!("{cluster:x}")),
-            role: machine.map(|machine| machine.watch_role().borrow().0.name().into()),
+            role: machine
+                .map(|machine| conditions.succession.role_name(machine.watch_role().borrow().0).into()),
             primary: demotion.map(|it| role::describe(it.primary, &it.address)),
             obstacle: obstacle
                 .map(|it| status::FollowerObstacle { two_primaries: it.two_primaries, text: it.text }),

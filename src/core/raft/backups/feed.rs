@@ -15,6 +15,7 @@ use crate::core::mvcc::State;
 use crate::core::mvcc::auth::{Principal, User};
 use crate::core::mvcc::checks::fingerprint::Fingerprint;
 use crate::core::mvcc::command::Refusal;
+use crate::core::mvcc::role::Purpose;
 use crate::core::proto::changes::Rest;
 use crate::core::proto::content::Lease;
 use crate::core::proto::standby::{self as pb, FeedRequest, FeedResponse, RoleState};
@@ -41,6 +42,10 @@ impl Consensus {
         machine.wait_idle().await;
         let mut hold = machine.hold_after(0, Instant::now() + limits::PIECE_HOLD);
         let state = self.read_role().await?.ok_or_else(|| Error::Invalid("a feed needs level 5".into()))?;
+        // A command that does not know drills must not load one either.
+        if standby.is_some() && machine.with_state(State::is_drill) {
+            return Err(Error::Invalid("the cluster is open for a drill, so it feeds no standby".into()));
+        }
         let (content, login) = machine.with_state(|state| {
             state.auth().may_administer(by.by()).map(|()| (state.restored(), login(state, &by.user)))
         })?;
@@ -102,11 +107,15 @@ fn role_of(state: &State) -> Option<RoleState> {
             revision: it.revision,
             synced: it.synced,
             clean: it.is_clean,
+            drill: it.purpose == Some(Purpose::Drill),
+            failover: it.purpose == Some(Purpose::Failover),
         }),
         cursor: now.cursor,
         handover: now.handover,
         loading: state.restoring().map(|(_, pieces)| pieces),
         corrupt: state.cluster().alarms.stop_all(),
+        level: state.cluster().level.0,
+        move_target: now.is_move_target,
         ..RoleState::default()
     })
 }

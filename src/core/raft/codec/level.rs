@@ -12,6 +12,7 @@ use crate::core::mvcc::conditions::CONDITIONS_LEVEL;
 use crate::core::mvcc::lease::LeaseCommand;
 use crate::core::mvcc::prefix_limits::LIMITS_LEVEL;
 use crate::core::mvcc::restore::{RestoreCommand, RestoreItem};
+use crate::core::mvcc::role::PURPOSE_LEVEL;
 use crate::core::mvcc::timeline::TIMELINE_LEVEL;
 
 /// Returns the lowest level whose members can apply `command`.
@@ -33,6 +34,7 @@ pub(crate) fn of(command: &Command) -> Level {
         Command::Auth(command) => of_auth(command),
         Command::Limit(_) => LIMITS_LEVEL,
         Command::Restore(RestoreCommand::Piece { items, .. }) if items.iter().any(is_limit) => LIMITS_LEVEL,
+        Command::Restore(RestoreCommand::Role { change, .. }) if change.records_purpose() => PURPOSE_LEVEL,
         Command::Restore(RestoreCommand::Portion(_) | RestoreCommand::Role { .. }) => CONDITIONS_LEVEL,
         Command::Restore(
             RestoreCommand::Begin { .. }

@@ -9,7 +9,7 @@ use crate::core::mvcc::auth::Accounts;
 use crate::core::mvcc::cluster::ClusterEvent;
 use crate::core::mvcc::prefix_limits::{Amount, Limit};
 use crate::core::mvcc::restore::{Portion, Repeat, RestoreItem};
-use crate::core::mvcc::role::{Obstacle, RoleChange};
+use crate::core::mvcc::role::{Obstacle, Purpose, RoleChange};
 use crate::core::proto::content::Lease;
 use crate::core::proto::standby::role_change::Change as Wire;
 use crate::core::proto::{changes, standby as pb};
@@ -22,6 +22,10 @@ pub(crate) fn role_to_wire(turn: u64, change: RoleChange) -> pb::RoleChange {
         RoleChange::Seal(turn) => Wire::Seal(turn),
         RoleChange::Open(handover) => Wire::Open(handover),
         RoleChange::Force(least) => Wire::Force(least),
+        RoleChange::ForceFor(Purpose::Drill, least) => Wire::Drill(least),
+        RoleChange::ForceFor(Purpose::Failover, least) => Wire::Failover(least),
+        RoleChange::DrillToFailover => Wire::DrillToFailover(pb::Nothing {}),
+        RoleChange::MoveTarget(is_target) => Wire::MoveTarget(is_target),
         RoleChange::Cancel => Wire::Cancel(pb::Nothing {}),
         RoleChange::Reinstate(seal) => Wire::Reinstate(pb::Reinstate { seal }),
         RoleChange::Halt => Wire::Halt(pb::Nothing {}),
@@ -47,6 +51,10 @@ pub(crate) fn role_from_wire(wire: pb::RoleChange) -> Result<(u64, RoleChange), 
         Wire::Seal(turn) => RoleChange::Seal(turn),
         Wire::Open(handover) => RoleChange::Open(handover),
         Wire::Force(least) => RoleChange::Force(least),
+        Wire::Drill(least) => RoleChange::ForceFor(Purpose::Drill, least),
+        Wire::Failover(least) => RoleChange::ForceFor(Purpose::Failover, least),
+        Wire::DrillToFailover(_) => RoleChange::DrillToFailover,
+        Wire::MoveTarget(is_target) => RoleChange::MoveTarget(is_target),
         Wire::Cancel(_) => RoleChange::Cancel,
         Wire::Reinstate(pb::Reinstate { seal }) => RoleChange::Reinstate(seal),
         Wire::Halt(_) => RoleChange::Halt,

@@ -36,6 +36,8 @@ pub(super) const LIMITS: &[Setting] = &[
     Setting::new("serve-when-slow", "", |d, text| put(&mut d.config.serve_when_slow, boolean(text)))
         .help("Keep clients while this member's disk is far slower than those of the others, because they know no other member")
         .in_etcd("serve-when-slow", "true"),
+    Setting::new("allow-stale-reads", "", |d, text| put(&mut d.config.allows_stale_reads, boolean(text)))
+        .help("While the cluster is a standby, answer linearizable reads with its own data, which may be old. A client that also writes to the primary can then take a lock that is held"),
     Setting::new("watch-progress-notify-interval", "TIME", |d, text| put(&mut d.config.tuning.watch_progress_interval, duration::parse(text)))
         .help("Interval between progress notifications to an idle watcher, at least 100ms")
         .by_default("10m"),

@@ -22,6 +22,8 @@ use crate::core::standby::sides::errors::{Failure, Interrupt, PAUSE, cannot};
 pub(crate) struct CutOver {
     /// Whether the etcd is blocked.
     pub stops_writes: bool,
+    /// Whether an etcd may stay writable.
+    pub leaves_open: bool,
     /// Whether clients may still renew leases at the etcd.
     pub ignores_leases: bool,
     /// Time from the end of the preflight until the cluster is asked to open, and again for its answer.

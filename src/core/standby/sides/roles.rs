@@ -5,7 +5,7 @@ use setstone_client::internal;
 
 use crate::client::{Connection, Remote};
 use crate::core::error::Error;
-use crate::core::mvcc::role::RoleChange;
+use crate::core::mvcc::role::{PURPOSE_LEVEL, Purpose, RoleChange};
 use crate::core::proto::etcdserverpb::{StatusRequest, StatusResponse};
 use crate::core::proto::standby::{FeedRequest, FeedResponse, Nothing, Portion, RoleRequest, RoleState};
 use crate::core::raft::codec;
@@ -17,6 +17,26 @@ impl RoleState {
 
     pub(crate) fn is_writable(&self) -> bool {
         self.is_primary() && !self.corrupt
+    }
+
+    /// Returns the recorded purpose of the last promotion, also if the role has changed since.
+    pub(crate) fn purpose(&self) -> Option<Purpose> {
+        let last = self.promotion?;
+        last.drill.then_some(Purpose::Drill).or(last.failover.then_some(Purpose::Failover))
+    }
+
+    pub(crate) fn is_drill(&self) -> bool {
+        self.is_primary() && self.purpose() == Some(Purpose::Drill)
+    }
+
+    /// Returns whether a drill has opened the cluster, and no reload has replaced its test data.
+    pub(crate) fn has_drill_data(&self) -> bool {
+        self.purpose() == Some(Purpose::Drill) && (self.is_primary() || self.demotion.is_some())
+    }
+
+    /// Returns whether the level allows records of drills, failovers and moves.
+    pub(crate) fn records_purposes(&self) -> bool {
+        self.level >= PURPOSE_LEVEL.0
     }
 
     pub(crate) fn is_halted(&self) -> bool {
@@ -50,6 +70,10 @@ async fn call(cluster: &Remote, request: RoleRequest) -> Result<RoleState, Error
 
 pub(crate) async fn read(cluster: &Remote) -> Result<RoleState, Error> {
     call(cluster, RoleRequest::default()).await
+}
+
+pub(crate) async fn read_with_ancestors(cluster: &Remote) -> Result<RoleState, Error> {
+    call(cluster, RoleRequest { asks_ancestors: true, ..RoleRequest::default() }).await
 }
 
 /// Returns `None` for etcd, and below level 5.
@@ -86,7 +110,7 @@ pub(crate) async fn change(
         RoleRequest {
             change: Some(codec::role_to_wire(known.turn, change)),
             cluster: known.cluster,
-            asks_peers: false,
+            ..RoleRequest::default()
         },
     )
     .await

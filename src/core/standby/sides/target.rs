@@ -87,6 +87,18 @@ impl Target {
         self.call(async |remote| roles::change(remote, known, change.clone()).await).await
     }
 
+    /// Records whether the cluster is the target of a move, which serves linearizable reads. Below level 6, all do.
+    pub(crate) async fn mark_move_target(&mut self, is_target: bool) -> Result<(), Error> {
+        for _ in 0..limits::STANDBY_TURNS {
+            let ours = self.call(roles::read_if_any).await?;
+            let Some(ours) = ours.filter(|it| it.records_purposes() && it.move_target != is_target) else {
+                break;
+            };
+            self.change(&ours, RoleChange::MoveTarget(is_target)).await?;
+        }
+        Ok(())
+    }
+
     /// Refuses a cluster that would take no writes after its opening.
     pub(crate) async fn check_alarms(&self) -> Result<(), Error> {
         if self.remote.alarms().await?.value.is_empty() {

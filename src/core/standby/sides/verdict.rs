@@ -3,6 +3,7 @@
 use super::descent::{Break, judge_revisions};
 use crate::core::error::Error;
 use crate::core::identity::ClusterId;
+use crate::core::mvcc::Revision;
 use crate::core::mvcc::role::{NO_SOURCE, describe};
 use crate::core::proto::standby::RoleState;
 
@@ -17,9 +18,50 @@ pub(crate) fn check_distinct(ours: u64, theirs: u64) -> Result<(), Error> {
     Ok(())
 }
 
+/// Refuses a source that is open for a drill. It has test data, and lacks the later writes of the primary.
+pub(crate) fn check_no_drill(theirs: &RoleState) -> Result<(), Error> {
+    if !theirs.is_drill() {
+        return Ok(());
+    }
+    Err(Error::Invalid(
+        "the cluster at --from is open for a drill, so it is no source. To end the drill, run `setstone standby demote` \
+         and `setstone standby reload` at that cluster"
+            .into(),
+    ))
+}
+
+/// Refuses to report a drill as a promotion.
+pub(crate) fn check_promoted(ours: &RoleState) -> Result<(), Error> {
+    if !ours.is_drill() {
+        return Ok(());
+    }
+    Err(Error::Invalid(
+        "the cluster is open for a drill. End that with `setstone standby demote` and `setstone standby reload`, and \
+         then promote it. If the primary is lost, `setstone standby promote --force` makes the drill a failover"
+            .into(),
+    ))
+}
+
+/// Returns whether a recorded failover of the other cluster has replaced this primary. `ours` must have been read first.
+///
+/// Only one of two promotions has the higher revision, so two copiers never close both clusters.
+pub(crate) fn is_replaced(ours: &RoleState, theirs: &RoleState) -> bool {
+    let Some(failover) = theirs.promotion.filter(|it| it.failover && theirs.is_writable()) else {
+        return false;
+    };
+    let is_later = ours.promotion.is_none_or(|own| own.revision < failover.revision);
+    // A seed has lost the record of the last promotion, so the revision must show that the cluster is the older one.
+    let is_below = (Revision::EMPTY_STORE + 1..failover.revision).contains(&ours.revision);
+    // The failover of an unrelated cluster does not count, because --from may be a mistake.
+    let is_related = failover.from == ours.cluster
+        || is_below && (failover.from == NO_SOURCE || ours.ancestors.contains(&failover.from));
+    ours.is_primary() && ours.cluster != theirs.cluster && is_later && is_related
+}
+
 /// Refuses a source that has no current data for the cluster at present.
 pub(crate) fn check_source(ours: &RoleState, theirs: &RoleState) -> Result<(), Error> {
     check_distinct(ours.cluster, theirs.cluster)?;
+    check_no_drill(theirs)?;
     let is_handing_over =
         theirs.is_demoted_for(ours.cluster) && ours.demotion.is_none() && ours.follows == theirs.cluster;
     Err(Error::Invalid(match &theirs.demotion {
@@ -77,13 +119,14 @@ pub(crate) fn check_primary(theirs: &RoleState) -> Result<(), Error> {
 fn both_open() -> Error {
     Error::Invalid(
         "both this cluster and the one at --from accept writes; unless one is meant as a copy, close one of them with \
-         `setstone standby demote`. After a drill, demote and reload the standby, and then promote it".into(),
+         `setstone standby demote`".into(),
     )
 }
 
 /// Refuses a source that accepts writes beside the open cluster with the id `ours`, or that follows another primary.
 pub(crate) fn check_closed(ours: u64, theirs: &RoleState) -> Result<(), Error> {
     check_distinct(ours, theirs.cluster)?;
+    check_no_drill(theirs)?;
     if theirs.is_writable() {
         return Err(both_open());
     }
@@ -92,6 +135,7 @@ pub(crate) fn check_closed(ours: u64, theirs: &RoleState) -> Result<(), Error> {
 
 /// Refuses a source that accepts writes, unless the last promotion of the cluster has given it up by force.
 pub(crate) fn check_given_up(ours: &RoleState, theirs: &RoleState) -> Result<(), Error> {
+    check_no_drill(theirs)?;
     let is_given_up = ours.promotion.is_some_and(|it| {
         !it.clean && theirs.promotion.is_none_or(|later| later.last_revision < it.revision)
     });
@@ -101,4 +145,49 @@ pub(crate) fn check_given_up(ours: &RoleState, theirs: &RoleState) -> Result<(),
 /// Returns whether a cluster has left the turn `seal` without opening, and has not opened since.
 pub(crate) fn has_stayed_closed(ours: &RoleState, seal: u64) -> bool {
     !ours.is_primary() && ours.turn > seal && ours.promotion.is_none_or(|promotion| promotion.turn < seal)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::proto::standby::Promotion;
+
+    const EAST: u64 = 1;
+    const WEST: u64 = 2;
+
+    fn failover(from: u64, revision: i64) -> Promotion {
+        Promotion { from, revision, failover: true, ..Promotion::default() }
+    }
+
+    fn primary(cluster: u64, revision: i64, promotion: Option<Promotion>) -> RoleState {
+        RoleState { cluster, revision, promotion, ..RoleState::default() }
+    }
+
+    #[test]
+    fn only_a_later_recorded_failover_from_this_cluster_replaces_it() {
+        let east = |revision, promotion| primary(EAST, revision, promotion);
+        let west = |promotion| primary(WEST, 900, Some(promotion));
+        let heir = |revision| RoleState { cluster: 3, ancestors: vec![EAST], ..east(revision, None) };
+        let recorded = failover(EAST, 500);
+        let unrecorded = Promotion { failover: false, ..recorded };
+        for (ours, theirs, expected, what) in [
+            (east(9, None), west(recorded), true, "never promoted"),
+            (east(999, Some(failover(WEST, 499))), west(recorded), true, "promoted earlier"),
+            (east(999, Some(failover(WEST, 500))), west(recorded), false, "a tie"),
+            (east(999, Some(failover(WEST, 501))), west(recorded), false, "promoted later"),
+            (east(9, None), west(unrecorded), false, "no record"),
+            (east(9, None), west(Promotion { drill: true, ..unrecorded }), false, "a drill"),
+            (east(9, None), RoleState { follows: EAST, ..west(recorded) }, false, "closed since"),
+            (east(9, None), RoleState { corrupt: true, ..west(recorded) }, false, "corrupt"),
+            (RoleState { follows: WEST, ..east(9, None) }, west(recorded), false, "no primary"),
+            (east(9, None), west(failover(7, 500)), false, "an unrelated cluster"),
+            (heir(9), west(recorded), true, "recovered or seeded"),
+            (heir(600), west(recorded), false, "seeded from a later primary"),
+            (east(9, None), west(failover(NO_SOURCE, 500)), true, "opened from a seed"),
+            (east(1, None), west(failover(NO_SOURCE, 500)), false, "new, and about to follow"),
+        ] {
+            assert_eq!(is_replaced(&ours, &theirs), expected, "{what}");
+            assert!(!is_replaced(&ours, &theirs) || !is_replaced(&theirs, &ours), "{what}");
+        }
+    }
 }

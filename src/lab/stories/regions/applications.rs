@@ -9,7 +9,7 @@ use crate::client::toolkit::Queue;
 use crate::client::{Alarm, AlarmKind, Client as _, Lock, NodeId};
 use crate::lab::world::{MOMENT, PEER_PORTS, Reach, advance, apply, soon, story};
 
-async fn passes(region: &Region, member: usize, path: &str) -> bool {
+pub(super) async fn passes(region: &Region, member: usize, path: &str) -> bool {
     let Ok(response) =
         region.cluster.node(member).admin_service().call(Request::get(path).body(()).unwrap()).await;
     assert!([StatusCode::OK, StatusCode::SERVICE_UNAVAILABLE].contains(&response.status()));

@@ -118,6 +118,18 @@ async fn the_seed_of_a_primary_founds_a_halted_standby_and_the_halt_outlives_a_t
 }
 
 #[apply(story!)]
+async fn an_old_primary_that_returns_from_its_folder_is_closed() {
+    let ([folder, _], west) = (folders(), Region::start(1, standby).await);
+    let east = folder.start(&[]).await;
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    advance(5 * SECOND).await;
+    west.alone("--promote --force").await.unwrap();
+    let east = folder.after_total_loss(east).await;
+    assert_eq!(east.role(), Role::Primary);
+    following(&[(&east, &west)], east.becomes(Role::Demoted)).await;
+}
+
+#[apply(story!)]
 async fn a_seed_with_authentication_gets_its_role() {
     let [folder, _] = folders();
     let mut east = folder.start(&[]).await;

@@ -2,11 +2,14 @@
 
 mod applications;
 mod copiers;
+mod failovers;
 #[cfg(feature = "clouds")]
 mod folders;
 mod problems;
+mod reads;
 mod switchovers;
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use clap::Parser;
@@ -20,13 +23,16 @@ use crate::client::{Credentials, Embedded, Kv, Options, Remote};
 use crate::config::MemberConfig;
 use crate::core::backups::place::Spool;
 use crate::core::env::Env;
+use crate::core::error::Error;
 use crate::core::mvcc::State;
 use crate::core::mvcc::role::Role;
 use crate::core::raft::machine::Machine;
-use crate::core::standby::actions::Done;
+use crate::core::standby::actions::{Actions, Done};
+use crate::core::standby::etcd::cut_over::CutOver;
 use crate::core::standby::sides::errors;
 use crate::core::standby::sides::local::Local;
 use crate::core::standby::sides::old::Old;
+use crate::core::standby::sides::progress::Observer;
 use crate::core::standby::sides::target::Target;
 use crate::core::status::MemberStatus;
 use crate::lab::stories::Cluster;
@@ -67,6 +73,22 @@ pub(crate) fn following<'a, T>(
             (ended, ..) = followers => panic!("a follower has ended: {ended:?}"),
         }
     })
+}
+
+struct Silent;
+
+impl Observer for Silent {
+    fn explain(&self, error: &Error) -> String {
+        error.to_string()
+    }
+
+    fn upload(&self, _: u64) -> Box<dyn Fn(u64) + Send + Sync> {
+        Box::new(drop)
+    }
+
+    fn tell(&self, _: &str) {}
+
+    fn lag(&self, _: i64, _: i64) {}
 }
 
 /// A run of the command. Dropping it kills the process.
@@ -116,6 +138,17 @@ impl Region {
                 .boxed_local())
         };
         Box::pin(async move { execute(&arguments, old.as_ref(), to, Box::new(interrupt)).await })
+    }
+
+    /// Runs `standby promote --drill`, for which `migrate` has no flag.
+    pub(super) async fn drill(&self) {
+        let mut actions = Actions {
+            to: Target::new(self.remote(), Vec::new(), self.local()),
+            cut_over: CutOver::default(),
+            progress: Rc::new(Silent),
+            interrupt: Box::new(|| Ok(std::future::pending().boxed_local())),
+        };
+        actions.drill().await.unwrap();
     }
 
     /// Changes the links of commands to this cluster.

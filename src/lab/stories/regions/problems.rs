@@ -74,7 +74,7 @@ async fn a_rollout_of_the_standby_is_no_problem_of_the_primary() {
 #[apply(story!)]
 async fn a_second_primary_that_refuses_the_copier_is_a_problem() {
     let (primary, other) = switched().await;
-    other.alone("--promote --force").await.unwrap();
+    other.alone("--abort").await.unwrap();
     let story = async {
         primary.reports("two_primaries").await;
         other.remote().user_add("root", None).await.unwrap();

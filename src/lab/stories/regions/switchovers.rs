@@ -301,7 +301,7 @@ async fn after_a_forced_promotion_the_old_primary_keeps_its_writes_until_they_ar
         fails(west.migrate(&east, "--promote"), "add --force").await;
         west.migrate(&east, "--promote --force").await.unwrap();
         east.link(|link| link.reach = Reach::Open);
-        join(west.reports("two_primaries"), east.reports("two_primaries")).await;
+        west.reports("two_primaries").await;
         let revision = east.put("missed", "still").await;
         let demoted = east.migrate(&west, "--demote").await.unwrap();
         assert_eq!(east.migrate(&west, "--demote").await.unwrap(), demoted);
@@ -312,10 +312,11 @@ async fn after_a_forced_promotion_the_old_primary_keeps_its_writes_until_they_ar
             (Role::Demoted, revision, None)
         );
         east.migrate(&west, "--overwrite").await.unwrap();
-        east.catches_up(&west).await;
+        following(&[(&east, &west)], east.catches_up(&west)).await;
         assert!(!east.has("missed").await);
     };
-    following(&[(&west, &east), (&east, &west)], story).await;
+    // Without a copier of its own, the old primary stays open until an operator demotes it.
+    following(&[(&west, &east)], story).await;
 }
 
 #[apply(story!)]
@@ -335,10 +336,10 @@ async fn force_opens_a_standby_beside_a_corrupt_source_but_not_for_its_own_fault
 async fn a_drill_is_no_way_back_and_its_revisions_are_not_used_again() {
     let (east, west) = pair(1, |_| ()).await;
     west.migrate(&east, "--promote").await.unwrap();
-    east.alone("--promote --force").await.unwrap();
+    east.drill().await;
     let used = east.put("drill", "").await;
     for flag in ["--promote", "--cut-over"] {
-        fails(west.migrate(&east, flag), "close one of them").await;
+        fails(west.migrate(&east, flag), "open for a drill").await;
     }
     for flag in ["--demote", "--overwrite"] {
         east.migrate(&west, flag).await.unwrap();
@@ -463,7 +464,7 @@ async fn a_bare_cut_over_of_a_standby_only_continues_a_promotion() {
 }
 
 #[apply(story!)]
-async fn after_a_drill_only_force_reports_a_promotion_beside_an_open_source() {
+async fn after_a_failover_only_force_reports_a_promotion_beside_an_open_source() {
     let (east, west) = pair(1, |_| ()).await;
     following(&[(&west, &east)], west.catches_up(&east)).await;
     let forced = west.alone("--promote --force").await.unwrap();

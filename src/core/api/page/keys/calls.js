@@ -23,6 +23,11 @@ class Refusal extends Error {
     return this.code === 14 || this.code === 4;
   }
 
+  /** Whether a standby has refused a linearizable read. It can still read its own copy. */
+  get isOfStandby() {
+    return this.code === 9 && this.message.includes("--serializable");
+  }
+
   get isCompacted() {
     return this.code === 11;
   }

@@ -57,14 +57,14 @@ async function openKey(key) {
   showPanel(key, nameOf(key));
   byId("entry-title").focus();
   const mine = open;
-  let isOld = false;
+  let whyOld = "";
   const pair = await read(key).catch((error) => {
-    if (!error.lacksLeader) throw error;
-    isOld = true;
+    if (!error.lacksLeader && !error.isOfStandby) throw error;
+    whyOld = error.isOfStandby ? "This cluster is a standby." : "No leader answers.";
     return read(key, 0, true);
   });
   if (open !== mine) return;
-  say(isOld ? "No leader answers. This is the member's own copy, which may be old." : "");
+  say(whyOld && `${whyOld} This is the member's own copy, which may be old.`);
   // The watcher may have delivered a newer pair meanwhile.
   showNewest(open.newest?.revision > pair?.revision ? open.newest : pair);
 }
@@ -149,7 +149,10 @@ async function showOlder() {
 /** Returns the pair at a revision, or null if that revision was compacted. */
 async function atRevision(key, revision) {
   try {
-    return await read(key, revision);
+    return await read(key, revision).catch((error) => {
+      if (!error.isOfStandby) throw error;
+      return read(key, revision, true);
+    });
   } catch (error) {
     if (error.isCompacted) return null;
     throw error;

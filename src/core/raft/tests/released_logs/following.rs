@@ -6,7 +6,7 @@ use crate::core::mvcc::auth::{Accounts, User};
 use crate::core::mvcc::restore::{
     self, Change, Portion, Repeat, RestoreCommand, RestoreHead, RestoreItem, RestoreMode,
 };
-use crate::core::mvcc::role::{Obstacle, RoleChange};
+use crate::core::mvcc::role::{Obstacle, Purpose, RoleChange};
 
 impl Draw<'_> {
     /// Returns the steps of a restore that is sound.
@@ -92,7 +92,7 @@ impl Draw<'_> {
     fn role_change(&mut self) -> RoleChange {
         let number = self.dice.between(1, 2) as u64;
         let obstacle = Obstacle { at: 5, two_primaries: self.dice.chance(50), text: "an obstacle".into() };
-        match self.dice.below(20) {
+        match self.dice.below(24) {
             0..4 => self.demote(),
             4..7 => RoleChange::Seal(number),
             7..11 => RoleChange::Open(number),
@@ -101,6 +101,12 @@ impl Draw<'_> {
             14..17 => RoleChange::Reinstate(self.dice.chance(50).then_some(number)),
             17 => RoleChange::Halt,
             18 => RoleChange::Discard,
+            19 | 20 => {
+                let purpose = self.dice.one_of(&[Purpose::Drill, Purpose::Failover]);
+                RoleChange::ForceFor(purpose, self.store.state.revision() + 500)
+            }
+            21 => RoleChange::DrillToFailover,
+            22 => RoleChange::MoveTarget(self.dice.chance(50)),
             _ => RoleChange::Report(self.dice.chance(70).then_some(obstacle)),
         }
     }

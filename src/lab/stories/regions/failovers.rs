@@ -1,0 +1,175 @@
+//! Stories of drills, of failovers, and of the old primary that returns.
+
+use futures::future::join;
+
+use super::applications::passes;
+use super::{Region, SECOND, fails, following, pair, standby};
+use crate::client::Kv;
+use crate::core::limits::{STANDBY_JUMP, STANDBY_LOOK, STANDBY_PAUSE, STANDBY_UNCONFIRMED};
+use crate::core::mvcc::State;
+use crate::core::mvcc::role::Role;
+use crate::core::standby::sides::roles;
+use crate::lab::world::{MOMENT, Reach, advance, apply, story};
+
+/// Returns a primary, and a standby that has its data. No copier runs.
+pub(super) async fn loaded() -> (Region, Region) {
+    let (east, west) = pair(1, |_| ()).await;
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    (east, west)
+}
+
+async fn is_primary(region: &Region) -> bool {
+    passes(region, 0, "/primary").await
+}
+
+#[apply(story!)]
+async fn a_drill_fails_the_probe_closes_nothing_and_ends_with_a_reload() {
+    let (east, mut west) = loaded().await;
+    west.drill().await;
+    west.cluster.crash(0).await;
+    west.cluster.start_again(0).await;
+    west.put("test", "").await;
+    assert!(Kv::get(&west.remote(), "test").await.unwrap().is_some());
+    let story = async {
+        west.reports("drill").await;
+        advance(STANDBY_UNCONFIRMED).await;
+        assert!(east.reports("cannot_follow").await.contains("open for a drill"));
+        assert_eq!([east.problem("two_primaries"), west.problem("two_primaries")], [None, None]);
+        assert_eq!(west.status().role.unwrap(), "drill");
+        assert!(is_primary(&east).await && !is_primary(&west).await);
+        for flag in ["--demote", "--overwrite"] {
+            west.migrate(&east, flag).await.unwrap();
+        }
+        west.catches_up(&east).await;
+        assert!(!west.has("test").await && west.problem("drill").is_none());
+        west.migrate(&east, "--promote").await.unwrap();
+        assert!(is_primary(&west).await);
+    };
+    following(&[(&west, &east), (&east, &west)], story).await;
+}
+
+#[apply(story!)]
+async fn no_command_takes_a_drill_for_a_source() {
+    let (east, west) = loaded().await;
+    west.drill().await;
+    let (empty, north) = (Region::start(1, |_| ()).await, Region::start(1, standby).await);
+    let loading = ["", "--check", "--overwrite", "--cut-over", "--cut-over --stop-writes"];
+    for (region, other) in [(&east, "--demote"), (&empty, "--demote"), (&north, "--promote")] {
+        let before = roles::read(&region.remote()).await.unwrap();
+        for flags in loading.into_iter().chain([other]) {
+            fails(region.migrate(&west, flags), "open for a drill").await;
+        }
+        let now = roles::read(&region.remote()).await.unwrap();
+        assert_eq!((now.turn, now.revision), (before.turn, before.revision));
+    }
+    assert!(following(&[(&north, &west)], north.reports("cannot_follow")).await.contains("open for a drill"));
+    // An older copier does not know the record.
+    let refused = roles::feed(&west.remote(), 0, Some(7)).await.err().unwrap();
+    assert!(refused.to_string().contains("open for a drill"), "{refused}");
+}
+
+#[apply(story!)]
+async fn force_makes_a_drill_a_failover_only_if_its_source_is_gone() {
+    let (east, west) = loaded().await;
+    west.drill().await;
+    let revision = west.put("test", "").await;
+    for flags in ["--promote", "--cut-over", "--cut-over --stop-writes"] {
+        fails(west.migrate(&east, flags), "open for a drill").await;
+    }
+    fails(west.migrate(&east, "--promote --force"), "its source still accepts writes").await;
+    fails(west.alone("--promote --force"), "only --from can show").await;
+    east.link(|link| link.reach = Reach::Refused);
+    assert!(!is_primary(&west).await);
+    let done = west.migrate(&east, "--promote --force").await.unwrap();
+    assert_eq!(west.migrate(&east, "--promote --force").await.unwrap().json, done.json);
+    assert!(is_primary(&west).await && west.problem("drill").is_none());
+    assert_eq!(west.put("real", "").await, revision + 1);
+    east.link(|link| link.reach = Reach::Open);
+    following(&[(&east, &west)], east.becomes(Role::Demoted)).await;
+}
+
+#[apply(story!)]
+async fn test_data_does_not_replace_a_source_that_answers() {
+    let (east, west) = loaded().await;
+    west.drill().await;
+    west.migrate(&east, "--demote").await.unwrap();
+    fails(west.migrate(&east, "--promote --force"), "its source still accepts writes").await;
+    east.remote().user_add("root", None).await.unwrap();
+    east.remote().user_grant_role("root", "root").await.unwrap();
+    east.remote().auth_enable().await.unwrap();
+    fails(west.migrate(&east, "--promote --force"), "may accept writes").await;
+}
+
+#[apply(story!)]
+async fn the_copier_closes_an_old_primary_at_once_and_keeps_its_data() {
+    let (east, west) = loaded().await;
+    let story = async {
+        east.put("missed", "").await;
+        // The pause of the copier has reached its maximum.
+        advance(2 * STANDBY_PAUSE + SECOND).await;
+        west.alone("--promote --force").await.unwrap();
+        advance(STANDBY_LOOK + 10 * MOMENT).await;
+        assert!(!is_primary(&east).await && is_primary(&west).await);
+        Kv::put(&east.store(), "doomed", "").await.unwrap_err();
+        advance(2 * STANDBY_PAUSE).await;
+        assert_eq!((east.role(), east.look(State::revision)), (Role::Demoted, 4));
+        assert!(east.reports("demoted").await.contains(&west.cluster.address(0).to_string()));
+        east.migrate(&west, "--overwrite").await.unwrap();
+        east.catches_up(&west).await;
+        // The record of the failover is older than this promotion.
+        east.migrate(&west, "--promote").await.unwrap();
+        advance(2 * STANDBY_PAUSE).await;
+        assert!(is_primary(&east).await);
+    };
+    following(&[(&east, &west)], story).await;
+}
+
+#[apply(story!)]
+async fn the_copier_does_not_pause_when_its_old_primary_returns() {
+    let (east, west) = loaded().await;
+    east.link(|link| link.reach = Reach::Refused);
+    west.alone("--promote --force").await.unwrap();
+    let story = async {
+        for outage in [4 * STANDBY_PAUSE, STANDBY_PAUSE / 2] {
+            advance(outage).await;
+            assert_eq!(east.role(), Role::Primary);
+        }
+        east.link(|link| link.reach = Reach::Open);
+        advance(3 * STANDBY_LOOK).await;
+        assert_eq!(east.role(), Role::Demoted);
+    };
+    following(&[(&east, &west)], story).await;
+}
+
+#[apply(story!)]
+async fn after_two_failovers_only_the_earlier_one_is_closed() {
+    let (east, west) = loaded().await;
+    west.alone("--promote --force").await.unwrap();
+    for flag in ["--demote", "--overwrite"] {
+        east.migrate(&west, flag).await.unwrap();
+    }
+    east.alone("--promote --force").await.unwrap();
+    following(&[(&west, &east), (&east, &west)], advance(2 * STANDBY_PAUSE)).await;
+    assert_eq!([east.role(), west.role()], [Role::Primary, Role::Demoted]);
+}
+
+#[apply(story!)]
+async fn without_a_record_no_copier_closes_a_primary() {
+    let (east, west) = loaded().await;
+    // The request of `promote --force` before 0.8.0.
+    west.remote().open_for_writes(-2 * STANDBY_JUMP).await.unwrap();
+    let story = async {
+        join(west.reports("two_primaries"), east.reports("two_primaries")).await;
+        advance(2 * STANDBY_PAUSE).await;
+        assert!(is_primary(&east).await && is_primary(&west).await);
+    };
+    following(&[(&west, &east), (&east, &west)], story).await;
+}
+
+#[apply(story!)]
+async fn the_failover_of_an_unrelated_cluster_closes_nothing() {
+    let ((_, west), (other, _)) = (loaded().await, loaded().await);
+    west.alone("--promote --force").await.unwrap();
+    following(&[(&other, &west)], other.reports("cannot_follow")).await;
+    assert!(is_primary(&other).await);
+}
