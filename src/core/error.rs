@@ -14,6 +14,8 @@ pub(crate) enum StartError {
     Setting(String),
     /// Another process uses the data directory.
     Locked(String),
+    /// The data directory cannot be created or written. A restart helps once its volume is mounted.
+    Unwritable(String),
     /// The disk belongs to another member, is damaged or lost, or has an unknown format.
     Disk(String),
     /// Any other failure, such as a port in use.
@@ -26,7 +28,7 @@ impl StartError {
         match self {
             Self::Setting(text) => Error::Start(text),
             Self::Locked(text) => Error::Locked(text),
-            Self::Disk(text) => Error::Disk(text),
+            Self::Unwritable(text) | Self::Disk(text) => Error::Disk(text),
             Self::Other(error) => error,
         }
     }

@@ -93,7 +93,15 @@ fn describe(error: &toml::de::Error, text: &str) -> String {
     format!("line {line}, column {column}: {}", error.message())
 }
 
-/// Returns the values of all sources, by name. Reads the file if a flag or a variable names one.
+/// The values of all sources.
+#[derive(Debug)]
+pub(in crate::cli) struct Gathered {
+    /// The value that counts, by the name of its setting.
+    pub given: BTreeMap<&'static str, Given>,
+    pub warnings: Vec<String>,
+}
+
+/// Returns the values of all sources. Reads the file if a flag or a variable names one.
 ///
 /// # Errors
 /// The file cannot be read, is not valid TOML, or has an unknown key.
@@ -101,14 +109,17 @@ pub(in crate::cli) fn gather(
     flags: &Flags,
     variables: &dyn Fn(&str) -> Option<String>,
     read: &dyn Fn(&Path) -> std::io::Result<String>,
-) -> Result<BTreeMap<&'static str, Given>, String> {
+) -> Result<Gathered, String> {
     let mut all: BTreeMap<_, _> = settings::all()
         .filter_map(|setting| Some((setting.name, of_variable(setting, variables)?)))
         .collect();
     all.extend(
         flags.0.iter().map(|(name, text)| (*name, Given { text: text.clone(), source: format!("--{name}") })),
     );
-    let Some(path) = all.get("config").map(|given| given.text.clone()) else { return Ok(all) };
+    let mut warnings = Vec::new();
+    let Some(path) = all.get("config").map(|given| given.text.clone()) else {
+        return Ok(Gathered { given: all, warnings });
+    };
     let text = read(path.as_ref())
         .map_err(|error| format!("{}: {error}", real_files::shown_key_path(path.as_ref())))?;
     let table =
@@ -120,9 +131,20 @@ pub(in crate::cli) fn gather(
         let source = format!("{path}: {key}");
         let text = to_text(&value)
             .ok_or_else(|| format!("{source}: not a string, a number, a boolean or a list of strings"))?;
-        all.entry(setting.name).or_insert(Given { text, source });
+        let given = all.entry(setting.name).or_insert_with(|| Given { text: text.clone(), source });
+        // The systemd unit sets this variable, so the author of the file may not know of it.
+        if key == "data-dir"
+            && given.source == setting.variable()
+            && Path::new(&given.text) != Path::new(&text)
+        {
+            let Given { source, text: used } = given;
+            warnings.push(format!(
+                "{source}={used} overrides data-dir = {text:?} in {path}, so the data is in {used}; to use the other \
+                 directory, move the data there and change the variable"
+            ));
+        }
     }
-    Ok(all)
+    Ok(Gathered { given: all, warnings })
 }
 
 /// Converts a TOML value to the text that a flag would have.

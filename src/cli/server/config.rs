@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use crate::cli::inputs::settings::{Flags, gather};
+use crate::cli::inputs::settings::{Flags, Gathered, gather};
 use crate::config::MemberConfig;
 use crate::core::settings::variables::{Runner, without_effect};
 use crate::core::settings::{self, Resolved, Surroundings, protection};
@@ -24,10 +24,12 @@ pub(in crate::cli) struct Inputs<'a> {
 /// # Errors
 /// A setting is invalid, and the message has its source and its value; or settings contradict each other.
 pub(super) fn resolve(flags: &Flags, inputs: &Inputs<'_>) -> Result<Resolved, String> {
-    let given = gather(flags, inputs.variables, inputs.read)?;
+    let Gathered { given, warnings } = gather(flags, inputs.variables, inputs.read)?;
     let surroundings = Surroundings { variables: inputs.variables, resolv_conf: inputs.resolv_conf };
     let base = MemberConfig { compact_near_quota: true, ..MemberConfig::default() };
-    settings::resolve(|setting| given.get(setting.name).cloned(), &surroundings, base)
+    let mut resolved = settings::resolve(|setting| given.get(setting.name).cloned(), &surroundings, base)?;
+    resolved.warnings.extend(warnings);
+    Ok(resolved)
 }
 
 /// Reads the configuration, with a warning for each of these variables that has no effect.

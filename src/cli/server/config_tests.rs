@@ -473,3 +473,17 @@ fn a_key_of_s3_needs_its_kind_of_encryption() {
         start(kind).unwrap();
     }
 }
+
+#[test]
+fn a_variable_that_overrides_the_data_directory_of_the_file_says_so() {
+    let resolved = |flags: &[&str], in_variable| {
+        let variables = [("SETSTONE_CONFIG", "a.toml"), ("SETSTONE_DATA_DIR", in_variable)];
+        with(flags, &variables, Some("data-dir = '/mnt/data'")).unwrap()
+    };
+    let Resolved { config, warnings, .. } = resolved(&[], "/var/data");
+    assert!(matches!(&config.data, Data::Directory(path) if path == Path::new("/var/data")));
+    let said = "SETSTONE_DATA_DIR=/var/data overrides data-dir = \"/mnt/data\" in a.toml";
+    assert!(matches!(&warnings[..], [warning] if warning.starts_with(said)), "{warnings:?}");
+    assert_eq!(resolved(&[], "/mnt/data/").warnings, [""; 0]);
+    assert_eq!(resolved(&["--data-dir=/other"], "/var/data").warnings, [""; 0]);
+}

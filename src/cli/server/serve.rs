@@ -373,7 +373,7 @@ fn start_failure(error: &StartError) -> Failure {
         StartError::Setting(_) | StartError::Other(Error::Invalid(_)) => Exit::Config,
         StartError::Locked(_) => Exit::Locked,
         StartError::Disk(_) => Exit::Disk,
-        StartError::Other(_) => Exit::Failed,
+        StartError::Unwritable(_) | StartError::Other(_) => Exit::Failed,
     };
     Failure::new(exit, error.to_string())
 }

@@ -470,7 +470,11 @@ async fn lock_directory(config: &MemberConfig, env: &Env) -> Result<DataDirector
     blocking(env, move || {
         DataDirectory::open_naming_owner(files, &root).map_err(|error| match error {
             DirectoryError::Locked { .. } => StartError::Locked(error.to_string()),
-            _ => StartError::Disk(error.to_string()),
+            DirectoryError::OfEtcd(_) | DirectoryError::Label(_) => StartError::Disk(error.to_string()),
+            DirectoryError::ReadOnly(_)
+            | DirectoryError::Full(_)
+            | DirectoryError::Denied(_)
+            | DirectoryError::Io { .. } => StartError::Unwritable(error.to_string()),
         })
     })
     .await
