@@ -1,5 +1,8 @@
 //! What a new user gets wrong: each mistake has a true exit code, its cause, and the next step.
 
+use std::path::Path;
+use std::process::Output;
+
 use base64::Engine as _;
 use harness::certificates::{Authority, Wanted, pem};
 use harness::command::{assert_fails, code, run, stdout};
@@ -139,6 +142,29 @@ fn two_keys_are_deleted_as_a_range_only_on_request_or_for_etcdctl() {
     assert_eq!(member.must("etcdctl del c e"), "2\n");
 }
 
+/// Runs a command on a data directory. Without its capabilities, root obeys the modes too.
+fn run_unprivileged(line: &str, data_dir: &Path) -> Output {
+    let is_root = rustix::process::geteuid().is_root();
+    let wrapper: &[&str] = if is_root { &["setpriv", "--bounding-set=-all", "--inh-caps=-all"] } else { &[] };
+    let mut command = harness::command::command("env", wrapper);
+    run(command.arg(setstone(&[]).get_program()).args(line.split(' ')).arg("--data-dir").arg(data_dir))
+}
+
+#[test]
+fn the_unit_restarts_a_member_whose_volume_is_not_mounted_yet() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let unit = include_str!("../../packages/setstone.service");
+    let last_codes = unit.lines().find_map(|line| line.strip_prefix("RestartPreventExitStatus=")).unwrap();
+    let mount_point = tempfile::tempdir().unwrap();
+    std::fs::set_permissions(&mount_point, std::fs::Permissions::from_mode(0o555)).unwrap();
+    for data_dir in [mount_point.path(), &mount_point.path().join("data")] {
+        let done = run_unprivileged("serve --listen-client 127.0.0.1:0 --listen-admin none", data_dir);
+        assert_fails(&done, 1, mount_point.path().to_str().unwrap());
+        assert!(!last_codes.split(' ').any(|last| last == code(&done).to_string()));
+    }
+}
+
 #[test]
 fn a_denied_volume_names_its_owner_and_is_not_given_up() {
     use std::os::unix::fs::PermissionsExt as _;
@@ -146,21 +172,14 @@ fn a_denied_volume_names_its_owner_and_is_not_given_up() {
     let (folder, user) = (tempfile::tempdir().unwrap(), rustix::process::geteuid());
     let root = folder.path().join("data");
     Member::start(&["--data-dir", root.to_str().unwrap()]).stop();
-    // Without its capabilities, root obeys the modes too.
-    let wrapper: &[&str] =
-        if user.is_root() { &["setpriv", "--bounding-set=-all", "--inh-caps=-all"] } else { &[] };
     for path in ["identity", "lock", "log"].map(|name| root.join(name)) {
         let before = std::fs::metadata(&path).unwrap().permissions();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o000)).unwrap();
+        let of_serve = if path.ends_with("lock") { 1 } else { 12 };
         for (line, exit) in
-            [("serve --listen-client 127.0.0.1:0 --listen-admin none", 12), ("snapshot save -", 1)]
+            [("serve --listen-client 127.0.0.1:0 --listen-admin none", of_serve), ("snapshot save -", 1)]
         {
-            let mut command = harness::command::command("env", wrapper);
-            let done = run(command
-                .arg(setstone(&[]).get_program())
-                .args(line.split(' '))
-                .arg("--data-dir")
-                .arg(&root));
+            let done = run_unprivileged(line, &root);
             assert_fails(
                 &done,
                 exit,

@@ -138,8 +138,10 @@ async fn a_key_with_capitals_leaves_no_data_behind_in_the_default_directory() {
     let mut member = prepared(root.path(), "default");
     let urls =
         format!("listen-client-urls: {}\nlisten-peer-urls: http://{}", member.client_url(), member.peer);
+    let log = member.log.display().to_string();
     let with_line = |line: &str| {
-        std::fs::write(root.path().join("etcd.yaml"), format!("{urls}\n{line}")).unwrap();
+        std::fs::write(root.path().join("etcd.yaml"), format!("{urls}\nlog-outputs: [{log}]\n{line}"))
+            .unwrap();
         let mut command = etcd(&["--config-file=etcd.yaml"]);
         command.current_dir(root.path());
         command

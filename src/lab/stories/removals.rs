@@ -11,7 +11,9 @@ use crate::client::Kv;
 use crate::core::limits;
 use crate::core::proto::etcdserverpb::cluster_client::ClusterClient;
 use crate::core::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use crate::core::proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, MoveLeaderRequest};
+use crate::core::proto::etcdserverpb::{
+    MemberAddRequest, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest,
+};
 use crate::lab::world::{PEER_PORTS, advance, apply, assert_took, story};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -132,8 +134,11 @@ async fn a_follower_that_has_missed_a_removal_does_not_say_that_the_url_exists()
     let leader = cluster.leader().await;
     let follower = (leader + 1) % 3;
     let id = add_learner(&cluster, 1, follower).await.unwrap();
-    cluster.link(leader, follower, PEER_PORTS[0], |link| link.requests.delay = SECOND / 4);
-    remove(&cluster, id, leader).await.unwrap();
+    cluster.link(leader, follower, PEER_PORTS[0], |link| link.requests.delay = SECOND);
+    assert_eq!(remove(&cluster, id, leader).await.unwrap(), 3);
+    let own_list =
+        ClusterClient::new(cluster.channel(follower)).member_list(MemberListRequest::default()).await;
+    assert_eq!(own_list.unwrap().into_inner().members.len(), 4);
     assert_ne!(add_learner(&cluster, 1, follower).await.unwrap(), id);
     cluster.shutdown().await;
 }
