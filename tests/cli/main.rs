@@ -44,6 +44,7 @@ mod mistakes;
 mod open_files;
 mod problems;
 mod restore_keys;
+mod rollouts;
 mod secrets;
 mod sharing;
 mod slow;
