@@ -72,6 +72,8 @@ async fn without_an_answer_about_the_size_nothing_changes() {
     settled(&world, 2, 2).await;
     world.playground.scale(3).await.unwrap();
     settled(&world, 3, 3).await;
+    let outside = status_of(&world, 0).await.unwrap().data_outside_claim;
+    assert_eq!(outside, None, "the playground's claims are folders, on any mount");
     load.stop_and_check(&world).await;
     world.stop().await;
 }
