@@ -183,7 +183,10 @@ fn a_missing_damaged_or_foreign_upload_is_refused_by_name() {
 
     // A cluster that came up empty hides nothing.
     let id = json(&status(&[]))["cluster_id"].as_str().unwrap().to_owned();
-    let empty = folder.member(&[]);
+    let data = folder.beside("data");
+    std::fs::create_dir(&data).unwrap();
+    assert_eq!(code(&output(&["bootstrap", "--yes", "--data-dir", &data])), 0);
+    let empty = Member::start(&["--data-dir", &data, "--backup-to", &folder.path, "--backup-changes"]);
     folder.reaches(until("the new cluster is ahead", || Some(write(&empty, "put x y")).filter(|at| *at > 4)));
     let refused = status(&[]);
     assert_eq!(code(&refused), 1);
