@@ -11,9 +11,7 @@ use crate::client::Kv;
 use crate::core::limits;
 use crate::core::proto::etcdserverpb::cluster_client::ClusterClient;
 use crate::core::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use crate::core::proto::etcdserverpb::{
-    MemberAddRequest, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest,
-};
+use crate::core::proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, MoveLeaderRequest};
 use crate::lab::world::{PEER_PORTS, advance, apply, assert_took, story};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -124,22 +122,6 @@ async fn of_two_learners_that_are_added_at_once_one_learns_the_true_reason() {
             remove(&cluster, id, through).await.unwrap();
         }
     }
-    cluster.shutdown().await;
-}
-
-#[apply(story!)]
-async fn a_follower_that_has_missed_a_removal_does_not_say_that_the_url_exists() {
-    let mut cluster = Cluster::listed_as_in_etcd(3);
-    cluster.start_all().await;
-    let leader = cluster.leader().await;
-    let follower = (leader + 1) % 3;
-    let id = add_learner(&cluster, 1, follower).await.unwrap();
-    cluster.link(leader, follower, PEER_PORTS[0], |link| link.requests.delay = SECOND);
-    assert_eq!(remove(&cluster, id, leader).await.unwrap(), 3);
-    let own_list =
-        ClusterClient::new(cluster.channel(follower)).member_list(MemberListRequest::default()).await;
-    assert_eq!(own_list.unwrap().into_inner().members.len(), 4);
-    assert_ne!(add_learner(&cluster, 1, follower).await.unwrap(), id);
     cluster.shutdown().await;
 }
 

@@ -94,14 +94,9 @@ pub(in crate::core::api) async fn member_add(
 ) -> Result<Bytes, Failure> {
     let peer_urls = peer_urls(&request.peer_ur_ls)?;
     caller.account.note_text("peer_urls", peer_urls.join(","));
-    let is_asked_for = |url: &String| peer_urls.contains(url);
-    let is_taken = || api.store.members().iter().any(|member| member.peer_urls.iter().any(is_asked_for));
-    if is_taken() {
-        // Installers take this refusal for success, so it must not come from a list that lacks a removal.
-        api.store.barrier().await.map_err(|error| texts::failure(&error))?;
-        if is_taken() {
-            return Err(texts::PEER_URL_EXISTS.into());
-        }
+    let is_taken = |url: &String| peer_urls.contains(url);
+    if api.store.members().iter().any(|member| member.peer_urls.iter().any(is_taken)) {
+        return Err(texts::PEER_URL_EXISTS.into());
     }
     let id = api.operator.add(peer_urls.clone(), request.is_learner).await.map_err(refused)?;
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
