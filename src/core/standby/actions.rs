@@ -378,10 +378,7 @@ impl Actions {
         }
         let primary = describe(theirs.cluster, &address);
         if ours.is_primary() {
-            ours = self
-                .to
-                .change(&ours, RoleChange::Demote { primary: theirs.cluster, address, halts: true })
-                .await?;
+            ours = self.to.yield_to(&ours, &theirs, address).await?;
         }
         if !(ours.is_demoted_for(theirs.cluster) && ours.is_halted()) {
             return refuse("the cluster at --endpoints is no primary");
@@ -425,9 +422,10 @@ async fn check_closed(old: &Old, progress: &Progress, cluster: u64) -> Result<()
     verdict::check_closed(cluster, &theirs).map_err(Failure::from)
 }
 
-/// Returns the revision of the last promotion; 0 without one. An earlier drill has used the revisions from there on.
+/// Returns the revision of the last known promotion of either side; 0 without one. An earlier drill or failover has used
+/// the revisions from there on.
 fn last_promotion(ours: Option<&RoleState>) -> i64 {
-    ours.and_then(|ours| ours.promotion).map_or(0, |promotion| promotion.revision)
+    ours.map_or(0, |ours| ours.promotion.map_or(0, |promotion| promotion.revision).max(ours.replaced_at))
 }
 
 fn follows_none() -> Error {

@@ -153,11 +153,11 @@ async fn failover(old: &Old, ours: &RoleState) {
     }
 }
 
-/// Closes the primary `ours`, which a failover of `theirs` has replaced. It halts, so only a reload discards its data.
+/// Closes the primary `ours`, which a failover of `theirs` has replaced.
 async fn close(old: &Old, to: &mut Target, ours: &RoleState, theirs: &RoleState) -> Result<Rest, Error> {
     let address = roles::address(old.remote());
     let primary = describe(theirs.cluster, &address);
-    let now = to.change(ours, RoleChange::Demote { primary: theirs.cluster, address, halts: true }).await?;
+    let now = to.yield_to(ours, theirs, address).await?;
     if !now.is_demoted_for(theirs.cluster) {
         return Err(Error::NotServing("another process has changed the cluster".into()));
     }
@@ -175,12 +175,15 @@ async fn follow(
     seen: &mut Seen,
     progress: &Progress,
 ) -> Result<Rest, Error> {
+    let state = to.state().await?;
+    // A cluster that has just returned may not have answered the first question.
+    let again = if ours.is_none() { to.call(roles::read_with_ancestors).await.ok() } else { None };
+    let ours = ours.or(again.as_ref());
     if ours.is_some_and(RoleState::is_drill) {
         return Ok(Rest::Primary(
             "the cluster is open for a drill; it follows again after a demotion and a reload".into(),
         ));
     }
-    let state = to.state().await?;
     let cluster = state.header.cluster;
     if state.value.source.is_none() {
         let was_promoted = seen.opened == Some(cluster)

@@ -76,6 +76,8 @@ pub(crate) struct Succession {
     pub(crate) obstacle: Option<Obstacle>,
     /// Whether `setstone migrate` fills the cluster. It outlasts loads, and ends with a promotion or a demotion.
     pub(crate) is_move_target: bool,
+    /// Revision of the last failover that is known to have replaced the cluster; 0 for none.
+    pub(crate) replaced_at: i64,
 }
 
 impl Succession {
@@ -159,6 +161,8 @@ pub(crate) enum RoleChange {
     DrillToFailover,
     /// Sets [`Succession::is_move_target`].
     MoveTarget(bool),
+    /// Sets [`Succession::replaced_at`].
+    ReplacedAt(i64),
     /// Only ends the turn.
     Cancel,
     /// Undoes a demotion that has this seal.
@@ -179,7 +183,7 @@ impl RoleChange {
     /// Returns whether it needs [`PURPOSE_LEVEL`].
     pub(crate) fn records_purpose(&self) -> bool {
         match self {
-            Self::ForceFor(..) | Self::DrillToFailover | Self::MoveTarget(_) => true,
+            Self::ForceFor(..) | Self::DrillToFailover | Self::MoveTarget(_) | Self::ReplacedAt(_) => true,
             Self::Demote { .. }
             | Self::Seal(_)
             | Self::Open(_)
@@ -211,7 +215,9 @@ impl RoleChange {
             }
             Self::Halt => "the cluster has halted, and keeps its data".into(),
             Self::Discard => "an operator has given up the data of the cluster for that of its source".into(),
-            Self::Seal(_) | Self::Cancel | Self::Report(_) | Self::MoveTarget(_) => return None,
+            Self::Seal(_) | Self::Cancel | Self::Report(_) | Self::MoveTarget(_) | Self::ReplacedAt(_) => {
+                return None;
+            }
         })
     }
 }

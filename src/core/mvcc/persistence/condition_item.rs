@@ -25,6 +25,7 @@ const SOURCE_HAS_AUTH: u8 = 14;
 /// Follows the promotion that it describes.
 const PURPOSE: u8 = 15;
 const MOVE_TARGET: u8 = 16;
+const REPLACED_AT: u8 = 17;
 
 pub(in crate::core::mvcc) fn encode(
     Conditions { failures, held_level, standby, succession }: &Conditions,
@@ -95,6 +96,7 @@ fn encode_succession(succession: &Succession, mut part: impl FnMut(u8, &[u64], &
         discarded,
         obstacle,
         is_move_target,
+        replaced_at,
     } = succession;
     if [*turn, *cursor, *predecessor] != [0; 3] {
         part(TURN, &[*turn, *cursor, *predecessor], &[]);
@@ -109,6 +111,9 @@ fn encode_succession(succession: &Succession, mut part: impl FnMut(u8, &[u64], &
         if let Some(purpose) = purpose {
             part(PURPOSE, &[(purpose == Purpose::Failover).into()], &[]);
         }
+    }
+    if *replaced_at != 0 {
+        part(REPLACED_AT, &[replaced_at.cast_unsigned()], &[]);
     }
     if *is_move_target {
         part(MOVE_TARGET, &[], &[]);
@@ -149,6 +154,7 @@ fn read_succession(name: u8, rest: &mut &[u8], all: &mut Succession) -> Result<(
             let purpose = if number(rest)? == 0 { Purpose::Drill } else { Purpose::Failover };
             all.promotion.as_mut().ok_or(Damage::Number)?.purpose = Some(purpose);
         }
+        REPLACED_AT => all.replaced_at = number(rest)?.cast_signed(),
         MOVE_TARGET => all.is_move_target = true,
         SOURCE_HAS_AUTH => all.source_has_auth = true,
         HANDOVER => all.handover = Some(number(rest)?),

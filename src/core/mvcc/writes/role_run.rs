@@ -64,6 +64,7 @@ impl State {
             RoleChange::Halt => self.following.is_some() && !is_halted,
             RoleChange::Discard => self.following.is_some(),
             RoleChange::DrillToFailover => self.is_drill(),
+            RoleChange::ReplacedAt(revision) => *revision > now.replaced_at,
             RoleChange::Cancel | RoleChange::Report(_) | RoleChange::MoveTarget(_) => true,
         }
     }
@@ -98,6 +99,7 @@ impl EntryRun<'_> {
                 self.record_purpose(Purpose::Failover);
             }
             RoleChange::MoveTarget(is_target) => self.edit_succession(|now| now.is_move_target = is_target),
+            RoleChange::ReplacedAt(revision) => self.edit_succession(|now| now.replaced_at = revision),
             RoleChange::Cancel => self.edit_succession(|now| now.turn += 1),
             RoleChange::Reinstate(_) => self.begin_turn(None, None),
             RoleChange::Halt => self.edit_conditions(|conditions| conditions.standby.is_halted = true),

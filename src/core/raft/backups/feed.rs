@@ -116,6 +116,7 @@ fn role_of(state: &State) -> Option<RoleState> {
         corrupt: state.cluster().alarms.stop_all(),
         level: state.cluster().level.0,
         move_target: now.is_move_target,
+        replaced_at: now.replaced_at,
         ..RoleState::default()
     })
 }

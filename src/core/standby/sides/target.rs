@@ -87,6 +87,21 @@ impl Target {
         self.call(async |remote| roles::change(remote, known, change.clone()).await).await
     }
 
+    /// Closes the primary `ours` in favour of `theirs` at `address`, and returns its new state. It halts, so only a reload
+    /// discards its data.
+    pub(crate) async fn yield_to(
+        &mut self,
+        ours: &RoleState,
+        theirs: &RoleState,
+        address: String,
+    ) -> Result<RoleState, Error> {
+        // A later failover back to this cluster must jump above that one, even if the other cluster is silent then.
+        if let Some(failover) = theirs.promotion.filter(|it| it.failover && ours.records_purposes()) {
+            self.change(ours, RoleChange::ReplacedAt(failover.revision)).await?;
+        }
+        self.change(ours, RoleChange::Demote { primary: theirs.cluster, address, halts: true }).await
+    }
+
     /// Records whether the cluster is the target of a move, which serves linearizable reads. Below level 6, all do.
     pub(crate) async fn mark_move_target(&mut self, is_target: bool) -> Result<(), Error> {
         for _ in 0..limits::STANDBY_TURNS {

@@ -154,6 +154,23 @@ async fn after_two_failovers_only_the_earlier_one_is_closed() {
 }
 
 #[apply(story!)]
+async fn a_failover_back_to_a_closed_primary_is_the_later_one_although_it_has_not_reloaded() {
+    let (mut east, west) = loaded().await;
+    // The drill makes the first failover jump twice as far.
+    west.drill().await;
+    for flag in ["--demote", "--overwrite"] {
+        west.migrate(&east, flag).await.unwrap();
+    }
+    west.alone("--promote --force").await.unwrap();
+    following(&[(&east, &west)], east.becomes(Role::Demoted)).await;
+    east.cluster.crash(0).await;
+    east.cluster.start_again(0).await;
+    east.alone("--promote --force").await.unwrap();
+    following(&[(&west, &east), (&east, &west)], advance(2 * STANDBY_PAUSE)).await;
+    assert_eq!([east.role(), west.role()], [Role::Primary, Role::Demoted]);
+}
+
+#[apply(story!)]
 async fn without_a_record_no_copier_closes_a_primary() {
     let (east, west) = loaded().await;
     // The request of `promote --force` before 0.8.0.

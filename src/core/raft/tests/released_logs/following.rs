@@ -92,7 +92,7 @@ impl Draw<'_> {
     fn role_change(&mut self) -> RoleChange {
         let number = self.dice.between(1, 2) as u64;
         let obstacle = Obstacle { at: 5, two_primaries: self.dice.chance(50), text: "an obstacle".into() };
-        match self.dice.below(24) {
+        match self.dice.below(25) {
             0..4 => self.demote(),
             4..7 => RoleChange::Seal(number),
             7..11 => RoleChange::Open(number),
@@ -107,6 +107,7 @@ impl Draw<'_> {
             }
             21 => RoleChange::DrillToFailover,
             22 => RoleChange::MoveTarget(self.dice.chance(50)),
+            23 => RoleChange::ReplacedAt(self.store.state.revision() + 500),
             _ => RoleChange::Report(self.dice.chance(70).then_some(obstacle)),
         }
     }
