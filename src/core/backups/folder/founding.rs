@@ -35,24 +35,29 @@ pub(crate) fn obstacle(catalog: &Catalog, beginning: Beginning) -> Option<Obstac
         Beginning::Selected(state) => (state, true),
     };
     let lineage = Lineage::new(catalog);
-    let continues_state = |tip: &Point| {
+    let mut histories = lineage.tips(None);
+    histories.retain(|tip| !lineage.is_void(*tip));
+    let descends = |tip: Point, ancestor: ClusterId| lineage.past(tip).clusters().contains(&ancestor);
+    // What precedes a cluster's first timeline came from its seed.
+    let is_later_write =
+        |change: Point| change.branch.timeline != 0 && change.branch.cluster != state.cluster;
+    let has_writes = |heir: ClusterId| {
+        histories
+            .iter()
+            .any(|tip| descends(*tip, heir) && lineage.last_change(*tip).is_some_and(is_later_write))
+    };
+    let continues_state = |tip: &&Point| {
         let cluster = tip.branch.cluster;
         match catalog.seeds.get(&cluster) {
-            Some(seed) => {
-                // An heir that kept the revisions has the same state under its own name, and a selection finds that one.
-                let is_own_beginning = is_selected && state == SeedState { cluster, ..*seed };
-                *seed == state || is_own_beginning
-            }
+            // An heir that kept the revisions has the same state under its own name, and a selection finds that one.
+            Some(seed) if is_selected => [*seed, SeedState { cluster, ..*seed }].contains(&state),
+            // A file may be meant as the first content of every start.
+            Some(seed) => *seed == state && has_writes(cluster),
             // The folder does not tell where this cluster began, so any state of its ancestors may be that one.
-            None => {
-                is_selected
-                    && cluster != state.cluster
-                    && lineage.past(*tip).clusters().contains(&state.cluster)
-            }
+            None => is_selected && cluster != state.cluster && descends(**tip, state.cluster),
         }
     };
-    let mut histories = lineage.tips(None).into_iter().filter(|tip| !lineage.is_void(*tip));
-    histories.find(continues_state).map(|tip| Obstacle::Heir(tip.branch.cluster, state))
+    histories.iter().find(continues_state).map(|tip| Obstacle::Heir(tip.branch.cluster, state))
 }
 
 #[cfg(test)]
@@ -99,7 +104,7 @@ mod tests {
         let abandoned = Note::Abandoned(Branch { cluster: HEIR, timeline: 0 }.at(20));
         for (case, catalog, beginning, waits) in [
             ("a forgotten selection", folder(true, &[seeded]), Selected(state(OLD, 5)), true),
-            ("a forgotten file", folder(true, &[seeded]), Whole(state(OLD, 5)), true),
+            ("a file whose heir has no write", folder(true, &[seeded]), Whole(state(OLD, 5)), false),
             ("the heir kept the revisions", folder(true, &[seeded]), Selected(state(HEIR, 5)), true),
             ("the newest state of that heir", folder(true, &[seeded]), Whole(state(HEIR, 5)), false),
             ("another old state", folder(true, &[seeded]), Selected(state(OLD, 4)), false),
