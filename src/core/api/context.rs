@@ -34,6 +34,7 @@ use crate::core::watch::Hub;
 pub(crate) type HandOverLeft = Box<dyn Fn() -> Duration + Send + Sync>;
 
 /// The parts of a member that calls use.
+#[allow(clippy::struct_excessive_bools)] // Each is a setting.
 pub(super) struct Context {
     pub(super) store: SharedStore,
     pub(super) hub: Hub,

@@ -201,7 +201,7 @@ impl<'de> Visitor<'de> for Message<'_> {
             }
             match value {
                 Content::Value(value) => {
-                    message.values.try_set_field(&field, value).map_err(A::Error::custom)?
+                    message.values.try_set_field(&field, value).map_err(A::Error::custom)?;
                 }
                 Content::Messages(encoded) => drop(message.messages.insert(field.number(), encoded)),
             }

@@ -29,7 +29,7 @@ async fn linearizable_reads(region: &Region) -> [Result<(), Error>; 4] {
 }
 
 async fn assert_refuses(region: &Region) {
-    for read in linearizable_reads(region).await {
+    for read in Box::pin(linearizable_reads(region)).await {
         let error = read.unwrap_err();
         assert!(error.is_remote_refusal(Refusal::Following), "{error}");
         assert!(error.to_string().contains("--serializable"), "{error}");
@@ -37,7 +37,7 @@ async fn assert_refuses(region: &Region) {
 }
 
 async fn assert_serves(region: &Region) {
-    assert_eq!(linearizable_reads(region).await, [const { Ok(()) }; 4]);
+    assert_eq!(Box::pin(linearizable_reads(region)).await, [const { Ok(()) }; 4]);
 }
 
 #[apply(story!)]

@@ -68,7 +68,7 @@ async fn save_to_other_folder(folder: &Folder) {
     let file =
         crate::core::env::Files::open(&file, file.path(), crate::core::env::files::Open::Read).unwrap();
     let bytes = folder::read_exactly(&*file, 0, file.length().unwrap().try_into().unwrap()).unwrap();
-    folder.direct.places.put(&"s3://backups/other/saved.db".parse().unwrap(), bytes.into()).await.unwrap();
+    folder.direct.places.put(&"s3://backups/other/saved.db".parse().unwrap(), bytes).await.unwrap();
 }
 
 #[apply(story!)]
