@@ -23,6 +23,11 @@ pub fn peak(pid: u32) -> Option<u64> {
     memory(pid, "VmHWM:")
 }
 
+/// Returns the part of a process's resident memory that is its mapped program, in bytes.
+pub fn program(pid: u32) -> u64 {
+    memory(pid, "RssFile:").unwrap()
+}
+
 fn memory(pid: u32, label: &str) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix(label))?;

@@ -22,6 +22,8 @@ pub(crate) struct MemberConfig {
     pub(crate) cluster: Cluster,
     pub(crate) serve_clients: bool,
     pub(crate) listen_client: SocketAddr,
+    /// Whether only the root password has opened that port to other machines, which then wait for authentication.
+    pub(crate) remote_needs_login: bool,
     pub(crate) listen_peer: SocketAddr,
     pub(crate) listen_admin: Option<SocketAddr>,
     pub(crate) client_tls: Option<Tls>,
@@ -105,6 +107,7 @@ impl From<Config> for MemberConfig {
             cluster: config.cluster,
             serve_clients: config.serve_clients,
             listen_client: config.listen_client,
+            remote_needs_login: false,
             listen_peer: config.listen_peer,
             listen_admin: config.listen_admin,
             client_tls: config.client_tls,

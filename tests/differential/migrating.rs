@@ -349,8 +349,9 @@ pub async fn move_past_a_difference(etcd: &Etcd, setstone: SocketAddr) {
     assert_eq!(setstone::client::Kv::get(&ours, "x").await.unwrap().unwrap().value, "real");
 }
 
+/// Returns the peak memory without the program. How much of a test build is mapped depends on the page cache.
 fn peak_mib(pid: u32) -> u64 {
-    peak(pid).unwrap() >> 20
+    peak(pid).unwrap().saturating_sub(harness::usage::program(pid)) >> 20
 }
 
 /// Moves an etcd with 100,000 keys of 1 KiB. Prints time and memory.

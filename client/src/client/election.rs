@@ -15,7 +15,7 @@ use futures::{Stream, StreamExt as _};
 use super::queue::{Claim, HeldKey};
 use super::{Client, Consistency, EventKind, KeyValue, Watch, Watched, Watcher};
 use crate::error::Error;
-use crate::mvcc::command::Compare;
+use crate::mvcc::command::{Compare, Refusal};
 use crate::mvcc::queue;
 
 /// Pause after a failed call. By then the client has tried every endpoint.
@@ -244,7 +244,15 @@ impl Observer {
     }
 
     async fn find_leader(&mut self) -> Result<(), Error> {
-        let answer = match self.client.get(queue::first(&self.name), Consistency::Linearizable).await {
+        let read = |consistency| self.client.get(queue::first(&self.name), consistency);
+        let answer = match read(Consistency::Linearizable).await {
+            // A standby reports its leaders late, as its watches do.
+            Err(error) if error.is_remote_refusal(Refusal::Following) => {
+                read(Consistency::Serializable).await
+            }
+            answer => answer,
+        };
+        let answer = match answer {
             Ok(answer) => answer,
             Err(error) if error.is_retryable() && error != Error::Stopped => {
                 tokio::time::sleep(RETRY).await;

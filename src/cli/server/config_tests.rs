@@ -406,6 +406,11 @@ fn other_machines_are_served_only_if_the_member_is_meant_for_them_or_requires_a_
     }
     assert_eq!(ips("", &[("KUBERNETES_SERVICE_HOST", "10.0.0.1")]), ["0.0.0.0"; 2]);
     assert_eq!(ips("", &[("SETSTONE_IN_CONTAINER", "true")]), ["0.0.0.0"; 2]);
+    assert_eq!(ips("", &[("SETSTONE_IN_CONTAINER", "false")]), ["127.0.0.1"; 2]);
+    let needs_login =
+        |more: &[&str]| config(&[&["--root-password-file=p"], more].concat(), &[]).remote_needs_login;
+    assert!(needs_login(&[]) && !needs_login(&["--listen-client=:1"]));
+    assert!(!needs_login(&["--peers=a:1", "--ordinal=0"]));
     assert!(include_str!("../../../Dockerfile").contains("\nENV SETSTONE_IN_CONTAINER=true\n"));
 }
 
@@ -418,6 +423,9 @@ fn a_protection_without_effect_ends_the_start() {
         ("--auto-tls", "SETSTONE_TRUSTED_CA", "secret", true),
         ("", "SETSTONE_certfile", "secret", true),
         ("", "SETSTONE_BACKUP_FOLDER", "secret", true),
+        ("", "SETSTONE_ROOT_PWD", "secret", true),
+        ("", "SETSTONE_ROOTPASS", "off", true),
+        ("", "SETSTONE_PROFILE", "prod", false),
         ("", "SETSTONE_MAX_TXN_OPPS", "7", false),
         ("", "SETSTONE_BACKUP_PORT", "tcp://10.0.0.1:80", false),
         ("", "SETSTONE_AUTH_SERVICE_HOST", "10.0.0.1", false),

@@ -87,6 +87,8 @@ pub(crate) struct Api {
     /// Whether browsers get a web page at `/`.
     pub(crate) has_pages: bool,
     hosts: Hosts,
+    /// See [`MemberConfig::remote_needs_login`].
+    remote_needs_login: bool,
     pings: Pings,
 }
 
@@ -180,6 +182,7 @@ impl Api {
             gateway,
             has_pages: config.pages,
             hosts: Hosts::new(&config.hosts),
+            remote_needs_login: config.remote_needs_login,
             pings: config.client_pings,
         }
     }
@@ -354,6 +357,17 @@ impl Connection {
             api.metrics.refused(RefusedRequest::Busy);
             return Some(refuse(request, StatusCode::TOO_MANY_REQUESTS, texts::TOO_MANY_REQUESTS));
         }
+        if self.api.remote_needs_login && !self.is_local && is_call(request) {
+            match api.store.authentication() {
+                Authentication::Enabled(_) => {}
+                Authentication::Disabled => {
+                    return Some(refuse(request, StatusCode::FORBIDDEN, NOT_FOR_OTHERS));
+                }
+                Authentication::Unknown => {
+                    return Some(refuse(request, StatusCode::SERVICE_UNAVAILABLE, texts::NO_LEADER));
+                }
+            }
+        }
         // Clients know from this error that the call was not carried out.
         (self.is_dismissed && needs_the_store(request))
             .then(|| refuse(request, StatusCode::SERVICE_UNAVAILABLE, texts::NO_LEADER))
@@ -389,6 +403,18 @@ impl Connection {
         }
         response
     }
+}
+
+/// The answer to other machines while a root password has not closed the store.
+const NOT_FOR_OTHERS: texts::Text = texts::Text {
+    code: tonic::Code::FailedPrecondition,
+    text: "authentication is off, so this member serves only its own machine; enable it, or set --listen-client",
+};
+
+/// Returns whether a request is a call of the API, and no probe or page.
+fn is_call<B>(request: &Request<B>) -> bool {
+    let path = request.uri().path();
+    if grpc::is_grpc(request) { !path.starts_with("/grpc.") } else { path.starts_with("/v3") }
 }
 
 /// Returns whether a request is a call of the API, and not one that describes this member.

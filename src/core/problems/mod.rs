@@ -70,7 +70,8 @@ fn of_service(status: &MemberStatus) -> Vec<Problem> {
         found.push(Code::NotServing.at(name, format!("it serves no clients: {}", reasons.join("; "))));
     }
     if let Some(next_step) = status.start.hint.clone() {
-        found.push(Problem { next_step, ..Code::NeedsOperator.at(name, &status.start.decided) });
+        // It is the cause of the others.
+        found.insert(0, Problem { next_step, ..Code::NeedsOperator.at(name, &status.start.decided) });
     }
     found
 }

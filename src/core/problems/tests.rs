@@ -22,6 +22,10 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("not_serving", json!({ "serving": false, "clauses": [{ "name": "caught up" }] })),
         ("", json!({ "serving": false, "clauses": [{ "name": "retired", "holds": true }] })),
         ("needs_operator", json!({ "serving": false, "start": { "hint": "" } })),
+        (
+            "needs_operator no_leader",
+            json!({ "serving": false, "start": { "hint": "" }, "clauses": [{ "name": "leader known" }] }),
+        ),
         ("task_failed", json!({ "failedTasks": [{}], "duties": [{ "lateSeconds": 9 }] })),
         ("", json!({ "duties": [{ "lateSeconds": 9, "patienceSeconds": 9, "lastError": "" }] })),
         ("duty_overdue", json!({ "duties": [{ "lateSeconds": 10, "patienceSeconds": 9 }] })),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::draft::{Draft, Resolved, note_if_alone};
 use super::setting::Setting;
+use super::values::boolean;
 use super::{Given, apply};
 use crate::config::{Cluster, Data, MemberConfig, SizeFrom};
 use crate::core::identity::PodFacts;
@@ -107,13 +108,16 @@ fn defaults(
     // The probes and metrics of a member that other machines use come from other machines too.
     let mut client_addresses = given.config.also_listen.client.iter().chain([&given.config.listen_client]);
     let is_exposed = client_addresses.any(|address| !address.ip().is_loopback());
-    let serves_others = serves_other_machines(given, around);
+    let (is_for_others, has_password) =
+        (serves_other_machines(given, around), given.config.root_password_file.is_some());
+    let serves_others = is_for_others || has_password;
     Ok(MemberConfig {
         data: Data::Directory(format!("{name}.setstone").into()),
         name,
         listen_client: SocketAddr::new(listens_at(serves_others), CLIENT_PORT),
         listen_peer: cluster.own_peer_address(any).unwrap_or(SocketAddr::new(any, PEER_PORT)),
         listen_admin: Some(SocketAddr::new(listens_at(serves_others || is_exposed), ADMIN_PORT)),
+        remote_needs_login: has_password && !is_for_others && !is_exposed,
         cluster,
         size_from: match (is_pod, has_api) {
             (true, true) => SizeFrom::StatefulSet,
@@ -127,11 +131,11 @@ fn defaults(
     })
 }
 
-/// Returns whether the client port is for other machines by default: the member is meant for them, or requires a login.
+/// Returns whether the client port is for other machines by default, whatever users there are.
 fn serves_other_machines(given: &Draft, around: &Surroundings<'_>) -> bool {
-    let requires_login = given.config.root_password_file.is_some() || given.tls.client.trusted_ca.is_some();
     // The image sets that variable. A published port does not lead to a container's loopback address.
-    around.is_pod() || around.has("SETSTONE_IN_CONTAINER") || given.peers.is_some() || requires_login
+    let is_container = (around.variables)("SETSTONE_IN_CONTAINER").is_some_and(|it| boolean(&it) == Ok(true));
+    around.is_pod() || is_container || given.peers.is_some() || given.tls.client.trusted_ca.is_some()
 }
 
 fn pod_ip(around: &Surroundings<'_>) -> Result<Option<IpAddr>, String> {

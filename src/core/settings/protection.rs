@@ -5,10 +5,11 @@ use super::variables::{self, IdleVariable, Runner};
 use super::{Resolved, Surroundings, values};
 use crate::config::{Cluster, MemberConfig};
 
-/// Parts of the names of settings about TLS.
+/// Parts of the names of settings about TLS, and about passwords.
 const OF_TLS: [&str; 7] = ["CERT", "KEY_FILE", "CA_FILE", "CRL", "TLS", "SSL", "CIPHER"];
+const OF_PASSWORDS: [&str; 3] = ["ROOT", "PASS", "PWD"];
 /// Parts of the names of other protecting settings. Each file that a member reads has secrets, trust or settings.
-const OF_PROTECTION: [&str; 7] = ["FILE", "PASSW", "AUTH", "TRUSTED", "ENCRYPT", "BACKUP", "AUDIT"];
+const OF_PROTECTION: [&str; 6] = ["_FILE", "AUTH", "TRUSTED", "ENCRYPT", "BACKUP", "AUDIT"];
 
 /// Checks that every protection in the settings and in `variables` has an effect.
 ///
@@ -42,10 +43,12 @@ pub(crate) fn check(
 fn should_protect(variable: &IdleVariable<'_>, config: &MemberConfig) -> bool {
     let name = variable.name.to_ascii_uppercase();
     let names = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
-    if values::boolean(variable.value) == Ok(false) {
+    if values::boolean(variable.value) == Ok(false) && !names(&OF_PASSWORDS) {
         return false;
     }
-    let Some(of_etcd) = name.strip_prefix("ETCD_") else { return names(&OF_TLS) || names(&OF_PROTECTION) };
+    let Some(of_etcd) = name.strip_prefix("ETCD_") else {
+        return names(&OF_TLS) || names(&OF_PASSWORDS) || names(&OF_PROTECTION);
+    };
     // Beside TLS that works, etcd's variables are left over from a move, or belong to a client.
     let has_peer_port = !matches!(config.cluster, Cluster::Single);
     let has_tls = if of_etcd.starts_with("PEER_") && has_peer_port {

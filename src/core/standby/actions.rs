@@ -383,6 +383,13 @@ impl Actions {
         if !(ours.is_demoted_for(theirs.cluster) && ours.is_halted()) {
             return refuse("the cluster at --endpoints is no primary");
         }
+        // The copier of an old primary may have closed it at the same moment.
+        if old.probe().await.is_ok_and(|(_, now)| !now.is_writable()) {
+            return Err(Error::Invalid(format!(
+                "this cluster is demoted, but {primary} has closed meanwhile, so neither accepts writes. Run `setstone \
+                 standby promote --force` at the one to keep"
+            )));
+        }
         let text = format!(
             "The cluster is demoted at revision {}; the primary is {primary}. `setstone snapshot save` saves its data. \
              `setstone standby reload` discards that, and makes it a standby",

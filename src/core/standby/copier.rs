@@ -239,7 +239,9 @@ fn of_primary(
         ))
     };
     seen.note(cluster, revision);
-    let is_new = revision == Revision::EMPTY_STORE && !was_promoted && seen.followed.is_none();
+    let has_drill =
+        matches!(&answer, Some(Ok(theirs)) if theirs.is_drill() && theirs.predecessor() == cluster);
+    let is_new = revision == Revision::EMPTY_STORE && !was_promoted && seen.followed.is_none() && !has_drill;
     let theirs = match answer {
         Some(Ok(theirs)) if !theirs.is_drill() => theirs,
         _ if is_new => return Ok(None),

@@ -1,6 +1,6 @@
 //! Opens a cluster without closing its source: for a drill, or as a failover.
 
-use super::sides::errors::may_pass;
+use super::sides::errors::may_be_lost;
 use super::sides::old::Old;
 use super::sides::progress::Progress;
 use super::sides::target::Target;
@@ -62,19 +62,20 @@ fn opened_by_another(revision: i64) -> Error {
 }
 
 /// Refuses to make test data the primary's, unless the source is lost or closed. Its copier would close it.
-pub(super) async fn check_source_is_gone(ours: &RoleState, old: Option<&Old>) -> Result<(), Error> {
+/// Returns why the source counts as gone.
+pub(super) async fn check_source_is_gone(ours: &RoleState, old: Option<&Old>) -> Result<String, Error> {
     let why = match old {
         None => "only --from can show that its source is lost".into(),
         Some(old) => match old.probe().await {
             Ok((_, theirs)) => {
                 verdict::check_distinct(ours.cluster, theirs.cluster)?;
                 if !theirs.is_writable() || theirs.is_drill() {
-                    return Ok(());
+                    return Ok("it is no open primary".into());
                 }
                 "its source still accepts writes".into()
             }
-            Err(error) if may_pass(&error) => return Ok(()),
-            // A wrong password must not look like a lost region.
+            Err(error) if may_be_lost(&error) => return Ok(error.to_string()),
+            // A wrong password or CA must not look like a lost region.
             Err(error) => format!("its source answers, and may accept writes ({error})"),
         },
     };

@@ -18,8 +18,8 @@ use crate::core::proto::standby::{Promotion, RoleState};
 pub(crate) async fn of_force(old: Option<&Old>, to: &mut Target) -> Result<Option<Done>, Error> {
     let ours = to.call(roles::read_if_any).await?;
     if let Some(ours) = ours.as_ref().filter(|ours| ours.has_drill_data()) {
-        forced::check_source_is_gone(ours, old).await?;
-        return Ok(ours.promotion.map(|drill| of_failover_after(&drill)));
+        let why = forced::check_source_is_gone(ours, old).await?;
+        return Ok(ours.promotion.map(|drill| of_failover_after(&drill, &why)));
     }
     if to.state().await?.value.source.is_none() {
         return Ok(None);
@@ -44,13 +44,13 @@ pub(crate) async fn of_force(old: Option<&Old>, to: &mut Target) -> Result<Optio
 }
 
 /// Describes the loss by a failover to a cluster that has the data of a drill.
-fn of_failover_after(drill: &Promotion) -> Done {
+fn of_failover_after(drill: &Promotion, why_gone: &str) -> Done {
     let last = Last::new(drill.last_revision, drill.synced);
     Done {
         json: json!({ "last_revision": last.revision, "last_time": last.time, "source_revision": null }),
         text: format!(
-            "The cluster has {}. This makes its drill a failover: it keeps the test data, and gives up all later \
-             writes of the source",
+            "The source counts as gone ({why_gone}). The cluster has {}. This makes its drill a failover: it keeps the \
+             test data, and gives up all later writes of the source",
             last.text()
         ),
     }

@@ -222,3 +222,17 @@ async fn a_restore_does_not_undo_authentication_that_was_enabled_meanwhile() {
     assert!(!is_open(&cluster).await);
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn a_port_that_only_the_password_has_opened_serves_other_machines_only_with_a_login() {
+    let (mut cluster, password) = (Cluster::new(1), password_file());
+    (cluster.configs[0].tuning.level_delay, cluster.configs[0].remote_needs_login) = (A_WHILE, true);
+    found_at_first_level(&cluster).await;
+    restart_with(&mut cluster, 0, &password).await;
+    let refusal = Kv::get(&cluster.client(), "secret").await.unwrap_err().to_string();
+    assert!(refusal.contains("serves only its own machine"), "{refusal}");
+    until("a login", async || lets_in(&cluster, "root", PASSWORD).await.then_some(())).await;
+    cluster.node(0).client().auth_disable().await.unwrap();
+    assert!(!is_open(&cluster).await);
+    cluster.shutdown().await;
+}

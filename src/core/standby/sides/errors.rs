@@ -100,6 +100,14 @@ pub(crate) fn may_pass(error: &Error) -> bool {
     }
 }
 
+/// Returns whether an error leaves open that the cluster is lost. A server that disagrees about TLS has answered.
+pub(crate) fn may_be_lost(error: &Error) -> bool {
+    // The client has these only as texts: those of rustls, and its own about the wrong scheme.
+    const DISAGREEMENTS: [&str; 4] = ["invalid peer certificate", "fatal alert", "uses TLS", "not use TLS"];
+    let text = error.to_string();
+    may_pass(error) && !DISAGREEMENTS.iter().any(|words| text.contains(words))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

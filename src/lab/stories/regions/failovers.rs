@@ -190,3 +190,26 @@ async fn the_failover_of_an_unrelated_cluster_closes_nothing() {
     following(&[(&other, &west)], other.reports("cannot_follow")).await;
     assert!(is_primary(&other).await);
 }
+
+#[apply(story!)]
+async fn a_drill_does_not_close_a_primary_that_has_no_key_yet() {
+    let (east, west) = (Region::start(1, |_| ()).await, Region::start(1, standby).await);
+    following(&[(&west, &east)], advance(STANDBY_PAUSE)).await;
+    west.drill().await;
+    following(&[(&east, &west)], advance(2 * STANDBY_PAUSE)).await;
+    assert!(is_primary(&east).await);
+}
+
+#[apply(story!)]
+async fn a_demotion_fails_if_the_other_cluster_has_closed_meanwhile() {
+    let (east, west) = loaded().await;
+    west.alone("--promote --force").await.unwrap();
+    // Each side reads the other before either closes.
+    for region in [&east, &west] {
+        region.link(|link| link.requests.delay = SECOND / 10);
+    }
+    let (one, other) = join(east.migrate(&west, "--demote"), west.migrate(&east, "--demote")).await;
+    assert_eq!([east.role(), west.role()], [Role::Demoted; 2]);
+    let errors: Vec<_> = [one, other].into_iter().filter_map(Result::err).collect();
+    assert!(format!("{errors:?}").contains("neither accepts writes"), "{errors:?}");
+}

@@ -5,7 +5,7 @@ use setstone_client::internal;
 use super::failovers::loaded;
 use super::{Region, SECOND, following, pair, standby};
 use crate::client::txn::{always, get};
-use crate::client::{Client, Consistency, Kv, Range, Refusal};
+use crate::client::{Client, Consistency, Kv, Leadership, Range, Refusal};
 use crate::core::error::Error;
 use crate::core::mvcc::State;
 use crate::core::mvcc::role::{Role, RoleChange};
@@ -109,4 +109,13 @@ async fn the_target_of_a_move_serves_reads_until_a_copier_makes_it_a_standby() {
     assert_refuses(&west).await;
     following(&[(&target, &east)], advance(SECOND)).await;
     assert_refuses(&target).await;
+}
+
+#[apply(story!)]
+async fn an_election_can_be_observed_at_a_standby() {
+    let (east, west) = pair(1, |_| ()).await;
+    east.put("election/1", "leader").await;
+    following(&[(&west, &east)], west.catches_up(&east)).await;
+    let mut leaders = Leadership::observe(west.remote(), "election");
+    assert_eq!(futures::StreamExt::next(&mut leaders).await.unwrap().unwrap().value, "leader");
 }

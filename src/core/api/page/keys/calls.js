@@ -37,10 +37,14 @@ class Refusal extends Error {
   }
 }
 
-function send(name, body, signal) {
+async function send(name, body, signal) {
   const headers = { "content-type": "application/json" };
   if (token) headers.authorization = token;
-  return fetch("v3/" + name, { method: "POST", headers, body, signal, cache: "no-store" });
+  const response = await fetch("v3/" + name, { method: "POST", headers, body, signal, cache: "no-store" });
+  // The port refuses a host or a machine in plain text, before the gateway sees the call.
+  const isText = response.headers.get("content-type")?.startsWith("text/plain");
+  if (isText && [403, 421].includes(response.status)) throw new Refusal({ code: 9, message: await response.text() });
+  return response;
 }
 
 async function call(name, message, signal) {
