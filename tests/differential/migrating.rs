@@ -382,6 +382,6 @@ pub async fn move_many_keys(etcd: &Etcd, pods: &Playground) {
         "100,000 keys of 1 KiB: loaded in {loaded:.1?}, cut over in {cut_over:.1?}; peak memory of the command \
          {command} MiB, of the member {member} MiB"
     );
-    assert!(command < 64, "the command does not hold the store in memory: {command} MiB");
+    assert!(command < 32, "the command does not hold the store in memory: {command} MiB");
     assert_eq!(ours.hash(0).await.unwrap().value, theirs.hash(0).await.unwrap().value);
 }
