@@ -12,7 +12,7 @@ use crate::support::{bytes_of, member_status};
 const POD_BYTES: usize = 12_000;
 
 async fn start(config: Config, compression: &str, quota: &str) -> Node {
-    let builder = Node::builder().config(config).set("compression", compression);
+    let builder = Node::builder().config(config).set("compression", compression).set("seed-revision", "keep");
     let node = builder.set("quota-backend-bytes", quota).start().await.unwrap();
     node.ready(Instant::now() + DEADLINE).await.unwrap();
     node

@@ -251,7 +251,7 @@ async fn a_directory_on_a_volume_that_cannot_be_written() {
     let script = r#"mount --bind "$1" "$1" && mount -o remount,ro,bind "$1" && exec "$2" serve --data-dir "$1" \
         --listen-client 127.0.0.1:0 --listen-admin none"#;
     let (code, text) = in_own_mounts(script, directory.path());
-    assert_eq!(code, DISK, "{text}");
+    assert_eq!(code, 1, "systemd must start it again: {text}");
     assert!(text.contains("read-only"), "{text}");
     assert_eq!(tree(directory.path()), before);
 }
