@@ -57,7 +57,7 @@ fn save_encrypts_with_a_key_unless_it_is_told_otherwise() {
         let saved = run(setstone(&["snapshot", "save", "--endpoints", &member.endpoint])
             .args(arguments)
             .env(VARIABLE, &keys));
-        assert_eq!((code(&saved), &*stderr(&saved)), (0, ""));
+        assert_eq!((code(&saved), stderr(&saved)), (0, ""));
         assert_eq!(is_encrypted(&file), encrypts, "{arguments:?}");
     }
     assert_fails(&member.run(&["snapshot", "save", &url, "--plain"]), 2, "contradicts");
