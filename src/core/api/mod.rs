@@ -420,15 +420,15 @@ fn is_call<B>(request: &Request<B>) -> bool {
 /// Returns whether a request is a call of the API, and not one that describes this member.
 fn needs_the_store<B>(request: &Request<B>) -> bool {
     let path = request.uri().path();
-    if grpc::is_grpc(request) {
-        !path.starts_with("/grpc.")
-            && !matches!(
-                Unary::of_path(path),
-                Some(Unary::Status | Unary::Version | Unary::Events | Unary::Load | Unary::Member)
-            )
+    let describes_member = if grpc::is_grpc(request) {
+        matches!(
+            Unary::of_path(path),
+            Some(Unary::Status | Unary::Version | Unary::Events | Unary::Load | Unary::Member)
+        )
     } else {
-        path.starts_with("/v3") && !path.ends_with("/maintenance/status")
-    }
+        path.ends_with("/maintenance/status")
+    };
+    is_call(request) && !describes_member
 }
 
 /// Refuses a request before its method is called.
